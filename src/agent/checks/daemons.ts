@@ -1,11 +1,11 @@
 /** Finds the programs of this host that make a move unsafe: databases with one writer, and a BGP daemon without sessions. */
 import { isDeepStrictEqual } from "node:util";
 import { type DatabaseReport, listenersMax, type NodeStatus } from "../../core/node/status.ts";
+import { wildcards } from "../../host/connections/listeners.ts";
 import { DatabaseWatch } from "../../host/databases/watch.ts";
 import { openConntrack } from "../../host/kernel/conntrack/conntrack.ts";
 import { KernelError } from "../../host/kernel/kernel-error.ts";
 import { listConnectionsOfPort, openSockDiag } from "../../host/kernel/sockets/sock-diag.ts";
-import { wildcards } from "./listeners.ts";
 
 type Report = Pick<NodeStatus, "databases" | "bgpSessions">;
 

@@ -1,27 +1,26 @@
 /** Lists the ports at which this host waits for clients, so that a remap can warn about one that the target lacks. */
 
-import type { IpAddress } from "../../core/flow/address.ts";
-import type { Protocol } from "../../core/flow/flow.ts";
 import { type Port, partsOfPort, sortedPorts } from "../../core/flow/port.ts";
 import { type Listener, listenersMax } from "../../core/node/status.ts";
-import { clientPortMin } from "../../host/dataplane/agent/rule-scope.ts";
-import { routesDirectly } from "../../host/dataplane/nft/virtual-services.ts";
-import { listIpvsServices } from "../../host/kernel/ipvs.ts";
-import { KernelError } from "../../host/kernel/kernel-error.ts";
 import {
-  listTcpListeners,
-  listUdpListeners,
-  openSockDiag,
-  type TcpListener,
-} from "../../host/kernel/sockets/sock-diag.ts";
+  everyPort,
+  type HostListener,
+  isHousekeepingPort,
+  listListeners,
+  readEphemeralPorts,
+} from "../../host/connections/listeners.ts";
+import { openConntrack } from "../../host/kernel/conntrack/conntrack.ts";
+import { rulesetGeneration } from "../../host/kernel/nftables/forward-filters.ts";
+import { type PublishedPort, readPublishedPorts } from "../../host/kernel/nftables/published-ports.ts";
+import { openSockDiag } from "../../host/kernel/sockets/sock-diag.ts";
 
-export const wildcards: Readonly<Record<4 | 6, IpAddress>> = { 4: "0.0.0.0" as IpAddress, 6: "::" as IpAddress };
-
-/** UDP ports at which a host has sockets for its own needs: DHCP, NTP, multicast DNS and LLMNR. */
-const housekeepingPorts = [68, 123, 546, 5353, 5355];
+/** A remap changes the ruleset all the time. The agent waits this many times as long as its last reading of the rules took. */
+const rulesPauseFactor = 200;
 
 export class Listeners implements Disposable {
-  readonly #diag = openSockDiag();
+  readonly #resources = new DisposableStack();
+  readonly #sockets = { diag: this.#resources.use(openSockDiag()), netfilter: this.#resources.use(openConntrack()) };
+  #published: { ports: PublishedPort[]; generation: number | undefined; dueMs: number } | undefined;
   #seen: ReadonlySet<string> = new Set();
   #report: readonly Listener[] | undefined;
   #udpPorts: readonly Port[] = [];
@@ -33,17 +32,23 @@ export class Listeners implements Disposable {
 
   /** The ports of UDP servers, without those of `own`. */
   udpServers(own: readonly number[]): readonly Port[] {
-    return this.#udpPorts.filter((port) => ![...housekeepingPorts, ...own].includes(partsOfPort(port).number));
+    return this.#udpPorts.filter((port) => {
+      const { number } = partsOfPort(port);
+      return !isHousekeepingPort("udp", number) && !own.includes(number);
+    });
   }
 
   /** Lists again. Returns whether the report has changed. */
   check(): boolean {
-    const found = [...ofSockets("tcp", listTcpListeners(this.#diag)), ...ofSockets("udp", this.#udp()), ...ofIpvs()];
+    const found = listListeners(this.#sockets, this.#publishedPorts())
+      .filter(({ port }) => port !== everyPort)
+      .map(reportOf);
+    const isEphemeral = readEphemeralPorts();
     const all = new Map(found.map((listener) => [`${listener.port} ${listener.address}`, listener]));
     // Clients such as resolvers open many short-lived UDP sockets.
     const lasting = [...all].filter(([key, { port }]) => {
       const { protocol, number } = partsOfPort(port);
-      return protocol === "tcp" || number < clientPortMin || this.#seen.has(key);
+      return protocol === "tcp" || !isEphemeral(protocol, number) || this.#seen.has(key);
     });
     this.#seen = new Set(all.keys());
     this.#udpPorts = sortedPorts(lasting.flatMap(([, { port }]) => (partsOfPort(port).protocol === "udp" ? port : [])));
@@ -54,33 +59,22 @@ export class Listeners implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    this.#diag[Symbol.dispose]();
+    this.#resources.dispose();
   }
 
-  #udp(): readonly TcpListener[] {
-    try {
-      return listUdpListeners(this.#diag);
-    } catch (error) {
-      if (error instanceof KernelError) return [];
-      throw error;
-    }
+  #publishedPorts(): readonly PublishedPort[] {
+    const startMs = performance.now();
+    const generation = rulesetGeneration(this.#sockets.netfilter);
+    const last = this.#published;
+    if (last !== undefined && (last.generation === generation || startMs < last.dueMs)) return last.ports;
+    const ports = readPublishedPorts(this.#sockets.netfilter);
+    this.#published = { ports, generation, dueMs: startMs + rulesPauseFactor * (performance.now() - startMs) };
+    return ports;
   }
 }
 
-function ofSockets(protocol: Protocol, sockets: readonly TcpListener[]): Listener[] {
-  return sockets
-    .filter(({ local, localPort }) => localPort > 0 && !local.startsWith("127.") && local !== "::1")
-    .flatMap(({ local, localPort, isWildcard, families }) =>
-      (isWildcard ? families.map((family) => wildcards[family]) : [local]).map(
-        (address): Listener => ({ port: `${protocol}/${localPort}`, address }),
-      ),
-    );
-}
-
-function ofIpvs(): Listener[] {
-  return listIpvsServices().flatMap((each): Listener[] => {
-    if ("mark" in each.service || each.service.port === 0) return [];
-    const { protocol, port, address } = each.service;
-    return [{ port: `${protocol}/${port}`, address, ...(routesDirectly(each) && { directRouting: true }) }];
-  });
+function reportOf(listener: HostListener): Listener {
+  const { protocol, port, address } = listener;
+  const isDirect = listener.via === "ipvs" && listener.directRouting;
+  return { port: `${protocol}/${port}`, address, ...(isDirect && { directRouting: true }) };
 }

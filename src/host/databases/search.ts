@@ -1,6 +1,7 @@
 /** Finds the ports of this host at which clients reach a server with one writer. It connects to none of them. */
-import { familyOf, type IpAddress, parseIpAddress } from "../../core/flow/address.ts";
-import type { NetlinkSocket } from "../kernel/netlink/netlink.ts";
+import { familyOf, type IpAddress } from "../../core/flow/address.ts";
+import { proxiedByDocker } from "../connections/listener-programs.ts";
+import type { HostSockets } from "../connections/listeners.ts";
 import { type PublishedPort, readPublishedPorts } from "../kernel/nftables/published-ports.ts";
 import {
   addressesBeside,
@@ -16,7 +17,7 @@ import {
 import { listTcpListeners, type TcpListener } from "../kernel/sockets/sock-diag.ts";
 import { type DatabaseKind, kindOf, likelyPorts } from "./kinds.ts";
 
-export type HostSockets = Readonly<Record<"diag" | "netfilter", NetlinkSocket>>;
+export type { HostSockets };
 
 export interface Database {
   /** "Redis" */
@@ -35,7 +36,8 @@ export interface DatabaseSearch {
 export function searchDatabases({ diag, netfilter }: HostSockets): DatabaseSearch {
   const processes = listProcesses();
   const programs = new Map(processes.map(({ pid, program }) => [pid, program]));
-  const published = [...readPublishedPorts(netfilter), ...processes.flatMap(proxiedByDocker)];
+  const proxied = processes.flatMap((process) => proxiedByDocker(process) ?? []);
+  const published = [...readPublishedPorts(netfilter), ...proxied].filter(({ protocol }) => protocol === "tcp");
   const ports = processes.flatMap((process) => {
     const { pid, parent, program } = process;
     // PostgreSQL has a child for each client.
@@ -92,16 +94,4 @@ function ownListeners(
     alike.map(({ localPort }) => localPort),
   );
   return alike.filter(({ localPort }) => ports.includes(localPort));
-}
-
-/** Docker's proxy also shows the ports that iptables-legacy publishes, and those from IPv6 to IPv4. */
-function proxiedByDocker({ pid, program }: Process): PublishedPort[] {
-  if (program !== "docker-proxy" || !isOnHost(pid)) return [];
-  const words = commandLineOf(pid).split(" ");
-  const option = (name: string): string => words[words.indexOf(`-${name}`) + 1] ?? "";
-  const [host, target] = [option("host-ip"), option("container-ip")].map(parseIpAddress);
-  if (option("proto") !== "tcp" || host === undefined || target === undefined) return [];
-  const address = host === "0.0.0.0" || host === "::" ? undefined : host;
-  const [port, targetPort] = [Number(option("host-port")), Number(option("container-port"))];
-  return [{ family: familyOf(host), address, port, target, targetPort }];
 }

@@ -1,6 +1,7 @@
 /** What /proc tells about other processes. Any of them may end meanwhile. Only {@link socketInodesOf} needs privileges. */
 import { readdirSync, readFileSync, readlinkSync, statSync } from "node:fs";
 import { type IpAddress, ipAddressFromBytes, parseIpAddress } from "../../core/flow/address.ts";
+import type { Protocol } from "../../core/flow/flow.ts";
 import { missingCapabilities } from "./capabilities.ts";
 import { addressFromRaw } from "./routing/rtnetlink.ts";
 import type { TcpListener } from "./sockets/sock-diag.ts";
@@ -14,7 +15,8 @@ export interface Process {
 
 /** The first path is that of a host with both versions of cgroups. */
 const cgroupRoots = ["/sys/fs/cgroup/unified", "/sys/fs/cgroup"];
-const listenState = "0A";
+/** A UDP socket without a peer has the state CLOSE. */
+const listenStates = { tcp: "0A", udp: "07" } as const;
 
 export const listPids = (): number[] => readdirSync("/proc").map(Number).filter(Number.isInteger);
 
@@ -62,10 +64,10 @@ export function socketInodesOf(pid: number): ReadonlySet<number> | undefined {
 }
 
 /** The listeners in the process's network namespace. /proc does not say whether one on "::" refuses IPv4. */
-export function listenersBeside(pid: number | "self"): TcpListener[] {
-  return (read(pid, "net/tcp") + read(pid, "net/tcp6"))
+export function listenersBeside(pid: number | "self", protocol: Protocol = "tcp"): TcpListener[] {
+  return (read(pid, `net/${protocol}`) + read(pid, `net/${protocol}6`))
     .split("\n")
-    .filter((line) => line.includes(` ${listenState} `))
+    .filter((line) => line.includes(` ${listenStates[protocol]} `))
     .flatMap((line): TcpListener[] => {
       const [, end = "", , , , , , uid, , inode] = line.trim().split(/\s+/);
       const [words = "", port = ""] = end.split(":");

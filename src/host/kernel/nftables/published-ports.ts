@@ -1,11 +1,13 @@
-/** Reads the DNAT rules of nftables and iptables-nft that pass one TCP port to one address, as those of Docker do. */
+/** Reads the DNAT rules of nftables and iptables-nft that pass one port to one address, as those of Docker do. */
 import { type AddressFamily, familyOf, type IpAddress } from "../../../core/flow/address.ts";
+import type { Protocol } from "../../../core/flow/flow.ts";
 import { type Attributes, decodeAttributes, viewOf, walkAttributes } from "../netlink/attributes.ts";
 import type { NetlinkSocket } from "../netlink/netlink.ts";
 import { addressFromRaw } from "../routing/rtnetlink.ts";
 import { nftHeaderBytes, nftMessage, tableField } from "./nft-message.ts";
 
 export interface PublishedPort {
+  readonly protocol: Protocol;
   readonly family: AddressFamily;
   /** Undefined for every address of the host. */
   readonly address: IpAddress | undefined;
@@ -38,6 +40,7 @@ const field = {
   xtables: { name: 1, revision: 2, info: 3 },
 } as const;
 const constant = { equal: 0, dnat: 1, l4proto: 16, tcp: 6, ipv6: 10 } as const;
+const protocols: Readonly<Record<number, Protocol>> = { 6: "tcp", 17: "udp" };
 /** By base, offset and length. */
 const packetFields: Readonly<Record<string, Rule["loaded"]>> = {
   "1,16,4": "address",
@@ -45,7 +48,7 @@ const packetFields: Readonly<Record<string, Rule["loaded"]>> = {
   "1,9,1": "protocol",
   "2,2,2": "port",
 };
-/** Offsets in struct xt_tcp and struct nf_nat_range. */
+/** Offsets in struct xt_tcp or xt_udp, and in struct nf_nat_range. */
 const offset = { destinationPort: 4, natAddress: 4, natPort: 36 } as const;
 
 const readers: Readonly<Record<string, (data: Attributes, rule: Rule) => void>> = {
@@ -68,7 +71,7 @@ const readers: Readonly<Record<string, (data: Attributes, rule: Rule) => void>> 
     rule.targetPort = rule.registers.get(data.be32(field.nat.port));
   },
   match(data, rule) {
-    if (data.text(field.xtables.name) === "tcp")
+    if (["tcp", "udp"].includes(data.text(field.xtables.name) ?? ""))
       rule.compared.set("port", infoAt(data, offset.destinationPort, 2)?.toReversed());
   },
   target(data, rule) {
@@ -99,9 +102,9 @@ function publishedBy(expressions: Uint8Array, addressBytes: number): PublishedPo
   });
   const [address, target] = [rule.compared.get("address"), rule.target].map((raw) => raw && addressFromRaw(raw));
   const [port, targetPort] = [rule.compared.get("port"), rule.targetPort].map((raw) => raw && viewOf(raw).getUint16(0));
-  const protocol = rule.compared.get("protocol")?.[0] ?? constant.tcp;
-  if (target === undefined || !port || protocol !== constant.tcp) return undefined;
-  return { family: familyOf(target), address, port, target, targetPort: targetPort || port };
+  const protocol = protocols[rule.compared.get("protocol")?.[0] ?? constant.tcp];
+  if (target === undefined || !port || protocol === undefined) return undefined;
+  return { protocol, family: familyOf(target), address, port, target, targetPort: targetPort || port };
 }
 
 function infoAt(data: Attributes, start: number, length: number): Uint8Array | undefined {

@@ -1,0 +1,63 @@
+/** Finds the program behind each listener, also in a container. Only root with CAP_SYS_PTRACE sees other users' sockets. */
+import { familyOf, type IpAddress, parseIpAddress } from "../../core/flow/address.ts";
+import type { PublishedPort } from "../kernel/nftables/published-ports.ts";
+import {
+  addressesBeside,
+  commandLineOf,
+  listenersBeside,
+  listProcesses,
+  networkIdOf,
+  type Process,
+  socketInodesOf,
+} from "../kernel/processes.ts";
+import { type HostListener, listenersOfSockets, type ServicePort, serves } from "./listeners.ts";
+
+/**
+ * Reads the files of all processes once, and returns a look-up. It finds no process for IPVS, for a socket of the kernel,
+ * and for a DNAT rule that leads to another machine. It names systemd only while no service has taken the socket over.
+ */
+export function readListenerPrograms(): (listener: HostListener) => Process | undefined {
+  const processes = listProcesses();
+  const owners = new Map<number, Process>();
+  for (const process of processes)
+    for (const inode of socketInodesOf(process.pid) ?? [])
+      if (!owners.has(inode) || owners.get(inode)?.program === "systemd") owners.set(inode, process);
+  const networks = new Map(processes.map(({ pid }) => [networkIdOf(pid), pid]));
+  let addresses: { pid: number; own: IpAddress[] }[] | undefined;
+
+  const behind = (target: ServicePort): Process | undefined => {
+    addresses ??= Array.from(networks.values(), (pid) => ({ pid, own: addressesBeside(pid) }));
+    const socket = addresses
+      .filter(({ own }) => own.includes(target.address))
+      .flatMap(({ pid }) => listenersOfSockets(target.protocol, listenersBeside(pid, target.protocol)))
+      .find((each) => serves(each, target));
+    return socket && owners.get(socket.inode);
+  };
+
+  return (listener) => {
+    if (listener.via === "ipvs") return undefined;
+    const owner = listener.via === "socket" ? owners.get(listener.inode) : undefined;
+    const published = listener.via === "dnat" ? listener : owner && proxiedByDocker(owner);
+    if (published === undefined) return owner;
+    return behind({ protocol: listener.protocol, address: published.target, port: published.targetPort });
+  };
+}
+
+/** Docker's proxy also shows the ports that iptables-legacy publishes, and those from IPv6 to IPv4. */
+export function proxiedByDocker({ pid, program }: Process): PublishedPort | undefined {
+  if (program !== "docker-proxy" || networkIdOf(pid) !== networkIdOf("self")) return undefined;
+  const words = commandLineOf(pid).split(" ");
+  const option = (name: string): string => words[words.indexOf(`-${name}`) + 1] ?? "";
+  const host = parseIpAddress(option("host-ip"));
+  const target = parseIpAddress(option("container-ip"));
+  const protocol = option("proto");
+  if ((protocol !== "tcp" && protocol !== "udp") || host === undefined || target === undefined) return undefined;
+  return {
+    protocol,
+    family: familyOf(host),
+    address: host === "0.0.0.0" || host === "::" ? undefined : host,
+    port: Number(option("host-port")),
+    target,
+    targetPort: Number(option("container-port")),
+  };
+}

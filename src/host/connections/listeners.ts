@@ -1,0 +1,126 @@
+/** Lists where this host accepts clients: at sockets, at ports that DNAT rules publish, and at services of IPVS. */
+import { type AddressFamily, familyOf, type IpAddress } from "../../core/flow/address.ts";
+import type { Protocol } from "../../core/flow/flow.ts";
+import { routesDirectly } from "../dataplane/nft/virtual-services.ts";
+import { listIpvsServices } from "../kernel/ipvs.ts";
+import { KernelError } from "../kernel/kernel-error.ts";
+import type { NetlinkSocket } from "../kernel/netlink/netlink.ts";
+import { type PublishedPort, readPublishedPorts } from "../kernel/nftables/published-ports.ts";
+import { listenersBeside } from "../kernel/processes.ts";
+import { listTcpListeners, listUdpListeners, type TcpListener } from "../kernel/sockets/sock-diag.ts";
+import { readSysctl } from "../kernel/sysctl.ts";
+
+export type HostSockets = Readonly<Record<"diag" | "netfilter", NetlinkSocket>>;
+
+export interface ServicePort {
+  readonly protocol: Protocol;
+  readonly address: IpAddress;
+  readonly port: number;
+}
+
+/** Its address may be one of the {@link wildcards}. Only a service of IPVS has the port {@link everyPort}. */
+export type HostListener = ServicePort &
+  (
+    | { readonly via: "socket"; readonly inode: number }
+    | { readonly via: "dnat"; readonly target: IpAddress; readonly targetPort: number }
+    | { readonly via: "ipvs"; readonly directRouting: boolean }
+  );
+
+export const wildcards: Readonly<Record<AddressFamily, IpAddress>> = {
+  4: "0.0.0.0" as IpAddress,
+  6: "::" as IpAddress,
+};
+export const everyPort = 0;
+
+/** Ports at which a host has sockets for its own needs: DHCP clients, rpcbind, NTP, SNMP, multicast DNS and LLMNR. */
+const housekeepingPorts: Readonly<Record<Protocol, readonly number[]>> = {
+  tcp: [5355],
+  udp: [68, 111, 123, 161, 546, 5353, 5355],
+};
+const defaultEphemeral = { first: 32_768, last: 60_999 } as const;
+
+/**
+ * Leaves out loopback addresses. A port appears once for each socket, rule and address family.
+ * @param published for a caller that has read the DNAT rules already
+ * @throws KernelError
+ */
+export function listListeners(
+  { diag, netfilter }: HostSockets,
+  published: readonly PublishedPort[] = readPublishedPorts(netfilter),
+): HostListener[] {
+  return [
+    ...listenersOfSockets("tcp", listTcpListeners(diag)),
+    ...listenersOfSockets("udp", udpSockets(diag)),
+    ...published.map(
+      ({ family, address = wildcards[family], ...rest }): HostListener => ({ via: "dnat", address, ...rest }),
+    ),
+    ...ipvsListeners(),
+  ].filter(({ address }) => !address.startsWith("127.") && address !== "::1");
+}
+
+/** Whether the listener gets clients of the address. The host need not hold the address. */
+export function listensAt(listener: ServicePort, address: IpAddress): boolean {
+  return listener.address === address || listener.address === wildcards[familyOf(address)];
+}
+
+export function serves(listener: ServicePort, { protocol, address, port }: ServicePort): boolean {
+  const hasPort = listener.port === port || listener.port === everyPort;
+  return hasPort && listener.protocol === protocol && listensAt(listener, address);
+}
+
+export function isHousekeepingPort(protocol: Protocol, port: number): boolean {
+  return housekeepingPorts[protocol].includes(port);
+}
+
+/**
+ * Reads the host's ephemeral range, and returns a test of whether the kernel may have chosen a listening socket's port.
+ * Proxies often widen the range down to 1024, so a TCP listener below the default range counts as configured.
+ */
+export function readEphemeralPorts(): (protocol: Protocol, port: number) => boolean {
+  const range = readSysctl("net/ipv4/ip_local_port_range")?.split(/\s+/).map(Number) ?? [];
+  const [first = defaultEphemeral.first, last = defaultEphemeral.last] = range;
+  return (protocol, port) => port >= first && port <= last && (protocol === "udp" || port >= defaultEphemeral.first);
+}
+
+/** Leaves out sockets at housekeeping ports and at ephemeral ports, which differ from host to host. */
+export function serversAmong(listeners: readonly HostListener[]): HostListener[] {
+  const isEphemeral = readEphemeralPorts();
+  return listeners.filter(
+    ({ via, protocol, port }) =>
+      via !== "socket" || !(isHousekeepingPort(protocol, port) || isEphemeral(protocol, port)),
+  );
+}
+
+export function listenersOfSockets(
+  protocol: Protocol,
+  sockets: readonly TcpListener[],
+): Extract<HostListener, { via: "socket" }>[] {
+  return sockets
+    .filter(({ localPort }) => localPort > 0)
+    .flatMap(({ local, localPort, isWildcard, families, inode }) => {
+      const addresses = isWildcard ? families.map((family) => wildcards[family]) : [local];
+      return addresses.map((address) => ({ via: "socket" as const, protocol, address, port: localPort, inode }));
+    });
+}
+
+function udpSockets(diag: NetlinkSocket): TcpListener[] {
+  try {
+    return listUdpListeners(diag);
+  } catch (error) {
+    // The kernel lacks the module udp_diag.
+    if (error instanceof KernelError && error.errno === "ENOENT") return listenersBeside("self", "udp");
+    throw error;
+  }
+}
+
+/** The host's firewall sets the marks, so a service with a mark may take any packet. */
+function ipvsListeners(): HostListener[] {
+  const everything = (["tcp", "udp"] as const).flatMap((protocol) =>
+    Object.values(wildcards).map((address) => ({ protocol, address, port: everyPort })),
+  );
+  return listIpvsServices().flatMap((each) =>
+    ("mark" in each.service ? everything : [each.service]).map(
+      (service): HostListener => ({ via: "ipvs", ...service, directRouting: routesDirectly(each) }),
+    ),
+  );
+}
