@@ -12,10 +12,11 @@ import { Outbox } from "../../src/cluster/bus/outbox.ts";
 import { BatonClient } from "../../src/cluster/rpc/client/baton-client.ts";
 import type { TrackerClient } from "../../src/cluster/rpc/client/tracker-client.ts";
 import type { FloatingReport } from "../../src/core/node/status.ts";
+import { openAgentParts } from "../../src/floating/agent-parts.ts";
 import { Census } from "../../src/floating/census.ts";
 import { FloatingAgent } from "../../src/floating/floating-agent.ts";
-import { tickMs } from "../../src/floating/pace.ts";
 import { sysctlFile } from "../../src/floating/removal.ts";
+import { tickMs } from "../../src/floating/schedule.ts";
 import { surveyPeers } from "../../src/floating/survey.ts";
 import { peersOf } from "../../src/host/dataplane/floating/layout.ts";
 import { SavedSysctls } from "../../src/host/kernel/sysctl.ts";
@@ -56,7 +57,7 @@ export class ClusterFloating implements Disposable {
     const sysctls = new SavedSysctls(sysctlFile(config), (message) => log.error(message));
     const settings = { ...config, floating: config.floating ?? [], hasOwnerSets: true, leavesGate: true };
     this.#resources = new DisposableStack();
-    this.agent = this.#resources.use(new FloatingAgent(settings, sysctls, log));
+    this.agent = this.#resources.use(new FloatingAgent(openAgentParts(settings, { sysctls, log, clock })));
   }
 
   get reports(): readonly FloatingReport[] {

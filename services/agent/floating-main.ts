@@ -1,6 +1,7 @@
 /** The process of an agent for floating addresses. When it exits, its rules stay in the kernel. */
 
 import { AddressStateFiles } from "../../src/floating/address-state.ts";
+import { openAgentParts } from "../../src/floating/agent-parts.ts";
 import { type FloatingConfig, floatingConfigSchema } from "../../src/floating/config.ts";
 import { FloatingAgent } from "../../src/floating/floating-agent.ts";
 import { removeFloating, sysctlFile } from "../../src/floating/removal.ts";
@@ -8,6 +9,7 @@ import { configFileSource } from "../../src/floating/sources/config-file.ts";
 import { claimHost, explainKernelError } from "../../src/host/kernel/host-claim.ts";
 import { SavedSysctls } from "../../src/host/kernel/sysctl.ts";
 import { notifyReady } from "../../src/host/kernel/systemd-notify.ts";
+import { systemClock } from "../../src/runtime/clock.ts";
 import { loadConfig, printConfig } from "../../src/runtime/config.ts";
 import { createLog, type Logger } from "../../src/runtime/log.ts";
 import { isAbort } from "../../src/runtime/retry.ts";
@@ -48,7 +50,7 @@ async function serve(
   log: Logger,
   { configFile, signal }: RunOptions,
 ): Promise<number> {
-  using agent = new FloatingAgent(config, sysctls, log);
+  using agent = new FloatingAgent(openAgentParts(config, { sysctls, log, clock: systemClock }));
   await using _admin =
     config.admin && (await (await import("./floating-metrics.ts")).serveFloatingAdmin(config.admin.listen, agent, log));
   log.info({ floating: config.floating.map(({ address }) => address) }, "agent started");

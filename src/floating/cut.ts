@@ -39,15 +39,15 @@ function disownBalanced(chosen: ReadonlyMap<IpAddress, Connections>): void {
   }
 }
 
-async function endFlows(chosen: ReadonlyMap<IpAddress, Connections>, { signal }: CutContext): Promise<void> {
-  await announceCut(chosen, signal);
+async function endFlows(chosen: ReadonlyMap<IpAddress, Connections>, { clock, signal }: CutContext): Promise<void> {
+  await announceCut(chosen, { clock, signal });
   using nftables = new Nftables();
   const apply = (commands: string): void => void TableWatch.own(() => nftables.apply(commands));
-  await eachInSlices(transactions(chosen), apply, { sliceMs: 4, signal });
+  await eachInSlices(transactions(chosen), apply, { sliceMs: 4, clock, signal });
 }
 
 /** Updates the flows' tracking entries without changing them. The kernel's events tell a cluster's agent why they end. */
-async function announceCut(chosen: ReadonlyMap<IpAddress, Connections>, signal: AbortSignal): Promise<void> {
+async function announceCut(chosen: ReadonlyMap<IpAddress, Connections>, { clock, signal }: CutContext): Promise<void> {
   if (!conntrackUsage()?.count) return;
   using conntrack = openConntrack();
   const touch = (flow: UdpFlow): void => {
@@ -59,7 +59,7 @@ async function announceCut(chosen: ReadonlyMap<IpAddress, Connections>, signal: 
       0,
     );
   };
-  for (const { udp } of chosen.values()) await eachInSlices(udp, touch, { sliceMs: 4, signal });
+  for (const { udp } of chosen.values()) await eachInSlices(udp, touch, { sliceMs: 4, clock, signal });
 }
 
 function* transactions(chosen: ReadonlyMap<IpAddress, Connections>): Generator<string> {

@@ -11,6 +11,7 @@ import {
 import { DatabaseWatch } from "../host/databases/watch.ts";
 import type { FloatingAddress } from "../host/dataplane/floating/layout.ts";
 import { isFollowed } from "../host/dataplane/floating/ports.ts";
+import type { Clock } from "../runtime/clock.ts";
 import type { Logger } from "../runtime/log.ts";
 
 export type DatabaseWarning = Readonly<Database> & {
@@ -45,10 +46,12 @@ export function findDatabaseWarnings(sockets: HostSockets, addresses: readonly F
 export class DatabaseWarnings {
   readonly #watch: DatabaseWatch;
   readonly #log: Logger;
+  readonly #clock: Clock;
   #current: readonly DatabaseWarning[] = [];
   #hasFailed = false;
 
-  constructor(sockets: HostSockets, log: Logger) {
+  constructor(sockets: HostSockets, log: Logger, clock: Clock) {
+    this.#clock = clock;
     this.#watch = new DatabaseWatch(sockets);
     this.#log = log;
   }
@@ -61,7 +64,8 @@ export class DatabaseWarnings {
   update(addresses: readonly FloatingAddress[]): void {
     const logged = new Set(this.#current.map(({ found }) => found));
     try {
-      this.#current = addresses.length === 0 ? [] : databaseWarnings(this.#watch.read(performance.now()), addresses);
+      this.#current =
+        addresses.length === 0 ? [] : databaseWarnings(this.#watch.read(this.#clock.monotonicMs()), addresses);
       this.#hasFailed = false;
     } catch (error) {
       if (!this.#hasFailed) this.#log.warn({ error }, "could not look for databases: trying again");

@@ -8,6 +8,7 @@ import { defaultMarks, markLayout } from "../host/dataplane/nft/mark.ts";
 import { findDevice, listDevices } from "../host/kernel/devices/device.ts";
 import { readForeignTracking } from "../host/kernel/nftables/tracking-rules.ts";
 import type { SavedSysctls } from "../host/kernel/sysctl.ts";
+import type { Clock } from "../runtime/clock.ts";
 import type { Logger } from "../runtime/log.ts";
 import { type BusyPeer, busyPeers } from "./busy-peers.ts";
 import type { Census } from "./census.ts";
@@ -35,6 +36,7 @@ interface Parts {
   readonly roles: Roles;
   readonly sysctls: SavedSysctls;
   readonly log: Logger;
+  readonly clock: Clock;
 }
 
 export interface WantedKernel extends Pick<FloatingLayout, "addresses" | "hasOwnerSets"> {
@@ -76,7 +78,7 @@ export class FloatingKernel implements Disposable {
     this.tunnelFaults = faults;
     // Damaged sets say nothing about the peers.
     if (!isDamaged || this.layout === undefined) this.busy = busyPeers(census, { ...wanted, peers }, roles);
-    if (this.busy.length > 0) this.#followsUntilMs = performance.now() + lingerMs;
+    if (this.busy.length > 0) this.#followsUntilMs = this.#parts.clock.monotonicMs() + lingerMs;
     const plain = this.#layoutOf(wanted, peers);
     const isInUse = ({ address }: Peer): boolean =>
       this.busy.some(({ peer }) => peer.address === address) || plain.served.some((each) => roles.isDraining(each));
@@ -145,7 +147,7 @@ export class FloatingKernel implements Disposable {
       isFollowing:
         isPlanned ||
         this.busy.length > 0 ||
-        performance.now() < this.#followsUntilMs ||
+        this.#parts.clock.monotonicMs() < this.#followsUntilMs ||
         floating.some((address) => !resting.includes(address) && !roles.hasSettled(address)),
       sharedDevices: devices.map(({ name }) => name).filter((name) => shared.includes(name)),
     };

@@ -3,6 +3,7 @@
 import type { IpAddress } from "../core/flow/address.ts";
 import { type FloatingAddress, familiesOf } from "../host/dataplane/floating/layout.ts";
 import type { Role } from "../host/dataplane/floating/reports.ts";
+import type { Clock } from "../runtime/clock.ts";
 import { type Census, type Connections, countOf, type UdpFlow } from "./census.ts";
 import { entryOf } from "./draining.ts";
 
@@ -13,6 +14,7 @@ const settlingMs = 2_000;
 
 export class Roles {
   readonly #census: Kernel;
+  readonly #clock: Clock;
   readonly #addresses: () => readonly FloatingAddress[];
   readonly #isResting: (address: IpAddress) => boolean;
   /** Until the first count, the host may have connections of every address. */
@@ -24,8 +26,10 @@ export class Roles {
   constructor(
     census: Kernel,
     addresses: () => readonly FloatingAddress[],
+    clock: Clock,
     isResting = (_: IpAddress): boolean => false,
   ) {
+    this.#clock = clock;
     this.#isResting = isResting;
     this.#census = census;
     this.#addresses = addresses;
@@ -37,7 +41,9 @@ export class Roles {
 
   /** Whether this host has held the address long enough to know its peers' roles. */
   hasSettled(address: IpAddress): boolean {
-    return this.of(address) === "holder" && performance.now() - (this.#changedMs.get(address) ?? 0) > settlingMs;
+    return (
+      this.of(address) === "holder" && this.#clock.monotonicMs() - (this.#changedMs.get(address) ?? 0) > settlingMs
+    );
   }
 
   /** This host has the address, but clients send to a peer that has it too. */
@@ -101,7 +107,7 @@ export class Roles {
       const role = held.has(each) ? "holder" : this.left(address) > 0 ? "draining" : "idle";
       const isSame = this.#roles.get(address) === role;
       this.#roles.set(address, role);
-      if (!isSame) this.#changedMs.set(address, performance.now());
+      if (!isSame) this.#changedMs.set(address, this.#clock.monotonicMs());
       return isSame ? [] : [address];
     });
   }

@@ -10,6 +10,9 @@ export interface SliceOptions {
   readonly signal?: AbortSignal;
 }
 
+/** Options for code that takes its clock as an argument. */
+export type Slices = SliceOptions & { readonly clock: Clock; readonly signal: AbortSignal };
+
 /** Calls `visit` for each item. The iterable must tolerate pauses between its items. */
 export async function eachInSlices<T>(
   items: Iterable<T>,

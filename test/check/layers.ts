@@ -105,6 +105,9 @@ const impurePattern =
 /** The lease is renewed in a thread of its own, which has its own timers and shares a clock with the main thread. */
 const leaseThread = /^src\/coordinator\/election\/lease-(?:thread|worker|protocol)\.ts$/;
 
+/** Several processes compare the times in these files, so those are the machine's. */
+const sharedFiles = /^src\/floating\/(?:history\/history-file|planned\/wish|letting-go\/ledger)\.ts$/;
+
 /** Expressions that read the time or wait without a `Clock` that was passed in. */
 const ownTimePatterns = [
   /\bnew Date\b(?!\([^)])/g,
@@ -114,7 +117,7 @@ const ownTimePatterns = [
 ];
 const timeModules = /^(?:node:)?(?:timers|perf_hooks)\b/;
 
-/** Calls of helpers that use the system's clock unless they get another one. */
+/** Calls of helpers that use the system's clock unless they get another one, alone or in `Slices`. */
 const defaultClockPattern = /(?<![.#])\b(?:retry|eachInSlices)\(/g;
 
 interface Import {
@@ -193,13 +196,13 @@ function ownTime(file: SourceFile): readonly Violation[] {
   const code = codeOf(file);
   const direct = ownTimePatterns.flatMap((pattern) => [...code.matchAll(pattern)]);
   const byDefault = [...code.matchAll(defaultClockPattern)].filter(
-    (match) => !/\bclock\s*[,:}]/.test(argumentsAt(code, match.index + match[0].length)),
+    (match) => !/\bclock\s*[,:}]|\bslices\b/.test(argumentsAt(code, match.index + match[0].length)),
   );
   return [...direct, ...byDefault].map((match) => violationAt(file, match, ownTimeMessage(match[0])));
 }
 
 function ownTimeMessage(name: string): string {
-  return `${name}: src/coordinator must also run in simulated time: use the Clock that is passed in`;
+  return `${name}: this folder must also run in simulated time: use the Clock that is passed in`;
 }
 
 /** Any function that gets such a signal may pass it to `AbortSignal.any`. */
@@ -291,6 +294,7 @@ function startsServices(from: string): boolean {
 }
 
 function takesClock(path: string): boolean {
+  if (folderOf(path) === "src/floating") return !sharedFiles.test(path);
   return folderOf(path) === "src/coordinator" && !leaseThread.test(path);
 }
 

@@ -1,6 +1,7 @@
 /** Notes in the history what the agent knows of its roles and its losses. */
 import type { IpAddress } from "../../core/flow/address.ts";
 import { type FloatingAddress, peersOf } from "../../host/dataplane/floating/layout.ts";
+import type { Clock } from "../../runtime/clock.ts";
 import type { Census } from "../census.ts";
 import type { Loss } from "../letting-go/causes.ts";
 import type { Roles } from "../roles.ts";
@@ -20,17 +21,19 @@ export class MoveRecorder {
   readonly #file: HistoryFile;
   readonly #census: Census;
   readonly #roles: Roles;
+  readonly #clock: Clock;
 
-  constructor(file: HistoryFile, census: Census, roles: Roles) {
+  constructor(file: HistoryFile, census: Census, roles: Roles, clock: Clock) {
+    this.#clock = clock;
     this.#file = file;
     this.#census = census;
     this.#roles = roles;
   }
 
-  /** @param countedMs `performance.now()` before the roles' last update */
+  /** @param countedMs the monotonic time before the roles' last update */
   noteRoles(addresses: readonly FloatingAddress[], countedMs: number): void {
     const [roles, { atMs, uptimeMs }] = [this.#roles, lookTime()];
-    const time = { atMs, uptimeMs: Math.floor(uptimeMs - (performance.now() - countedMs)) };
+    const time = { atMs, uptimeMs: Math.floor(uptimeMs - (this.#clock.monotonicMs() - countedMs)) };
     const peers = holdingPeers(this.#census, addresses);
     const lookAt = (entry: FloatingAddress): Look => {
       const { address } = entry;

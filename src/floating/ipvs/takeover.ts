@@ -17,6 +17,7 @@ import { dumpIpvsConnections } from "../../host/kernel/ipvs.ts";
 import { Nftables } from "../../host/kernel/nftables/nftables.ts";
 import { TableWatch } from "../../host/kernel/nftables/table-watch.ts";
 import { RawIpSocket } from "../../host/kernel/sockets/raw-socket.ts";
+import type { Clock } from "../../runtime/clock.ts";
 import type { Census } from "../census.ts";
 import type { Roles } from "../roles.ts";
 import { isOpenEntry, tcpElement } from "./connections.ts";
@@ -40,9 +41,11 @@ interface Round {
 export class IpvsTakeover {
   readonly #census: Census;
   readonly #roles: Roles;
+  readonly #clock: Clock;
   readonly #rounds = new Map<IpAddress, Round>();
 
-  constructor(census: Census, roles: Roles) {
+  constructor(census: Census, roles: Roles, clock: Clock) {
+    this.#clock = clock;
     this.#census = census;
     this.#roles = roles;
   }
@@ -88,13 +91,14 @@ export class IpvsTakeover {
     // Each of several holders may get the connection's packets.
     const [holder, other] = holders;
     if (holder === undefined || other !== undefined) return;
-    const round = last !== undefined && performance.now() - last.askedMs < repeatMs ? last : this.#begin(address);
+    const round =
+      last !== undefined && this.#clock.monotonicMs() - last.askedMs < repeatMs ? last : this.#begin(address);
     const due = round.connections.slice(round.asked, round.asked + inquiriesMax);
     if (due.length === 0) return;
     using socket = new RawIpSocket();
     const mark = holder.tunnel === undefined ? 0 : detourMark(marks, holder.index);
     for (const each of due) socket.send(buildInquiry(each, round.first + round.asked++), holder.address, mark);
-    round.askedMs = performance.now();
+    round.askedMs = this.#clock.monotonicMs();
   }
 
   #begin(address: IpAddress): Round {
@@ -105,7 +109,7 @@ export class IpvsTakeover {
       first: randomInt(2 ** 31),
       answered: new Set<number>(),
       asked: 0,
-      askedMs: performance.now(),
+      askedMs: this.#clock.monotonicMs(),
     };
     this.#rounds.set(address, round);
     return round;

@@ -1,7 +1,7 @@
 /** Finds the other network namespaces of this host by their addresses. */
 import type { IpAddress } from "../../core/flow/address.ts";
 import { addressesBeside, listPids, networkIdOf } from "../../host/kernel/processes.ts";
-import { eachInSlices, type SliceOptions } from "../../runtime/slices.ts";
+import { eachInSlices, type Slices } from "../../runtime/slices.ts";
 
 interface Container {
   readonly pid: number;
@@ -14,7 +14,7 @@ export class Containers {
   #all: readonly Container[] | undefined;
 
   /** One process of each namespace that has one of the addresses. */
-  async pidsAt(addresses: ReadonlySet<IpAddress>, slices: SliceOptions): Promise<number[]> {
+  async pidsAt(addresses: ReadonlySet<IpAddress>, slices: Slices): Promise<number[]> {
     if (addresses.size === 0) return [];
     const isWanted = (each: Container): boolean => each.addresses.some((address) => addresses.has(address));
     if (!this.#all?.filter(isWanted).every(({ pid, network }) => networkIdOf(pid) === network))
@@ -23,7 +23,7 @@ export class Containers {
   }
 }
 
-async function search(slices: SliceOptions): Promise<Container[]> {
+async function search(slices: Slices): Promise<Container[]> {
   const seen = new Set([networkIdOf("self")]);
   const found: Container[] = [];
   const visit = (pid: number): void => {

@@ -1,6 +1,6 @@
 /** Cuts the connections that the agent lets go, and records each of them once. */
 import type { IpAddress } from "../../core/flow/address.ts";
-import { systemClock } from "../../runtime/clock.ts";
+import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { type Connections, countOf } from "../census.ts";
 import { cutConnections } from "../cut.ts";
@@ -14,6 +14,7 @@ export interface CutsParts {
   /** This host wants to drain. Any other move may be a failover, even while the hosts are still prepared. */
   isPlanned(): boolean;
   readonly log: Logger;
+  readonly clock: Clock;
   /** The last count is out of date. */
   onCut(): void;
 }
@@ -68,7 +69,7 @@ export class Cuts {
 
   #choose(id: bigint | number | string): boolean {
     if (this.#chosenMs.has(id)) return false;
-    this.#chosenMs.set(id, performance.now());
+    this.#chosenMs.set(id, this.#parts.clock.monotonicMs());
     return true;
   }
 
@@ -77,7 +78,7 @@ export class Cuts {
     this.#translating += translates;
     try {
       const { unresettable } = await cutConnections(new Map([[address, chosen]]), {
-        clock: systemClock,
+        clock: this.#parts.clock,
         signal,
         forgets: true,
       });

@@ -2,7 +2,7 @@
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { TcpConnections } from "../../host/connections/open-connections.ts";
 import type { FloatingAddress } from "../../host/dataplane/floating/layout.ts";
-import { nextTurn, systemClock } from "../../runtime/clock.ts";
+import { nextTurn } from "../../runtime/clock.ts";
 import { WorkCost } from "../../runtime/work-cost.ts";
 import type { Census } from "../census.ts";
 import type { Roles } from "../roles.ts";
@@ -60,7 +60,7 @@ export class StallWatch implements Disposable {
 
   /** Starts a round of samples if one is due. */
   tick(addresses: readonly FloatingAddress[]): void {
-    const nowMs = performance.now();
+    const nowMs = this.#parts.clock.monotonicMs();
     const draining = addresses.filter(({ address }) => this.#parts.roles.left(address) > 0);
     for (const [address, drain] of this.#drains) {
       if (this.#parts.roles.left(address) === 0) this.#drains.delete(address);
@@ -101,9 +101,9 @@ export class StallWatch implements Disposable {
     this.#cuts.start(address, namedInNotices(census, address, connections), { cause: "holder-let-go" });
     const udp = await drain.udp.find(connections.udp, judges.udp);
     const sample = await drain.tcp.take(connections);
-    await nextTurn(systemClock);
+    await nextTurn(this.#parts.clock);
     this.#closed.signal.throwIfAborted();
-    const nowMs = performance.now();
+    const nowMs = this.#parts.clock.monotonicMs();
     // The address may have come back, or a pause may have interrupted the sample.
     if (roles.left(address) === 0 || judges !== drain.judges || nowMs - this.#tickedMs > pauseMs) return;
     this.#cuts.start(address, { udp: udp.gone });
@@ -119,12 +119,16 @@ export class StallWatch implements Disposable {
     this.#parts.log.warn({ address }, "replies don't seem to reach the clients, so they now go through the holder");
     this.#parts.onDoubt();
     // Only retransmissions from now on take the new way. A further sample tells them from the earlier ones.
-    drain.doubtedMs = performance.now();
+    drain.doubtedMs = this.#parts.clock.monotonicMs();
     await this.#watch(entry);
   }
 
   #drainOf(address: IpAddress): Drain {
-    const from = [address, this.#containers, { sliceMs: 4, itemsPerLook: 32, signal: this.#closed.signal }] as const;
+    const from = [
+      address,
+      this.#containers,
+      { sliceMs: 4, itemsPerLook: 32, clock: this.#parts.clock, signal: this.#closed.signal },
+    ] as const;
     const drain = this.#drains.get(address) ?? {
       tcp: new TcpSamples(...from),
       udp: new UdpServers(...from),

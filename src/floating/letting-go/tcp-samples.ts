@@ -15,12 +15,11 @@ import {
 import { listTcpListeners, openSockDiag } from "../../host/kernel/sockets/sock-diag.ts";
 import type { TcpSocket } from "../../host/kernel/sockets/sock-diag-codec.ts";
 import { streamTcpProgress } from "../../host/kernel/sockets/tcp-progress.ts";
-import { eachInSlices, type SliceOptions } from "../../runtime/slices.ts";
+import { eachInSlices, type Slices } from "../../runtime/slices.ts";
 import type { Containers } from "./containers.ts";
 import { stalledShareMin } from "./lost-replies.ts";
 import { type ContainerHints, changesInContainer, changesOfSocket, type Queues, type Signs } from "./signs.ts";
 
-export type Slices = SliceOptions & { readonly signal: AbortSignal };
 export type TcpSigns = Signs & { readonly socket?: TcpSocket; readonly record?: ConntrackRecord };
 type InnerSocket = Queues & Omit<ContainerHints, "isRecent">;
 

@@ -10,11 +10,10 @@ import { conntrackUsage, openConntrack } from "../../host/kernel/conntrack/connt
 import { listIpvsServices } from "../../host/kernel/ipvs.ts";
 import { type SetElement, streamSetElements } from "../../host/kernel/nftables/set-elements.ts";
 import { type ProcSocket, socketsBeside } from "../../host/kernel/sockets/proc-sockets.ts";
-import { eachInSlices } from "../../runtime/slices.ts";
+import { eachInSlices, type Slices } from "../../runtime/slices.ts";
 import { type UdpFlow, udpFlowOf } from "../census.ts";
 import type { Containers } from "./containers.ts";
 import { type HungServers, hungMs } from "./hung-servers.ts";
-import type { Slices } from "./tcp-samples.ts";
 
 /** Where datagrams arrive after this host's NAT. */
 interface End {
@@ -51,7 +50,7 @@ export class UdpServers {
   }
 
   async find(flows: readonly UdpFlow[], judge: HungServers): Promise<Record<"gone" | "hung", UdpFlow[]>> {
-    const nowMs = performance.now();
+    const nowMs = this.#slices.clock.monotonicMs();
     const servers = flows.length === 0 ? [] : await this.#servers(flows);
     const boundMs = new Map<string, number>();
     const virtual = servers.length === 0 ? [] : listIpvsServices();

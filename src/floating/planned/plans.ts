@@ -8,6 +8,7 @@ import { z } from "zod";
 import { familyOf, type IpAddress } from "../../core/flow/address.ts";
 import { type FloatingAddress, peersOf } from "../../host/dataplane/floating/layout.ts";
 import type { PeerSet } from "../../host/dataplane/floating/sets.ts";
+import type { Clock } from "../../runtime/clock.ts";
 import { addressField } from "../../runtime/config-fields.ts";
 import { writeDurableFile } from "../../runtime/durable-file.ts";
 import type { Logger } from "../../runtime/log.ts";
@@ -42,6 +43,7 @@ export class Plans {
   readonly #file: string;
   readonly #wishes: WishFile;
   readonly #kernel: Kernel;
+  readonly #clock: Clock;
   readonly #log: Pick<Logger, "info" | "error">;
   /** For each address in a planned drain, the updates since it was last needed. */
   #ages: ReadonlyMap<IpAddress, number>;
@@ -51,10 +53,12 @@ export class Plans {
   #wish: Wish | undefined;
   #returned: number | undefined;
   #wishedMs = 0;
-  #begunMs = performance.now();
+  #begunMs: number;
   #saved: string | undefined;
 
-  constructor(directory: Directory, kernel: Kernel, log: Pick<Logger, "info" | "error">) {
+  constructor(directory: Directory, kernel: Kernel, log: Pick<Logger, "info" | "error">, clock: Clock) {
+    this.#begunMs = clock.monotonicMs();
+    this.#clock = clock;
     this.#file = plansFile(directory);
     this.#wishes = new WishFile(directory);
     this.#kernel = kernel;
@@ -80,7 +84,7 @@ export class Plans {
 
   /** What to ask the peers about. */
   get services(): readonly Service[] {
-    return performance.now() - this.#wishedMs < askingMs ? (this.#wish?.services ?? []) : [];
+    return this.#clock.monotonicMs() - this.#wishedMs < askingMs ? (this.#wish?.services ?? []) : [];
   }
 
   has(address: IpAddress): boolean {
@@ -93,7 +97,7 @@ export class Plans {
   }
 
   isPrepared(address: IpAddress): boolean {
-    return this.has(address) && performance.now() - this.#begunMs >= learningMs;
+    return this.has(address) && this.#clock.monotonicMs() - this.#begunMs >= learningMs;
   }
 
   /** Call it twice a second. Returns whether a planned drain has begun or ended. */
@@ -122,7 +126,7 @@ export class Plans {
     this.#save();
     const changed = addresses.filter(({ address }) => before.has(address) !== this.has(address));
     for (const { address } of changed) {
-      if (this.has(address)) this.#begunMs = performance.now();
+      if (this.has(address)) this.#begunMs = this.#clock.monotonicMs();
       this.#log.info({ address }, this.has(address) ? "preparing for a planned drain" : "the planned drain has ended");
     }
     return changed.length > 0;
@@ -131,14 +135,14 @@ export class Plans {
   /** Returns whether this host wants to drain, or waits for its addresses. */
   #readWish(addresses: readonly FloatingAddress[], roles: OwnRoles): boolean {
     const wish = this.#wishes.read();
-    if (wish?.ticket !== this.#wish?.ticket) this.#wishedMs = performance.now();
+    if (wish?.ticket !== this.#wish?.ticket) this.#wishedMs = this.#clock.monotonicMs();
     this.#wish = wish;
     if (wish?.phase !== "returning") return wish !== undefined;
     if (wish.ticket === this.#returned) return false;
     const isBack = (entry: FloatingAddress): boolean =>
       roles.of(entry.address) === "holder" &&
       (this.#isAddressed(entry) || (this.#anyPeer("released", entry) && !this.#anyPeer("holding", entry)));
-    const isLate = Date.now() - Date.parse(wish.since) > returnMs;
+    const isLate = this.#clock.nowMs() - Date.parse(wish.since) > returnMs;
     if (isLate || addresses.filter(({ address }) => wish.held.includes(address)).every(isBack))
       this.#returned = wish.ticket;
     return !isLate;

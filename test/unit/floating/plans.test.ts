@@ -7,6 +7,7 @@ import { Plans } from "../../../src/floating/planned/plans.ts";
 import { WishFile } from "../../../src/floating/planned/wish.ts";
 import type { Role } from "../../../src/host/dataplane/floating/reports.ts";
 import type { PeerSet } from "../../../src/host/dataplane/floating/sets.ts";
+import { systemClock } from "../../../src/runtime/clock.ts";
 
 const [address, peer] = ["10.0.1.100", "10.0.1.12"] as [IpAddress, IpAddress];
 
@@ -16,7 +17,12 @@ function newHost() {
   /** Starts an agent, and runs it for a minute. The peer's sets in `noted` have the address. */
   const rests = (role: Role, ...noted: PeerSet[]): boolean => {
     const ofPeer = (kind: PeerSet) => new Set(noted.includes(kind) ? [address] : []);
-    const plans = new Plans(directory, { ofPeer, addressesIn: () => new Set() }, { info: vi.fn(), error: vi.fn() });
+    const plans = new Plans(
+      directory,
+      { ofPeer, addressesIn: () => new Set() },
+      { info: vi.fn(), error: vi.fn() },
+      systemClock,
+    );
     const roles = { of: () => role, isDraining: () => role === "draining" };
     for (let update = 0; update < 120; update++) plans.update([{ address, peers: [peer], keep: "planned" }], roles);
     return plans.resting.includes(address);

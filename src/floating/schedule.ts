@@ -1,0 +1,85 @@
+/** Decides when the agent wakes, and which work is due then. Pure. */
+
+export const tickMs = 50;
+/** Ticks between looks at the peers' link-layer addresses, reports, counts of a drain, and complete checks of the kernel. */
+const brisk = { neighbours: 4, report: 10, count: 20, check: 40 } as const;
+const calm = { ...brisk, neighbours: 10, count: 200, check: 200 } as const;
+/** Long enough for a complete check to remove the rules of a drain that has ended. */
+const briskMs = 6_000;
+
+export type Due = Readonly<Record<keyof typeof brisk, boolean>>;
+
+export interface Tick {
+  /** Counts the ticks that a calm agent skips, too. */
+  readonly number: number;
+  readonly pauseMs: number;
+  /** The agent sleeps until its next report, unless something happens. */
+  readonly isCalm: boolean;
+  readonly due: Due;
+}
+
+/** @param quietMs the time since something has last happened */
+export function nextTick(lastNumber: number, quietMs: number): Tick {
+  const isCalm = quietMs > briskMs;
+  const ticks = isCalm ? calm.report - (lastNumber % calm.report) : 1;
+  const number = lastNumber + ticks;
+  const isDue = (job: keyof Due): boolean => number % (isCalm ? calm : brisk)[job] === 0;
+  const due = {
+    neighbours: isDue("neighbours"),
+    report: isDue("report"),
+    count: isDue("count"),
+    check: isDue("check"),
+  };
+  return { number, pauseMs: ticks * tickMs, isCalm, due };
+}
+
+/** What the agent knows at the start of a tick. */
+export interface TickFacts {
+  readonly due: Due;
+  /** `damaged`: another program has changed baton's tables. `disturbed`: it has changed only others. */
+  readonly tables: "quiet" | "disturbed" | "damaged";
+  /** The host's addresses or routes have changed. */
+  readonly isRerouted: boolean;
+  /** The last attempt to change the kernel has failed. */
+  readonly hasFault: boolean;
+}
+
+/** Each answer takes requests to the kernel, so a tick asks only what is due. */
+export interface KernelQuestions {
+  hasNewBypass(): boolean;
+  hasNewPlans(): boolean;
+  hasOtherPeers(): boolean;
+  hasNewLinkAddress(): boolean;
+}
+
+export interface CountFacts {
+  /** The agent has cut connections since the last count. */
+  readonly hasCut: boolean;
+  /** The last count was long enough ago for what it has cost. */
+  readonly isAffordable: boolean;
+}
+
+export function mustRestoreRules(tick: TickFacts): boolean {
+  return tick.tables === "damaged" && mayChangeKernel(tick);
+}
+
+export function mustUpdateRoles({ due, isRerouted }: TickFacts, count: CountFacts, kernel: KernelQuestions): boolean {
+  const needsCount = count.hasCut || due.count || (due.neighbours && kernel.hasNewBypass());
+  return isRerouted || (needsCount && count.isAffordable);
+}
+
+export function mustReconcile(tick: TickFacts, kernel: KernelQuestions): boolean {
+  const { due } = tick;
+  const isStale =
+    (due.report && kernel.hasNewPlans()) ||
+    tick.tables === "disturbed" ||
+    tick.isRerouted ||
+    (due.report && kernel.hasOtherPeers()) ||
+    (due.neighbours && kernel.hasNewLinkAddress());
+  return due.check || (isStale && mayChangeKernel(tick));
+}
+
+/** After a failure the agent tries again only twice a second. */
+function mayChangeKernel({ hasFault, due }: TickFacts): boolean {
+  return !hasFault || due.report;
+}
