@@ -35,6 +35,10 @@ export class ConnectionLog implements LifecycleListener {
     this.#parts = parts;
   }
 
+  get isOff(): boolean {
+    return this.mode === "off";
+  }
+
   watch({ addresses }: AgentState): void {
     this.#remaps.watch(addresses, this.#parts.clock.nowMs());
   }

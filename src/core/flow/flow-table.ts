@@ -8,8 +8,8 @@
  * {@link Flow} values are created only for events and iteration.
  */
 
-import { type IpAddress, parseIpAddress } from "./address.ts";
-import type { Flow, FlowKey, FlowState, LiveFlowState, Protocol } from "./flow.ts";
+import type { IpAddress } from "./address.ts";
+import type { Flow, FlowKey, FlowState, LiveFlowState } from "./flow.ts";
 import { KeyDigest, SlotDigests } from "./key-digest.ts";
 import { endOf, type FlowEnd, type LifecycleListener, provesConnection } from "./lifecycle.ts";
 import type { ConntrackRecord, ObservedChange } from "./observe.ts";
@@ -29,6 +29,8 @@ interface Entry {
   generation: bigint;
   /** Set while the listener knows the connection: how it has ended if no event of the kernel tells. */
   end: FlowEnd | undefined;
+  /** The number of the last reconciliation whose listing has agreed with this entry, or 0. */
+  confirmedBy: number;
 }
 
 interface FlowsOfAddress {
@@ -48,6 +50,7 @@ export class FlowTable {
   /** Numbers of flows. The end of a brief connection mostly finds 0 here, and then needs no look-up. */
   readonly #atSlot = new Uint32Array(portSlots);
   #size = 0;
+  #reconciliations = 0;
 
   constructor(owner: string, capacity: number = maxFlows, listener?: LifecycleListener) {
     this.#listener = listener;
@@ -111,7 +114,8 @@ export class FlowTable {
     const entry = this.#addresses.get(key.address)?.entries.get(id);
     if (entry === undefined) {
       if (state === "closed") return unchanged;
-      return this.#open(key, id, { state, openedAtMs: this.#time(key, nowMs), generation, end: undefined }, record);
+      const openedAtMs = this.#time(key, nowMs);
+      return this.#open(key, id, { state, openedAtMs, generation, end: undefined, confirmedBy: 0 }, record);
     }
     this.#report(key, entry, entry.state, state, record);
     if (state === "closed") return this.#close(key, id, entry);
@@ -158,9 +162,17 @@ export class FlowTable {
    * @param endOfMissing how a flow has ended that the listing lacks, if the caller knows that
    */
   reconcile(address: IpAddress, endOfMissing?: (key: FlowKey) => FlowEnd | undefined): Reconciliation {
+    const number = ++this.#reconciliations;
     const reconciliation = new Reconciliation(address, {
       idOf,
-      ids: () => this.#addresses.get(address)?.entries.keys() ?? [],
+      confirm: (id, state) => {
+        const entry = this.#addresses.get(address)?.entries.get(id);
+        if (entry === undefined) return false;
+        const isConfirmed = entry.state === state && !this.#isUnreported(entry);
+        entry.confirmedBy = isConfirmed ? number : 0;
+        return isConfirmed;
+      },
+      unconfirmed: () => this.#unconfirmed(address, number),
       close: (id, nowMs) => {
         const key = keyOf(address, id);
         const entry = this.#addresses.get(address)?.entries.get(id);
@@ -174,6 +186,15 @@ export class FlowTable {
     });
     this.#reconciling.set(address, reconciliation);
     return reconciliation;
+  }
+
+  #isUnreported({ state, end }: Entry): boolean {
+    return state === "open" && end === undefined && this.#listener !== undefined && this.#listener.isOff !== true;
+  }
+
+  *#unconfirmed(address: IpAddress, reconciliation: number): Generator<string | undefined> {
+    for (const [id, entry] of this.#addresses.get(address)?.entries ?? [])
+      yield entry.confirmedBy === reconciliation ? undefined : id;
   }
 
   *#read(address: IpAddress): Generator<Flow> {
@@ -219,14 +240,21 @@ function closing(key: FlowKey): ObservedChange {
   return { key, state: "closed", generation: 0n, forgotten: false };
 }
 
-/** Encodes a key without its address. Uses `join` because the string of a template literal takes twice the memory. */
-function idOf(key: FlowKey): string {
-  return [key.protocol, key.port, key.peerPort, key.peer].join(" ");
+/**
+ * Encodes a key without its address: one character for the protocol, two for each port, and the peer. Uses `join` because the
+ * string of a template literal takes twice the memory.
+ */
+function idOf({ protocol, port, peerPort, peer }: FlowKey): string {
+  const head = String.fromCharCode(protocol === "tcp" ? 0 : 1, port >> 8, port & 0xff, peerPort >> 8, peerPort & 0xff);
+  return [head, peer].join("");
 }
 
 function keyOf(address: IpAddress, id: string): FlowKey {
-  const [protocol, port, peerPort, peerText = ""] = id.split(" ");
-  const peer = parseIpAddress(peerText);
-  if (peer === undefined) throw new Error(`invalid flow id in the flow table: ${id}`);
-  return { address, protocol: protocol as Protocol, peer, peerPort: Number(peerPort), port: Number(port) };
+  return {
+    address,
+    protocol: id.charCodeAt(0) === 0 ? "tcp" : "udp",
+    peer: id.slice(5) as IpAddress,
+    peerPort: (id.charCodeAt(3) << 8) | id.charCodeAt(4),
+    port: (id.charCodeAt(1) << 8) | id.charCodeAt(2),
+  };
 }

@@ -7,6 +7,8 @@ export type FlowEnd = "closed" | "reset" | "timed-out" | "cut" | "unknown";
 
 /** Learns of each connection from the flow table: `closed` follows exactly those calls of `opened` that return true. */
 export interface LifecycleListener {
+  /** While this is true, a listing need not call `opened` for the flows that the table has already. */
+  readonly isOff?: boolean;
   /** Returns the opening time for a flow that begins now. */
   openingTime(key: FlowKey, atMs: number): number;
   /** `isFound`: no event has shown its beginning. After false, the next listing calls it again. */

@@ -6,7 +6,7 @@
  */
 
 import type { IpAddress } from "./address.ts";
-import type { Flow, FlowKey } from "./flow.ts";
+import type { Flow, FlowKey, FlowState } from "./flow.ts";
 import type { ObservedChange } from "./observe.ts";
 import { PartedMap } from "./parted-map.ts";
 
@@ -20,8 +20,10 @@ export type Applied =
 /** The operations of the flow table that its reconciliation uses. */
 export interface ReconciledTable {
   idOf(key: FlowKey): string;
-  /** Ids of the address's flows. The iteration reflects changes of the table. */
-  ids(): Iterable<string>;
+  /** Returns whether applying this listed state would change nothing. The table remembers its last answer for each flow. */
+  confirm(id: string, state: FlowState): boolean;
+  /** Yields the id of each flow that is not confirmed, and undefined for the others. It reflects changes of the table. */
+  unconfirmed(): Iterable<string | undefined>;
   close(id: string, nowMs: number): Applied;
   apply(change: ObservedChange, nowMs: number): Applied;
   finished(): void;
@@ -32,7 +34,8 @@ const unchanged: Applied = { kind: "unchanged" };
 export class Reconciliation implements Disposable {
   readonly #address: IpAddress;
   readonly #table: ReconciledTable;
-  readonly #listed = new PartedMap<ObservedChange>();
+  /** The listed flows that differ from the table. Usually there are few. */
+  readonly #differing = new PartedMap<ObservedChange>();
   readonly #changed = new Set<string>();
   #finishing = false;
 
@@ -48,8 +51,9 @@ export class Reconciliation implements Disposable {
   note(change: ObservedChange): void {
     if (change.key.address !== this.#address) return;
     const id = this.#table.idOf(change.key);
-    if (change.state === "closed") this.#listed.delete(id);
-    else this.#listed.set(id, change);
+    const isConfirmed = this.#table.confirm(id, change.state);
+    if (!isConfirmed && change.state !== "closed") this.#differing.set(id, change);
+    else if (this.#differing.size > 0) this.#differing.delete(id);
   }
 
   /** Records that a change of this flow was applied to the table. */
@@ -62,9 +66,11 @@ export class Reconciliation implements Disposable {
    * Missing flows are closed first, to make room for new ones.
    */
   *finish(nowMs: number): Generator<Applied> {
-    for (const id of this.#table.ids())
-      yield this.#listed.has(id) || this.#changed.has(id) ? unchanged : this.#step(() => this.#table.close(id, nowMs));
-    for (const [id, change] of this.#listed)
+    for (const id of this.#table.unconfirmed()) {
+      const stays = id === undefined || this.#differing.has(id) || this.#changed.has(id);
+      yield stays ? unchanged : this.#step(() => this.#table.close(id, nowMs));
+    }
+    for (const [id, change] of this.#differing)
       yield this.#changed.has(id) ? unchanged : this.#step(() => this.#table.apply(change, nowMs));
   }
 

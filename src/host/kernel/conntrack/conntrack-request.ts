@@ -1,5 +1,5 @@
 /** Encodes requests to ctnetlink, and filters the rows of a listing. */
-import { familyOf, type IpAddress, ipAddressToBytes } from "../../../core/flow/address.ts";
+import { familyOf, type IpAddress, ipAddressToBytes, mappedBytes } from "../../../core/flow/address.ts";
 import type { Protocol } from "../../../core/flow/flow.ts";
 import type { ConntrackRecord, ConntrackTcpState, Tuple } from "../../../core/flow/observe.ts";
 import {
@@ -23,6 +23,10 @@ export interface ConntrackFilter {
   readonly localAddress?: IpAddress;
   /** The caller has no use for connections whose handshake is complete. */
   readonly mayOmitAssured?: true;
+  /** The caller has no use for entries whose mark differs from `mark` in the bits of `mask`. */
+  readonly mayOmitOtherMarks?: { readonly mark: number; readonly mask: number };
+  /** Leaves out ordinary entries, before an object exists for them. */
+  readonly notable?: keyof typeof notableRows;
 }
 
 /** AF_INET and AF_INET6. */
@@ -38,7 +42,12 @@ const tcpInfo = { type: 1, state: 1, originalFlags: 4, replyFlags: 5, liberal: 8
 const closedSeconds = 10;
 
 /** Lets the kernel leave out what it can. A kernel ignores the conditions that it does not know. */
-export function listRequest({ localAddress, protocol, mayOmitAssured }: ConntrackFilter): Uint8Array {
+export function listRequest({
+  localAddress,
+  protocol,
+  mayOmitAssured,
+  mayOmitOtherMarks,
+}: ConntrackFilter): Uint8Array {
   if (localAddress === undefined) return netfilterHeader(0);
   const parts = [netfilterHeader(familyNumber[familyOf(localAddress)])];
   if (protocol !== undefined)
@@ -51,6 +60,11 @@ export function listRequest({ localAddress, protocol, mayOmitAssured }: Conntrac
     );
   if (mayOmitAssured)
     parts.push(be32Attribute(conntrackAttribute.status, 0), be32Attribute(conntrackAttribute.statusMask, assured));
+  if (mayOmitOtherMarks !== undefined)
+    parts.push(
+      be32Attribute(conntrackAttribute.mark, mayOmitOtherMarks.mark),
+      be32Attribute(conntrackAttribute.markMask, mayOmitOtherMarks.mask),
+    );
   return concatBytes(parts);
 }
 
@@ -106,10 +120,42 @@ export function deleteRequest(key: ConntrackKey): Uint8Array {
   return keyBytes(key);
 }
 
+const establishedState = tcpStates.indexOf("ESTABLISHED");
+
+const notableRows = {
+  translated: isTranslatedRow,
+  /** Entries that may say more than the socket of their connection does. */
+  "beyond-sockets": (rows, start) =>
+    rows[start + rowField.tcpState] !== establishedState || isMarkedRow(rows, start) || isTranslatedRow(rows, start),
+} as const satisfies Record<string, RowFilter>;
+
+function isMarkedRow(rows: Uint8Array, start: number): boolean {
+  for (let i = 0; i < 4; i++) if (rows[start + rowField.mark + i] !== 0) return true;
+  return false;
+}
+
+function isTranslatedRow(rows: Uint8Array, start: number): boolean {
+  const original = start + rowField.original;
+  const reply = start + rowField.reply;
+  return (
+    differ(rows, original + tupleField.source, reply + tupleField.destination, mappedBytes) ||
+    differ(rows, original + tupleField.destination, reply + tupleField.source, mappedBytes) ||
+    differ(rows, original + tupleField.sourcePort, reply + tupleField.destinationPort, 2) ||
+    differ(rows, original + tupleField.destinationPort, reply + tupleField.sourcePort, 2)
+  );
+}
+
+function differ(rows: Uint8Array, one: number, other: number, length: number): boolean {
+  for (let i = 0; i < length; i++) if (rows[one + i] !== rows[other + i]) return true;
+  return false;
+}
+
 export function rowFilter(filter: ConntrackFilter): RowFilter {
   const protocol = filter.protocol === undefined ? undefined : protocolNumber[filter.protocol];
   const address = filter.localAddress === undefined ? undefined : ipAddressToBytes(filter.localAddress);
+  const isNotable = filter.notable && notableRows[filter.notable];
   return (rows, start) => {
+    if (isNotable?.(rows, start) === false) return false;
     if (protocol !== undefined && rows[start + rowField.protocol] !== protocol) return false;
     if (address === undefined) return true;
     const { original, reply } = rowField;
