@@ -51,6 +51,7 @@ export const parts: readonly Part[] = [
     processors: 0.6,
   },
   folder("docs", "documented commands and the console's demo"),
+  folder("troubles", "clocks, disks, pauses and partitions, by role"),
   folder("store", "backups, power cuts and control hosts"),
   folder("security", "certificates and their replacement"),
   folder("packages", "installation, upgrades and alerts"),

@@ -31,6 +31,10 @@ const shownLinesMax = 15;
 const unimportant = /^.*"level":"info".*"shard":.*\n|"service":"\w+","name":"[^"]*","pid":\d+,/gm;
 /** Of each kind, in a group of connections. */
 const connections = 5;
+/** RestartSec and RestartPreventExitStatus of the systemd units. */
+const restartMs = 1_000;
+const invalidConfigurationCode = 2;
+const asUnderSystemd = ["sh", "-c", 'SYSTEMD_EXEC_PID=$$ exec "$@"', "sh"];
 
 export interface Launch {
   /** Variables besides those of the test's process, such as PATH. */
@@ -60,6 +64,8 @@ export interface TypedOptions extends Launch {
   /** With another edge than `gateways`, a router takes their place. */
   readonly edge?: LabOptions["edge"];
   readonly network?: Partial<Pick<LabOptions, "hosts" | "mtu">>;
+  /** A service that ends by itself starts again, as under baton's systemd units. */
+  readonly isSupervised?: boolean;
 }
 
 export interface Joined {
@@ -81,6 +87,11 @@ export class TypedCluster implements AsyncDisposable {
   readonly directory: string = mkdtempSync(join(tmpdir(), "baton-typed-"));
   /** For all later commands and services. A test changes it to upgrade the hosts. */
   defaults: Launch;
+  /** Further variables for all later programs of a host. */
+  readonly hostVariables: Map<string, Readonly<Record<string, string>>> = new Map();
+  readonly #isSupervised: boolean;
+  /** The processes that start again when they end. */
+  readonly #supervised = new Set<ChildProcess>();
   /** By `host-service`. */
   readonly #services = new Map<string, Service>();
   readonly #traffic = new AsyncDisposableStack();
@@ -94,6 +105,7 @@ export class TypedCluster implements AsyncDisposable {
     instances = 2,
     edge = "gateways",
     network,
+    isSupervised = false,
     ...defaults
   }: TypedOptions) {
     const plan = planLab({
@@ -110,6 +122,7 @@ export class TypedCluster implements AsyncDisposable {
     const hosts = plan.hosts.map((host) => ({ ...host, name: host.name.replace("coordinator", "c") }));
     this.lab = { plan: { ...plan, hosts, services: [] }, directory: labDirectory(name) };
     this.defaults = defaults;
+    this.#isSupervised = isSupervised;
   }
 
   static async create(options: TypedOptions): Promise<TypedCluster> {
@@ -136,7 +149,13 @@ export class TypedCluster implements AsyncDisposable {
   inside(host: string, { env, wrapper = [] }: Launch = {}): readonly [string, ...string[]] {
     const socket = this.at(host, "run/coordinator.sock");
     const endpoint = existsSync(this.at(host, "coordinator.yaml")) && { BATON_ENDPOINT: `unix:${socket}` };
-    const variables = Object.entries({ HOME: this.at(host), ...endpoint, ...this.defaults.env, ...env });
+    const variables = Object.entries({
+      HOME: this.at(host),
+      ...endpoint,
+      ...this.defaults.env,
+      ...this.hostVariables.get(host),
+      ...env,
+    });
     return [
       ...(["ip", "netns", "exec", hostOf(this.lab, host).namespace] as const),
       ...["unshare", "--uts", "sh", "-c", 'hostname "$0" && exec "$@"', host],
@@ -207,7 +226,12 @@ export class TypedCluster implements AsyncDisposable {
       const service = basename(first) === "nats-server" ? "nats" : (args[0] ?? first);
       if (this.isRunning(host, service)) throw new Error(`the ${service} of ${host} runs already`);
       const [program, ...prefix] = this.inside(host, launch);
-      const words = [...prefix, first === "baton" ? this.#baton(launch) : first, ...args];
+      const words = [
+        ...prefix,
+        ...(this.#isSupervised ? asUnderSystemd : []),
+        first === "baton" ? this.#baton(launch) : first,
+        ...args,
+      ];
       // Linux shares the processors among sessions. In one session, all hosts together would get the time of one service.
       const child = spawn("setpriv", ["--pdeathsig", "KILL", program, ...words], {
         stdio: ["ignore", "pipe", "pipe"],
@@ -218,7 +242,16 @@ export class TypedCluster implements AsyncDisposable {
         stream.on("data", (text: Buffer) => existsSync(log) && appendFileSync(log, text));
       appendFileSync(log, "");
       this.#services.set(`${host}-${service}`, { command, child });
+      if (this.#isSupervised) this.#supervise(child, () => this.start(host, { toStart: [command] }, launch));
     }
+  }
+
+  #supervise(child: ChildProcess, startAgain: () => void): void {
+    this.#supervised.add(child);
+    child.once("exit", (code) => {
+      if (code !== invalidConfigurationCode)
+        setTimeout(() => this.#supervised.delete(child) && startAgain(), restartMs);
+    });
   }
 
   isRunning(host: string, service: string): boolean {
@@ -234,6 +267,7 @@ export class TypedCluster implements AsyncDisposable {
   /** Sends SIGTERM, and waits until the service has ended. */
   async stop(host: string, service: string): Promise<void> {
     const { child } = this.#service(host, service);
+    this.#supervised.delete(child);
     if (!isAlive(child)) return;
     const exited = once(child, "exit", { signal: AbortSignal.timeout(waitMs) });
     child.kill("SIGTERM");
@@ -253,6 +287,7 @@ export class TypedCluster implements AsyncDisposable {
   /** The host leaves the network without a last packet. Its processes end, and its files stay. */
   async powerOff(host: string): Promise<void> {
     const { cables, namespace } = hostOf(this.lab, host);
+    for (const [key, { child }] of this.#services) if (key.startsWith(`${host}-`)) this.#supervised.delete(child);
     for (const { port } of cables)
       await runCommand("ip", ["-n", this.lab.plan.fabricNamespace, "link", "set", port, "down"]);
     await killAllIn([namespace], AbortSignal.timeout(waitMs));
@@ -339,6 +374,7 @@ export class TypedCluster implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
+    this.#supervised.clear();
     await this.#traffic.disposeAsync();
     for (const { child } of this.#services.values()) await killed(child);
     await removeLab(this.lab.plan.options.name, AbortSignal.timeout(waitMs));

@@ -1,0 +1,4 @@
+/** Every trouble at every role. */
+import { describeTroubles } from "../../system/troubles/suite.ts";
+
+describeTroubles(3, "soak");

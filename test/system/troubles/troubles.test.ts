@@ -1,0 +1,4 @@
+/** One row of each trouble. test/soak/troubles has all rows. */
+import { describeTroubles } from "./suite.ts";
+
+describeTroubles(1, "ci");
