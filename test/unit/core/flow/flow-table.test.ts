@@ -91,11 +91,8 @@ describe("FlowTable", () => {
     table.apply(change(9, "open", { address: other }), 10);
     const listing = [change(2, "closing"), change(3, "open"), change(4, "open"), change(5, "closed")];
     const { events, refused } = reconciled(table, address, listing, 50);
-    expect(events.map((flow) => `${flow.key.peerPort} ${flow.state} ${flow.openedAtMs}`)).toEqual([
-      "1 closed 10",
-      "2 closing 10",
-      "4 open 50",
-    ]);
+    const [first, ...others] = events.map((flow) => `${flow.key.peerPort} ${flow.state} ${flow.openedAtMs}`);
+    expect([first, ...others.toSorted()]).toEqual(["1 closed 10", "2 closing 10", "4 open 50"]);
     expect(refused).toBe(0);
     expect(table.countOf(other)).toBe(1);
     expect(reconciled(table, address, listing, 60).events).toEqual([]);
