@@ -129,12 +129,11 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
   const report = (): void => agent.report();
   const sources = { trackers, listings, observer, resets, datagrams, translatedResets };
   const devices = new DeviceReport(() => kernel.devices(), config, floating.agent);
-  const edgeParts = { instance: config.name, kernel, onProven: report, fail: surroundings.fail };
-  const edges: EdgeTasks = resources.use(new EdgeTasks({ ...edgeParts, clock: systemClock, log }));
   const listeners = resources.use(new Listeners());
   const tracking: Tracking = resources.use(trackingOf({ ...surroundings, ...sources, connections, listeners }));
   const pace = new Pace();
   const watching = serviceParts({ ...surroundings, ...sources, listeners }, report, resources);
+  const edges = resources.use(edgeTasksOf(surroundings, watching.keeper, report));
   const health: HostHealth = healthOf(surroundings, flowEvents, tracking, watching.keeper);
   const agent: Agent = new Agent({
     ...watching,
@@ -188,6 +187,15 @@ function clientHandlers({ agent, edges, pace, log }: Pick<Parts, "agent" | "pace
       pace.wake();
     },
   };
+}
+
+function edgeTasksOf(
+  { config, kernel, fail, log }: Surroundings,
+  keeper: ClaimKeeper,
+  onProven: () => void,
+): EdgeTasks {
+  const askForRival = keeper.askForRival.bind(keeper);
+  return new EdgeTasks({ instance: config.name, kernel, askForRival, onProven, fail, clock: systemClock, log });
 }
 
 function linkProbesOf({ kernel: { marks }, log }: Surroundings, resources: AsyncDisposableStack): LinkProbes {

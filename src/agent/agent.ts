@@ -247,7 +247,6 @@ export class Agent {
     const isDue = (every: number): boolean => this.#ticks % every < ticks;
     this.restore(isDue(repairTicks) || this.#unrestored !== undefined ? "everything" : "sysctls");
     if (this.#pending !== undefined && isDue(resumeRetryTicks)) this.#resumePending();
-    this.#followSilence();
     const state = this.state;
     if (isDue(healthTicks) && this.#parts.health.check(state ?? { fabric: [], addresses: [] })) this.report();
     if (this.#parts.devices.check()) this.report();
@@ -353,6 +352,8 @@ export class Agent {
     if (held === undefined || this.#state === undefined) return;
     const { announced, hasNews } = keeper.round(this.#state, ticks);
     const hasChanged = keeper.claims.effect !== this.#claimed && this.#applyAgain(held);
+    // An announcement draws the clients of a former holder here, so the kernel must first stop resetting them.
+    this.#followSilence();
     if (hasChanged || announced.length > 0) edges.announce(this.#state, announced);
     if (hasChanged || hasNews) this.report();
   }

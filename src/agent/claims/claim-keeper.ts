@@ -87,6 +87,17 @@ export class ClaimKeeper implements AsyncDisposable {
     return { announced: [...announced, ...byHand], hasNews };
   }
 
+  /**
+   * Asks the LAN for an address that a standby could have taken unnoticed. The result tells whether an answer has come.
+   * Undefined if there is no need to ask.
+   */
+  askForRival(address: IpAddress): (() => boolean) | undefined {
+    const claim = this.#claims.claimTo(address);
+    if (claim?.order === undefined || claim.report.rival !== undefined) return undefined;
+    this.#segments.ask(claim.place);
+    return () => this.#segments.hasNews(address);
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
     this.#segments[Symbol.dispose]();
     await this.#kept[Symbol.asyncDispose]();

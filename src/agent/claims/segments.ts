@@ -19,6 +19,8 @@ interface Listening {
   device: NetworkDevice;
   link: LinkHealth;
   seen: ReadonlyMap<IpAddress, readonly Sighting[]>;
+  /** What was read ahead of the next round. */
+  readonly early: Map<IpAddress, Sighting[]>;
   router?: LanAddress | undefined;
 }
 
@@ -29,6 +31,7 @@ export class Segments implements Disposable {
   /** By the index of the device. */
   readonly #listening = new Map<number, Listening>();
   readonly #ofAddress = new Map<IpAddress, Listening>();
+  #ownLinkAddresses: ReadonlySet<string> = new Set();
 
   constructor(devices: () => readonly NetworkDevice[]) {
     this.#devices = devices;
@@ -42,14 +45,21 @@ export class Segments implements Disposable {
       const device = segmentDevice(devices, address, hostAddress);
       if (device === undefined) continue;
       const known = this.#listening.get(device.index);
-      const listening = known ?? { sockets: new Map(), watch: new LinkWatch(), device, link: "down", seen: new Map() };
+      const listening = known ?? {
+        sockets: new Map(),
+        watch: new LinkWatch(),
+        device,
+        link: "down",
+        seen: new Map(),
+        early: new Map(),
+      };
       this.#listening.set(device.index, Object.assign(listening, { device }));
       this.#ofAddress.set(address, listening);
     }
     const used = new Set(this.#ofAddress.values());
-    const own = new Set(devices.map(({ linkAddress }) => linkAddress));
+    this.#ownLinkAddresses = new Set(devices.map(({ linkAddress }) => linkAddress));
     for (const [index, listening] of this.#listening) {
-      if (used.has(listening)) this.#receive(listening, own, isStandby);
+      if (used.has(listening)) this.#receive(listening, isStandby);
       else {
         for (const socket of listening.sockets.values()) socket[Symbol.dispose]();
         this.#listening.delete(index);
@@ -60,6 +70,14 @@ export class Segments implements Disposable {
   of(address: IpAddress): Segment {
     const { link = "down", device, seen } = this.#ofAddress.get(address) ?? {};
     return { link, linkAddress: device?.linkAddress ?? "", sightings: seen?.get(address) ?? [] };
+  }
+
+  /** Whether another machine has spoken for the address since the last round. The next round still gets that. */
+  hasNews(address: IpAddress): boolean {
+    const listening = this.#ofAddress.get(address);
+    if (listening === undefined) return false;
+    this.#readAhead(listening);
+    return listening.early.get(address)?.some(({ holds }) => holds) === true;
   }
 
   ask(question: Question): void {
@@ -75,10 +93,21 @@ export class Segments implements Disposable {
     this.#frames[Symbol.dispose]();
   }
 
-  #receive(listening: Listening, own: ReadonlySet<string>, isStandby: boolean): void {
-    const { sockets, watch, device, router } = listening;
-    const all = [...sockets.values()].flatMap((socket) => socket.receive()).filter(({ from }) => !own.has(from));
-    listening.seen = Map.groupBy(all, ({ address }) => address);
+  #readAhead({ sockets, early }: Listening): void {
+    for (const sighting of [...sockets.values()].flatMap((socket) => socket.receive())) {
+      if (this.#ownLinkAddresses.has(sighting.from)) continue;
+      const known = early.get(sighting.address) ?? [];
+      known.push(sighting);
+      early.set(sighting.address, known);
+    }
+  }
+
+  #receive(listening: Listening, isStandby: boolean): void {
+    const { early, watch, device, router } = listening;
+    this.#readAhead(listening);
+    const all = [...early.values()].flat();
+    listening.seen = new Map(early);
+    early.clear();
     const holders = new Set(all.filter(({ address }) => this.#ofAddress.has(address)).map(({ from }) => from));
     const isRouter = ({ address, from }: Sighting): boolean => address === router?.address && !holders.has(from);
     const heard = all.some(isRouter) ? "router" : all.length > 0 || router === undefined ? "others" : "nobody";

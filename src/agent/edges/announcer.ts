@@ -8,11 +8,13 @@ import type { NetworkDevice } from "../../host/kernel/devices/device.ts";
 import type { FrameSocket } from "../../host/kernel/sockets/frame-socket.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
+import type { ClaimKeeper } from "../claims/claim-keeper.ts";
 
 export interface AnnouncerParts {
   readonly socket: Pick<FrameSocket, "send">;
   readonly devices: () => readonly NetworkDevice[];
-  readonly clock: Pick<Clock, "monotonicMs">;
+  readonly askForRival: ClaimKeeper["askForRival"];
+  readonly clock: Pick<Clock, "monotonicMs" | "after">;
   readonly log: Logger;
 }
 
@@ -22,6 +24,8 @@ const firstPausesMs = [250, 500, 1_000, 2_000];
 const refreshMs = 10_000;
 /** A former holder that still has connections may return at any moment. */
 const followingMs = 1_000;
+/** Another kernel on the LAN answers within this time. */
+const answerMs = 5;
 
 interface Held {
   readonly hostAddress: IpAddress;
@@ -31,10 +35,11 @@ interface Held {
   dueMs: number;
 }
 
-export class Announcer {
+export class Announcer implements Disposable {
   readonly #parts: AnnouncerParts;
   #held: ReadonlyMap<IpAddress, Held> = new Map();
   #isConfirmed = false;
+  readonly #waits = new Set<Disposable>();
 
   constructor(parts: AnnouncerParts) {
     this.#parts = parts;
@@ -69,8 +74,24 @@ export class Announcer {
     for (const [address, held] of this.#held) {
       if (nowMs < held.dueMs || (held.sent > firstPausesMs.length && !this.#isConfirmed)) continue;
       held.dueMs = nowMs + (firstPausesMs[held.sent++] ?? held.laterPauseMs);
-      this.#send(address, held);
+      const hasRival = held.sent > 1 ? this.#parts.askForRival(address) : undefined;
+      if (hasRival === undefined) this.#send(address, held);
+      else this.#sendUnless(hasRival, address);
     }
+  }
+
+  [Symbol.dispose](): void {
+    for (const wait of this.#waits) wait[Symbol.dispose]();
+  }
+
+  /** A partition may just have ended. The announcement would then draw the other holder's clients here, to be reset. */
+  #sendUnless(hasRival: () => boolean, address: IpAddress): void {
+    const wait = this.#parts.clock.after(answerMs, () => {
+      this.#waits.delete(wait);
+      const held = this.#held.get(address);
+      if (held !== undefined && !hasRival()) this.#send(address, held);
+    });
+    this.#waits.add(wait);
   }
 
   #send(address: IpAddress, { hostAddress, sent }: Held): void {

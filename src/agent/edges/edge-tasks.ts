@@ -18,11 +18,11 @@ import { RawIpSocket } from "../../host/kernel/sockets/raw-socket.ts";
 import { Prover } from "../../host/proof/prover.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
-import { Announcer } from "./announcer.ts";
+import { Announcer, type AnnouncerParts } from "./announcer.ts";
 import { ArrivalProofs } from "./arrival-proofs.ts";
 import { newPaths } from "./new-paths.ts";
 
-export interface EdgeTasksParts {
+export interface EdgeTasksParts extends Pick<AnnouncerParts, "askForRival"> {
   readonly instance: string;
   readonly kernel: { readonly marks: MarkLayout; devices(): readonly NetworkDevice[] };
   readonly onProven: () => void;
@@ -43,11 +43,13 @@ export class EdgeTasks implements AsyncDisposable {
   #subscription: Promise<unknown> | undefined;
 
   constructor(parts: EdgeTasksParts) {
-    const { instance, kernel, clock, log } = parts;
+    const { instance, kernel, askForRival, clock, log } = parts;
     this.#parts = parts;
     const raw = this.#resources.use(new RawIpSocket());
     const socket = this.#resources.use(new FrameSocket());
-    this.#announcer = new Announcer({ socket, devices: () => kernel.devices(), clock, log });
+    this.#announcer = this.#resources.use(
+      new Announcer({ socket, devices: () => kernel.devices(), askForRival, clock, log }),
+    );
     this.#arrivals = this.#resources.use(
       new ArrivalProofs({ instance, socket, devices: () => kernel.devices(), clock, log }),
     );

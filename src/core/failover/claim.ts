@@ -62,12 +62,12 @@ const overlapTicks = 8;
 /** After this silence a holder's clients get resets. keepalived takes over after 2.6 to 3.6 s. */
 export const deadRounds = 11;
 /** A former holder that is heard again keeps its clients from getting resets for this time. */
-const quietTicks = 40;
+const contestedTicks = 40;
 /** A host that has given way waits this long for a leader to have its connections followed. */
 const waitingTicks = 240;
 /** After its cable is back, a host needs this time to be heard by the one that has taken its address. */
 const mutedTicks = 6;
-const noWaits = { muted: 0, pause: 0, overlap: 0, conflict: 0, veto: 0, quiet: 0, waiting: 0 };
+const noWaits = { muted: 0, pause: 0, overlap: 0, conflict: 0, veto: 0, quiet: 0, contested: 0, waiting: 0 };
 
 export class Claim {
   place: LanAddress;
@@ -104,7 +104,12 @@ export class Claim {
 
   /** Packets of unknown connections may belong to another host, so this one must not reset them. */
   get isQuiet(): boolean {
-    return !this.#holds || this.#left.quiet > 0;
+    return !this.#holds || this.#left.quiet > 0 || this.isContested;
+  }
+
+  /** Another host has turned up since this one got the address, and may have connections that have survived a partition. */
+  get isContested(): boolean {
+    return this.#left.contested > 0;
   }
 
   /** A segment from this host would make its client answer, and the new holder would reset that client. */
@@ -141,6 +146,7 @@ export class Claim {
     this.#hasAsked = false;
     this.#unanswered = 0;
     this.#left.waiting = 0;
+    this.#left.contested = 0;
   }
 
   veto(): void {
@@ -158,6 +164,9 @@ export class Claim {
     for (const wait of Object.keys(noWaits) as (keyof typeof noWaits)[])
       this.#left[wait] = Math.max(0, this.#left[wait] - facts.ticks);
     const [held, hadRival] = [this.#holds, this.#rival !== undefined];
+    // A machine that answers all the time and has no claim must not hold back resets forever.
+    if (held && facts.sightings.some(({ rank }) => rank !== undefined || !hadRival))
+      this.#left.contested = contestedTicks;
     this.#listen(facts);
     const hasWon = held && this.#defend(facts);
     if (!held) this.#await(facts);
@@ -204,7 +213,6 @@ export class Claim {
       this.#left.waiting = waitingTicks;
       return false;
     }
-    if (ranked.length > 0 && this.taken !== undefined) this.#left.quiet = quietTicks;
     return ranked.some(({ holds }) => holds);
   }
 

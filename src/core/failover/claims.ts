@@ -63,9 +63,10 @@ export class Claims {
   }
 
   get claimed(): LanFacts["claimed"] {
-    return Array.from(this.#claims, ([address, { taken, isFree }]) => ({
+    return Array.from(this.#claims, ([address, { taken, isFree, isContested }]) => ({
       address,
       isFree,
+      isContested,
       isTaken: taken !== undefined,
     }));
   }
@@ -143,7 +144,7 @@ export class Claims {
     if (claim?.holds === false) claim.taken = undefined;
   }
 
-  claimTo(address: IpAddress): Pick<Claim, "place" | "report"> | undefined {
+  claimTo(address: IpAddress): Pick<Claim, "place" | "report" | "order"> | undefined {
     return this.#claims.get(address);
   }
 

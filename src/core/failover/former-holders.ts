@@ -31,6 +31,8 @@ interface Claimed {
   readonly isTaken: boolean;
   /** No other machine answers for it. A holder that does is alive, even if its firewall drops echo requests. */
   readonly isFree: boolean;
+  /** Another host is heard on the LAN. That can precede its first echo reply. */
+  readonly isContested: boolean;
 }
 
 export interface LanFacts {
@@ -53,8 +55,10 @@ export class FormerHolders {
   applyTo(state: AgentState, facts: LanFacts): AgentState {
     this.#note(state, facts);
     if (this.#fates.size === 0) return state;
-    const addresses = state.addresses.map((entry) => this.#resetting(entry));
-    return { ...state, addresses, links: state.links.map((link) => this.#changed(link)) };
+    const contested = new Set(facts.claimed.flatMap(({ address, isContested }) => (isContested ? address : [])));
+    const addresses = state.addresses.map((entry) => (contested.has(entry.address) ? entry : this.#resetting(entry)));
+    const links = state.links.map((link) => this.#changed(link, contested.has(link.localPrivate)));
+    return { ...state, addresses, links };
   }
 
   #note({ links }: AgentState, { silences, claimed }: LanFacts): void {
@@ -81,11 +85,11 @@ export class FormerHolders {
     return entry.onHost?.announce && fates.length > 0 && fates.every((fate) => fate === "dead") ? resetting : entry;
   }
 
-  #changed(link: Link): Link {
+  #changed(link: Link, isContested: boolean): Link {
     const fate = link.ownerEnd ? undefined : this.#fates.get(link.localPrivate)?.get(link.peerPrivate);
     if (fate !== "dead" && fate !== "returned") return link;
     const udp = { ...(link.udp ?? defaultUdpPolicy), flows: "move", exceptPorts: [] } as const;
-    return { ...link, udp, ...(fate === "dead" && { ownerDead: true }) };
+    return { ...link, udp, ...(fate === "dead" && !isContested && { ownerDead: true }) };
   }
 }
 

@@ -14,7 +14,10 @@ function run(
   return steps.map(([unanswered, role]) => {
     const state = { addresses: [], links: role.startsWith("follows") ? [link] : [] } as unknown as AgentState;
     const silences = new Map([[host, { unanswered, forMs: (unanswered - 1) * 250 }]]);
-    const facts = { silences, claimed: [{ address, isFree: !role.endsWith("ARP"), isTaken: role === "has taken" }] };
+    const facts = {
+      silences,
+      claimed: [{ address, isFree: !role.endsWith("ARP"), isContested: false, isTaken: role === "has taken" }],
+    };
     const [result] = former.applyTo(state, facts).links;
     if (result?.ownerDead) expect(former.awaited).toEqual([host]);
     if (result === undefined || result.ownerDead) return "holder";
@@ -37,9 +40,22 @@ describe("the clients of a former LAN holder (W10)", () => {
     } as unknown as AgentState;
     const facts = {
       silences: new Map([[host, { unanswered: 7, forMs }]]),
-      claimed: [{ address, isFree: true, isTaken: true }],
+      claimed: [{ address, isFree: true, isContested: false, isTaken: true }],
     };
     expect(new FormerHolders().applyTo(state, facts).addresses[0]?.quiet).toBe(quiet);
+  });
+
+  it("get no resets once the former holder is heard on the LAN, also before its first echo reply (W11)", () => {
+    const former = new FormerHolders();
+    const entry = { address, quiet: true, onHost: { announce: "lan" } };
+    const state = { addresses: [entry], links: [link] } as unknown as AgentState;
+    const silences = new Map([[host, { unanswered: 40, forMs: 10_000 }]]);
+    const results = [false, true].map((isContested) => {
+      const claimed = [{ address, isFree: !isContested, isContested, isTaken: true }];
+      const { addresses, links } = former.applyTo(state, { silences, claimed });
+      return { quiet: addresses[0]?.quiet, ownerDead: links[0]?.ownerDead };
+    });
+    expect(results).toEqual([{ ownerDead: true }, { quiet: true }]);
   });
 
   it("lose nothing in a shorter outage", () => {
