@@ -5,15 +5,16 @@ import { type IpAddress, parseIpAddress } from "../../../src/core/flow/address.t
 import { tunnelKinds } from "../../../src/host/dataplane/floating/tunnel.ts";
 import { catalogue } from "../catalogue.ts";
 import { action, addGroup, type CommandText, type Host, removeAliases } from "../command.ts";
-import type { AddOptions } from "../floating/add.ts";
+import type { AddOptions } from "../floating/addition.ts";
 import { drainOptions } from "../floating/drain-options.ts";
 import type { FloatingOptions } from "../floating/host-config.ts";
-import { portOptions } from "../floating/port-options.ts";
+import type { InitOptions } from "../floating/init/init.ts";
+import { includeOption, type PortDefaults, portOptions } from "../floating/port-options.ts";
 import type { RemoveOptions } from "../floating/remove.ts";
 import type { WaitOptions } from "../floating/wait.ts";
 import { choice } from "../policy-options.ts";
 import { limitArgument } from "../shutdown/limit.ts";
-import { type ShutdownOption, withShutdownLimit } from "../shutdown/option.ts";
+import { withShutdownLimit } from "../shutdown/option.ts";
 import { registerHandover } from "./floating-drain.ts";
 
 export function registerFloating(program: Command, host: Host): void {
@@ -22,7 +23,7 @@ export function registerFloating(program: Command, host: Host): void {
     usage: "floating",
     summary: catalogue.floating.summary,
     examples: [
-      { command: "baton floating add 10.0.1.100 --peer 10.0.1.12", what: "once on each host" },
+      { command: "baton floating init", what: "once on each host" },
       { command: "baton floating", what: "list the addresses, their holders and the peers' health" },
       { command: "baton floating drain", what: "hand them to a peer, and wait for their connections" },
     ],
@@ -43,30 +44,7 @@ export function registerFloating(program: Command, host: Host): void {
     action(host, async (options: FloatingOptions) => (await import("../floating/list.ts")).list(shell, options)),
   );
 
-  withAddOptions(
-    command({
-      usage: "add",
-      summary: "add a floating address, or replace its peers, and start the agent",
-      examples: [
-        { command: "baton floating add 10.0.1.100 --peer 10.0.1.12", what: "10.0.1.12 is the other host" },
-        { command: "baton floating add --from keepalived --peer lb1,lb2", what: "all of keepalived's addresses" },
-      ],
-    }),
-  )
-    .argument("[address]", "the address that moves; with --from, only this one", floatingArgument)
-    .option(
-      "--drain-at-shutdown <duration>",
-      "drain before each shutdown, for at most this long, or off",
-      limitArgument,
-    )
-    .action(
-      action(host, async (address: IpAddress | undefined, options: AddOptions & ShutdownOption) =>
-        withShutdownLimit(shell, options, async () =>
-          (await import("../floating/add.ts")).add(shell, address, options),
-        ),
-      ),
-    );
-
+  registerSetUp(command, host);
   registerHandover(command, host);
   registerWaitAndHistory(command, host);
 
@@ -83,6 +61,43 @@ export function registerFloating(program: Command, host: Host): void {
         (await import("../floating/remove.ts")).remove(shell, address, options),
       ),
     );
+}
+
+function registerSetUp(command: (text: CommandText) => Command, host: Host): void {
+  const { shell } = host;
+  const init = command({
+    usage: "init",
+    summary: "set this host up to keep the connections of keepalived's addresses in a drain",
+    examples: [
+      { command: "baton floating init", what: "on each host, while your servers run" },
+      { command: "baton floating init --peer lb1,lb2", what: "if keepalived has no unicast_peer" },
+      { command: "baton floating init --include tcp/8080", what: "also keep this port" },
+    ],
+  })
+    .argument("[address]", "only this address; required without keepalived", floatingArgument)
+    .option("-y, --yes", "do not ask")
+    .addOption(includeOption());
+  withAddOptions(init, { ports: "those of safe programs", keep: "planned" }).action(
+    action(host, async (address: IpAddress | undefined, options: InitOptions) =>
+      withShutdownLimit(shell, options, async () =>
+        (await import("../floating/init/init.ts")).init(shell, address, options),
+      ),
+    ),
+  );
+
+  const add = command({
+    usage: "add",
+    summary: "add a floating address, or replace its peers, and start the agent",
+    examples: [
+      { command: "baton floating add 10.0.1.100 --peer 10.0.1.12", what: "10.0.1.12 is the other host" },
+      { command: "baton floating add --from keepalived --peer lb1,lb2", what: "all of keepalived's addresses" },
+    ],
+  }).argument("[address]", "the address that moves; with --from, only this one", floatingArgument);
+  withAddOptions(add, { ports: "all", keep: "all" }).action(
+    action(host, async (address: IpAddress | undefined, options: AddOptions) =>
+      withShutdownLimit(shell, options, async () => (await import("../floating/add.ts")).add(shell, address, options)),
+    ),
+  );
 }
 
 function registerWaitAndHistory(command: (text: CommandText) => Command, host: Host): void {
@@ -115,7 +130,7 @@ function registerWaitAndHistory(command: (text: CommandText) => Command, host: H
   );
 }
 
-function withAddOptions(command: Command): Command {
+function withAddOptions(command: Command, defaults: PortDefaults): Command {
   command
     .option("--peer <hosts>", "name or own address of each host that may hold it, separated by commas", peersArgument)
     .addOption(
@@ -142,8 +157,12 @@ function withAddOptions(command: Command): Command {
       "the address by which the peers know this host (default: by the route)",
       floatingArgument,
     );
-  for (const option of portOptions()) command.addOption(option);
-  return command;
+  for (const option of portOptions(defaults)) command.addOption(option);
+  return command.option(
+    "--drain-at-shutdown <duration>",
+    "drain before each shutdown, for at most this long, or off",
+    limitArgument,
+  );
 }
 
 function directoryOption(): Option {

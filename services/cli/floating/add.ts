@@ -1,157 +1,28 @@
 /** `baton floating add` */
-
-import { randomBytes } from "node:crypto";
-import { existsSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
-import { isDeepStrictEqual } from "node:util";
-import { formatDuration } from "../../../src/core/api/duration.ts";
-import { familyOf, type IpAddress } from "../../../src/core/flow/address.ts";
-import { AddressStateFiles } from "../../../src/floating/address-state.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { Census } from "../../../src/floating/census.ts";
-import { entryOf } from "../../../src/floating/draining.ts";
-import { type HostNetwork, pathToPeer, settingsOf } from "../../../src/floating/peer-paths.ts";
-import { readHostNetwork } from "../../../src/floating/peers.ts";
-import { searchDatabases } from "../../../src/host/databases/search.ts";
-import type { ChannelSettings, FloatingAddress, PeerPath } from "../../../src/host/dataplane/floating/layout.ts";
-import { tunnelTraffic } from "../../../src/host/dataplane/floating/tunnel.ts";
-import { isProxied } from "../../../src/kubernetes/kube-proxy.ts";
-import { type ExitCode, exitCodes } from "../exit-code.ts";
-import { CommandFailed } from "../failure.ts";
-import { hostFiles, prepareFiles } from "../setup/host-files.ts";
+import type { ExitCode } from "../exit-code.ts";
 import type { Shell } from "../shell.ts";
-import type { ShutdownLimit } from "../shutdown/limit.ts";
-import { apply, newDocument, validText, without } from "./edit.ts";
-import { agentFile, type FloatingOptions, type HostConfig, readFloating } from "./host-config.ts";
-import type { PortOptions } from "./port-options.ts";
-import { choosePorts, portArguments } from "./ports.ts";
-import { findWanted, type Wanted, type WantedOptions } from "./wanted.ts";
+import { type AddOptions, carryOut, planAddition } from "./addition.ts";
+import { readFloating } from "./host-config.ts";
+import { portArguments } from "./ports.ts";
 
-export type AddOptions = WantedOptions &
-  ChannelSettings &
-  PortOptions & { readonly dryRun?: true; readonly drainAtShutdown?: ShutdownLimit };
-
-const keyFileOf = ({ directory }: FloatingOptions): string => join(hostFiles(directory).configuration, "floating.key");
+const riskOfAllMoves = [
+  "baton follows every move: after a failover, old clients stay at a server that may be faulty or no longer the primary.",
+  "To keep connections only in a drain, add --keep planned, or use baton floating init.",
+];
 
 export async function add(shell: Shell, address: IpAddress | undefined, options: AddOptions): Promise<ExitCode> {
-  const { terminal } = shell;
   const config = await readFloating(options);
   using census = new Census();
-  const [host, known] = [readHostNetwork(census.routes), config ? [...config.floating, ...config.served] : []];
-  const wanted = await findWanted(address, options, { terminal, host, known });
-  const proxied = wanted.find((each) => isProxied(census.netfilter, host.devices, each.address));
-  if (proxied !== undefined)
-    throw new CommandFailed(
-      exitCodes.refused,
-      `kube-proxy serves ${proxied.address}, so its Service would break if the address floated`,
-      "install baton's Helm chart instead: see docs/kubernetes.md",
-    );
-  const databases = searchDatabases(census);
-  const choices = wanted.map((each) => choosePorts(entryFor(each, known, host, options), options, databases));
-  const [entries, notes] = [choices.map(({ entry }) => entry), [...new Set(choices.flatMap((each) => each.notes))]];
-  const text = await textWith(entries, config, options);
-  const all = [...(config?.floating ?? []).filter((each) => entryOf(each.address, entries) === undefined), ...entries];
-  // Another host may not find the same databases.
-  const isSame = wanted.every(({ isShared }) => isShared) && options.local === undefined && notes.length === 0;
-  const steps = entries.flatMap((entry) =>
-    entry.peers.flatMap((peer) => {
-      const way = pathToPeer(peer, all, host);
-      if (!way.ok) throw new CommandFailed(exitCodes.refused, way.error.found, way.error.next);
-      return stepsAtPeer(way.value, entry, settingsOf(peer, all), options, isSame);
-    }),
-  );
-  const dropped = entries
-    .flatMap((entry) => entryOf(entry.address, known)?.peers.filter((peer) => !entry.peers.includes(peer)) ?? [])
-    .map((peer) => `${peer} is no longer a peer. To keep it, list all peers with --peer.`);
-  const changed = entries.some((entry) => !isDeepStrictEqual(entry, entryOf(entry.address, config?.floating ?? [])));
-  const result = { floating: entries.map((entry) => ({ address: entry.address, peers: entry.peers })), changed };
-  if (options.json) for (const note of notes) terminal.note(note);
-  if (options.dryRun) {
-    const file = agentFile(options);
-    const outcome = changed
-      ? [`This dry run has not written ${file}:`, ...text.trimEnd().split("\n")]
-      : [`${file} has this already.`];
-    if (options.json) terminal.json({ ...result, file, dryRun: true });
-    else terminal.lines([...notes, ...outcome].map((line) => [line]));
-    return exitCodes.done;
-  }
-  prepareFiles(hostFiles(options.directory));
-  if (config !== undefined) for (const entry of entries) new AddressStateFiles(config).clearForced(entry.address);
-  const remarks = new Set([...notes, ...dropped, ...createKey(entries, keyFileOf(options)), ...steps]);
-  return await apply(shell, text, options, { ...(address && { added: address }), ...result }, [...remarks]);
-}
-
-/** Options that are not given keep their values. */
-function entryFor(
-  { address, peers, self }: Wanted,
-  known: readonly FloatingAddress[],
-  host: HostNetwork,
-  options: AddOptions,
-): FloatingAddress {
-  if (peers.includes(address))
-    throw new CommandFailed(
-      exitCodes.wrongUsage,
-      `${address} can't be both a floating address and a peer`,
-      "give --peer the other host's own address",
-    );
-  const { channel, local } = options;
-  const entry: FloatingAddress = {
-    address,
-    ...(channel === "wireguard" && { keyFile: keyFileOf(options) }),
-    ...entryOf(address, known),
-    peers,
-    ...(channel && { channel }),
-    ...(options.return && { return: options.return }),
-    ...(local && { local }),
-  };
-  // The peers build their tunnels to the address in the list, which may differ from the source of this host's route.
-  const ways = peers.map((peer) => pathToPeer(peer, [entry, ...known], host));
-  const needsLocal = ways.some((way) => way.ok && way.value.tunnel !== undefined && way.value.local !== self);
-  return needsLocal && self !== undefined && entry.local === undefined ? { ...entry, local: self } : entry;
-}
-
-function textWith(
-  entries: readonly FloatingAddress[],
-  config: HostConfig | undefined,
-  options: FloatingOptions,
-): Promise<string> {
-  const addresses = entries.map(({ address }) => address);
-  const document = config === undefined ? newDocument(options) : without(addresses, config, options);
-  if (!document.has("floating")) document.set("floating", document.createNode([]));
-  for (const entry of entries) document.addIn(["floating"], document.createNode(entry, { flow: true }));
-  return validText(document, options);
-}
-
-/** Writes the secret if an entry needs it and it is missing, and returns what to say about that. */
-function createKey(entries: readonly FloatingAddress[], keyFile: string): string[] {
-  if (!entries.some((entry) => entry.keyFile === keyFile) || existsSync(keyFile)) return [];
-  writeFileSync(keyFile, `${randomBytes(32).toString("base64")}\n`, { mode: 0o600 });
-  return [`Wrote the secret ${keyFile}. Copy it to each peer before you run the command there.`];
-}
-
-function stepsAtPeer(
-  { address: peer, local, tunnel }: PeerPath,
-  entry: FloatingAddress,
-  settings: ChannelSettings,
-  given: AddOptions,
-  isSame: boolean,
-): string[] {
-  const options = [
-    `--peer ${[local, ...entry.peers.filter((other) => other !== peer)].join(",")}`,
-    ...(settings.channel === undefined ? [] : [`--channel ${settings.channel}`]),
-    ...(settings.return === undefined ? [] : [`--return ${settings.return}`]),
-    ...(tunnel === undefined ? [] : [`--local ${peer}`]),
-    ...portArguments(entry, given),
-    ...(typeof given.drainAtShutdown === "number"
-      ? [`--drain-at-shutdown ${formatDuration(given.drainAtShutdown)}`]
-      : []),
-  ];
-  const open =
-    tunnel &&
-    `Packets reach ${peer} through a ${tunnel.kind} tunnel. Both firewalls must accept ${tunnelTraffic(tunnel, familyOf(peer))}.`;
-  return [
-    ...(open ? [open] : []),
-    isSame
-      ? `Run the same command on ${peer}, unless you have already.`
-      : `Run this on ${peer}, unless you have already: baton floating add ${entry.address} ${options.join(" ")}`,
-  ];
+  const addition = await planAddition({ terminal: shell.terminal, census, config }, address, options, {
+    name: "add",
+    portOptionsOf: () => options,
+    argumentsAtPeer: (entry) => portArguments(entry, options),
+  });
+  const followsAllByDefault = options.keep === undefined && addition.entries.some(({ keep }) => keep !== "planned");
+  const notes = followsAllByDefault ? [...addition.notes, ...riskOfAllMoves] : addition.notes;
+  return await carryOut(shell, { ...addition, notes }, options, {
+    json: address && !options.dryRun ? { added: address } : {},
+  });
 }

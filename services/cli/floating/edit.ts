@@ -8,7 +8,6 @@ import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { describeDrains } from "../../../src/floating/draining.ts";
 import { parseConfig } from "../../../src/runtime/config.ts";
 import { configText, readConfigDocument } from "../../../src/runtime/config-file.ts";
-import { replaceDurableFile } from "../../../src/runtime/durable-file.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import { hostFiles, restartAgent } from "../setup/host-files.ts";
@@ -16,17 +15,15 @@ import type { Shell } from "../shell.ts";
 import { agentFile, type FloatingOptions, type HostConfig, schemaOf } from "./host-config.ts";
 import { untilApplied } from "./running-agent.ts";
 
-/** Writes the configuration. Only an agent that does not follow the file is restarted, and its rules stay meanwhile. */
-export async function apply(
+/** Lets the agent use the file that was written. Only an agent that does not follow the file is restarted, and its rules stay meanwhile. */
+export async function activate(
   shell: Shell,
-  text: string,
   options: FloatingOptions,
   change: JsonObject,
   notes: readonly string[],
 ): Promise<ExitCode> {
   const { terminal } = shell;
   const file = agentFile(options);
-  replaceDurableFile(file, text);
   const applied = await untilApplied(shell, options);
   const drains = applied === undefined ? [] : describeDrains(applied.wanted, applied.served);
   const command =
@@ -39,7 +36,11 @@ export async function apply(
   return exitCodes.done;
 }
 
-export function newDocument({ directory }: FloatingOptions): Document {
+export function defaultStateDirectory({ directory }: FloatingOptions): string {
+  return join(hostFiles(directory).state, "agent");
+}
+
+export function newDocument(options: FloatingOptions): Document {
   const name = (hostname().split(".")[0] ?? "")
     .toLowerCase()
     .replace(/[^a-z0-9-]/g, "-")
@@ -47,7 +48,7 @@ export function newDocument({ directory }: FloatingOptions): Document {
     .slice(0, 63);
   return new Document({
     name: name || "host",
-    stateDirectory: join(hostFiles(directory).state, "agent"),
+    stateDirectory: defaultStateDirectory(options),
   });
 }
 

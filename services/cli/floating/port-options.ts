@@ -1,6 +1,6 @@
 /** The options of `baton floating add` that say which connections stay at the old host. */
 import { InvalidArgumentError, Option } from "commander";
-import { type PortRange, parsePortRange, portRangeForms } from "../../../src/core/flow/port-range.ts";
+import { allPorts, type PortRange, parsePortRange, portRangeForms } from "../../../src/core/flow/port-range.ts";
 import { choice } from "../policy-options.ts";
 
 export interface PortOptions {
@@ -10,13 +10,21 @@ export interface PortOptions {
   readonly keep?: "all" | "planned";
 }
 
-export const allPorts: PortRange = "1-65535";
+/** What the help names as a command's defaults. */
+export type PortDefaults = Readonly<Record<"ports" | "keep", string>>;
 
-export function portOptions(): Option[] {
+export function includeOption(): Option {
+  return new Option("--include <ports>", "also keep connections to these, like tcp/1883").argParser(
+    rangesArgument("all", [allPorts]),
+  );
+}
+
+export function portOptions(defaults: PortDefaults): Option[] {
   return [
-    new Option("--ports <ports>", "keep only connections to these, like 443,udp/5000-5100 (default: all)").argParser(
-      rangesArgument("all", [allPorts]),
-    ),
+    new Option(
+      "--ports <ports>",
+      `keep only connections to these, like 443,udp/5000-5100 (default: ${defaults.ports})`,
+    ).argParser(rangesArgument("all", [allPorts])),
     new Option("--except <ports>", "keep no connections to these, or none (default: the ports of databases)").argParser(
       rangesArgument("none", []),
     ),
@@ -24,7 +32,7 @@ export function portOptions(): Option[] {
       "client",
       "none",
     ]),
-    choice("--keep <moves>", "keep connections in every move (all, the default), or only in a drain (planned)", [
+    choice("--keep <moves>", `keep connections in all moves, or only in planned drains (default: ${defaults.keep})`, [
       "all",
       "planned",
     ]),

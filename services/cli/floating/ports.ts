@@ -1,9 +1,9 @@
 /** What `--ports`, `--except`, `--affinity` and `--keep` of `baton floating add` make of an entry. */
-import type { PortRange } from "../../../src/core/flow/port-range.ts";
+import { allPorts, type PortRange } from "../../../src/core/flow/port-range.ts";
 import { databaseWarnings } from "../../../src/floating/databases.ts";
 import type { DatabaseSearch } from "../../../src/host/databases/search.ts";
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
-import { allPorts, type PortOptions } from "./port-options.ts";
+import type { PortOptions } from "./port-options.ts";
 
 export interface PortChoice {
   readonly entry: FloatingAddress;
@@ -15,7 +15,9 @@ export interface PortChoice {
 export function choosePorts(earlier: FloatingAddress, given: PortOptions, search: DatabaseSearch): PortChoice {
   const { ports: oldPorts = [allPorts], except: oldExcept = [], affinity: oldAffinity, keep, ...rest } = earlier;
   const isNamed = (range: PortRange) => given.ports?.some((named) => range === named || range.endsWith(`/${named}`));
-  const { ports = oldPorts, except = oldExcept.filter((range) => !isNamed(range)), affinity = oldAffinity } = given;
+  // `baton floating init` leaves all ports out if it finds no safe one. A new list of ports ends that.
+  const stays = (range: PortRange) => !isNamed(range) && !(range === allPorts && given.ports !== undefined);
+  const { ports = oldPorts, except = oldExcept.filter(stays), affinity = oldAffinity } = given;
   const databases = databaseWarnings(search, [{ ...rest, ports, except }]);
   const leftOut = [...except, ...databases.map(({ port }): PortRange => `tcp/${port}`)];
   return {
@@ -40,6 +42,15 @@ export function portArguments({ ports, except, affinity, keep }: FloatingAddress
     ...(except || given.except ? [`--except ${except?.join(",") ?? "none"}`] : []),
     ...(affinity || given.affinity ? [`--affinity ${affinity ?? "none"}`] : []),
     ...(keep || given.keep ? [`--keep ${keep ?? "all"}`] : []),
+  ];
+}
+
+export function givenPortArguments({ ports, except, affinity, keep }: PortOptions): string[] {
+  return [
+    ...(ports ? [`--ports ${portsText(ports)}`] : []),
+    ...(except ? [`--except ${except.join(",") || "none"}`] : []),
+    ...(affinity ? [`--affinity ${affinity}`] : []),
+    ...(keep ? [`--keep ${keep}`] : []),
   ];
 }
 

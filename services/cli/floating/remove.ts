@@ -12,14 +12,16 @@ import { type PeerView, surveyPeers } from "../../../src/floating/survey.ts";
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
 import type { PeerSet } from "../../../src/host/dataplane/floating/sets.ts";
 import { claimHost } from "../../../src/host/kernel/host-claim.ts";
+import { replaceDurableFile } from "../../../src/runtime/durable-file.ts";
 import { prepareStateDirectory } from "../../../src/runtime/state-file.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import { hostFiles, stopAgent } from "../setup/host-files.ts";
 import type { Shell } from "../shell.ts";
 import { setShutdownLimit } from "../shutdown/units.ts";
-import { apply, validText, without } from "./edit.ts";
+import { activate, validText, without } from "./edit.ts";
 import { agentFile, type FloatingOptions, readFloating, requireFloating } from "./host-config.ts";
+import { forgetProposal } from "./init/proposals.ts";
 
 export interface RemoveOptions extends FloatingOptions {
   readonly force?: true;
@@ -46,7 +48,9 @@ export async function remove(shell: Shell, address: IpAddress, options: RemoveOp
   if (agentStays) {
     const text = await validText(without([address], config, options), options);
     if (options.force) state.force(address);
-    return apply(shell, text, options, { removed: address }, [`Removed ${address}.`]);
+    replaceDurableFile(agentFile(options), text);
+    forgetProposal(options, address);
+    return activate(shell, options, { removed: address }, [`Removed ${address}.`]);
   }
   if (options.directory === undefined) setShutdownLimit("off");
   stopAgent(hostFiles(options.directory));
@@ -54,6 +58,7 @@ export async function remove(shell: Shell, address: IpAddress, options: RemoveOp
   prepareStateDirectory(config.stateDirectory);
   removeFloating(config, (message) => shell.terminal.note(message));
   state.remove();
+  forgetProposal(options, address);
   rmSync(agentFile(options), { force: true });
   if (options.json) shell.terminal.json({ removed: address, agent: "stopped" });
   else

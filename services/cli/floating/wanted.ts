@@ -87,7 +87,7 @@ function readVirtualAddresses(options: WantedOptions, { terminal }: Context): re
   if (sources.length === 0)
     throw wrongUsage(
       `keepalived does not run here, and ${usualFile} does not exist`,
-      "name its configuration with --file",
+      "name its configuration with --file; if another program moves the address, name the address and --peer",
     );
   const { addresses, faults, warnings } = readKeepalived(sources);
   for (const { place, text } of warnings) terminal.note(`warning: ${place}: ${text}`);
@@ -97,7 +97,7 @@ function readVirtualAddresses(options: WantedOptions, { terminal }: Context): re
         .slice(0, faultsShownMax)
         .map(({ place, text }) => `${place}: ${text}`)
         .join("\n"),
-      "correct that, or add each address without --from",
+      "correct that, or add each address without --from:  baton floating add ADDRESS --peer PEER",
     );
   if (addresses.length > 0) return addresses;
   throw wrongUsage(

@@ -5,6 +5,8 @@ import { parsePort, partsOfPort } from "./port.ts";
 /** "tcp/443" or "udp/5000-5100". Without a protocol it means TCP and UDP. */
 export type PortRange = `${`${Protocol}/` | ""}${number}${`-${number}` | ""}`;
 
+export const allPorts: PortRange = "1-65535";
+
 export const portRangeForms = "a port from 1 to 65535 or a range, like 443, tcp/443 or udp/5000-5100";
 
 /** Includes both ends. */

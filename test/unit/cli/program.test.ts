@@ -83,6 +83,7 @@ describe("the command tree", () => {
       "baton edges run",
       "baton rehearse",
       "baton floating list",
+      "baton floating init",
       "baton floating add",
       "baton floating drain",
       "baton floating resume",

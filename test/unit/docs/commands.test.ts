@@ -40,7 +40,8 @@ const sharedTables: Readonly<Record<string, readonly string[]>> = {
 
 function tablesOf(usage: string): string[] {
   const shared = Object.entries(sharedTables).filter(([, names]) => names.includes(usage.split(" ")[1] ?? ""));
-  return [`\`${usage}\``, ...shared.map(([heading]) => heading)];
+  const inherited = usage === "baton floating init [address]" ? ["`baton floating add [address]`"] : [];
+  return [`\`${usage}\``, ...inherited, ...shared.map(([heading]) => heading)];
 }
 
 describe("docs/commands.md", () => {

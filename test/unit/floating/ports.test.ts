@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
-import { allPorts, type PortOptions } from "../../../services/cli/floating/port-options.ts";
+import type { PortOptions } from "../../../services/cli/floating/port-options.ts";
 import { choosePorts, portArguments } from "../../../services/cli/floating/ports.ts";
-import { parsePortRange } from "../../../src/core/flow/port-range.ts";
+import { allPorts, parsePortRange } from "../../../src/core/flow/port-range.ts";
 import { floatingFields } from "../../../src/floating/config.ts";
 import { kindOf } from "../../../src/host/databases/kinds.ts";
 import type { DatabaseSearch } from "../../../src/host/databases/search.ts";

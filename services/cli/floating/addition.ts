@@ -1,0 +1,223 @@
+/** Adds addresses to the configuration, for `baton floating add` and `baton floating init`. */
+
+import { randomBytes } from "node:crypto";
+import { existsSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { isDeepStrictEqual } from "node:util";
+import { formatDuration } from "../../../src/core/api/duration.ts";
+import type { JsonObject } from "../../../src/core/api/json.ts";
+import { familyOf, type IpAddress } from "../../../src/core/flow/address.ts";
+import { AddressStateFiles } from "../../../src/floating/address-state.ts";
+import type { Census } from "../../../src/floating/census.ts";
+import { entryOf } from "../../../src/floating/draining.ts";
+import { type HostNetwork, pathToPeer, settingsOf } from "../../../src/floating/peer-paths.ts";
+import { readHostNetwork } from "../../../src/floating/peers.ts";
+import { searchDatabases } from "../../../src/host/databases/search.ts";
+import type { ChannelSettings, FloatingAddress, PeerPath } from "../../../src/host/dataplane/floating/layout.ts";
+import { tunnelTraffic } from "../../../src/host/dataplane/floating/tunnel.ts";
+import { isProxied } from "../../../src/kubernetes/kube-proxy.ts";
+import { replaceDurableFile } from "../../../src/runtime/durable-file.ts";
+import { type ExitCode, exitCodes } from "../exit-code.ts";
+import { CommandFailed } from "../failure.ts";
+import { hostFiles, prepareFiles } from "../setup/host-files.ts";
+import type { Shell } from "../shell.ts";
+import type { ShutdownLimit } from "../shutdown/limit.ts";
+import type { Terminal } from "../terminal.ts";
+import { activate, newDocument, validText, without } from "./edit.ts";
+import { agentFile, type FloatingOptions, type HostConfig } from "./host-config.ts";
+import type { PortOptions } from "./port-options.ts";
+import { choosePorts } from "./ports.ts";
+import { findWanted, type Wanted, type WantedOptions } from "./wanted.ts";
+
+export type AddOptions = WantedOptions &
+  ChannelSettings &
+  PortOptions & { readonly dryRun?: true; readonly drainAtShutdown?: ShutdownLimit };
+
+const keyFileOf = ({ directory }: FloatingOptions): string => join(hostFiles(directory).configuration, "floating.key");
+
+/** What differs between the two commands. */
+interface SetUpCommand {
+  readonly name: "add" | "init";
+  /** @param entry has its earlier ports */
+  portOptionsOf(entry: FloatingAddress): PortOptions;
+  /** The options about ports that the operator should give at a peer. */
+  argumentsAtPeer(entry: FloatingAddress): string[];
+}
+
+interface Context {
+  readonly terminal: Terminal;
+  readonly census: Census;
+  readonly config: HostConfig | undefined;
+}
+
+export interface Addition {
+  /** As it was before. */
+  readonly config: HostConfig | undefined;
+  readonly entries: readonly FloatingAddress[];
+  /** `entries`, with the host's other addresses. */
+  readonly floating: readonly FloatingAddress[];
+  /** The new configuration file. */
+  readonly text: string;
+  readonly changed: boolean;
+  /** A dry run prints these too. */
+  readonly notes: readonly string[];
+  readonly nextSteps: readonly string[];
+}
+
+/** Changes nothing. @throws CommandFailed */
+export async function planAddition(
+  { terminal, census, config }: Context,
+  address: IpAddress | undefined,
+  options: AddOptions,
+  command: SetUpCommand,
+): Promise<Addition> {
+  const host = readHostNetwork(census.routes);
+  const known = config ? [...config.floating, ...config.served] : [];
+  const wanted = await findWanted(address, options, { terminal, host, known });
+  const proxied = wanted.find((each) => isProxied(census.netfilter, host.devices, each.address));
+  if (proxied !== undefined)
+    throw new CommandFailed(
+      exitCodes.refused,
+      `kube-proxy serves ${proxied.address}, so its Service would break if the address floated`,
+      "install baton's Helm chart instead: see docs/kubernetes.md",
+    );
+  const databases = searchDatabases(census);
+  const choices = wanted
+    .map((each) => entryFor(each, known, host, options))
+    .map((entry) => choosePorts(entry, command.portOptionsOf(entry), databases));
+  const entries = choices.map(({ entry }) => entry);
+  const notes = [...new Set(choices.flatMap((each) => each.notes))];
+  const text = await textWith(entries, config, options);
+  const all = [...(config?.floating ?? []).filter((each) => entryOf(each.address, entries) === undefined), ...entries];
+  // Another host may not find the same databases.
+  const isSame = wanted.every(({ isShared }) => isShared) && options.local === undefined && notes.length === 0;
+  const steps = entries.flatMap((entry) =>
+    entry.peers.flatMap((peer) => {
+      const way = pathToPeer(peer, all, host);
+      if (!way.ok) throw new CommandFailed(exitCodes.refused, way.error.found, way.error.next);
+      return stepsAtPeer(way.value, entry, settingsOf(peer, all), options, { ...command, isSame });
+    }),
+  );
+  const dropped = entries
+    .flatMap((entry) => entryOf(entry.address, known)?.peers.filter((peer) => !entry.peers.includes(peer)) ?? [])
+    .map((peer) => `${peer} is no longer a peer. To keep it, list all peers with --peer.`);
+  const changed = entries.some((entry) => !isDeepStrictEqual(entry, entryOf(entry.address, config?.floating ?? [])));
+  return { config, entries, floating: all, text, changed, notes, nextSteps: [...dropped, ...steps] };
+}
+
+interface Extras {
+  /** Further fields of the command's JSON. */
+  readonly json: JsonObject;
+  /** The last lines of its text. */
+  readonly remarks?: readonly string[];
+  readonly onWritten?: () => void;
+}
+
+/** Writes the configuration and starts the agent. In a dry run it prints the configuration instead. */
+export async function carryOut(
+  shell: Shell,
+  addition: Addition,
+  options: AddOptions,
+  extras: Extras,
+): Promise<ExitCode> {
+  const { terminal } = shell;
+  const { config, entries, text, changed, notes, nextSteps } = addition;
+  const result = { ...extras.json, floating: entries.map(({ address, peers }) => ({ address, peers })), changed };
+  if (options.json) for (const note of notes) terminal.note(note);
+  if (options.dryRun) {
+    const file = agentFile(options);
+    const outcome = changed
+      ? [`This dry run has not written ${file}:`, ...text.trimEnd().split("\n")]
+      : [`${file} has this already.`];
+    if (options.json) terminal.json({ ...result, file, dryRun: true });
+    else terminal.lines([...notes, ...outcome].map((line) => [line]));
+    return exitCodes.done;
+  }
+  prepareFiles(hostFiles(options.directory));
+  if (config !== undefined) for (const entry of entries) new AddressStateFiles(config).clearForced(entry.address);
+  const remarks = new Set([
+    ...notes,
+    ...createKey(entries, keyFileOf(options)),
+    ...nextSteps,
+    ...(extras.remarks ?? []),
+  ]);
+  replaceDurableFile(agentFile(options), text);
+  extras.onWritten?.();
+  return await activate(shell, options, result, [...remarks]);
+}
+
+/** Options that are not given keep their values. */
+function entryFor(
+  { address, peers, self }: Wanted,
+  known: readonly FloatingAddress[],
+  host: HostNetwork,
+  options: AddOptions,
+): FloatingAddress {
+  if (peers.includes(address))
+    throw new CommandFailed(
+      exitCodes.wrongUsage,
+      `${address} can't be both a floating address and a peer`,
+      "give --peer the other host's own address",
+    );
+  const { channel, local } = options;
+  const entry: FloatingAddress = {
+    address,
+    ...(channel === "wireguard" && { keyFile: keyFileOf(options) }),
+    ...entryOf(address, known),
+    peers,
+    ...(channel && { channel }),
+    ...(options.return && { return: options.return }),
+    ...(local && { local }),
+  };
+  // The peers build their tunnels to the address in the list, which may differ from the source of this host's route.
+  const ways = peers.map((peer) => pathToPeer(peer, [entry, ...known], host));
+  const needsLocal = ways.some((way) => way.ok && way.value.tunnel !== undefined && way.value.local !== self);
+  return needsLocal && self !== undefined && entry.local === undefined ? { ...entry, local: self } : entry;
+}
+
+function textWith(
+  entries: readonly FloatingAddress[],
+  config: HostConfig | undefined,
+  options: FloatingOptions,
+): Promise<string> {
+  const addresses = entries.map(({ address }) => address);
+  const document = config === undefined ? newDocument(options) : without(addresses, config, options);
+  if (!document.has("floating")) document.set("floating", document.createNode([]));
+  for (const entry of entries) document.addIn(["floating"], document.createNode(entry, { flow: true }));
+  return validText(document, options);
+}
+
+/** Writes the secret if an entry needs it and it is missing, and returns what to say about that. */
+function createKey(entries: readonly FloatingAddress[], keyFile: string): string[] {
+  if (!entries.some((entry) => entry.keyFile === keyFile) || existsSync(keyFile)) return [];
+  writeFileSync(keyFile, `${randomBytes(32).toString("base64")}\n`, { mode: 0o600 });
+  return [`Wrote the secret ${keyFile}. Copy it to each peer before you run the command there.`];
+}
+
+function stepsAtPeer(
+  { address: peer, local, tunnel }: PeerPath,
+  entry: FloatingAddress,
+  settings: ChannelSettings,
+  given: AddOptions,
+  { name, argumentsAtPeer, isSame }: SetUpCommand & { readonly isSame: boolean },
+): string[] {
+  const options = [
+    `--peer ${[local, ...entry.peers.filter((other) => other !== peer)].join(",")}`,
+    ...(settings.channel === undefined ? [] : [`--channel ${settings.channel}`]),
+    ...(settings.return === undefined ? [] : [`--return ${settings.return}`]),
+    ...(tunnel === undefined ? [] : [`--local ${peer}`]),
+    ...argumentsAtPeer(entry),
+    ...(typeof given.drainAtShutdown === "number"
+      ? [`--drain-at-shutdown ${formatDuration(given.drainAtShutdown)}`]
+      : []),
+  ];
+  const open =
+    tunnel &&
+    `Packets reach ${peer} through a ${tunnel.kind} tunnel. Both firewalls must accept ${tunnelTraffic(tunnel, familyOf(peer))}.`;
+  return [
+    ...(open ? [open] : []),
+    isSame
+      ? `Run the same command on ${peer}, unless you have already.`
+      : `Run this on ${peer}, unless you have already: baton floating ${name} ${entry.address} ${options.join(" ")}`,
+  ];
+}

@@ -1,0 +1,53 @@
+/** What `baton floating init` makes of an entry. */
+import { allPorts, type PortRange } from "../../../../src/core/flow/port-range.ts";
+import { overlaps, type PortUse, updatePortList, withoutPorts } from "../../../../src/floating/ports/port-list.ts";
+import type { FloatingAddress } from "../../../../src/host/dataplane/floating/layout.ts";
+import type { PortOptions } from "../port-options.ts";
+import type { Proposal } from "./proposals.ts";
+
+export interface InitPortOptions extends PortOptions {
+  readonly include?: readonly PortRange[];
+}
+
+export interface InitChoice {
+  /** With these, `baton floating add` would write the entry. */
+  readonly options: PortOptions;
+  readonly proposal: Proposal;
+}
+
+/** @param last undefined if the command has not set this address up yet */
+export function chooseOptions(
+  earlier: FloatingAddress,
+  last: Proposal | undefined,
+  uses: readonly PortUse[],
+  given: InitPortOptions,
+): InitChoice {
+  const { ports, proposal } = chooseList(earlier, last, uses, given);
+  const named = [...(given.ports ?? []), ...(given.include ?? [])].filter((range) => range !== allPorts);
+  const except =
+    given.except ??
+    (earlier.except ?? [])
+      .filter((range) => range !== allPorts)
+      .flatMap((range) => (overlaps(range, named) ? withoutPorts([range], named) : range));
+  // A configuration can't have an empty list of ports.
+  const lists: PortOptions =
+    ports.length > 0 ? { ports, except } : { ports: [allPorts], except: [...except, allPorts] };
+  const keep = given.keep ?? earlier.keep ?? (last === undefined ? "planned" : "all");
+  return { options: { ...given, ...lists, keep }, proposal };
+}
+
+function chooseList(
+  earlier: FloatingAddress,
+  last: Proposal | undefined,
+  uses: readonly PortUse[],
+  { ports: given, include = [] }: InitPortOptions,
+): { readonly ports: readonly PortRange[]; readonly proposal: Proposal } {
+  const hasNoList = earlier.ports === undefined && (last === undefined || earlier.except?.includes(allPorts));
+  const listed = given ?? (hasNoList ? [] : (earlier.ports ?? [allPorts]));
+  const ports = [...new Set([...listed, ...include])];
+  if (given !== undefined || last === "fixed" || (last === undefined && !hasNoList))
+    return { ports, proposal: "fixed" };
+  const proposed = (last ?? []).filter((range) => !include.includes(range));
+  const updated = updatePortList({ ports, proposed }, uses);
+  return { ports: updated.ports, proposal: updated.proposed };
+}

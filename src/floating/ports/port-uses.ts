@@ -1,0 +1,89 @@
+/** Finds out which program uses each port of an address on this host, and whether keeping its connections is safe. */
+import { familyOf, type IpAddress } from "../../core/flow/address.ts";
+import { formatInterval, type PortRange } from "../../core/flow/port-range.ts";
+import { readListenerPrograms } from "../../host/connections/listener-programs.ts";
+import {
+  everyPort,
+  type HostListener,
+  type HostSockets,
+  isHousekeepingPort,
+  listensAt,
+  listListeners,
+  readEphemeralPorts,
+} from "../../host/connections/listeners.ts";
+import { kindOf } from "../../host/databases/kinds.ts";
+import { commandLineOf, listProcesses } from "../../host/kernel/processes.ts";
+import { readSysctl } from "../../host/kernel/sysctl.ts";
+import type { PortUse } from "./port-list.ts";
+import { type Judgement, judgeProgram } from "./programs.ts";
+
+type Judged = HostListener & Judgement & { readonly program: string };
+
+/** Linux's default. Servers listen below it. */
+const firstEphemeralPort = 32_768;
+
+/** Reads the host once. The result lists each port once, sorted by number. @throws KernelError */
+export function readPortUses(sockets: HostSockets): (address: IpAddress) => PortUse[] {
+  const listeners = judgeListeners(sockets).sort((left, right) => left.port - right.port);
+  const isEphemeral = readEphemeralPorts();
+  return (address) => {
+    const own = listeners.filter((each) => listensAt(each, address));
+    // Proxies and DNS servers send their own queries from such sockets. QUIC has a TCP listener with the same number.
+    const isClientSocket = (each: Judged): boolean =>
+      each.isSafe &&
+      each.via === "socket" &&
+      each.address !== address &&
+      isEphemeral(each.protocol, each.port) &&
+      !own.some(({ protocol, port }) => protocol === "tcp" && port === each.port);
+    const servers = own.filter((each) => !isClientSocket(each));
+    const uses = Array.from(Map.groupBy(servers, rangeOf), ([port, sharing]) => useOf(port, sharing));
+    return familyOf(address) === 6 && uses.some(({ isSafe }) => isSafe) ? [...uses, outgoingUse()] : uses;
+  };
+}
+
+/** The ports that the kernel gives to outgoing TCP connections. */
+export function readOutgoingPorts(): { readonly range: PortRange; readonly mayHaveServers: boolean } {
+  const numbers = readSysctl("net/ipv4/ip_local_port_range")?.split(/\s+/).map(Number) ?? [];
+  const [from = firstEphemeralPort, to = 60_999] = numbers;
+  return { range: `tcp/${formatInterval({ from, to })}`, mayHaveServers: from < firstEphemeralPort };
+}
+
+/** Linux prefers the newest IPv6 address as a source, so a proxy usually connects to its servers from the floating one. */
+function outgoingUse(): PortUse {
+  const { range, mayHaveServers } = readOutgoingPorts();
+  const use = { port: range, program: "any", isOutgoing: true };
+  if (mayHaveServers) return { ...use, isSafe: false, reason: "outgoing connections, but servers may listen there" };
+  return { ...use, isSafe: true, reason: "outgoing connections" };
+}
+
+function judgeListeners(sockets: HostSockets): Judged[] {
+  const processOf = readListenerPrograms();
+  // A pooler may reach its database by a Unix socket or in a container, so every process counts.
+  const databases = listProcesses().flatMap(
+    ({ pid, program }) => kindOf(program, () => commandLineOf(pid))?.name ?? [],
+  );
+  return listListeners(sockets).map((listener) => {
+    const program = listener.via === "ipvs" ? "IPVS" : processOf(listener)?.program;
+    const otherwise = listener.via === "dnat" ? `NAT to ${listener.target}` : "unknown";
+    // A process chooses its own name, and the name goes to a terminal.
+    const shown = program?.replace(/\p{Cc}/gu, "?") ?? otherwise;
+    return { ...listener, ...judgeProgram(program, listener, databases), program: shown };
+  });
+}
+
+function rangeOf({ protocol, port }: HostListener): PortRange {
+  return `${protocol}/${port === everyPort ? "1-65535" : port}`;
+}
+
+/** A port is safe only if all its listeners are. */
+function useOf(port: PortRange, listeners: readonly Judged[]): PortUse {
+  const unsafe = listeners.filter(({ isSafe }) => !isSafe);
+  const joined = (texts: readonly string[]): string => [...new Set(texts)].join(", ");
+  return {
+    port,
+    program: joined(listeners.map(({ program }) => program)),
+    isSafe: unsafe.length === 0,
+    reason: joined((unsafe.length > 0 ? unsafe : listeners).map(({ reason }) => reason)),
+    isHousekeeping: listeners.every((each) => isHousekeepingPort(each.protocol, each.port)),
+  };
+}
