@@ -1,5 +1,5 @@
 /** The bus on NATS and JetStream. Connects in the background, retries without limit, and drains on disposal. */
-import { type ConnectionOptions, Events, type NatsConnection, type Subscription } from "nats";
+import { Events, type NatsConnection, type Subscription } from "nats";
 import { abortable } from "../../runtime/abortable.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { FlowProof } from "../authority/flow-proof.ts";
@@ -18,9 +18,9 @@ import {
 import { raiseConsumerLimit } from "./consumer-limit.ts";
 import { credentialsOf, tlsOf } from "./nats-credentials.ts";
 import { apiCode, apiCodes, connectFault, plainServers, streamMissing, translated } from "./nats-fault.ts";
+import { liveOptions } from "./nats-internals.ts";
 import { batchesOf, isFlowSubject, publishMessage, subscribeInOrder } from "./nats-messages.ts";
 import { NatsRefusals } from "./nats-refusals.ts";
-import "./nats-requests.ts";
 import {
   createStream,
   deleteStream,
@@ -98,7 +98,7 @@ export class NatsBus implements Bus {
 
   /** The server keeps a connection that began without TLS. The client reads its options again when it reconnects. */
   #useTlsWhenRequired(connection: NatsConnection, identity: Identity): void {
-    const { options } = connection as NatsConnection & { readonly options: ConnectionOptions };
+    const options = liveOptions(connection);
     const update = (): void => {
       if (identity.trust.plainAccepted || options.tls?.ca !== undefined) return;
       Object.assign(options, tlsOf(identity));

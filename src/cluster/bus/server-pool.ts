@@ -1,41 +1,19 @@
 /**
  * Connects the NATS client to the best server that is known now: configured, learnt from the coordinators, or named by
- * another server. Version 2.29 of the client can't be given other servers once it runs, so this module replaces its choice.
+ * another server.
  */
 import { networkInterfaces } from "node:os";
-import { type ConnectionOptions, connect, type NatsConnection } from "nats";
+import type { ConnectionOptions, NatsConnection } from "nats";
 import { isLoopback, natsEndpoint, parseEndpoint } from "../../runtime/endpoint.ts";
 import type { Identity } from "../authority/identity.ts";
 import { type KnownEndpoints, knownEndpoints } from "../rpc/known-endpoints.ts";
-import "./nats-attempts.ts";
+import { connectToNats, gossipedServers, pingTimer, selectServers } from "./nats-internals.ts";
 import { ServerChoice } from "./server-choice.ts";
 
 /** With other servers to go to, a silent one is left after three times this. */
 const pingAmongSeveralMs = 1_500;
 /** The client's own defaults. */
 const clientDefaults = { timeout: 20_000, pingInterval: 120_000 };
-
-interface PooledServer {
-  readonly src: string;
-  /** Another server has named it. */
-  readonly gossiped: boolean;
-  tlsName: string;
-}
-
-/** The parts of the client that are not public. test/system/basic/nats-servers.test.ts fails if they change. */
-interface ClientInternals {
-  readonly options: ConnectionOptions;
-  readonly protocol: {
-    disconnected(error: unknown): Promise<void>;
-    readonly heartbeats: { interval: number; start(): void };
-    readonly servers: {
-      servers: PooledServer[];
-      currentServer: PooledServer;
-      addServer(server: string): void;
-      selectServer(): PooledServer | undefined;
-    };
-  };
-}
 
 export class ServerPool {
   readonly #written: readonly string[];
@@ -67,7 +45,7 @@ export class ServerPool {
     for (let left = this.servers.length; ; left--) {
       const { server, timeoutMs } = this.#choice.next(this.#ranked([]), performance.now());
       try {
-        const connection = await connect({ ...options, servers: server, timeout: timeoutMs });
+        const connection = await connectToNats({ ...options, servers: server, timeout: timeoutMs });
         this.#steer(connection, this.#choice, options.pingInterval ?? clientDefaults.pingInterval);
         return connection;
       } catch (error) {
@@ -77,32 +55,18 @@ export class ServerPool {
   }
 
   #steer(connection: NatsConnection, choice: ServerChoice, pingMs: number): void {
-    const { options, protocol } = connection as unknown as ClientInternals;
-    const { servers: pool, heartbeats } = protocol;
-    const named = (): string[] => pool.servers.filter(({ gossiped }) => gossiped).map(({ src }) => src);
+    const ranked = (): readonly string[] => this.#ranked(gossipedServers(connection));
+    const heartbeats = pingTimer(connection);
     const pace = (): void => {
-      heartbeats.interval = this.#ranked(named()).length > 1 ? Math.min(pingMs, pingAmongSeveralMs) : pingMs;
+      heartbeats.interval = ranked().length > 1 ? Math.min(pingMs, pingAmongSeveralMs) : pingMs;
     };
-    pool.selectServer = () => {
-      // The client empties the pool when it is closed.
-      if (pool.servers.length === 0) return undefined;
-      const ranked = this.#ranked(named());
-      const { server, timeoutMs } = choice.next(ranked, performance.now());
-      options.timeout = timeoutMs;
-      const isNew = !pool.servers.some(({ src }) => src === server);
-      if (isNew) pool.addServer(server);
-      pool.servers = pool.servers.filter(({ src }) => ranked.includes(src));
-      pool.currentServer = pool.servers.find(({ src }) => src === server) ?? pool.currentServer;
-      // The client would expect the name of another server in the certificate.
-      if (isNew) pool.currentServer.tlsName = "";
-      return pool.currentServer;
-    };
-    // The client calls this when a connection has ended, before it selects a server.
-    const disconnected = protocol.disconnected.bind(protocol);
-    protocol.disconnected = (error) => {
-      choice.lost(pool.currentServer.src, performance.now());
-      return disconnected(error);
-    };
+    selectServers(connection, {
+      next: () => {
+        const known = ranked();
+        return { ...choice.next(known, performance.now()), known };
+      },
+      onLost: (server) => choice.lost(server, performance.now()),
+    });
     const change = this.#known?.onChange(pace);
     void connection.closed().then(() => change?.[Symbol.dispose]());
     pace();

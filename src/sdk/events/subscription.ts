@@ -1,8 +1,9 @@
 /** Typed subscriptions to what baton publishes on NATS. */
-import { type ConnectionOptions, connect, type JetStreamManager, type NatsConnection } from "nats";
+import type { ConnectionOptions, JetStreamManager, NatsConnection } from "nats";
 import { Identity } from "../../cluster/authority/identity.ts";
 import type { AuditMessage, ClusterMessage } from "../../cluster/bus/messages.ts";
 import { credentialsOf } from "../../cluster/bus/nats-credentials.ts";
+import { connectToNats } from "../../cluster/bus/nats-internals.ts";
 import { ServerPool } from "../../cluster/bus/server-pool.ts";
 import { knownEndpoints } from "../../cluster/rpc/known-endpoints.ts";
 import type { ConnectionEvent } from "../../core/api/connection-events.ts";
@@ -58,7 +59,7 @@ export class BatonEvents implements AsyncDisposable {
   ): Promise<BatonEvents> {
     const list = typeof servers === "string" ? servers.split(",").map((server) => server.trim()) : [...servers];
     const defaults = { name: "baton/events", maxReconnectAttempts: -1 };
-    if (identity === undefined) return new BatonEvents(await connect({ ...defaults, ...options, servers: list }));
+    if (identity === undefined) return new BatonEvents(await connectToNats({ ...defaults, ...options, servers: list }));
     const person = Identity.follow(identity);
     const { PersonEndpoints } = await import("../../cluster/rpc/client/person-endpoints.ts");
     const learning = new PersonEndpoints(person, () =>
