@@ -3,7 +3,7 @@ import { addressFamilies, familyOf, type IpAddress } from "../core/flow/address.
 import { overheadBytes } from "../core/remap/channel.ts";
 import { type BalancedPort, hopOf, idOf, tunnelDevice } from "../host/dataplane/balanced/layout.ts";
 import { lingerMs } from "../host/dataplane/balanced/sets.ts";
-import { reportPort } from "../host/dataplane/floating/reports.ts";
+import { reportPort } from "../host/dataplane/nft/peer-protocol.ts";
 import { deleteDevice, listDevices } from "../host/kernel/devices/device.ts";
 import { addressFamily, KernelSocket, socketType } from "../host/kernel/libc.ts";
 import { openRouteSocket } from "../host/kernel/routing/rtnetlink.ts";

@@ -2,7 +2,7 @@
 import { addressFamilies, type IpAddress, networkOf, prefixContains } from "../core/flow/address.ts";
 import { type ConntrackRecord, isEndedConnection, isTranslated } from "../core/flow/observe.ts";
 import { type BalancedPort, portKey } from "../host/dataplane/balanced/layout.ts";
-import { dnsPort } from "../host/dataplane/floating/scope.ts";
+import { dnsPort } from "../host/dataplane/nft/peer-protocol.ts";
 import { openConntrack, streamConntrack } from "../host/kernel/conntrack/conntrack.ts";
 import { listDevices, type NetworkDevice } from "../host/kernel/devices/device.ts";
 import type { NetlinkSocket } from "../host/kernel/netlink/netlink.ts";

@@ -1,6 +1,5 @@
 /** Keeps the one VXLAN device that leads to all peers. Any node may get an address, so a device for each peer would not scale. */
 import { familyOf, type IpAddress, networkOf } from "../core/flow/address.ts";
-import { sourcePorts } from "../floating/tunnels.ts";
 import {
   tunnelDevice as device,
   hopNetworks,
@@ -11,6 +10,7 @@ import {
   type Uplink,
   uplinkHopNetworks,
 } from "../host/dataplane/balanced/layout.ts";
+import { sourcePorts } from "../host/dataplane/nft/peer-protocol.ts";
 import { loosenReversePathFilter } from "../host/kernel/devices/device.ts";
 import { ensureHostAddress } from "../host/kernel/devices/device-address.ts";
 import { ensureTunnel } from "../host/kernel/devices/tunnel.ts";

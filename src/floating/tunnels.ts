@@ -1,4 +1,5 @@
 /** Keeps the tunnels to the peers of floating addresses in the kernel. */
+
 import { createHmac } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { type AddressFamily, familyOf, type IpAddress } from "../core/flow/address.ts";
@@ -10,6 +11,7 @@ import {
   tunnelTable,
 } from "../host/dataplane/floating/layout.ts";
 import { isTunnelDevice, type Tunnel, tunnelLinkAddress } from "../host/dataplane/floating/tunnel.ts";
+import { sourcePorts } from "../host/dataplane/nft/peer-protocol.ts";
 import type { FilteredTunnel } from "../host/dataplane/nft/tunnel-filter.ts";
 import { deleteDevice, type NetworkDevice } from "../host/kernel/devices/device.ts";
 import { ensureHostAddress } from "../host/kernel/devices/device-address.ts";
@@ -28,8 +30,6 @@ type TunnelPath = PeerPath & { readonly tunnel: Tunnel };
 
 const mainTable = 254;
 export const secretCharactersMin = 32;
-/** Each source port takes an entry in a host's connection tracking. */
-export const sourcePorts = { from: 61_000, to: 61_064 } as const;
 
 /**
  * Changes nothing if the tunnel is complete.

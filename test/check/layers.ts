@@ -65,6 +65,9 @@ const separations = [
   ["src/cluster", "src/host"],
   ["src/floating", "src/cluster"],
   ["src/cluster", "src/floating"],
+  ["src/balanced", "src/floating"],
+  ["src/balanced", "src/host/dataplane/floating"],
+  ["src/host/dataplane/balanced", "src/host/dataplane/floating"],
 ] as const;
 
 /** Folders without side effects: no clock, no randomness, no input or output. */

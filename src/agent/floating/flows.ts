@@ -20,7 +20,7 @@ import { recordOf } from "../../floating/ipvs/connections.ts";
 import { type IpvsCensus, listBalanced } from "../../floating/ipvs/listing.ts";
 import { type FloatingAddress, familiesOf } from "../../host/dataplane/floating/layout.ts";
 import { isFollowed } from "../../host/dataplane/floating/ports.ts";
-import { dnsPort } from "../../host/dataplane/floating/scope.ts";
+import { dnsPort } from "../../host/dataplane/nft/peer-protocol.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 import type { HostListings } from "../flows/host-listings.ts";
 import type { ListedFlows } from "../flows/listings.ts";

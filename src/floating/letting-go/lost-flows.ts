@@ -5,7 +5,8 @@
 import { familyOf, type IpAddress } from "../../core/flow/address.ts";
 import { fnv1a32 } from "../../core/flow/shard.ts";
 import type { Peer } from "../../host/dataplane/floating/layout.ts";
-import { flowsMax, peerSet } from "../../host/dataplane/floating/sets.ts";
+import { peerSet } from "../../host/dataplane/floating/sets.ts";
+import { flowsMax } from "../../host/dataplane/nft/kernel-set.ts";
 import { viewOf } from "../../host/kernel/netlink/attributes.ts";
 import { addressFromRaw } from "../../host/kernel/routing/rtnetlink.ts";
 import type { BusyPeer } from "../busy-peers.ts";

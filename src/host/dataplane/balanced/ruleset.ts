@@ -5,9 +5,10 @@
  * A claimant asks nobody, and each step lowers the time to live. So no packet circles.
  */
 import { familyOf } from "../../../core/flow/address.ts";
-import { dnsPort, isFin, opensConnection, when } from "../floating/scope.ts";
-import { keysOf } from "../floating/sets.ts";
 import { isIcmpError } from "../nft/icmp-errors.ts";
+import { keysOf } from "../nft/kernel-set.ts";
+import { isFin, opensConnection, when } from "../nft/matches.ts";
+import { dnsPort } from "../nft/peer-protocol.ts";
 import type { FamilyWords } from "../nft/rule-family.ts";
 import type { Chain, TableContent } from "../nft/table-update.ts";
 import {

@@ -1,8 +1,8 @@
 /** The sets of the tables for balanced addresses: those that the rules write, and those that the agent writes. */
 import { familyOf, type IpAddress } from "../../../core/flow/address.ts";
 import type { Protocol } from "../../../core/flow/flow.ts";
-import { tunnelAnswerMs } from "../floating/liveness-rules.ts";
-import { flowsMax, type KernelSet, kernelSet, keysOf, timeoutOf } from "../floating/sets.ts";
+import { flowsMax, type KernelSet, kernelSet, keysOf } from "../nft/kernel-set.ts";
+import { peerTimeoutsMs, tunnelAnswerMs } from "../nft/peer-protocol.ts";
 import type { FamilyWords } from "../nft/rule-family.ts";
 import { kindOfSet } from "../nft/table-update.ts";
 import { classOf, hopOf, linkAddressOf, messages, type Peer, portKey, portsOf, type SetLayout } from "./layout.ts";
@@ -24,23 +24,23 @@ const noted = {
   /** The peer has returned a heartbeat of the agent. */
   beating: ["peer", 60_000],
 
-  probed: ["claim", timeoutOf("probed")],
-  unanswered: ["claim", timeoutOf("unanswered")],
+  probed: ["claim", peerTimeoutsMs.probed],
+  unanswered: ["claim", peerTimeoutsMs.unanswered],
   prompt: ["claim", tunnelAnswerMs],
   /** A second probe has left without an answer, and has started the timer `awaited`. One lost probe proves nothing. */
-  missed: ["claim", timeoutOf("missed")],
+  missed: ["claim", peerTimeoutsMs.missed],
   awaited: ["claim", 1_000],
 
-  undelivered: ["address", timeoutOf("undelivered")],
-  delivering: ["address", timeoutOf("delivering")],
+  undelivered: ["address", peerTimeoutsMs.undelivered],
+  delivering: ["address", peerTimeoutsMs.delivering],
 
   /** A peer has lately handed on a packet of one of this node's flows. */
   keeping: ["protocol", 60_000],
   /** Such packets in a row that this node has not delivered. */
-  check_1: ["client", timeoutOf("check_1")],
-  check_2: ["client", timeoutOf("check_2")],
-  check_3: ["client", timeoutOf("check_3")],
-  check_pause: ["client", timeoutOf("check_pause")],
+  check_1: ["client", peerTimeoutsMs.check_1],
+  check_2: ["client", peerTimeoutsMs.check_2],
+  check_3: ["client", peerTimeoutsMs.check_3],
+  check_pause: ["client", peerTimeoutsMs.check_pause],
   /** A TCP segment with data has arrived from a peer; its client may still repeat it. */
   segment_seen: ["segment", 10_000],
   segment_young: ["segment", 2_500],
@@ -67,8 +67,8 @@ export function notedSets(words: FamilyWords): NotedSets {
 /** Timeouts of the sets whose key is a flow and a peer. */
 const ofFlows = {
   /** The peer has got a packet of the flow; it was alive afterwards, and has not returned it; it has returned one. */
-  handed: timeoutOf("kept"),
-  kept: timeoutOf("kept"),
+  handed: peerTimeoutsMs.kept,
+  kept: peerTimeoutsMs.kept,
   refused: 2_000,
   /** The flow is this node's, and the peer hands its packets on. */
   taken: hourMs,

@@ -2,8 +2,10 @@
  * The rules that keep a UDP flow at one host. A flow may go to the holder while its old host pauses or lacks its rules. Then
  * both know it, and it could change its server again. So a holder claims its flows, and a draining peer forgets them.
  */
+
+import { when } from "../nft/matches.ts";
 import { hops } from "./reports.ts";
-import { datagramKey, type FeatureRules, isKnownFlow, type Scope, sideCopy, when } from "./scope.ts";
+import { datagramKey, type FeatureRules, isKnownFlow, type Scope, sideCopy } from "./scope.ts";
 import { udpSet } from "./sets.ts";
 
 const claimsPerSecond = 2_000;

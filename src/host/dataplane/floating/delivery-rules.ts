@@ -5,6 +5,8 @@
  * and its firewall. After three checks without a confirmation the holder lets go: it treats the flow as if it had no peer.
  * A peer that does not confirm, because its agent is older or does not run, gets probes instead.
  */
+
+import { isFin, when } from "../nft/matches.ts";
 import type { Chain } from "../nft/table-update.ts";
 import { handedCounter } from "./layout.ts";
 import { isSteady, noteLoss } from "./liveness-rules.ts";
@@ -14,12 +16,10 @@ import {
   copyTo,
   type FeatureRules,
   fromPeer,
-  isFin,
   isTranslated,
   type RuledPeer,
   type Scope,
   unmark,
-  when,
 } from "./scope.ts";
 
 /** New checks for one peer. The limit does not apply while flows are being lost. */

@@ -6,6 +6,8 @@
  * - those that a router translates for a machine whose replies go to a floating gateway address. The new holder sees both
  *   directions of such a connection, and the old one would see only one.
  */
+
+import { opensConnection, when } from "../nft/matches.ts";
 import { oneOf } from "../nft/one-of.ts";
 import type { Chain } from "../nft/table-update.ts";
 import { leftOut } from "./ports.ts";
@@ -17,11 +19,9 @@ import {
   isKnownFlow,
   isTranslated,
   mark,
-  opensConnection,
   refuse,
   type Scope,
   unmark,
-  when,
 } from "./scope.ts";
 import { sharedDevicesSet } from "./sets.ts";
 

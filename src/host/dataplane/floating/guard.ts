@@ -4,13 +4,13 @@
  * of the flows that a peer has confirmed. It exists only while connections may be followed.
  */
 import { type AddressFamily, addressFamilies, familyOf } from "../../../core/flow/address.ts";
+import { flowsMax } from "../nft/kernel-set.ts";
 import { formatMark, keptMark } from "../nft/mark.ts";
 import { oneOf } from "../nft/one-of.ts";
 import { type FamilyWords, familyWords } from "../nft/rule-family.ts";
 import { type FloatingLayout, floatingTable, ofFamily } from "./layout.ts";
 import { hops } from "./reports.ts";
 import { carries, fromPeer } from "./scope.ts";
-import { flowsMax } from "./sets.ts";
 
 export const refusalsChain = "refusals";
 const confirmedMs = 30_000;

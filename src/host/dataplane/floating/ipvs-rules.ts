@@ -6,28 +6,26 @@
 import { familyOf } from "../../../core/flow/address.ts";
 import type { Protocol } from "../../../core/flow/flow.ts";
 import { formatMark, keptMark } from "../nft/mark.ts";
+import { opensConnection, when, withinConnection } from "../nft/matches.ts";
 import { oneOf } from "../nft/one-of.ts";
+import { dnsPort, reportPort } from "../nft/peer-protocol.ts";
 import type { Chain } from "../nft/table-update.ts";
 import { type IpvsService, mayServe, mayTake, routesDirectly, serviceMatches } from "../nft/virtual-services.ts";
 import { leftOut } from "./ports.ts";
-import { hops, inquiry, reportPort } from "./reports.ts";
+import { hops, inquiry } from "./reports.ts";
 import {
   chainOf,
   copyTo,
   datagramKey,
-  dnsPort,
   dupTo,
   type FeatureRules,
   findSocket,
   fromPeer,
   invertDestination,
   isKnownFlow,
-  opensConnection,
   type RuledPeer,
   refuse,
   type Scope,
-  when,
-  withinConnection,
 } from "./scope.ts";
 import { setsOfIpvs, udpSet } from "./sets.ts";
 

@@ -4,11 +4,13 @@
  * The agent sends reports, which the peer's kernel returns. While the agent does not run, the kernel sends probes instead,
  * whenever it has a packet to hand on. All timers begin with a question, so a host that has paused judges nobody.
  */
-import { hops, type ReportFlag, reportFlags, reportPort, roleNumbers, sourcePortOf, windows } from "./reports.ts";
-import { chainOf, copyTo, type FeatureRules, isFin, type RuledPeer, type Scope, withinConnection } from "./scope.ts";
-import type { KernelSet } from "./sets.ts";
 
-export const tunnelAnswerMs = 250;
+import type { KernelSet } from "../nft/kernel-set.ts";
+import { isFin, withinConnection } from "../nft/matches.ts";
+import { reportPort, tunnelAnswerMs } from "../nft/peer-protocol.ts";
+import { hops, type ReportFlag, reportFlags, roleNumbers, sourcePortOf, windows } from "./reports.ts";
+import { chainOf, copyTo, type FeatureRules, type RuledPeer, type Scope } from "./scope.ts";
+
 const messageWindows = `${windows.notice}-${windows.answer}`;
 /** A reader that finds a peer prepared, or finds its role, must also find the wish from the same report. */
 const notedFlags = [

@@ -4,6 +4,8 @@
  * A holder can't tell a new UDP flow from an old one of a peer, so it asks. It also asks about the clients of an address with
  * affinity, and it offers a draining peer the flows for which it has no listener. It does so only while such packets come back.
  */
+
+import { opensConnection, when } from "../nft/matches.ts";
 import { oneOf } from "../nft/one-of.ts";
 import { endChecks } from "./delivery-rules.ts";
 import { answerTimer, isSilent } from "./liveness-rules.ts";
@@ -15,13 +17,11 @@ import {
   fromPeer,
   hasSocket,
   isTranslated,
-  opensConnection,
   type RuledPeer,
   refuse,
   type Scope,
   stickyAddresses,
   unmark,
-  when,
 } from "./scope.ts";
 import { clientsSet } from "./sets.ts";
 

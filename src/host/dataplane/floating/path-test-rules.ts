@@ -5,22 +5,22 @@
  * second: a copy of a client's packet, which the peer returns after its filters before routing. Samples also tell hosts that
  * both have an address where the clients send.
  */
+
+import type { KernelSet } from "../nft/kernel-set.ts";
+import { isFin, when, withinConnection } from "../nft/matches.ts";
+import { reportPort } from "../nft/peer-protocol.ts";
 import { isOwnReport, isSteady } from "./liveness-rules.ts";
-import { hops, reportPort, windows } from "./reports.ts";
+import { hops, windows } from "./reports.ts";
 import {
   chainOf,
   copyTo,
   type FeatureRules,
   fromPeer,
-  isFin,
   isTranslated,
   type RuledPeer,
   type Scope,
   sideCopy,
-  when,
-  withinConnection,
 } from "./scope.ts";
-import type { KernelSet } from "./sets.ts";
 
 /** No service has this port. */
 export const otherPort = 10;

@@ -5,10 +5,12 @@
  * is asked by a host without the address goes on to ask others. So no packet circles, whatever the hosts' configurations are.
  */
 import { isIcmpError } from "../nft/icmp-errors.ts";
+import { when, withinConnection } from "../nft/matches.ts";
+import { reportPort } from "../nft/peer-protocol.ts";
 import type { Chain } from "../nft/table-update.ts";
 import { handedCounter } from "./layout.ts";
 import { skipDead } from "./liveness-rules.ts";
-import { hops, reportPort, roleNumbers } from "./reports.ts";
+import { hops, roleNumbers } from "./reports.ts";
 import {
   carries,
   chainOf,
@@ -23,8 +25,6 @@ import {
   refuse,
   restoreMark,
   type Scope,
-  when,
-  withinConnection,
 } from "./scope.ts";
 import { udpSet } from "./sets.ts";
 

@@ -2,19 +2,11 @@
  * The rules for a transparent proxy, which reaches its servers from its clients' addresses. The servers reply through a floating
  * gateway address, so the new holder gets packets that are not addressed to it. It asks its peers before it routes them.
  */
+
+import { when, withinConnection } from "../nft/matches.ts";
 import { isOwnReport } from "./liveness-rules.ts";
 import { hops } from "./reports.ts";
-import {
-  chainOf,
-  copyTo,
-  type FeatureRules,
-  fromPeer,
-  isTranslated,
-  type RuledPeer,
-  type Scope,
-  when,
-  withinConnection,
-} from "./scope.ts";
+import { chainOf, copyTo, type FeatureRules, fromPeer, isTranslated, type RuledPeer, type Scope } from "./scope.ts";
 import { sharedDevicesSet } from "./sets.ts";
 
 export function proxyRules(scope: Scope): FeatureRules {

@@ -1,6 +1,7 @@
 /** The rules by which a draining host without a route to the clients replies through the holder. */
 import { formatMark, hasMark, keptMark, relayedReplyMark, setMark } from "../nft/mark.ts";
-import { dupTo, type FeatureRules, fromPeer, isTranslated, type Scope, when } from "./scope.ts";
+import { when } from "../nft/matches.ts";
+import { dupTo, type FeatureRules, fromPeer, isTranslated, type Scope } from "./scope.ts";
 
 export function relayRules({ words: { saddr }, layout, peers, floating, sets }: Scope): FeatureRules {
   const { marks, isFollowing } = layout;

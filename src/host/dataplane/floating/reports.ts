@@ -4,8 +4,10 @@
  * A report travels like a packet that is handed on. The peer's kernel notes the role and returns the report, without its
  * agent. So no host opens a port for them.
  */
+
 import { familyOf, type IpAddress } from "../../../core/flow/address.ts";
 import type { Tuple } from "../../../core/flow/observe.ts";
+import { reportPort } from "../nft/peer-protocol.ts";
 import { buildTcpPacket, tcpFlags, tcpPacketHeaderBytes } from "../packets/packet.ts";
 import type { Peer } from "./layout.ts";
 
@@ -14,8 +16,6 @@ export type Role = "holder" | "draining" | "idle";
 
 /** The role is the packet's sequence number. */
 export const roleNumbers: Readonly<Record<Role, number>> = { holder: 1, draining: 2, idle: 3 };
-/** The port of the discard service. */
-export const reportPort = 9;
 /** The window of a report of full size, and of one with each kind of {@link Message}. */
 export const windows = { fullSize: 1, notice: 2, question: 3, answer: 4 } as const;
 

@@ -7,7 +7,9 @@
 import { type AddressFamily, familyOf } from "../../../core/flow/address.ts";
 import { isIcmpError } from "../nft/icmp-errors.ts";
 import { keptMark, locatingMark, setMark } from "../nft/mark.ts";
+import { opensConnection, when, withinConnection } from "../nft/matches.ts";
 import { oneOf } from "../nft/one-of.ts";
+import { dnsPort } from "../nft/peer-protocol.ts";
 import { familyWords } from "../nft/rule-family.ts";
 import type { Chain, TableContent } from "../nft/table-update.ts";
 import { claimRules } from "./claim-rules.ts";
@@ -29,7 +31,6 @@ import {
   carries,
   chainOf,
   copyTo,
-  dnsPort,
   type FeatureRules,
   findSocket,
   flowKey,
@@ -37,13 +38,10 @@ import {
   invertDestination,
   isKnownFlow,
   mark,
-  opensConnection,
   type Places,
   restoreMark,
   type Scope,
   unmark,
-  when,
-  withinConnection,
 } from "./scope.ts";
 import { screeningRules } from "./screening-rules.ts";
 import { agentSets, setsOfHost, setsOfIpvs, setsOfPeer, udpSet } from "./sets.ts";

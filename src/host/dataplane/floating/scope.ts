@@ -1,11 +1,12 @@
 /** What the rules of one address family are rendered from, and the matches and statements that they share. */
 import type { AddressFamily, IpAddress } from "../../../core/flow/address.ts";
+import type { KernelSet } from "../nft/kernel-set.ts";
 import { formatMark, keptMark } from "../nft/mark.ts";
 import { addressKey } from "../nft/names.ts";
 import type { FamilyWords } from "../nft/rule-family.ts";
 import type { Chain } from "../nft/table-update.ts";
 import type { FloatingAddress, FloatingLayout, Peer } from "./layout.ts";
-import { type HostSet, type KernelSet, type PeerSet, udpSet } from "./sets.ts";
+import { type HostSet, type PeerSet, udpSet } from "./sets.ts";
 
 export interface RuledPeer extends Peer {
   /** The floating addresses that it shares with this host. */
@@ -77,15 +78,9 @@ export interface Places {
   of(peer: RuledPeer, place: PeerPlace): string[];
 }
 
-export const opensConnection = "tcp flags & (syn | ack) == syn";
-export const withinConnection = "tcp flags & (syn | ack) != syn";
-/** A peer must get only one copy of such a packet. Its connection tracking takes a second FIN for that of the other end. */
-export const isFin = "tcp flags & fin == fin";
 /** A listener counts too. */
 export const hasSocket = "socket transparent { 0, 1 }";
 export const isTranslated = "ct status snat,dnat";
-
-export const when = <T>(condition: boolean, ...items: readonly T[]): readonly T[] => (condition ? items : []);
 
 /** The addresses whose clients stay with the host that has their connections. */
 export const stickyAddresses = ({ addresses }: Scope): IpAddress[] =>
@@ -148,9 +143,6 @@ export const isKnownFlow = (words: FamilyWords): string => `${carries(words, "ud
 export function carries({ family }: FamilyWords, protocol: string): string {
   return `${family === 4 ? "ip protocol" : "meta l4proto"} ${protocol}`;
 }
-
-/** Each DNS question stands alone, so it goes to the holder. */
-export const dnsPort = 53;
 
 /** Turns an address into one that no host has, and back. */
 const inversion: Readonly<Record<AddressFamily, string>> = { 4: "255.255.255.255", 6: "ffff:ffff::" };

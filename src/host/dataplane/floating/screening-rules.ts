@@ -5,6 +5,8 @@
  * a connection or a flow, unless it has arrived on that device anyway. The packet first passes the host's NAT, routing and
  * firewall as it would without baton. Only then does the host hand it on.
  */
+
+import { when, withinConnection } from "../nft/matches.ts";
 import { oneOf } from "../nft/one-of.ts";
 import type { Chain } from "../nft/table-update.ts";
 import { hops } from "./reports.ts";
@@ -19,8 +21,6 @@ import {
   type Scope,
   stickyAddresses,
   unmark,
-  when,
-  withinConnection,
 } from "./scope.ts";
 import { udpSet } from "./sets.ts";
 

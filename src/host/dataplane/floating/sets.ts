@@ -3,30 +3,12 @@
  * that an earlier version has keeps its definition, because an upgrade keeps the elements.
  */
 import type { IpAddress } from "../../../core/flow/address.ts";
+import { flowsMax, type KernelSet, kernelSet, keysOf } from "../nft/kernel-set.ts";
 import { addressKey } from "../nft/names.ts";
+import { peerTimeoutsMs } from "../nft/peer-protocol.ts";
 import type { FamilyWords } from "../nft/rule-family.ts";
 
-/** Elements in each set of flows. */
-export const flowsMax = 262_144;
 const dayMs = 86_400_000;
-
-/** The definition of each kind of key, and its fields in a packet from a client. */
-export function keysOf({ addressType: address, saddr, daddr }: FamilyWords) {
-  const end = `type ${address} . inet_proto . inet_service; size ${flowsMax}`;
-  return {
-    address: { type: `type ${address}; size 1024`, fields: daddr },
-    service: { type: end, fields: `${daddr} . meta l4proto . th dport` },
-    /** The part of a flow that a peer's NAT does not change. */
-    client: { type: end, fields: `${saddr} . meta l4proto . th sport` },
-    flow: {
-      type: `type ${address} . ${address} . inet_proto . inet_service . inet_service; size ${flowsMax}`,
-      fields: `${daddr} . ${saddr} . meta l4proto . th sport . th dport`,
-    },
-    /** Reports are TCP packets, so such a set is one flag for all TCP packets. */
-    protocol: { type: "type inet_proto; size 1024", fields: "meta l4proto" },
-    notice: { type: `typeof tcp ackseq; size ${flowsMax}`, fields: "tcp ackseq" },
-  } as const;
-}
 
 type SetKind = readonly [key: keyof ReturnType<typeof keysOf>, timeoutMs: number];
 
@@ -47,8 +29,8 @@ const hostSets = {
   /** The address has flows in a peer's set `via`. */
   detoured: ["address", 600_000],
   /** A peer has returned a datagram, and none has reached a server here since. */
-  undelivered: ["service", 60_000],
-  delivering: ["service", 100],
+  undelivered: ["service", peerTimeoutsMs.undelivered],
+  delivering: ["service", peerTimeoutsMs.delivering],
   /** Connections that began here while a peer was silent. */
   opened: ["flow", 3_000],
   /** Connections that a holder has passed on with their first packet. */
@@ -103,18 +85,18 @@ const peerSets = {
   /** It has drained while this host held the address. The setting `peerTimeoutMs` adds to the timeout. */
   survived: ["address", 60_000],
   /** A report or a probe has left, and nothing has come back since. */
-  unanswered: ["address", dayMs],
+  unanswered: ["address", peerTimeoutsMs.unanswered],
   /** The first of these starts three timers: for any peer, for a known one, and for one that has survived the move. */
   prompt: ["address", 100],
   awaited: ["address", 1_500],
   pausing: ["address", 0],
   /** The silent peer has got further time to answer; that time still runs. */
-  missed: ["address", dayMs],
+  missed: ["address", peerTimeoutsMs.missed],
   just_missed: ["address", 1_200],
   /** A report was lost. */
   lossy: ["address", 1_000],
   /** This host's kernel has just sent a probe in place of a report. */
-  probed: ["address", 100],
+  probed: ["address", peerTimeoutsMs.probed],
 
   // What the path carries.
   /** Reports of full size come back. */
@@ -146,12 +128,12 @@ const peerSets = {
   /** Shorter than TCP's shortest timeout, so every retransmission is checked. */
   confirmed: ["client", 100],
   /** UDP flows that the peer has confirmed. */
-  kept: ["client", 120_000],
+  kept: ["client", peerTimeoutsMs.kept],
   /** Checks in a row that the peer has not confirmed, and the pause after the last one. */
-  check_1: ["client", 60_000],
-  check_2: ["client", 60_000],
-  check_3: ["client", 60_000],
-  check_pause: ["client", 150],
+  check_1: ["client", peerTimeoutsMs.check_1],
+  check_2: ["client", peerTimeoutsMs.check_2],
+  check_3: ["client", peerTimeoutsMs.check_3],
+  check_pause: ["client", peerTimeoutsMs.check_pause],
   /** Flows that this host has let go, and their addresses. */
   lost: ["flow", 10_000],
   losing: ["address", 5_000],
@@ -187,39 +169,6 @@ export type PeerSet = keyof typeof peerSets;
 export const timeoutOf = (kind: HostSet | PeerSet): number => ({ ...hostSets, ...peerSets })[kind][1];
 
 export const peerSet = (kind: PeerSet, peer: IpAddress): string => `${kind}_${addressKey(peer)}`;
-
-/** The matches and statements of one set. */
-export interface KernelSet {
-  readonly name: string;
-  readonly definition: string;
-  readonly timeoutMs: number;
-  readonly has: string;
-  readonly lacks: string;
-  /** Adds the key or renews its timeout. All rules must use one timeout for this, or nft can't load a saved ruleset. */
-  readonly note: string;
-  /** Adds the key if it is missing. The rule ends if the set is full. */
-  readonly add: string;
-  readonly forget: string;
-  /** The same set, with the key from other fields of the packet. */
-  by(fields: string): KernelSet;
-  lasting(timeoutMs: number): KernelSet;
-}
-
-export function kernelSet(name: string, type: string, fields: string, timeoutMs: number): KernelSet {
-  const element = `@${name} { ${fields} timeout ${timeoutMs}ms }`;
-  return {
-    name,
-    definition: `${type}; flags dynamic,timeout`,
-    timeoutMs,
-    has: `${fields} @${name}`,
-    lacks: `${fields} != @${name}`,
-    note: `update ${element}`,
-    add: `add ${element}`,
-    forget: `delete @${name} { ${fields} }`,
-    by: (others) => kernelSet(name, type, others, timeoutMs),
-    lasting: (otherMs) => kernelSet(name, type, fields, otherMs),
-  };
-}
 
 function setsOf<Kind extends string>(
   table: Readonly<Record<Kind, SetKind>>,

@@ -2,9 +2,12 @@
  * The rules that check the sources of IPv4 packets where baton has turned the kernel's own checks off. A sysctl applies to a whole
  * device. These rules confine the exception to the peers.
  */
+
+import { when } from "../nft/matches.ts";
 import { oneOf } from "../nft/one-of.ts";
-import { hops, reportPort } from "./reports.ts";
-import { type FeatureRules, fromPeer, type Scope, when } from "./scope.ts";
+import { reportPort } from "../nft/peer-protocol.ts";
+import { hops } from "./reports.ts";
+import { type FeatureRules, fromPeer, type Scope } from "./scope.ts";
 
 export function sourceRules({ words, layout, peers, floating, sets }: Scope): FeatureRules {
   if (words.family === 6 || layout.relaxed === undefined) return {};

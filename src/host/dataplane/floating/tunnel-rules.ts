@@ -7,12 +7,14 @@
  * another holder arrive.
  */
 import { detourMark, hasMark, relayedReplyMark, setMark } from "../nft/mark.ts";
+import { when } from "../nft/matches.ts";
 import { oneOf } from "../nft/one-of.ts";
+import { reportPort } from "../nft/peer-protocol.ts";
 import type { Chain } from "../nft/table-update.ts";
 import { tcpPacketHeaderBytes } from "../packets/packet.ts";
 import { isDead } from "./liveness-rules.ts";
-import { hops, reportPort } from "./reports.ts";
-import { dupTo, type FeatureRules, flowKey, fromPeer, type RuledPeer, type Scope, when } from "./scope.ts";
+import { hops } from "./reports.ts";
+import { dupTo, type FeatureRules, flowKey, fromPeer, type RuledPeer, type Scope } from "./scope.ts";
 
 /** Stands for the address of a tunnel's receiving end. No host has an address of this prefix (RFC 6666). */
 const otherEnd = "100::1";
