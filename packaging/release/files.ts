@@ -19,7 +19,16 @@ export const documents = "usr/share/doc/baton";
 
 const fromCheckout = [
   ...["bin/baton", "bin/get-nats-server", "bin/start-nats-server", "dist", "proto", "schemas", "package.json"],
-  ...["docs", "README.md", "ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md", "SPEC.md"],
+  ...[
+    "docs",
+    "README.md",
+    "ARCHITECTURE.md",
+    "CHANGELOG.md",
+    "CONTRIBUTING.md",
+    "PROTOCOL.md",
+    "SECURITY.md",
+    "SPEC.md",
+  ],
   "packaging/monitoring",
 ];
 const systemd = "packaging/systemd";
