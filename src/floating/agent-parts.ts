@@ -22,7 +22,7 @@ import { Plans } from "./planned/plans.ts";
 import { Reporter } from "./reporter.ts";
 import { Roles } from "./roles.ts";
 
-export interface FloatingSettings extends KernelSettings, Pick<FloatingConfig, "floating"> {
+export interface FloatingSettings extends KernelSettings, Pick<FloatingConfig, "floating" | "hungMs"> {
   /** The caller fills each peer's set of owned flows. */
   readonly hasOwnerSets?: boolean;
 }
@@ -88,7 +88,9 @@ export function openAgentParts(config: FloatingSettings, { sysctls, log, clock }
     takeover: new IpvsTakeover(census, roles, clock),
     databases: new DatabaseWarnings(census, log, clock),
     watchStalls: (listener) =>
-      resources.use(new StallWatch({ census, roles, ledger, doubts, isPlanned, log, clock, ...listener })),
+      resources.use(
+        new StallWatch({ census, roles, ledger, doubts, isPlanned, log, clock, hungMs: config.hungMs, ...listener }),
+      ),
     [Symbol.dispose]: () => resources.dispose(),
   };
 }

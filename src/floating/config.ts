@@ -47,6 +47,8 @@ export const floatingFields = {
   udpIdleMs: z.int().min(1_000).max(3_600_000).default(120_000),
   /** A peer that was alive after a move counts as dead when it has been silent for this long. */
   peerTimeoutMs: z.int().min(2_000).max(600_000).default(15_000),
+  /** After a move, a server hangs if it reads nothing for this long. */
+  hungMs: z.int().min(1_900).max(3_600_000).optional(),
 };
 
 export const floatingConfigSchema = z.strictObject({

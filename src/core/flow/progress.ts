@@ -2,21 +2,11 @@
  * Judges whether TCP connections make progress, from successive samples of their sockets, or of their tracking entries if
  * this host translates them. A connection is working, stalled, or idle. A slow reader is idle, because it answers.
  */
+import { HungServers, remapLimits } from "./hung-servers.ts";
 import type { ConntrackRecord } from "./observe.ts";
+import { changesOfSocket, type SocketProgress, unreadDataOf } from "./signs.ts";
 
-export interface SocketProgress {
-  readonly cookie: bigint;
-  /** Retransmissions or probes in a row that the peer has not answered. */
-  readonly unanswered: number;
-  /** Bytes that this end has received, and that the peer has acknowledged. */
-  readonly bytes: bigint;
-  /** Segments from the peer, including duplicates: all, and those with data. */
-  readonly segments: number;
-  readonly dataSegments: number;
-  readonly unreadBytes: number;
-  /** Written by the server, and not acknowledged yet. */
-  readonly unsentBytes?: number;
-}
+export type { SocketProgress };
 
 /** The seconds that the kernel gives an established connection at each packet. */
 export interface EntryTimeouts {
@@ -46,8 +36,6 @@ const workingMs = 2_500;
 const repeats = { min: 2, withinMs: 8_000, max: 16 } as const;
 /** Timeouts are rounded down, so this is a silence of more than a second. A delayed acknowledgement takes less. */
 const silentSeconds = 2;
-/** A server that leaves data unread for this long, and sends nothing, hangs. */
-const unreadMs = 2_500;
 
 interface SocketHistory {
   /** The first sample with the present number of bytes. */
@@ -62,8 +50,8 @@ interface SocketHistory {
 
 export class ProgressMeter {
   #sockets: ReadonlyMap<bigint, SocketHistory> = new Map();
-  /** Sockets that wait for their server: the bytes that it has read and sent, and since when. */
-  #waiting: ReadonlyMap<bigint, { readonly served: bigint; readonly sinceMs: number }> = new Map();
+  #lastSample: ReadonlyMap<bigint, SocketProgress> = new Map();
+  readonly #servers = new HungServers(remapLimits);
   /** Ids of the entries that were overdue in the last sample. */
   #overdue: ReadonlySet<number> = new Set();
 
@@ -75,12 +63,11 @@ export class ProgressMeter {
     nowMs: number,
   ): ProgressCounts {
     const histories = new Map<bigint, SocketHistory>();
-    this.#noteWaiting(sockets, nowMs);
+    const unserved = this.#findUnserved(sockets, nowMs);
     const ofSockets = sockets.map((socket) => {
       const history = extend(this.#sockets.get(socket.cookie), socket, nowMs);
       histories.set(socket.cookie, history);
-      const waitedMs = nowMs - (this.#waiting.get(socket.cookie)?.sinceMs ?? nowMs);
-      return waitedMs >= unreadMs ? "unserved" : judgeSocket(socket, history, nowMs);
+      return unserved.has(socket.cookie) ? "unserved" : judgeSocket(socket, history, nowMs);
     });
     const all = [...ofSockets, ...entries.map((entry) => this.#judgeEntry(entry, timeouts))];
     this.#sockets = histories;
@@ -95,15 +82,16 @@ export class ProgressMeter {
     };
   }
 
-  /** A server with unsent data may be waiting for a slow reader. A FIN counts as one unread byte. */
-  #noteWaiting(sockets: readonly SocketProgress[], nowMs: number): void {
-    const waiting = sockets.filter(({ unreadBytes, unsentBytes }) => unreadBytes > 1 && unsentBytes === 0);
-    this.#waiting = new Map(
-      waiting.map(({ cookie, bytes, unreadBytes }) => {
-        const [known, served] = [this.#waiting.get(cookie), bytes - BigInt(unreadBytes)];
-        return [cookie, known?.served === served ? known : { served, sinceMs: nowMs }];
-      }),
-    );
+  #findUnserved(sockets: readonly SocketProgress[], nowMs: number): ReadonlySet<bigint> {
+    const readings = sockets.map((socket) => ({
+      id: socket.cookie,
+      port: socket.localPort ?? 0,
+      unreadBytes: unreadDataOf(socket),
+      unsentBytes: socket.unsentBytes ?? 0,
+      isServed: changesOfSocket(this.#lastSample.get(socket.cookie), socket).isServed,
+    }));
+    this.#lastSample = new Map(sockets.map((socket) => [socket.cookie, socket]));
+    return new Set(this.#servers.judge(readings, nowMs).map(({ id }) => id));
   }
 
   /** A retransmission renews the timeout, so an entry stays stalled for one more sample. */

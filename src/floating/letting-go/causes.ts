@@ -58,6 +58,6 @@ export function describeDoubt(doubt: Loss): Trouble {
   const { found, next } = table[doubt.cause](doubt);
   return {
     found: `connections of ${doubt.address} stalled, and baton kept them because the drain is planned: ${found}`,
-    next,
+    next: `to reset all connections of the address, run  baton floating wait ${doubt.address} --deadline 1s --on-deadline cut  here; ${next}`,
   };
 }

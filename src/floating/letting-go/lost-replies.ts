@@ -4,7 +4,7 @@
  * Only retransmissions that this judge has seen count. So a new judge ignores a connection that still backs off.
  * On a LAN both ends retransmit after about 0.2, 0.6, 1.4 and 3.0 s.
  */
-import type { Signs } from "./signs.ts";
+import type { Signs } from "../../core/flow/signs.ts";
 
 /** Samples with a retransmission that make a stall, and samples with repeated data that prove one without other clients. */
 const retries = { min: 2, certain: 5 } as const;

@@ -1,5 +1,6 @@
 /** Samples the connections of the addresses that drain at this host, and lets go of those that make no progress. */
 import type { IpAddress } from "../../core/flow/address.ts";
+import { floatingLimits, HungServers } from "../../core/flow/hung-servers.ts";
 import type { TcpConnections } from "../../host/connections/open-connections.ts";
 import type { FloatingAddress } from "../../host/dataplane/floating/layout.ts";
 import { nextTurn } from "../../runtime/clock.ts";
@@ -8,15 +9,16 @@ import type { Census } from "../census.ts";
 import type { Roles } from "../roles.ts";
 import { Containers } from "./containers.ts";
 import { Cuts, type CutsParts } from "./cuts.ts";
-import { HungServers } from "./hung-servers.ts";
 import { namedInNotices } from "./lost-flows.ts";
 import { LostReplies } from "./lost-replies.ts";
+import { MoveTimes } from "./move-times.ts";
 import { TcpSamples, type TcpSigns } from "./tcp-samples.ts";
 import { UdpServers } from "./udp-servers.ts";
 
 interface Parts extends CutsParts {
   readonly census: Census;
   readonly roles: Roles;
+  readonly hungMs?: number | undefined;
   /** {@link StallWatch.doubtedReplies} has grown. */
   onDoubt(): void;
 }
@@ -28,7 +30,11 @@ const samplingShare = 0.35;
 /** A longer time between two ticks is a pause of this process or of the machine. */
 const pauseMs = 1_000;
 
-const newJudges = () => ({ tcp: new HungServers(), udp: new HungServers(), replies: new LostReplies() });
+const newJudges = ({ hungMs = floatingLimits.hungMs }: Parts) => ({
+  tcp: new HungServers({ ...floatingLimits, hungMs }),
+  udp: new HungServers({ ...floatingLimits, hungMs }),
+  replies: new LostReplies(),
+});
 
 interface Drain {
   readonly tcp: TcpSamples;
@@ -41,6 +47,7 @@ export class StallWatch implements Disposable {
   readonly #parts: Parts;
   readonly #closed = new AbortController();
   readonly #cuts: Cuts;
+  readonly #moves: MoveTimes;
   readonly #cost = new WorkCost();
   readonly #drains = new Map<IpAddress, Drain>();
   #containers = new Containers();
@@ -50,6 +57,7 @@ export class StallWatch implements Disposable {
 
   constructor(parts: Parts) {
     this.#parts = parts;
+    this.#moves = new MoveTimes(parts.roles);
     this.#cuts = new Cuts(parts, this.#closed.signal);
   }
 
@@ -64,9 +72,10 @@ export class StallWatch implements Disposable {
     const draining = addresses.filter(({ address }) => this.#parts.roles.left(address) > 0);
     for (const [address, drain] of this.#drains) {
       if (this.#parts.roles.left(address) === 0) this.#drains.delete(address);
-      else if (nowMs - this.#tickedMs > pauseMs) drain.judges = newJudges();
+      else if (nowMs - this.#tickedMs > pauseMs) drain.judges = newJudges(this.#parts);
     }
     this.#tickedMs = nowMs;
+    this.#moves.note(addresses, nowMs);
     this.#cuts.forgetOld(nowMs);
     if (draining.length > 0 && nowMs >= this.#dueMs) void this.#round(draining, nowMs);
   }
@@ -109,7 +118,10 @@ export class StallWatch implements Disposable {
     this.#cuts.start(address, { udp: udp.gone });
     for (const [port, flows] of Map.groupBy(udp.hung, (flow) => flow.port))
       this.#cuts.suspect(address, { udp: flows }, { cause: "server-hung", port });
-    for (const [port, hung] of Map.groupBy(judges.tcp.judge(sample, nowMs), (each) => each.port ?? 0))
+    for (const [port, hung] of Map.groupBy(
+      judges.tcp.judge(sample, nowMs, this.#moves.of(address)),
+      (each) => each.port ?? 0,
+    ))
       this.#cuts.suspect(address, connectionsOf(hung), { cause: "server-hung", port });
     if (!this.#isSteady(entry)) judges.replies = new LostReplies();
     const { isSuspect, lost } = judges.replies.judge(sample, nowMs, drain.doubtedMs);
@@ -132,7 +144,7 @@ export class StallWatch implements Disposable {
     const drain = this.#drains.get(address) ?? {
       tcp: new TcpSamples(...from),
       udp: new UdpServers(...from),
-      judges: newJudges(),
+      judges: newJudges(this.#parts),
     };
     this.#drains.set(address, drain);
     return drain;

@@ -2,6 +2,14 @@
 import type { IpAddress } from "../../core/flow/address.ts";
 import { type ConntrackRecord, innerEnds, socketEnds } from "../../core/flow/observe.ts";
 import { type EntryTimeouts, isOverdue, type SocketProgress } from "../../core/flow/progress.ts";
+import {
+  type ContainerHints,
+  changesInContainer,
+  changesOfSocket,
+  type Queues,
+  type Signs,
+  unreadDataOf,
+} from "../../core/flow/signs.ts";
 import { eachEntry } from "../../host/connections/kernel-samples.ts";
 import type { TcpConnections } from "../../host/connections/open-connections.ts";
 import { clientPortMin } from "../../host/dataplane/agent/rule-scope.ts";
@@ -18,13 +26,9 @@ import { streamTcpProgress } from "../../host/kernel/sockets/tcp-progress.ts";
 import { eachInSlices, type Slices } from "../../runtime/slices.ts";
 import type { Containers } from "./containers.ts";
 import { stalledShareMin } from "./lost-replies.ts";
-import { type ContainerHints, changesInContainer, changesOfSocket, type Queues, type Signs } from "./signs.ts";
 
 export type TcpSigns = Signs & { readonly socket?: TcpSocket; readonly record?: ConntrackRecord };
-type InnerSocket = Queues & Omit<ContainerHints, "isRecent">;
-
-/** In these states the client has not sent its FIN, which counts as an unread byte. */
-const receivingStates = ["ESTABLISHED", "FIN_WAIT1", "FIN_WAIT2"];
+type InnerSocket = Queues & Omit<ContainerHints, "isRecent" | "silentMs">;
 
 /** A connection with more retransmissions has stalled earlier, so the repeats are probably those of others. */
 const freshRetriesMax = 3;
@@ -56,21 +60,23 @@ export class TcpSamples {
     const followed = new Set(counted.map(({ localPort }) => localPort));
     const [signs, sockets]: [TcpSigns[], Map<bigint, SocketProgress>] = [[], new Map()];
     const take = (socket: TcpSocket & SocketProgress): void => {
-      const { cookie, localPort, unreadBytes, unsentBytes = 0, unanswered } = socket;
+      const { cookie, localPort, unsentBytes = 0, unanswered } = socket;
       if (!followed.has(localPort)) return;
       sockets.set(cookie, socket);
-      const { isServed, advances, repeats } = changesOfSocket(this.#sockets.get(cookie), socket);
+      const { isServed, advances, repeats, sentAgoMs, probes } = changesOfSocket(this.#sockets.get(cookie), socket);
       signs.push({
         socket,
         id: cookie,
         client: socket.remote,
         port: localPort < clientPortMin || this.#listening?.has(localPort) ? localPort : undefined,
-        unreadBytes: receivingStates.includes(socket.state) ? unreadBytes : Math.max(0, unreadBytes - 1),
+        unreadBytes: unreadDataOf(socket),
         unsentBytes,
         unanswered,
         isServed,
         advances,
         repeats,
+        sentAgoMs,
+        probes,
       });
     };
     await eachInSlices(streamTcpProgress(diag, this.#address), take, this.#slices);
@@ -92,10 +98,12 @@ export class TcpSamples {
       const { id, original, reply, unacknowledged, timeoutSeconds = 0 } = record;
       const [isIn, before] = [isAccepted(record), this.#entries.get(id)];
       const socket = inner.get(innerEnds(record, isIn ? "in" : "out")) ?? guessSocket(record, isIn, before, timeouts);
-      const isRecent = timeouts[unacknowledged ? "unacknowledged" : "established"] - timeoutSeconds <= 1;
+      // The kernel rounds the timeout down.
+      const silentMs =
+        1_000 * Math.max(0, timeouts[unacknowledged ? "unacknowledged" : "established"] - timeoutSeconds - 1);
       const { unreadBytes, unsentBytes, unanswered, sends, getsRepeats } = socket;
       const [client, port] = isIn ? [original.source, original.destinationPort] : [reply.source, undefined];
-      const changes = changesInContainer(before, socket, { sends, getsRepeats, isRecent });
+      const changes = changesInContainer(before, socket, { sends, getsRepeats, isRecent: silentMs === 0, silentMs });
       entries.set(id, socket);
       signs.push({ record, id, client, port, unreadBytes, unsentBytes, unanswered, ...changes });
     };

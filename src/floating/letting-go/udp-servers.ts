@@ -1,6 +1,7 @@
 /** Finds the UDP flows of one address whose socket is gone, or whose server reads nothing. */
 
 import { familyOf, type IpAddress } from "../../core/flow/address.ts";
+import type { HungServers } from "../../core/flow/hung-servers.ts";
 import { type ConntrackRecord, isTranslated } from "../../core/flow/observe.ts";
 import { eachEntry } from "../../host/connections/kernel-samples.ts";
 import { floatingTable } from "../../host/dataplane/floating/layout.ts";
@@ -13,7 +14,6 @@ import { type ProcSocket, socketsBeside } from "../../host/kernel/sockets/proc-s
 import { eachInSlices, type Slices } from "../../runtime/slices.ts";
 import { type UdpFlow, udpFlowOf } from "../census.ts";
 import type { Containers } from "./containers.ts";
-import { type HungServers, hungMs } from "./hung-servers.ts";
 
 /** Where datagrams arrive after this host's NAT. */
 interface End {
@@ -72,7 +72,7 @@ export class UdpServers {
     );
     this.#unread = new Map(readings.map(({ id, unreadBytes }) => [id, unreadBytes]));
     const stuck = [...new Set(judge.judge(readings, nowMs).map(({ server }) => server))].flatMap((each) => each.flows);
-    const replying = stuck.length === 0 ? undefined : await this.#replyingPorts();
+    const replying = stuck.length === 0 ? undefined : await this.#replyingPorts(judge.limits.hungMs);
     return { gone, hung: stuck.filter(({ port }) => !replying?.has(port)) };
   }
 
@@ -112,7 +112,7 @@ export class UdpServers {
   }
 
   /** The queue of an overloaded server does not shrink either, but its replies renew its flows. */
-  async #replyingPorts(): Promise<ReadonlySet<number>> {
+  async #replyingPorts(hungMs: number): Promise<ReadonlySet<number>> {
     using netfilter = openConntrack();
     const [family, ports] = [familyOf(this.#address), new Set<number>()];
     const take = ({ key, ageMs }: SetElement): void => {

@@ -58,19 +58,31 @@ describe.concurrent.each([4, 6] as const)("a drain over IPv%i", { timeout: 240_0
     await client.open(asking(lan, "asking"));
     await client.open({ ...asking(lan, "idle"), intervalMs: 0 });
     await untilListed(lan, "lb1", { connectionsHere: 3 * count + 1 });
-    lan.signal("server", "SIGSTOP");
-    const queue = `net.connect(8080, "${lan.address}").on("error", console.log).write("G", () => console.log("sent"))`;
+    const neverAccept = `net.createServer().listen(7200, () => { console.log("listens"); process.kill(process.pid, "SIGSTOP"); })`;
+    lan.start("queue", "lb1", process.execPath, "-e", neverAccept);
+    cleanUp.defer(() => lan.kill("queue", "SIGKILL"));
+    await until("the listener", withinMs, () => lan.log("queue").includes("listens"));
+    const queue = `const socket = net.connect(7200, "${lan.address}").on("error", console.log);
+      process.on("SIGHUP", () => socket.write("E"));
+      socket.write("G");`;
     lan.start("queued", "far", process.execPath, "-e", queue);
-    await until("a request in the accept queue", withinMs, () => lan.log("queued").includes("sent"));
+    await until("a request that has waited for 3 s", withinMs, () => {
+      const [, ageMs] = /bytes_received:1 .*lastrcv:(\d+)/.exec(lan.sh("lb1", "ss -ti sport = 7200")) ?? [];
+      return Number(ageMs) > 3_000;
+    });
     lan.move("lb2");
+    lan.signal("server", "SIGSTOP");
 
     await untilReset(client, "asking");
-    await until("the reset of the queued connection", withinMs, () => lan.log("queued").includes("ECONNRESET"));
     await until(
       "lb2 to get the flows",
       withinMs,
       async () => (await client.collect("flows", { end: false })).servers["lb1, lb2"] === count,
     );
+    // Without baton, the queued client would get its reset only when it sends again.
+    await untilListed(lan, "lb1", { connectionsHere: count + 2 });
+    lan.signal("queued", "SIGHUP");
+    await until("the reset of the queued connection", withinMs, () => lan.log("queued").includes("ECONNRESET"));
     await untilListed(lan, "lb1", { connectionsHere: count + 1 });
     await lan.kill("sender", "SIGKILL");
     await untilListed(lan, "lb1", { connectionsHere: count });

@@ -107,7 +107,9 @@ describe.concurrent("a planned drain", { timeout: 240_000 }, () => {
     lan.signal("server", "SIGSTOP");
     await until("the doubt", withinMs, () => lan.log("agent-lb1").includes("baton kept them"));
     expect((await lan.floating("lb1", "list")).stdout).toMatch(/baton kept them.* read nothing/);
-    expect((await lan.floating("lb1", "wait", "--deadline", "1s")).stderr).toContain("baton kept them");
+    expect((await lan.floating("lb1", "wait", "--deadline", "1s")).stderr).toMatch(
+      /baton kept them.*--on-deadline cut/s,
+    );
     lan.signal("server", "SIGCONT");
     await traffic.close("old");
     expect(await lan.listed("lb1")).toMatchObject({ letGo: [] });

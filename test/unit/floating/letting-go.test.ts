@@ -3,10 +3,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
-import { HungServers } from "../../../src/floating/letting-go/hung-servers.ts";
+import { HungServers } from "../../../src/core/flow/hung-servers.ts";
+import { changesOfSocket, noChanges, type Signs } from "../../../src/core/flow/signs.ts";
 import { Ledger, ledgerFile, recentLosses } from "../../../src/floating/letting-go/ledger.ts";
 import { LostReplies } from "../../../src/floating/letting-go/lost-replies.ts";
-import { changesOfSocket, noChanges, type Signs } from "../../../src/floating/letting-go/signs.ts";
 
 type Behaviour = (nowMs: number) => Partial<Signs>;
 
@@ -84,7 +84,7 @@ describe("the judges of a drain", () => {
 });
 
 it.each([
-  ["a request arrives", { bytes: 15n, unreadBytes: 5, dataSegments: 2 }, { advances: true }],
+  ["a request arrives", { bytes: 15n, unreadBytes: 5, dataSegments: 2 }, { advances: true, sentAgoMs: 0 }],
   ["the client acknowledges", { bytes: 14n, unsentBytes: 0 }, { advances: true }],
   ["the server reads a request", { bytes: 15n, dataSegments: 2 }, { advances: true, isServed: true }],
   ["the server writes", { unsentBytes: 8 }, { isServed: true }],

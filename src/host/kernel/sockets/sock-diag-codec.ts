@@ -219,6 +219,8 @@ export function decodeProgress(payload: Uint8Array): (TcpSocket & SocketProgress
     dataSegments: view.getUint32(progressField.dataSegments, true),
     unreadBytes: viewOf(payload).getUint32(answerField.unread, true),
     unsentBytes: viewOf(payload).getUint32(answerField.unsent, true),
+    dataAgoMs: view.getUint32(tcpInfoField.lastDataReceived, true),
+    acknowledgedAgoMs: view.getUint32(tcpInfoField.lastAckReceived, true),
   });
 }
 

@@ -1,0 +1,32 @@
+/** Estimates when clients stopped sending to this host. An estimate that is too late would leave clients at a hung server. */
+import type { IpAddress } from "../../core/flow/address.ts";
+import type { Roles } from "../roles.ts";
+
+/** The new holder may announce the address just before this host gives it up. */
+const overlapMs = 100;
+/** A host that still has the address needs this long to notice that clients send elsewhere. */
+const bypassMs = 4_000;
+
+export class MoveTimes {
+  readonly #roles: Pick<Roles, "of" | "left">;
+  #addressedMs: ReadonlyMap<IpAddress, number | undefined> = new Map();
+
+  constructor(roles: Pick<Roles, "of" | "left">) {
+    this.#roles = roles;
+  }
+
+  /** Call it at every tick, with all addresses. */
+  note(addresses: readonly { readonly address: IpAddress }[], nowMs: number): void {
+    const isAddressed = (address: IpAddress): boolean =>
+      this.#roles.of(address) === "holder" && this.#roles.left(address) === 0;
+    this.#addressedMs = new Map(
+      addresses.map(({ address }) => [address, isAddressed(address) ? nowMs : this.#addressedMs.get(address)]),
+    );
+  }
+
+  /** Undefined if the address left before this agent started. */
+  of(address: IpAddress): number | undefined {
+    const lastMs = this.#addressedMs.get(address);
+    return lastMs === undefined ? undefined : lastMs - (this.#roles.of(address) === "holder" ? bypassMs : overlapMs);
+  }
+}

@@ -1,0 +1,60 @@
+import { expect, it } from "vitest";
+import { floatingLimits, HungServers } from "../../../../src/core/flow/hung-servers.ts";
+import { ProgressMeter } from "../../../../src/core/flow/progress.ts";
+import { changesOfSocket, type SocketProgress, unreadDataOf } from "../../../../src/core/flow/signs.ts";
+
+type Behaviour = (nowMs: number) => Partial<SocketProgress>;
+
+const stepMs = 100;
+const times = Array.from({ length: 200 }, (_, step) => step * stepMs);
+const quiet = { cookie: 1n, unanswered: 0, bytes: 0n, segments: 0, dataSegments: 0, unreadBytes: 0, unsentBytes: 0 };
+
+function cutMs(behaviour: Behaviour, movedMs?: number, judge = new HungServers()): number | undefined {
+  return times.find((nowMs) => {
+    const socket = { ...quiet, ...behaviour(nowMs) };
+    const changes = changesOfSocket(nowMs === 0 ? undefined : { ...quiet, ...behaviour(nowMs - stepMs) }, socket);
+    const reading = { id: 1, port: 80, unreadBytes: unreadDataOf(socket), unsentBytes: 0, ...changes };
+    return judge.judge([reading], nowMs, movedMs).length > 0;
+  });
+}
+
+function unservedMs(behaviour: Behaviour): number | undefined {
+  const meter = new ProgressMeter();
+  const timeouts = { established: 0, unacknowledged: 0 };
+  return times.find((nowMs) => meter.note([{ ...quiet, ...behaviour(nowMs) }], [], timeouts, nowMs).unserved > 0);
+}
+
+const pausing: Behaviour = (ms) => ({ unreadBytes: ms < 2_200 ? 80 : 0 });
+
+it.each<[string, Behaviour, { remap?: number; floating?: number }]>([
+  ["reads uploads every 5 s", (ms) => ({ unreadBytes: 90_000, bytes: BigInt(Math.ceil(ms / 5_000)) }), {}],
+  ["hangs with one unread byte", () => ({ unreadBytes: 1 }), { remap: 2_500, floating: 1_900 }],
+  ["has not read a FIN", () => ({ unreadBytes: 1, state: "CLOSE_WAIT" }), {}],
+  ["pauses for 2.2 s", pausing, { floating: 1_900 }],
+])("remaps and floating addresses differ only by their limit for a server that %s", (_, behaviour, expected) => {
+  expect({ remap: unservedMs(behaviour), floating: cutMs(behaviour) }).toEqual(expected);
+});
+
+it("a higher limit outlasts a pause", () => {
+  expect(cutMs(pausing, undefined, new HungServers({ ...floatingLimits, hungMs: 5_000 }))).toBeUndefined();
+});
+
+/** An upload waits. Each list has the times of packets without data. */
+const queued =
+  (sentMs: number, probesMs: readonly number[] = [], acknowledgementsMs: readonly number[] = []): Behaviour =>
+  (nowMs) => ({
+    unreadBytes: 50_000,
+    segments: [...probesMs, ...acknowledgementsMs].filter((ms) => ms <= nowMs).length,
+    dataAgoMs: nowMs - sentMs,
+    acknowledgedAgoMs: nowMs - (acknowledgementsMs.findLast((ms) => ms <= nowMs) ?? sentMs),
+  });
+
+it.each<[string, Behaviour, number | undefined]>([
+  ["has sent before the move", queued(-900), undefined],
+  ["only answers baton's keep-alive packet", queued(-900, [500], [500]), undefined],
+  ["answers it late", queued(-900, [2_500], [2_900]), undefined],
+  ["has sent between the move and the first sample", queued(-100), 1_900],
+  ["probes a closed window", queued(-900, [3_000, 3_200], [3_200]), 3_800],
+])("a waiting client is cut only if it would get a reset without baton (Z10): one that %s", (_, client, expected) => {
+  expect(cutMs(client, -300)).toBe(expected);
+});
