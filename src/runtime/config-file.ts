@@ -1,6 +1,6 @@
 /** Reads and writes the configuration files of services, for the services and for the commands that change them. */
 import { readFileSync, statSync } from "node:fs";
-import { type Document, LineCounter } from "yaml";
+import { type Document, isMap, LineCounter, parseDocument } from "yaml";
 import { decodeConfigText } from "./config-text.ts";
 import { readYaml } from "./config-yaml.ts";
 import { replaceDurableFile } from "./durable-file.ts";
@@ -24,11 +24,19 @@ export function readConfigText(path: string): string {
 export function readConfigDocument(path: string): Document {
   const lines = new LineCounter();
   const yaml = readYaml(readConfigText(path), lines);
-  if (yaml.ok) return yaml.document;
+  if (yaml.ok) {
+    if (isMap(yaml.document.contents) || yaml.document.toJS() === null) return yaml.document;
+    throw new InvalidConfigFile(`${path} can't be read: expected settings, such as "name: vm-a"`);
+  }
   const [fault] = yaml.faults;
   throw new InvalidConfigFile(
     `${path} can't be read: line ${lines.linePos(fault?.offset ?? 0).line}: ${fault?.message}`,
   );
+}
+
+/** For the text in a backup. Versions up to 0.4.0 have saved it with its original line ends. */
+export function parseConfigText(text: string): Document {
+  return parseDocument(decodeConfigText(Buffer.from(text)));
 }
 
 export function configText(document: Document): string {

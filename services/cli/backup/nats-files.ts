@@ -1,4 +1,5 @@
 /** Writes the configuration of a restored host's single NATS server. */
+
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { writeSecretFile } from "../../../src/cluster/authority/identity.ts";
@@ -7,6 +8,7 @@ import { natsConfiguration } from "../../../src/cluster/authority/nats-configura
 import { withReloadCheck } from "../../../src/cluster/authority/reload-check.ts";
 import { namesIn } from "../../../src/cluster/authority/server-names.ts";
 import { issueNatsKeys } from "../../../src/coordinator/authority/enrolment.ts";
+import { replaceDurableFile } from "../../../src/runtime/durable-file.ts";
 import type { HostFacts } from "../config/host-facts.ts";
 import { draftedText, type HostFiles, natsFiles } from "../setup/host-files.ts";
 import { natsConfFile, natsConfText } from "../setup/nats-server.ts";
@@ -38,7 +40,7 @@ export async function writeNatsFiles(plan: NatsPlan): Promise<void> {
       ? draft.replace("/var/lib/baton/nats", join(files.state, "nats"))
       : natsConfText(files, draft).replace("nats-users.conf", await writeAccess(plan, credentials));
   const file = natsConfFile(files);
-  writeFileSync(file, text);
+  replaceDurableFile(file, text);
   if (saved.configuration !== undefined && saved.configuration !== text)
     writeSecretFile(`${file}.saved`, saved.configuration);
 }

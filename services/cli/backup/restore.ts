@@ -1,7 +1,7 @@
 /** `baton restore`: makes an empty host the control host of the cluster in a backup. */
 
 import { randomUUID } from "node:crypto";
-import { readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { readdirSync, renameSync, rmSync } from "node:fs";
 import { hostname } from "node:os";
 import { Identity, writeSecretFile } from "../../../src/cluster/authority/identity.ts";
 import { nodeRoles } from "../../../src/cluster/authority/role.ts";
@@ -10,6 +10,7 @@ import type { AuthorityKeys } from "../../../src/coordinator/authority/cluster-a
 import type { CoordinatorConfig } from "../../../src/coordinator/config.ts";
 import type { Restore } from "../../../src/coordinator/store/stored.ts";
 import { ports } from "../../../src/core/api/ports.ts";
+import { replaceDurableFile } from "../../../src/runtime/durable-file.ts";
 import { formatEndpoint, parseEndpoint } from "../../../src/runtime/endpoint.ts";
 import type { HostFacts } from "../config/host-facts.ts";
 import { exitCodes } from "../exit-code.ts";
@@ -190,7 +191,7 @@ async function writeServices(
     const identity = credentials?.identities.get(role);
     if (identity !== undefined)
       writeSecretFile(identityFile(files, role), `${JSON.stringify(identity, undefined, 2)}\n`);
-    writeFileSync(role === "coordinator" ? `${last}.new` : configFile(files, role), configuration);
+    replaceDurableFile(role === "coordinator" ? `${last}.new` : configFile(files, role), configuration);
   }
   if (credentials !== undefined) {
     writeSecretFile(`${authorityFileOf(files)}.records`, `${JSON.stringify(credentials.records.entries())}\n`);

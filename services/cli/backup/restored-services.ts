@@ -1,8 +1,8 @@
 /** The configurations of a backup's services for the host that restores it. Pure. */
 import { join } from "node:path";
-import { type Document, parseDocument } from "yaml";
+import type { Document } from "yaml";
 import type { NodeRole } from "../../../src/cluster/authority/role.ts";
-import { configText } from "../../../src/runtime/config-file.ts";
+import { configText, parseConfigText } from "../../../src/runtime/config-file.ts";
 import { formatEndpoint } from "../../../src/runtime/endpoint.ts";
 import { authorityFileOf, directoriesOf, type HostFiles, natsFiles } from "../setup/host-files.ts";
 import type { SavedHost } from "./archive.ts";
@@ -31,7 +31,7 @@ export function identityFile(files: HostFiles, role: NodeRole): string {
 export function restoredServices(saved: SavedHost, host: NewHost): readonly RestoredService[] {
   const { files, move } = host;
   return saved.services.flatMap(({ role, configuration, identity }) => {
-    const document = parseDocument(configuration);
+    const document = parseConfigText(configuration);
     moveEndpoints(document, move);
     movePaths(document, saved.files, files);
     for (const [key, value] of Object.entries(directoriesOf(files, role))) document.set(key, value);

@@ -3,7 +3,6 @@
 import { lookup } from "node:dns/promises";
 import { existsSync, readFileSync } from "node:fs";
 import { hostname, networkInterfaces } from "node:os";
-import { parseDocument } from "yaml";
 import { readSecretFile } from "../../../src/cluster/authority/identity.ts";
 import { nodeRoles } from "../../../src/cluster/authority/role.ts";
 import { serverNames } from "../../../src/cluster/authority/server-names.ts";
@@ -11,7 +10,7 @@ import { type CoordinatorConfig, coordinatorConfigSchema } from "../../../src/co
 import { clientPortIn } from "../../../src/coordinator/control-hosts/nats-conf.ts";
 import { type IpAddress, parseIpAddress, prefixContains } from "../../../src/core/flow/address.ts";
 import { parseConfig } from "../../../src/runtime/config.ts";
-import { readConfigText } from "../../../src/runtime/config-file.ts";
+import { configText, parseConfigText, readConfigDocument, readConfigText } from "../../../src/runtime/config-file.ts";
 import { natsAddress } from "../../../src/runtime/endpoint.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
@@ -24,7 +23,7 @@ export async function readHost(files: HostFiles): Promise<SavedHost> {
     .filter((role) => isConfigured(files, role))
     .map((role) => {
       const configuration = readConfigText(configFile(files, role));
-      const file = parseDocument(configuration).get("identity");
+      const file: unknown = readConfigDocument(configFile(files, role)).toJS()?.identity;
       return { role, configuration, ...(typeof file === "string" && { identity: readSecretFile(file, "identity") }) };
     });
   const config = coordinatorOf({ services, files });
@@ -58,9 +57,9 @@ export function coordinatorOf({ services, files }: Pick<SavedHost, "services" | 
 export function withConnectionEvents(host: SavedHost): SavedHost {
   const services = host.services.map((service) => {
     if (service.role !== "coordinator") return service;
-    const document = parseDocument(service.configuration);
+    const document = parseConfigText(service.configuration);
     document.set("connectionEvents", true);
-    return { ...service, configuration: document.toString() };
+    return { ...service, configuration: configText(document) };
   });
   return { ...host, services };
 }

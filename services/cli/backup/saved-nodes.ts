@@ -2,8 +2,9 @@
  * Decides whether the restored host becomes the saved host's agent or gateway. That revokes the saved one and ends the drains of
  * its connections, so it must be gone. Pure.
  */
-import { parseDocument } from "yaml";
+
 import type { NodeRole } from "../../../src/cluster/authority/role.ts";
+import { parseConfigText } from "../../../src/runtime/config-file.ts";
 import type { SavedHost } from "./archive.ts";
 
 export const forwardingRoles: readonly NodeRole[] = ["agent", "gateway"];
@@ -18,7 +19,7 @@ export interface Succession {
 type SavedService = SavedHost["services"][number];
 
 export function nameOf({ configuration }: SavedService): string {
-  return String(parseDocument(configuration).get("name"));
+  return String(parseConfigText(configuration).get("name"));
 }
 
 /** Tells the operator why the service is not restored. Undefined if it is restored. */

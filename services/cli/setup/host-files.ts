@@ -8,6 +8,7 @@ import {
   existsSync,
   mkdirSync,
   readFileSync,
+  realpathSync,
   writeFileSync,
 } from "node:fs";
 import { dirname, join, resolve } from "node:path";
@@ -51,14 +52,26 @@ export function hostFiles(directory: string | undefined): HostFiles {
 
 /** Checked before a token is used up. */
 export function prepareFiles(files: HostFiles): void {
-  for (const path of [files.configuration, files.state, files.run, dirname(files.natsPid)]) {
-    try {
-      mkdirSync(path, { recursive: true, mode: path === files.state ? 0o700 : 0o755 });
-      accessSync(path, constants.W_OK);
-    } catch (error) {
-      const cause = error instanceof Error && "code" in error ? String(error.code) : "unknown error";
-      throw new CommandFailed(exitCodes.failed, `can't write to ${path} (${cause})`, "run this command as root");
-    }
+  for (const path of [files.configuration, files.state, files.run, dirname(files.natsPid)])
+    prepareDirectory(path, path === files.state ? 0o700 : 0o755);
+}
+
+/** Throws if the service has a configuration that can't be read or replaced. It may be a link into another directory. */
+export function checkConfigFile(files: HostFiles, service: NodeRole): void {
+  const file = configFile(files, service);
+  if (!existsSync(file)) return;
+  readConfigDocument(file);
+  prepareDirectory(dirname(realpathSync(file)), 0o755);
+}
+
+function prepareDirectory(path: string, mode: number): void {
+  try {
+    mkdirSync(path, { recursive: true, mode });
+    accessSync(path, constants.W_OK);
+  } catch (error) {
+    const cause = error instanceof Error && "code" in error ? String(error.code) : "unknown error";
+    const next = cause === "EROFS" ? "make that file system writable" : "run this command as root";
+    throw new CommandFailed(exitCodes.failed, `can't write to ${path} (${cause})`, next);
   }
 }
 

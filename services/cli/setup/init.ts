@@ -11,6 +11,7 @@ import { Enrolment } from "../../../src/coordinator/authority/enrolment.ts";
 import { ports } from "../../../src/core/api/ports.ts";
 import { type Prefix, parseIpAddress } from "../../../src/core/flow/address.ts";
 import { readConfigDocument } from "../../../src/runtime/config-file.ts";
+import { replaceDurableFile } from "../../../src/runtime/durable-file.ts";
 import { formatEndpoint, natsAddress } from "../../../src/runtime/endpoint.ts";
 import { withOtherFamily } from "../config/draft.ts";
 import { findFabric, isSingleAddress } from "../config/fabric.ts";
@@ -239,5 +240,5 @@ async function writeNats(
   writeSecretFile(tls.keyFile, key);
   writeFileSync(setting.natsUsersFile, enrolment.natsConfiguration(tls));
   if (natsDraft === undefined) admitNatsServer(files, tls.keyFile);
-  else if (!existsSync(natsConfFile(files))) writeFileSync(natsConfFile(files), natsConfText(files, natsDraft));
+  else if (!existsSync(natsConfFile(files))) replaceDurableFile(natsConfFile(files), natsConfText(files, natsDraft));
 }

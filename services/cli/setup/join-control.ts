@@ -26,6 +26,7 @@ import {
 import { planKey } from "../../../src/coordinator/control-hosts/plan-log.ts";
 import { savedStoreBeside } from "../../../src/coordinator/control-hosts/saved-store.ts";
 import { ports } from "../../../src/core/api/ports.ts";
+import { replaceDurableFile } from "../../../src/runtime/durable-file.ts";
 import { formatEndpoint } from "../../../src/runtime/endpoint.ts";
 import { retry } from "../../../src/runtime/retry.ts";
 import { exitCodes } from "../exit-code.ts";
@@ -79,7 +80,7 @@ export async function joinControlHost(options: JoinOptions, token: ControlToken)
     writeService(files, role, { identity: admitted.identity, draft, settings, added: { ...settings, ...added } });
     if (admitted.settings.hosting) inheritHosting(files, role);
   }
-  writeFileSync(natsConfFile(files), natsConfText(files, draftedText("nats", facts, { name: token.name })));
+  replaceDurableFile(natsConfFile(files), natsConfText(files, draftedText("nats", facts, { name: token.name })));
   writeControlFiles(files, plan, keys);
   const commands = {
     nats: natsCommand(files),

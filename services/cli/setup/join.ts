@@ -11,7 +11,7 @@ import { type NodeRole, nodeRoles } from "../../../src/cluster/authority/role.ts
 import { parseToken, type Token } from "../../../src/cluster/authority/token.ts";
 import { trustOf } from "../../../src/cluster/rpc/client/identity-keeper.ts";
 import { type JoinAnswer, join as joinCluster } from "../../../src/cluster/rpc/client/join-client.ts";
-import { fromServiceError, isServiceError } from "../../../src/cluster/rpc/codec/errors.ts";
+import { causeOf, fromServiceError, isServiceError, isUnreachable } from "../../../src/cluster/rpc/codec/errors.ts";
 import type { BatonError, ErrorCode } from "../../../src/core/api/error.ts";
 import { ports } from "../../../src/core/api/ports.ts";
 import {
@@ -30,6 +30,7 @@ import { withinOption } from "./fabric.ts";
 import {
   admitNatsServer,
   authorityFileOf,
+  checkConfigFile,
   configFile,
   configuredName,
   draftedText,
@@ -107,8 +108,8 @@ export function checkHostingOption({ hosting }: JoinOptions, role: JoinedHost["r
 export class JoinRefused extends CommandFailed {
   readonly code: ErrorCode;
 
-  constructor({ code, message }: BatonError) {
-    super(code === "ACCESS_DENIED" ? exitCodes.refused : exitCodes.failed, message);
+  constructor({ code, message }: BatonError, next?: string) {
+    super(code === "ACCESS_DENIED" ? exitCodes.refused : exitCodes.failed, message, next);
     this.code = code;
   }
 }
@@ -121,7 +122,12 @@ export async function admit({ files, fabric, endpoint, nowMs, signal }: JoinOpti
   const request = { publicKey: pair.publicKey, natsKey: nats.publicKey, nowMs: BigInt(nowMs) };
   const answer = await joinCluster(endpoint, token, request, signal).catch((error: unknown) => {
     if (!isServiceError(error)) throw error;
-    throw new JoinRefused(fromServiceError(error));
+    const received = fromServiceError(error);
+    if (!isUnreachable(received)) throw new JoinRefused(received);
+    throw new JoinRefused(
+      { code: received.code, message: `the coordinator at ${endpoint} did not answer: ${causeOf(received)}` },
+      "run  baton status  on that host, compare the clocks of both hosts, and run this command again",
+    );
   });
   const { settings } = answer;
   if (answer.role !== role || answer.name !== token.name || settings === undefined)
@@ -160,6 +166,7 @@ function checkedToken(text: string, files: HostFiles, hasNats: boolean): Token &
 
 /** A service that is configured keeps its name. `node`, `nodeRole`: what `baton nodes add` was given. */
 export function checkName(files: HostFiles, role: NodeRole, name: string, node: string, nodeRole: string): void {
+  checkConfigFile(files, role);
   const configured = configuredName(files, role);
   if (configured === undefined || configured === name) return;
   const suffix = name.slice(node.length);

@@ -190,7 +190,11 @@ export function readSecretFile(file: string, what: string): string {
     handle = openSync(file, "r");
   } catch (error) {
     const cause = error instanceof Error && "code" in error ? String(error.code) : "unknown error";
-    throw new ServiceError(`${what} ${file}: can't be read (${cause}); \`baton join\` writes it`);
+    const origin =
+      what === "identity"
+        ? "`baton users add` creates it for a person, and `baton join` for a host"
+        : "`baton join` writes it";
+    throw new ServiceError(`${what} ${file}: can't be read (${cause}); ${origin}`);
   }
   try {
     if ((fstatSync(handle).mode & othersMask) !== 0)

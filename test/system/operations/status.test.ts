@@ -1,5 +1,5 @@
 /** `baton status` and the listings, in a cluster that loses its NATS server and then its store. */
-import { rmSync, writeFileSync } from "node:fs";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { version } from "../../../src/runtime/version.ts";
 import { natsServerInstalled } from "../../support/nats-server.ts";
@@ -50,6 +50,18 @@ describe.skipIf(process.getuid?.() !== 0 || !natsServerInstalled)("baton status"
     });
     expect(await cluster.run("c1", ["status", "--redundant"])).toMatchObject({ code: 1 });
     expect(await atGateway()).toMatchObject(printed(0, /is healthy.*baton nodes add/s));
+  });
+
+  it("a join keeps its token if the configuration is faulty, and accepts UTF-16 and CR", async () => {
+    const file = cluster.at("gw1", "gateway.yaml");
+    const text = readFileSync(file, "utf8");
+    const { command } = await cluster.done<{ command: string }>("c1", ["nodes", "add", "gw1", "--role", "gateway"]);
+    const join = () => cluster.run("gw1", [...command.split(" ").slice(1), "--directory", cluster.at("gw1")]);
+    writeFileSync(file, `${text}name: twice\n`);
+    expect((await join()).stderr).toMatch(/gateway\.yaml can't be read: line \d+/);
+    writeFileSync(file, `\ufeff${text.replaceAll("\n", "\r")}`, "utf16le");
+    expect(await join()).toMatchObject({ code: 0 });
+    expect(readFileSync(file, "utf8")).toBe(text);
   });
 
   it("says that NATS is down", async () => {

@@ -83,7 +83,9 @@ async function meetCoordinator(endpoint: string, token: Token): Promise<{ cluste
   } catch (error) {
     if (error instanceof ServiceError) throw error;
     const cause = error instanceof Error ? error.message : String(error);
-    throw new ServiceError(`${endpoint}: no coordinator with TLS answers there (${cause})`);
+    throw new ServiceError(
+      `${endpoint}: no coordinator with TLS answers there (${cause}); check the address, and run  baton status  on that host`,
+    );
   } finally {
     socket.destroy();
   }
