@@ -13,8 +13,8 @@ import type { Shell } from "../shell.ts";
 
 /** A new leader lists its nodes only when they have had ten seconds to connect. */
 const leaderWaitMs = 15_000;
-/** Enough for an election. */
-const electionWaitMs = 5_000;
+/** Without a leader, the command answers within three seconds. That includes its own start. */
+const electionWaitMs = 1_500;
 const accessWaitMs = 10_000;
 
 /** Throws CallFailed if no coordinator answers, or if they refuse the caller. */
@@ -25,8 +25,7 @@ export async function gatherFacts({ signal, clock }: Shell, endpoints: readonly 
   const electionEndMs = clock.monotonicMs() + electionWaitMs;
   using leader = new BatonClient(endpoints, { signal: until });
   const asking = askStatus(endpoints, signal).then((status) => {
-    // Without NATS no leader will answer.
-    if (status?.storeTrouble)
+    if (status !== undefined && isLeaderless(status))
       void clock.sleep(Math.max(0, electionEndMs - clock.monotonicMs()), until).then(
         () => leaderless.abort(),
         () => undefined,
@@ -36,13 +35,20 @@ export async function gatherFacts({ signal, clock }: Shell, endpoints: readonly 
   const [first, nodes, access] = await Promise.all([
     asking,
     unlessSilent(nodesOf(leader), until),
-    accessOf(endpoints, clock.timeout(accessWaitMs, signal)),
+    accessOf(endpoints, clock.timeout(accessWaitMs, until)),
   ]);
   signal.throwIfAborted();
   // A leader was elected meanwhile.
   const status = first?.leader === "" && nodes !== undefined ? await askStatus(endpoints, signal) : first;
   const control = status ?? (await fromLists(nodes && leader, until));
   return { nowMs: clock.nowMs(), control, isPartial: status === undefined, nodes, access, natsUpgradeAdvice };
+}
+
+/** The lease of a dead leader lasts for some seconds. */
+function isLeaderless({ leader, storeTrouble, services }: ControlStatus): boolean {
+  return (
+    leader === "" || storeTrouble !== "" || services.some(({ name, state }) => name === leader && state === "dead")
+  );
 }
 
 /** Undefined if the call ends with the signal, or for want of a coordinator that can answer it. */

@@ -147,12 +147,12 @@ export class ClusterCalls {
   }
 
   /** Reports of all known trackers that answer. */
-  async reports(signal: AbortSignal): Promise<PeerReport[]> {
+  async reports(signal: AbortSignal, deadlineMs?: number): Promise<PeerReport[]> {
     const { trackerEndpoints, epochs, peers, membership } = this.#options;
     const assigned = epochs.current === undefined ? [] : [...trackersOf(epochs.current).values()];
     const named = [...assigned, ...livingTrackers(membership.members()).slice(0, candidatesMax)];
     const endpoints = new Set([...named.map(({ endpoint }) => endpoint), ...currentEndpoints(trackerEndpoints)]);
-    const reports = await Promise.all([...endpoints].map((endpoint) => peers.report(endpoint, [], signal)));
+    const reports = await Promise.all([...endpoints].map((endpoint) => peers.report(endpoint, [], signal, deadlineMs)));
     const byName = new Map<string, PeerReport>();
     for (const report of reports) if (report !== undefined && !byName.has(report.name)) byName.set(report.name, report);
     return [...byName.values()];

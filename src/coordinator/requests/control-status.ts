@@ -42,18 +42,22 @@ export interface StatusSources {
   readonly clock: Clock;
 }
 
-const healthDeadlineMs = 2_000;
-const natsTimeoutMs = 3_000;
+/** How long other servers may take to answer. Without a leader some are probably dead, and an operator is waiting. */
+function limitsOf({ coordinator, store }: StatusSources): { readonly serviceMs: number; readonly natsMs: number } {
+  const hasLeader = store.trouble === undefined && (coordinator.leader ?? coordinator.otherLeader()) !== undefined;
+  return hasLeader ? { serviceMs: 2_000, natsMs: 3_000 } : { serviceMs: 1_000, natsMs: 1_000 };
+}
 
 export async function controlStatus(sources: StatusSources, signal: AbortSignal): Promise<ControlStatus> {
   const { coordinator, membership, epochs, bus, clock } = sources;
   const identity = ownIdentity();
   const told = identity === undefined ? [] : knownEndpoints(identity).present("nats");
-  const natsSignal = clock.timeout(natsTimeoutMs, signal);
+  const limits = limitsOf(sources);
+  const natsSignal = clock.timeout(limits.natsMs, signal);
   const members = membership.members();
   const [gossiping, reports, servers, streams] = await Promise.all([
     Promise.all(members.flatMap((member) => serviceOf(member, sources, signal) ?? [])),
-    sources.calls.reports(signal),
+    sources.calls.reports(signal, limits.serviceMs),
     surveyServers(bus, told.length > 0 ? told : sources.config.nats.servers.map(natsEndpoint), natsSignal),
     surveyStreams(bus, natsSignal),
   ]);
@@ -120,7 +124,7 @@ async function stateOf(
   if (name === sources.membership.self.name) return sources.ready().length === 0 ? "ready" : "not-ready";
   const endpoint = services["grpc"] ?? "";
   if (parseEndpoint(endpoint) === undefined) return "not-ready";
-  const health = await checkHealth(endpoint, { signal, deadlineMs: healthDeadlineMs });
+  const health = await checkHealth(endpoint, { signal, deadlineMs: limitsOf(sources).serviceMs });
   if (!health.ok) return "dead";
   return health.serving ? "ready" : "not-ready";
 }

@@ -31,7 +31,12 @@ export interface Peers {
    * Asks a tracker about its copies of the given shards, or of all shards if none are given. Returns undefined if the
    * tracker does not answer. Throws the abort reason.
    */
-  report(endpoint: string, shards: readonly number[], signal: AbortSignal): Promise<PeerReport | undefined>;
+  report(
+    endpoint: string,
+    shards: readonly number[],
+    signal: AbortSignal,
+    deadlineMs?: number,
+  ): Promise<PeerReport | undefined>;
   /** Returns all rows of a shard as of one position, in batches. Throws if the transfer is incomplete. */
   rows(endpoint: string, shard: number, signal: AbortSignal): AsyncIterable<readonly ShardRow[]>;
 }

@@ -1,7 +1,9 @@
 /** Asks any coordinator what it sees of the control plane. */
+import { connectivityState } from "@grpc/grpc-js";
 import type { ControlStatus } from "../../../core/api/status.ts";
+import { systemClock } from "../../../runtime/clock.ts";
 import { StatusServiceClient } from "../../gen/baton/v1/status.ts";
-import { causeOf, fromServiceError, isUnreachable, type ReceivedError } from "../codec/errors.ts";
+import { causeOf, fromServiceError, isUnreachable, type ReceivedError, timeoutError } from "../codec/errors.ts";
 import { controlStatusFromProto } from "../codec/status-codec.ts";
 import { dial, unary } from "./client.ts";
 import { CallFailed } from "./failover.ts";
@@ -10,6 +12,8 @@ import { hedge } from "./hedge.ts";
 /** A coordinator waits up to three seconds for other servers. */
 const deadlineMs = 6_000;
 const delayMs = 300;
+/** Enough to repeat one lost SYN. A host that is off must not delay the status for longer. */
+const connectMs = 1_500;
 
 /**
  * Prefers a coordinator that reaches the store. Undefined: those that answer are older than 0.3.0. Throws CallFailed if none
@@ -19,9 +23,15 @@ export async function askStatus(endpoints: readonly string[], signal: AbortSigna
   const failures = new Map<string, ReceivedError>();
   const attempt = (endpoint: string) => async (own: AbortSignal) => {
     const client = dial(StatusServiceClient, endpoint);
+    const unconnected = new AbortController();
+    using _limit = systemClock.after(connectMs, () => {
+      if (client.getChannel().getConnectivityState(false) !== connectivityState.READY) unconnected.abort();
+    });
     try {
-      return controlStatusFromProto(await unary(client, "getStatus", {}, { signal: own, deadlineMs }));
-    } catch (error) {
+      const bounds = { signal: AbortSignal.any([own, unconnected.signal]), deadlineMs };
+      return controlStatusFromProto(await unary(client, "getStatus", {}, bounds));
+    } catch (thrown) {
+      const error = unconnected.signal.aborted ? timeoutError(connectMs, "connection") : thrown;
       failures.set(endpoint, fromServiceError(error));
       throw error;
     } finally {

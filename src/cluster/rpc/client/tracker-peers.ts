@@ -29,9 +29,14 @@ interface Connection {
 export class TrackerPeers implements Peers, Disposable {
   readonly #connections = new Map<string, Connection>();
 
-  async report(endpoint: string, shards: readonly number[], signal: AbortSignal): Promise<PeerReport | undefined> {
+  async report(
+    endpoint: string,
+    shards: readonly number[],
+    signal: AbortSignal,
+    deadlineMs: number = reportDeadlineMs,
+  ): Promise<PeerReport | undefined> {
     using connection = this.#connect(endpoint);
-    const bounds = { signal, deadlineMs: reportDeadlineMs };
+    const bounds = { signal, deadlineMs };
     try {
       return readReport(await unary(connection.client, "listReplicas", { shards: [...shards] }, bounds));
     } catch {
