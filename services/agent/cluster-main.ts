@@ -23,7 +23,7 @@ import { AddressStateFiles } from "../../src/floating/address-state.ts";
 import { removeFloating } from "../../src/floating/removal.ts";
 import { configFileSource } from "../../src/floating/sources/config-file.ts";
 import { formatMark, markLayout } from "../../src/host/dataplane/nft/mark.ts";
-import { claimHost, explainKernelError } from "../../src/host/kernel/host-claim.ts";
+import { claimHost, explainKernelError, rewritingObstacle } from "../../src/host/kernel/host-claim.ts";
 import { findMarkConflict } from "../../src/host/kernel/marks-in-use.ts";
 import { Nftables } from "../../src/host/kernel/nftables/nftables.ts";
 import { openRouteSocket } from "../../src/host/kernel/routing/rtnetlink.ts";
@@ -60,6 +60,9 @@ export async function run(options: RunOptions): Promise<number> {
   const log = createLog({ service: "agent", name: config.name, level: config.log.level });
   try {
     await using _claim = await claimHost(`agent ${config.name}`);
+    // The agent can still track connections and host shards.
+    const obstacle = rewritingObstacle();
+    if (obstacle !== undefined) log.error(`remaps will fail: ${obstacle}`);
     prepareStateDirectory(config.stateDirectory);
     using controlPeers = new ControlPeers(() => controlEndpoints(config));
     const chosen = { ...config, markMask: chooseMarkMask(config) };

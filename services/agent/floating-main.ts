@@ -6,7 +6,7 @@ import { type FloatingConfig, floatingConfigSchema } from "../../src/floating/co
 import { FloatingAgent } from "../../src/floating/floating-agent.ts";
 import { removeFloating, sysctlFile } from "../../src/floating/removal.ts";
 import { configFileSource } from "../../src/floating/sources/config-file.ts";
-import { claimHost, explainKernelError } from "../../src/host/kernel/host-claim.ts";
+import { claimHost, explainKernelError, requireRewriting } from "../../src/host/kernel/host-claim.ts";
 import { SavedSysctls } from "../../src/host/kernel/sysctl.ts";
 import { notifyReady } from "../../src/host/kernel/systemd-notify.ts";
 import { systemClock } from "../../src/runtime/clock.ts";
@@ -31,6 +31,7 @@ export async function run(options: RunOptions): Promise<number> {
   const log = createLog({ service: "agent", name: config.name, level: config.log.level });
   try {
     await using _claim = await claimHost(`agent ${config.name}`);
+    if (options.cleanup !== true) requireRewriting();
     prepareStateDirectory(config.stateDirectory);
     const onLost = (message: string): void => log.error(message);
     if (options.cleanup !== true)

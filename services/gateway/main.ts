@@ -24,7 +24,7 @@ import { GatewayStateDisk } from "../../src/gateway/state-disk.ts";
 import { logGroups } from "../../src/host/dataplane/nft/names.ts";
 import { proofSnapBytes } from "../../src/host/dataplane/packets/proof.ts";
 import { listDevices, requireDevice } from "../../src/host/kernel/devices/device.ts";
-import { claimHost, explainKernelError } from "../../src/host/kernel/host-claim.ts";
+import { claimHost, explainKernelError, requireRewriting } from "../../src/host/kernel/host-claim.ts";
 import { NetlinkSocket, netlinkFamily } from "../../src/host/kernel/netlink/netlink.ts";
 import { NflogSubscription } from "../../src/host/kernel/nftables/nflog.ts";
 import { Nftables } from "../../src/host/kernel/nftables/nftables.ts";
@@ -79,6 +79,7 @@ export async function run(options: GatewayRun): Promise<number> {
   try {
     await using _claim = await claimHost(`gateway ${config.name}`);
     if (options.cleanup) return await cleanUp(config, log);
+    requireRewriting();
     await serve(config, log, options.signal);
     return 0;
   } catch (error) {

@@ -21,6 +21,7 @@ import type { LabOptions } from "./options.ts";
 import { type Host, hostNamed, planLab, type Service, type ServiceKind, serviceNamed } from "./plan.ts";
 import { killAllIn, readProcessFile, signalProcess } from "./process.ts";
 import { programs } from "./programs.ts";
+import { missingRight } from "./rights.ts";
 import { logExcerpt, raisePriority, readinessOf, serviceState, startService } from "./services.ts";
 
 /** Time from the start of a service until it must be ready. */
@@ -51,6 +52,8 @@ export async function createLab(
 ): Promise<OpenLab> {
   const lab = { plan: planLab(options), directory: labDirectory(options.name) };
   if (existingNamespaces(options.name).length > 0) throw alreadyUp(options.name);
+  const missing = missingRight();
+  if (missing !== undefined) throw new LabError(`${missing.cause}; ${missing.next}`);
   createLabDirectory(lab.directory, options);
   say(`creating ${lab.plan.hosts.length} hosts and their network`);
   await buildNetwork(lab.plan, lab.directory);

@@ -2,6 +2,7 @@
  * Checks whether this host has what agents and gateways need. Kernel features are tested in temporary network
  * namespaces, so that nothing on the host changes.
  */
+
 import { execFile } from "node:child_process";
 import { readFile } from "node:fs/promises";
 import { connect, createServer, type Socket } from "node:net";
@@ -13,6 +14,7 @@ import { findMarkConflict } from "../../../src/host/kernel/marks-in-use.ts";
 import { Nftables } from "../../../src/host/kernel/nftables/nftables.ts";
 import { openRouteSocket } from "../../../src/host/kernel/routing/rtnetlink.ts";
 import { openSockDiag } from "../../../src/host/kernel/sockets/sock-diag.ts";
+import { isInUserNamespace, rewritingRefusal } from "../../../src/host/kernel/user-namespace.ts";
 import { fromSource } from "../../../src/runtime/installation.ts";
 import type { CheckResult } from "./check.ts";
 import type { HostServices } from "./network.ts";
@@ -85,9 +87,12 @@ export async function checkNft(services: HostServices): Promise<CheckResult> {
   const used = { agent, gateway, floating: isFloating || agent?.floating };
   const isNeeded = ({ neededBy }: TrialRuleset): boolean =>
     neededBy !== undefined && (Boolean(used[neededBy]) || !Object.values(used).some(Boolean));
+  const state = failed.some(isNeeded) ? "failed" : "limited";
+  if (isInUserNamespace() && failed.some(({ failure }) => failure?.includes("Operation not permitted")))
+    return { name, state, found: rewritingRefusal.cause, next: rewritingRefusal.next };
   return {
     name,
-    state: failed.some(isNeeded) ? "failed" : "limited",
+    state,
     found: failed.map(({ effect, failure }) => `${effect} (${failure})`).join("; "),
     next: "install all nftables modules of this kernel, or a newer kernel and nftables",
   };

@@ -42,6 +42,7 @@ export interface RemapJson {
   readonly stall?: { readonly place: string; readonly message: string };
   readonly error?: { readonly code: string; readonly message: string };
   readonly offline?: { readonly outcome: string; readonly message: string };
+  readonly flowsUnknown?: true;
 }
 
 export interface BatonResult {

@@ -1,4 +1,8 @@
 /** `baton demo [NAME]`: chooses a demo, and ends it in order after an error or Ctrl-C. */
+
+import { join } from "node:path";
+import { installationDirectory } from "../../../src/runtime/installation.ts";
+import { type MissingRight, missingRight } from "../rights.ts";
 import { runConsoleDemo } from "./console.ts";
 import { runRemapDemo } from "./demo.ts";
 import { runFloatingDemo } from "./floating/demo.ts";
@@ -25,6 +29,8 @@ export async function runDemo(args: readonly string[]): Promise<number> {
   const wanted = args.join(" ").replace(/^--console$/, "console") || demos[0].name;
   const demo = demos.find(({ name }) => name === wanted);
   if (demo === undefined) return explainUsage(wanted);
+  const missing = missingRight();
+  if (missing !== undefined) return explainRight(missing);
   const controller = new AbortController();
   // A terminal sends Ctrl-C to npm and to this process, and npm passes it on. The second signal must not end the clean-up.
   for (const name of ["SIGINT", "SIGTERM"] as const) process.on(name, () => controller.abort());
@@ -37,6 +43,12 @@ export async function runDemo(args: readonly string[]): Promise<number> {
     process.stderr.write(`demo: ${error instanceof Error ? error.message : String(error)}\n`);
     return 1;
   }
+}
+
+function explainRight({ cause, next }: MissingRight): number {
+  const picture = join(installationDirectory, "docs", "remap.svg");
+  process.stderr.write(`demo: ${cause}\nnext: ${next}\nThis picture shows a move: ${picture}\n`);
+  return 1;
 }
 
 function explainUsage(wanted: string): number {

@@ -126,7 +126,9 @@ function drainLine(state: FamilyState): string {
   if (remap === undefined) return "";
   const waiting = remap.waitingFor.map((entry) => `${entry.node}: ${entry.what}`).join("; ");
   const followed = `followed ${remap.followed.packets} packets, ${bytes(remap.followed.bytes)}`;
-  const flows = `${remap.flows.remaining} of ${remap.flows.atSwitch} old connections open`;
+  const flows = remap.flowsUnknown
+    ? "counting the old connections"
+    : `${remap.flows.remaining} of ${remap.flows.atSwitch} old connections open`;
   return `  ${familyName(state)}  ${flows}, ${followed}${waiting === "" ? "" : `  waiting for ${waiting}`}`;
 }
 

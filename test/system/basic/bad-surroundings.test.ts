@@ -2,12 +2,14 @@
  * Agents and gateways on hosts where they can't or must not run: each names the cause and the next step, and leaves no
  * partial changes.
  */
-import { execFileSync } from "node:child_process";
+
+import { execFileSync, spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { stringify } from "yaml";
+import { rewritingTrial } from "../../../src/host/kernel/user-namespace.ts";
 import { waitFor } from "../../../src/runtime/retry.ts";
 import { runToEnd, Service } from "../bad-service.ts";
 import { Hosts } from "../gateway/hosts.ts";
@@ -189,3 +191,29 @@ describe("a server", () => {
 async function until(what: string, condition: () => boolean): Promise<void> {
   await waitFor(condition, { signal: AbortSignal.timeout(waitMs), timeoutMs: waitMs, what });
 }
+
+test("the demo without the right to create namespaces names the cause and the next step", async () => {
+  const prefix = inside("agent", "setpriv", "--bounding-set=-sys_admin", "--inh-caps=-sys_admin");
+  const { code, stdout, stderr } = await runToEnd(prefix, "demo");
+  expect(stderr).toMatch(/^demo: .*CAP_SYS_ADMIN.*\nnext: .*--privileged/);
+  expect({ code, stdout }).toEqual({ code: 1, stdout: "" });
+});
+
+const unprivileged = ["--map-root-user", "--net"];
+const refusesRewriting = spawnSync("unshare", [...unprivileged, "nft", rewritingTrial]).stderr.includes("process rule");
+
+// Older kernels accept these rules.
+test.runIf(refusesRewriting)(
+  "in a user namespace, the demo and the services say that they lack the right to rewrite packets",
+  async () => {
+    const floating = join(directory, "floating.yaml");
+    const addresses = [{ address: "10.77.0.100", peers: ["10.77.0.12"] }];
+    writeFileSync(floating, stringify({ name: "lb1", floating: addresses, stateDirectory: stateDirectory() }));
+    for (const args of [["demo"], ["agent", "--config", floating], ["gateway", "--config", write("gateway")]]) {
+      const { code, stderr } = await runToEnd(["unshare", ...unprivileged], ...args);
+      expect(stderr).toMatch(/^[a-z ]+: this kernel refuses rules that rewrite packets.*in a privileged container\n/s);
+      expect(stderr).not.toContain("Error");
+      expect(code).toBe(1);
+    }
+  },
+);

@@ -5,11 +5,13 @@
  * network namespace in which the thread was then. The library aborts the whole process on some expressions that it
  * can't compile. Pass it only rulesets that tests cover, never text from outside.
  */
+
 import { closeSync, writeFileSync } from "node:fs";
 import koffi, { type LibraryHandle } from "koffi";
 import { KernelError } from "../kernel-error.ts";
 import { openMemoryFile } from "../libc.ts";
 import { NetlinkSocket, netlinkFamily } from "../netlink/netlink.ts";
+import { isInUserNamespace, rewritingRefusal } from "../user-namespace.ts";
 
 export type NftablesOutcome =
   | { readonly ok: true; readonly output: string }
@@ -128,9 +130,9 @@ export class Nftables implements Disposable {
 
 function refusal(errors: string): string {
   const message = errors.trim().slice(0, maxMessageCharacters) || "nftables refused the commands without a reason";
-  return /Operation not permitted/.test(message)
-    ? `${message}\nrun as root, or with the capability CAP_NET_ADMIN`
-    : message;
+  if (!/Operation not permitted/.test(message)) return message;
+  if (isInUserNamespace()) return `${rewritingRefusal.cause}; ${rewritingRefusal.next}\n${message}`;
+  return `${message}\nrun as root, or with the capability CAP_NET_ADMIN`;
 }
 
 function loadLibrary(): Library {
