@@ -80,7 +80,7 @@ export interface AgentParts extends OwnConnectionsParts {
   >;
   readonly orphans: Pick<Orphans, "sync" | "reports">;
   readonly edges: Pick<EdgeTasks, "sync" | "announce" | "tick" | "reports">;
-  readonly keeper: Pick<ClaimKeeper, "claims" | "watch" | "round">;
+  readonly keeper: Pick<ClaimKeeper, "reports" | "claims" | "watch" | "round">;
   /** Undefined if this host does not support channels of kind `ssh`. */
   readonly sshTunnels: Pick<SshTunnels, "sync" | "requirePorts"> | undefined;
   readonly removals: Pick<Removals, "note">;
@@ -291,7 +291,7 @@ export class Agent {
       progress: this.#parts.progressWatch.reports(),
       links: this.#links.reports(),
       retired: [],
-      claims: this.#parts.keeper.claims.reports(),
+      claims: this.#parts.keeper.reports(),
       hooks: offlineHook.reports(),
       ...(hosting !== undefined && { hosting: hosting.report() }),
     });

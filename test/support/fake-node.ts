@@ -16,6 +16,7 @@ import {
   type WatchOrder,
 } from "../../src/core/node/state.ts";
 import {
+  type DrainReport,
   emptyStatus,
   type HookReport,
   type HostingReport,
@@ -57,6 +58,8 @@ export class FakeNode {
   onApply: (() => void) | undefined;
   /** Open flows by public address. */
   readonly flows = new Map<IpAddress, number>();
+  /** Changes or withholds a report. */
+  alterDrain = (report: DrainReport): DrainReport[] => [report];
   readonly #atSwitch = new Map<string, number>();
   readonly #cut = new Map<string, number>();
   #proofs: { id: string; sender: string; mtu: number }[] = [];
@@ -240,7 +243,8 @@ export class FakeNode {
           ...(this.#atSwitch.has(`${entry.address} ${entry.generation}`) && {
             atSwitch: this.#atSwitch.get(`${entry.address} ${entry.generation}`) ?? 0,
           }),
-        })),
+        }))
+        .flatMap(this.alterDrain),
       links: (agent?.links ?? []).map(({ id }) => ({
         id,
         followedPackets: this.packets,

@@ -73,9 +73,9 @@ export function describeHost(config: HostConfig | undefined): HostDescription {
     peers.map((peer) => `${peer.address} ${peer.healthy ? "ok" : "FAILED"}`).join(", ") +
       (letGo.length > 0 ? "; connections were LET GO" : ""),
   ]);
-  const rest = views.some(({ connectionsHere }) => connectionsHere > 0) ? ", but still has connections" : "";
+  const state = views.some(({ connectionsHere }) => connectionsHere > 0) ? "draining" : "drained";
   const remarks = [
-    ...(isDrained ? [`This host is drained${rest}. To undo the drain: baton floating resume`] : []),
+    ...(isDrained ? [`This host is ${state}. To undo the drain: baton floating resume`] : []),
     ...describeDrains(wanted, addresses),
     ...resting.map(
       (address) => `No drain is planned, so a move of ${address} breaks its connections, as without baton.`,

@@ -3,6 +3,7 @@
 import { formatDuration } from "../../../src/core/api/duration.ts";
 import type { BatonError } from "../../../src/core/api/error.ts";
 import type { Json } from "../../../src/core/api/json.ts";
+import { timeText } from "../../../src/core/api/json.ts";
 import type { RemapPolicy } from "../../../src/core/api/policy.ts";
 import { policyToJson } from "../../../src/core/api/policy.ts";
 import type { RemapPreview } from "../../../src/core/api/remap.ts";
@@ -14,7 +15,7 @@ import {
   remapPhases,
 } from "../../../src/core/api/remap.ts";
 import { channelToJson } from "../../../src/core/api/remap-json.ts";
-import { phaseText } from "../../../src/core/api/report.ts";
+import { phaseText, startMsOf, switchMsOf } from "../../../src/core/api/report.ts";
 import { udpText } from "../../../src/core/api/udp-policy.ts";
 import { counted, formatBytes, formatCount } from "../../../src/core/api/units.ts";
 import { busyRows, steeringRows } from "./drain.ts";
@@ -65,10 +66,17 @@ export function remapTable(remaps: readonly Remap[], nowMs: number): Line[] {
     movedText(remap),
     `${remap.source} → ${remap.target}`,
     phasePiece(remap),
-    remap.flowsUnknown ? "unknown" : `${formatCount(remap.flows.remaining)}/${formatCount(remap.flows.atSwitch)}`,
+    remainingText(remap),
     startedText(remap, nowMs),
   ]);
   return table(["ID", "ADDRESS", "MOVE", "PHASE", "OPEN", "STARTED"], rows, ["OPEN"]);
+}
+
+/** The source counts its connections at the switch. */
+function remainingText({ flows, flowsUnknown, phaseAtMs }: Remap): string {
+  if (flowsUnknown) return "unknown";
+  if (phaseAtMs.draining === undefined && flows.atSwitch === 0) return "-";
+  return `${formatCount(flows.remaining)}/${formatCount(flows.atSwitch)}`;
 }
 
 /** The address, with the ports if only they move. */
@@ -77,8 +85,9 @@ export function movedText({ address, policy }: Pick<Remap, "address" | "policy">
 }
 
 function startedText(remap: Remap, nowMs: number): string {
-  const atMs = remap.phaseAtMs.preparing;
-  return atMs === undefined ? "" : `${formatDuration(Math.max(0, nowMs - atMs))} ago`;
+  const atMs = startMsOf(remap);
+  if (atMs === undefined) return "";
+  return `${formatDuration(Math.max(0, nowMs - atMs))} ago${remap.failover === undefined ? "" : ", as a failover"}`;
 }
 
 /** All details of one remap. */
@@ -93,6 +102,7 @@ export function remapDetails(remap: Remap, nowMs: number): Line[] {
     labelled("times", times.join(", ")),
     labelled("requested by", remap.requestedBy),
     ...(remap.failover === undefined ? [] : [labelled("failover", remap.failover)]),
+    ...(remap.takenOverAtMs === undefined ? [] : [labelled("taken over", timeText(remap.takenOverAtMs))]),
     ...(remap.companions === undefined ? [] : [labelled("group", `with remap ${remap.companions.join(", ")}`)]),
     labelled("policy", policyText(remap.policy)),
     ...remapFigures(remap),
@@ -146,8 +156,9 @@ export function remapFigures(remap: Remap, bytesPerSecond?: number): Line[] {
     lines.push(labelled("followed", `${formatBytes(followed.bytes)} in ${counted(followed.packets, "packet")}${rate}`));
   }
   if (flows.newAtTarget > 0) lines.push(labelled(`new at ${remap.target}`, counted(flows.newAtTarget, "connection")));
+  const switchMs = switchMsOf(remap);
   const measured = [
-    ...(remap.switchMs === undefined ? [] : [`switch ${formatDuration(remap.switchMs)}`]),
+    ...(switchMs === undefined ? [] : [`switch ${formatDuration(switchMs)}`]),
     ...(remap.longestSilenceMs === undefined ? [] : [`longest silence ${formatDuration(remap.longestSilenceMs)}`]),
   ];
   if (measured.length > 0) lines.push(labelled("measured", measured.join(", ")));

@@ -2,14 +2,14 @@
 import { join } from "node:path";
 import { z } from "zod";
 import { watchFromBytes, watchToBytes } from "../../cluster/rpc/codec/check-codec.ts";
-import type { SavedClaim } from "../../core/failover/claims.ts";
 import type { WatchOrder } from "../../core/node/state.ts";
 import { addressField } from "../../runtime/config-fields.ts";
 import type { FileCodec } from "../../runtime/state-file.ts";
+import type { DatedClaim } from "./takeover-times.ts";
 
 export interface SavedClaims {
   readonly order: WatchOrder;
-  readonly claims: readonly SavedClaim[];
+  readonly claims: readonly DatedClaim[];
 }
 
 /** It also has the requests of `baton addresses take`. */
@@ -22,6 +22,7 @@ const claim = {
   hostAddress: addressField,
   wasAnswered: z.boolean(),
   taken: z.exactOptional(rank),
+  takenAtMs: z.exactOptional(z.number()),
 };
 const content = z.object({ order: z.base64(), claims: z.array(z.object(claim)) });
 

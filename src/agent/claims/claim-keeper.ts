@@ -1,4 +1,5 @@
 /** Connects this host's claims (src/core/failover/claims.ts) with its LANs, its disk and its operator. */
+
 import { isDeepStrictEqual } from "node:util";
 import { Claims } from "../../core/failover/claims.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
@@ -8,12 +9,14 @@ import type { CheckReport } from "../../core/node/status.ts";
 import { copiesDevice } from "../../host/dataplane/agent/on-host-routing.ts";
 import { listDevices } from "../../host/kernel/devices/device.ts";
 import { openRouteSocket } from "../../host/kernel/routing/rtnetlink.ts";
+import { systemClock } from "../../runtime/clock.ts";
 import { KeptState } from "../../runtime/kept-state.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { readStateFile, writeStateFile } from "../../runtime/state-file.ts";
 import { claimFileCodec, claimFileIn, type SavedClaims } from "./claim-file.ts";
 import { ManualTakeovers, type ManualTakeoversParts } from "./manual-takeovers.ts";
 import { Segments } from "./segments.ts";
+import { TakeoverTimes } from "./takeover-times.ts";
 
 export interface ClaimKeeperParts extends ManualTakeoversParts {
   readonly checks: () => readonly CheckReport[];
@@ -26,6 +29,7 @@ export class ClaimKeeper implements AsyncDisposable {
   readonly #manual: ManualTakeovers;
   readonly #kept: KeptState<SavedClaims>;
   #claims = new Claims(addressesOnDevices);
+  #times = new TakeoverTimes(systemClock);
   #order = noWatch;
   #saved: SavedClaims = { order: noWatch, claims: [] };
   #reported: readonly ClaimReport[] = [];
@@ -49,6 +53,11 @@ export class ClaimKeeper implements AsyncDisposable {
     return this.#order.peers ?? [];
   }
 
+  /** The age of a takeover changes in each round, so the agent always has a current report for a new leader. */
+  reports(): readonly ClaimReport[] {
+    return this.#times.withAges(this.#claims.reports());
+  }
+
   /** Call it first. Returns the saved watch order. */
   async load(): Promise<WatchOrder> {
     const content = await readStateFile(claimFileIn(this.#parts.config.stateDirectory), claimFileCodec);
@@ -56,6 +65,7 @@ export class ClaimKeeper implements AsyncDisposable {
     if (content.kind === "found") this.#saved = content.value;
     this.#order = this.#saved.order;
     this.#claims = new Claims(addressesOnDevices, this.#order, this.#saved.claims);
+    this.#times = new TakeoverTimes(systemClock, this.#saved.claims);
     return this.#order;
   }
 
@@ -81,7 +91,7 @@ export class ClaimKeeper implements AsyncDisposable {
     });
     for (const question of questions) segments.ask(question);
     this.#save();
-    this.#reported = claims.reports();
+    this.#reported = this.reports();
     const hasNews = !isDeepStrictEqual(before, this.#reported);
     if (hasNews) this.#log();
     return { announced: [...announced, ...byHand], hasNews };
@@ -114,7 +124,10 @@ export class ClaimKeeper implements AsyncDisposable {
   }
 
   #save(): void {
-    const saved = { order: this.#order.claims === undefined ? noWatch : this.#order, claims: this.#claims.saved };
+    const saved = {
+      order: this.#order.claims === undefined ? noWatch : this.#order,
+      claims: this.#times.update(this.#claims.saved),
+    };
     if (isDeepStrictEqual(saved, this.#saved)) return;
     this.#saved = saved;
     this.#kept.keep(saved);

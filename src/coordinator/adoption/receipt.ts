@@ -38,11 +38,15 @@ export function sealReceipt(cluster: ClusterState, address: IpAddress, kind: Nod
   const { entry = { kind: "address-removed", address, generation: 0n }, remaps: all } = recordsOf(cluster, address);
   const kept = remapsToKeep(all, generationOf(entry), kind);
   // Earlier versions refuse a record with these fields.
-  const remaps = kept.map(({ warnings: _warnings, returned: _returned, ...record }) =>
+  const remaps = kept.map(({ warnings: _warnings, returned: _returned, takenOverAtMs: _takenOver, ...record }) =>
     withRetirementAsStage(hasEnded(record) ? withEarlierPolicy(record) : record),
   );
   const reasons = kept.flatMap(({ id, returned }) => (returned === undefined ? [] : [[id, returned]]));
-  const more = reasons.length > 0 && { returned: Object.fromEntries(reasons) };
+  const times = kept.flatMap(({ id, takenOverAtMs }) => (takenOverAtMs === undefined ? [] : [[id, takenOverAtMs]]));
+  const more = {
+    ...(reasons.length > 0 && { returned: Object.fromEntries(reasons) }),
+    ...(times.length > 0 && { takenOverAtMs: Object.fromEntries(times) }),
+  };
   return seal.close(`receipt ${address}`, encode({ entry, remaps, ...more }));
 }
 

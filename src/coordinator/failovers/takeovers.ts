@@ -124,11 +124,13 @@ export class Takeovers {
       unattended: true,
     } as const;
     const origin = { requestedBy: "failover", idempotencyKey: `takeover.${clock.nowMs()}.${address}` };
+    const takenOverAtMs = this.#takenOverAtMs(target, address, facts);
     const request = {
       address,
       target,
       policy: { ...defaultPolicy, follow },
       failover,
+      ...(takenOverAtMs !== undefined && { takenOverAtMs }),
       ...origin,
     };
     const created = await remaps.create(request, holder.instance);
@@ -136,6 +138,14 @@ export class Takeovers {
     log.warn({ address, target, remap: created.value.id }, `failover: ${failover.reason}`);
     this.#onAdopted(holder.instance);
     return undefined;
+  }
+
+  /** By the leader's clock. Agents up to version 0.4.0 report no time. */
+  #takenOverAtMs(instance: string, address: IpAddress, facts: FailoverFacts): number | undefined {
+    const agoMs = claimAt(instance, address, facts.world)?.takenAgoMs;
+    if (agoMs === undefined) return undefined;
+    const reportedAtMs = this.#parts.clock.nowMs() - facts.silentMs(instance);
+    return Math.max(0, Math.round(reportedAtMs - agoMs));
   }
 
   #seenMs({ holder }: Claimed): number {

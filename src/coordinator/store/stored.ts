@@ -242,14 +242,20 @@ const addressRecords = z
   .object({
     entry: inventoryEntry,
     remaps: z.array(remapRecord.transform(withRetirementInDrain)),
-    /** The field of each remap, by its id. Earlier versions refuse it in a record. */
+    /** These fields of each remap, by its id. Earlier versions refuse them in a record. */
     returned: z.record(text, z.string()).default({}),
+    takenOverAtMs: z.record(text, count).default({}),
   })
-  .transform(({ entry, remaps, returned }) => ({
+  .transform(({ entry, remaps, returned, takenOverAtMs }) => ({
     entry,
     remaps: remaps.map((record): RemapRecord => {
       const why = returned[record.id];
-      return why === undefined ? record : { ...record, returned: why };
+      const atMs = takenOverAtMs[record.id];
+      return {
+        ...record,
+        ...(why !== undefined && { returned: why }),
+        ...(atMs !== undefined && { takenOverAtMs: atMs }),
+      };
     }),
   }));
 
@@ -297,7 +303,7 @@ function laterForm(later: unknown, earlier: unknown): { readonly later?: unknown
 
 /**
  * Version 0.1.0 reads `value` and ignores `whole`, which is there only if it differs. Earlier versions ignore `group`,
- * `warnings`, `returned` and `sourceRetiring`.
+ * `warnings`, `returned`, `takenOverAtMs` and `sourceRetiring`.
  */
 export function encodeRemap(
   remap: RemapRecord,
@@ -306,7 +312,7 @@ export function encodeRemap(
   group?: readonly string[],
   write?: number,
 ): Uint8Array {
-  const { warnings, returned, ...later } = withRetirementAsStage(remap);
+  const { warnings, returned, takenOverAtMs, ...later } = withRetirementAsStage(remap);
   const record = hasEnded(remap) ? withEarlierPolicy(later) : later;
   const value = compatibleRemap(record);
   return encode({
@@ -317,6 +323,7 @@ export function encodeRemap(
     write,
     warnings,
     returned,
+    takenOverAtMs,
     sourceRetiring: remap.sourceRetiring,
     ...(!isDeepStrictEqual(value, record) && { whole: record }),
     ...laterForm(later, record),
@@ -348,6 +355,7 @@ const envelopeForm = z
     write: z.exactOptional(count),
     warnings: z.exactOptional(z.array(text)),
     returned: z.exactOptional(z.string()),
+    takenOverAtMs: z.exactOptional(count),
     sourceRetiring: trueOrAbsent,
   })
   .transform(({ later, whole, ...envelope }) => ({ ...envelope, value: later ?? whole ?? envelope.value }));
@@ -365,12 +373,13 @@ export function decodeLease(key: string, data: Uint8Array): Lease {
 
 /** `isHistory`: the record decides nothing any more, so settings of later versions are left out. */
 export function decodeRemap(key: string, data: Uint8Array, isHistory = false): RemapRecord {
-  const { value, warnings, returned, sourceRetiring } = readEnvelope(key, data);
+  const { value, warnings, returned, takenOverAtMs, sourceRetiring } = readEnvelope(key, data);
   const record = withRetirementInDrain(readable(key, () => parse(remapRecord, value, isHistory)));
   return {
     ...record,
     ...(warnings && { warnings }),
     ...(returned && { returned }),
+    ...(takenOverAtMs !== undefined && { takenOverAtMs }),
     ...(sourceRetiring && { sourceRetiring }),
   };
 }

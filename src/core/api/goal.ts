@@ -1,7 +1,7 @@
 /** How far a caller waits for a remap. */
 import type { Remap } from "./remap.ts";
 
-/** `draining`: new connections go to the target. `completed`: the remap has ended. */
+/** `draining`: new connections go to the target, and the source has counted the old ones. `completed`: the remap has ended. */
 export type RemapGoal = "draining" | "completed";
 
 export function hasEnded({ phase }: Remap): boolean {
@@ -11,5 +11,16 @@ export function hasEnded({ phase }: Remap): boolean {
 /** Also true if the remap was aborted and will never come this far. */
 export function hasReached(remap: Remap, goal: RemapGoal): boolean {
   if (hasEnded(remap)) return true;
-  return goal === "draining" && (remap.phase === "draining" || remap.phase === "finalizing");
+  if (goal !== "draining") return false;
+  return remap.phase === "finalizing" || (remap.phase === "draining" && !expectsCount(remap));
+}
+
+/** What a drain waits for before the source's first report. The leader appends a note if the source is not connected. */
+export const countWaitText = "to report its open connections";
+
+/** A working source counts its connections just after the switch. Nobody waits for one that may have failed. */
+function expectsCount({ flowsUnknown, policy, failover, error, waitingFor }: Remap): boolean {
+  if (!flowsUnknown || !policy.follow || failover !== undefined || error !== undefined) return false;
+  const isSourceAway = waitingFor.some(({ what }) => what.startsWith(countWaitText) && what !== countWaitText);
+  return !isSourceAway;
 }

@@ -55,6 +55,7 @@ export const remapMessage = z
       .describe("present once the remap has ended"),
     requestedBy: z.string(),
     phaseAt: z.partialRecord(z.enum(remapPhases), time).describe("when each phase was entered"),
+    takenOverAt: time.optional().describe("when the target took the address over by itself, before the phases"),
     policy: policyMessage,
     channel: z
       .object({
@@ -113,6 +114,7 @@ export function remapToJson(remap: Remap): JsonObject {
     ...(remap.outcome !== undefined && { outcome: remap.outcome }),
     requestedBy: remap.requestedBy,
     phaseAt: phaseTimes(remap),
+    ...(remap.takenOverAtMs !== undefined && { takenOverAt: timeText(remap.takenOverAtMs) }),
     policy: policyToJson(remap.policy),
     ...(channel && { channel: channelToJson(channel) }),
     flows: {
@@ -172,6 +174,7 @@ export function remapOfMessage(
     ...{ id, address, source, sourcePrivate, target, targetPrivate, phase, requestedBy, flows },
     generation: BigInt(message.generation),
     phaseAtMs: Object.fromEntries(times),
+    ...(message.takenOverAt !== undefined && { takenOverAtMs: Date.parse(message.takenOverAt) }),
     policy: policyOfMessage(policy),
     followed: { packets: BigInt(message.followed.packets), bytes: BigInt(message.followed.bytes) },
     waitingFor: message.waitingFor.map(({ node, since, what }) => ({ node, sinceMs: Date.parse(since), what })),

@@ -116,6 +116,8 @@ export interface Remap {
   readonly companions?: readonly string[];
   /** Why the coordinators started this remap as a failover. */
   readonly failover?: string;
+  /** When the target took the address over by itself. The phases began later, when a leader learnt of that. */
+  readonly takenOverAtMs?: number;
   /** Why the address went back to the source before this remap was completed. */
   readonly returned?: string;
   /** Nobody has counted the source's connections, so their zeros in `flows` mean nothing. */

@@ -1,4 +1,4 @@
-/** Words for how a remap has ended, which the command line and the console share. */
+/** How a remap has begun and ended, in the words and times that the command line and the console share. */
 import type { Remap } from "./remap.ts";
 import { counted } from "./units.ts";
 
@@ -28,4 +28,14 @@ export function endNote(remap: Ending): string {
     flows.lost > 0 || (flowsUnknown && returned === undefined) ? `, ${lostText(remap)} lost` : "",
     returned === undefined ? "" : `, the address went back because ${returned}`,
   ].join("");
+}
+
+/** A takeover precedes the remap with which a leader adopts it. */
+export function startMsOf(remap: Pick<Remap, "takenOverAtMs" | "phaseAtMs">): number | undefined {
+  return remap.takenOverAtMs ?? remap.phaseAtMs.preparing;
+}
+
+/** After a takeover the address has moved already, so the remap's switch says nothing about the outage. */
+export function switchMsOf(remap: Pick<Remap, "takenOverAtMs" | "switchMs">): number | undefined {
+  return remap.takenOverAtMs === undefined ? remap.switchMs : undefined;
 }

@@ -135,3 +135,6 @@ export interface BucketsSet {
   readonly epoch: bigint;
   readonly layout: Layout;
 }
+
+/** Part of a trouble that the leader lists at an address's holder, although the holder works. */
+export const noStandbyText = "has no healthy standby";

@@ -5,6 +5,7 @@
  * agent, so a killed agent is no failure. A host that has never answered proves nothing, because a firewall may be the cause.
  */
 
+import { noStandbyText } from "../api/views.ts";
 import type { IpAddress } from "../flow/address.ts";
 import type { Place } from "../inventory/inventory.ts";
 import type { HostReport } from "../node/status.ts";
@@ -83,7 +84,7 @@ export function troubleOf(guarded: Guarded, facts: FailoverFacts): string | unde
     const why =
       obstacles.join("; ") ||
       `name one besides its holder, with a ${guarded.hasGateways ? "free " : ""}private address of its family`;
-    return `${address} has no healthy standby: ${why}`;
+    return `${address} ${noStandbyText}: ${why}`;
   }
   const heard = witnessesOf(guarded, facts.world).filter((name) => isHeard(name, facts));
   const blind = heard.find((name) => answers(name, holder.private, facts) !== true);

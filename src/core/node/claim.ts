@@ -34,6 +34,8 @@ export interface ClaimReport {
   readonly cutOff?: true;
   /** The host has taken the address without a leader, from the holder of this generation. */
   readonly takenFrom?: bigint;
+  /** Time since that takeover. A date would be wrong if the host's clock differs from the leader's. */
+  readonly takenAgoMs?: number;
   /** That holder has lost its connections if it comes back with another kernel. */
   readonly holderKernel?: string;
 }

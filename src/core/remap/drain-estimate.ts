@@ -1,17 +1,22 @@
 /** The progress of a drain: who keeps the source busy, how the number of its flows has fallen, and when it may reach zero. */
+
 import { type DrainEstimate, type DrainSample, samplesMax } from "../api/drain.ts";
+import { areFlowsUnknown } from "./figures.ts";
 import type { RemapState } from "./record.ts";
 import { amend, type Context } from "./transition.ts";
 
 const sampleMinMs = 1_000;
 /** An estimate needs samples that span at least `min`. It ignores samples older than `max`. */
 const windowMs = { min: 6_000, max: 3_600_000 } as const;
+/** Connections count as not falling when none has ended for this long. */
+const steadyMs = 15_000;
 /** A fall that keeps this much of its speed counts as linear. */
 const linearRatio = 0.8;
 /** An estimate stays until the next one differs by this share of the time that is left. */
 const tolerance = 0.1;
 
 export function noteDrainProgress<S extends RemapState>(state: S, { view, now }: Context): S {
+  if (areFlowsUnknown(state)) return state;
   const { record, live } = state;
   const { atSwitch, remaining, newAtTarget } = live.flows;
   const first = { atMs: record.phaseAtMs.draining ?? now.wallMs, remaining: atSwitch, newAtTarget: 0 };
@@ -43,7 +48,8 @@ export function estimateEnd(samples: readonly DrainSample[], nowMs: number): Dra
   const at = (ms: number): number => samples.findLast(({ atMs }) => atMs <= ms)?.remaining ?? 0;
   const [begin, middle, end] = [at(nowMs - 2 * halfMs), at(nowMs - halfMs), at(nowMs)];
   const fall = middle - end;
-  if (fall <= 0) return {};
+  const hasFallenLately = at(nowMs - Math.min(steadyMs, 2 * halfMs)) > end;
+  if (fall <= 0) return hasFallenLately ? undefined : {};
   const isLinear = end === 0 || fall >= linearRatio * (begin - middle);
   const halves = isLinear ? end / fall : Math.log(2 * end) / Math.log(middle / end);
   return { endsAtMs: Math.round(nowMs + halves * halfMs) };

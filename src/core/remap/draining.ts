@@ -8,6 +8,7 @@
  * packets are counted at the source.
  */
 
+import { countWaitText } from "../api/goal.ts";
 import { policyRefusals } from "../api/policy.ts";
 import type { DrainReport } from "../node/status.ts";
 import { stayingAt } from "./address-remaps.ts";
@@ -191,7 +192,7 @@ function drainWaits(state: RemapState, cut: boolean, context: Context): readonly
   const node = record.source;
   if (drain === undefined) {
     const note = context.view.world.agents.get(node)?.connected === true ? "" : absenceText(state, context);
-    return [{ node, what: `to report its open connections${note}`, kind: "node" }];
+    return [{ node, what: `${countWaitText}${note}`, kind: "node" }];
   }
   if (openOf(drain, cut) !== 0) return [{ node, what: openConnections(state, drain.open, cut, context), kind: "node" }];
   // The source may have accepted connections since its last report.

@@ -45,7 +45,9 @@ export function areFlowsUnknown({ record, live }: RemapState): boolean {
   // A share or an affinity may have given it connections after its last count.
   const wasFed = record.policy.sharePercent !== undefined || record.policy.clientAffinityMs !== undefined;
   if (wasFed && isSourceLost(record) && live.flows.lost === 0) return true;
-  return live.flows.atSwitch === 0 && !live.counts.some(({ node }) => node === record.source);
+  if (live.flows.atSwitch > 0) return false;
+  if (record.phase.kind === "draining" && live.isCountPending === true) return true;
+  return !live.counts.some(({ node }) => node === record.source);
 }
 
 /** The trackers can count in place of a source that published its flows until it failed. */
@@ -79,7 +81,8 @@ export function measure<S extends RemapState>(state: S, { view }: Pick<Context, 
   const fastPathObstacle = linkReportOf(state, view)?.fastPathObstacle;
   const path = fastPathObstacle === undefined ? {} : { fastPathObstacle };
   const measured = { ...path, ...(lostBefore && { lostBefore }), traffic, counts, flows: withClosed(figures) };
-  return withSilence({ ...state, live: { ...live, ...measured } }, drain);
+  const pending = drain && { isCountPending: state.record.policy.follow && drain.atSwitch === undefined };
+  return withSilence({ ...state, live: { ...live, ...measured, ...pending } }, drain);
 }
 
 /** Agents count timeouts from their start. A new leader assumes that the present run has counted the stored ones. */

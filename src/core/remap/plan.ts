@@ -33,6 +33,7 @@ export interface RemapRequest {
   /** Somebody else has moved the address to this private address of the target. */
   readonly adopted?: IpAddress;
   readonly failover?: Failover;
+  readonly takenOverAtMs?: number;
 }
 
 export interface PlanInput {

@@ -125,6 +125,8 @@ export interface RemapRecord {
   /** Ids of the remaps that move the other addresses of the group. */
   readonly companions?: readonly string[];
   readonly failover?: Failover;
+  /** When the target took the address over by itself. The phases began later, when a leader learnt of that. */
+  readonly takenOverAtMs?: number;
   /** The warnings that still held at the end. */
   readonly warnings?: readonly string[];
   /** Why the address had gone back to the source at the end. */
@@ -191,6 +193,8 @@ export interface UnservedPort {
 }
 
 export interface RemapLive {
+  /** The source's last report is from before the switch, so it has no count of the old connections. */
+  readonly isCountPending?: boolean;
   /** When this coordinator started to wait in the current phase, monotonic milliseconds; absent before that. */
   readonly enteredMs?: number;
   /** The record was read from the store, so the previous leader may have been one stage further. */

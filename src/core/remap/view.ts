@@ -55,6 +55,7 @@ export function remapOf(state: RemapState): Remap {
     ...drainProgressOf(state),
     ...(record.companions && { companions: record.companions }),
     ...(record.failover && { failover: record.failover.reason }),
+    ...(record.takenOverAtMs !== undefined && { takenOverAtMs: record.takenOverAtMs }),
     ...(record.returned !== undefined && { returned: record.returned }),
     ...(areFlowsUnknown(state) && { flowsUnknown: true }),
   };

@@ -2,9 +2,11 @@ import { describe, expect, it } from "vitest";
 import { advanceView, type LiveView, liveFrame, phaseChangeLine } from "../../../services/cli/render/live.ts";
 import { previewDetails, previewJson, remapDetails, remapTable } from "../../../services/cli/render/remap.ts";
 import { type Line, renderLines } from "../../../services/cli/render/text.ts";
+import { remapFromProto, remapToProto } from "../../../src/cluster/rpc/codec/remap-codec.ts";
 import { hasReached } from "../../../src/core/api/goal.ts";
 import { defaultPolicy } from "../../../src/core/api/policy.ts";
 import type { Remap, RemapPreview } from "../../../src/core/api/remap.ts";
+import { remapToJson } from "../../../src/core/api/remap-json.ts";
 import {
   abortedRemap,
   cutRemap,
@@ -261,4 +263,13 @@ describe("the preview of a remap", () => {
         '{"code":"NO_FREE_PRIVATE","message":"vm-c has none left"}]}',
     );
   });
+});
+
+it("a takeover is listed as a failover with its own time, also after gRPC and in JSON", () => {
+  const takenOverAtMs = startMs - 15_000;
+  const received = remapFromProto(remapToProto({ ...gradualRemap, takenOverAtMs }));
+  const remap = received.ok ? received.value : expect.unreachable();
+  expect(remapToJson(remap)["takenOverAt"]).toBe(new Date(takenOverAtMs).toISOString());
+  expect(JSON.stringify(remapTable([remap], startMs))).toMatch(/15(\.0)? s ago, as a failover/);
+  expect(JSON.stringify(remapDetails(remap, startMs))).not.toContain("switch 12 ms");
 });

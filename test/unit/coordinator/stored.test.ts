@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
 import {
   acceptedKey,
+  decodeRemap,
   encodeEntry,
   encodeRemap,
   evacuationKey,
@@ -63,6 +64,17 @@ const address = (at: typeof publicA, generation: bigint) =>
   );
 
 describe("the coordinators' store", () => {
+  it("keeps the time of a takeover outside the part that earlier versions read", async () => {
+    const [first = expect.unreachable()] = await everyRecord("channel");
+    const stored = encodeRemap({ ...first, takenOverAtMs: 1_000 }, "w");
+    expect(decodeRemap("key", stored).takenOverAtMs).toBe(1_000);
+    expect(
+      Buffer.from(stored)
+        .toString()
+        .match(/takenOverAtMs/g),
+    ).toHaveLength(1);
+  });
+
   it("returns every record of a remap's life unchanged", async () => {
     const [records, answering] = [await everyRecord("channel"), await everyRecord("direct")];
     expect(records.length).toBeGreaterThan(8);

@@ -73,6 +73,7 @@ export function claimReportToProto({ rival = "", cutOff, takenFrom, ...same }: C
     rival: Buffer.from(linkAddressToBytes(rival)),
     cutOff: cutOff === true,
     takenFrom,
+    takenAgoMs: same.takenAgoMs === undefined ? undefined : BigInt(same.takenAgoMs),
     holderKernel: same.holderKernel ?? "",
   };
 }
@@ -87,6 +88,7 @@ export function readClaimReport(message: proto.ClaimReport, field: string): Clai
     ...(message.holderKernel !== "" && { holderKernel: readId(`${field}.holder_kernel`, message.holderKernel) }),
     ...(cutOff && { cutOff }),
     ...(takenFrom !== undefined && { takenFrom }),
+    ...(message.takenAgoMs !== undefined && { takenAgoMs: readCount(`${field}.taken_ago_ms`, message.takenAgoMs) }),
   };
 }
 

@@ -86,6 +86,7 @@ export function remapToProto(remap: Remap): RemapMessage {
     warnings: [...(remap.warnings ?? [])],
     companions: [...(remap.companions ?? [])],
     failover: remap.failover ?? "",
+    takenOverAtMs: remap.takenOverAtMs === undefined ? undefined : BigInt(remap.takenOverAtMs),
     returned: remap.returned ?? "",
     flowsUnknown: remap.flowsUnknown ?? false,
     ...drainToProto(remap),
@@ -138,6 +139,7 @@ export function readRemap(message: RemapMessage): Remap {
     }),
     ...(message.failover !== "" && { failover: readText("failover", message.failover) }),
     ...(message.returned !== "" && { returned: readText("returned", message.returned) }),
+    ...(message.takenOverAtMs !== undefined && { takenOverAtMs: readCount("taken_over_at_ms", message.takenOverAtMs) }),
     ...(message.flowsUnknown && { flowsUnknown: true }),
     ...readDrainFields(message),
     ...(message.stall && {

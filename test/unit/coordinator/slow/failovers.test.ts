@@ -187,6 +187,15 @@ describe("an address on a LAN", () => {
     expect(await allRemaps(cluster)).toMatchObject([{ requestedBy: "failover", policy: { follow: true } }]);
   });
 
+  it("has the time of the takeover in its report", async () => {
+    const cluster = await onLan();
+    const takenAtMs = cluster.clock.nowMs() - 60_000;
+    cluster.node("vm-c").claims = [{ address, holds: true, unanswered: 0, takenFrom: 1n, takenAgoMs: 60_000 }];
+    expect(await holdersAfter(cluster, 3_000)).toEqual(["vm-c"]);
+    const [remap] = await allRemaps(cluster);
+    expect(Math.abs((remap?.takenOverAtMs ?? 0) - takenAtMs)).toBeLessThanOrEqual(1_000);
+  });
+
   it.each<[string, (cluster: SimulatedCluster) => unknown]>([
     ["has given way", (cluster) => Object.assign(cluster.node("vm-a"), { claims: [missed] })],
     [

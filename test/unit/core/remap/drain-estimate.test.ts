@@ -27,3 +27,10 @@ test("a drain of a day keeps few samples, from its start to its end", () => {
   expect(samples.length).toBeLessThanOrEqual(samplesMax);
   expect([samples[0]?.atMs, (samples.at(-1)?.atMs as number) > 84_000_000]).toEqual([0, true]);
 });
+
+test("connections that fell four seconds ago are not called steady, unlike those that never fell", () => {
+  const fallen = samplesOver(7, (second) => (second < 3 ? 40 : 20));
+  expect(estimateEnd(fallen, 7_000)).toBeUndefined();
+  expect(estimateEnd(fallen, 20_000)).toEqual({});
+  expect(estimateEnd(fallen.slice(0, 1), 7_000)).toEqual({});
+});

@@ -169,6 +169,8 @@ export interface ClaimReport {
     | undefined;
   /** From the ClaimOrder at the time of that takeover; empty: not known. */
   holderKernel: string;
+  /** Time since that takeover; absent: not known. */
+  takenAgoMs?: bigint | undefined;
 }
 
 /** Another agent's end of a channel. The fields are those of its hello, and of the device that has `address`. */
@@ -1489,6 +1491,7 @@ function createBaseClaimReport(): ClaimReport {
     cutOff: false,
     takenFrom: undefined,
     holderKernel: "",
+    takenAgoMs: undefined,
   };
 }
 
@@ -1517,6 +1520,12 @@ export const ClaimReport: MessageFns<ClaimReport> = {
     }
     if (message.holderKernel !== "") {
       writer.uint32(58).string(message.holderKernel);
+    }
+    if (message.takenAgoMs !== undefined) {
+      if (BigInt.asUintN(64, message.takenAgoMs) !== message.takenAgoMs) {
+        throw new globalThis.Error("value provided for field message.takenAgoMs of type uint64 too large");
+      }
+      writer.uint32(120).uint64(message.takenAgoMs);
     }
     return writer;
   },
@@ -1590,6 +1599,14 @@ export const ClaimReport: MessageFns<ClaimReport> = {
             message.holderKernel = reader.string();
             continue;
           }
+          case 15: {
+            if (tag !== 120) {
+              break;
+            }
+
+            message.takenAgoMs = reader.uint64() as bigint;
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1616,6 +1633,9 @@ export const ClaimReport: MessageFns<ClaimReport> = {
       ? BigInt(object.takenFrom)
       : undefined;
     message.holderKernel = object.holderKernel ?? "";
+    message.takenAgoMs = (object.takenAgoMs !== undefined && object.takenAgoMs !== null)
+      ? BigInt(object.takenAgoMs)
+      : undefined;
     return message;
   },
 };

@@ -554,6 +554,8 @@ export interface Remap {
   returned: string;
   /** Nobody has counted the source's connections, so their zeros in `flows` mean nothing. */
   flowsUnknown: boolean;
+  /** When the target took the address over by itself, in milliseconds since 1970. The phases began later. */
+  takenOverAtMs?: bigint | undefined;
 }
 
 export interface CheckResult {
@@ -1888,6 +1890,7 @@ function createBaseRemap(): Remap {
     failover: "",
     returned: "",
     flowsUnknown: false,
+    takenOverAtMs: undefined,
   };
 }
 
@@ -1994,6 +1997,12 @@ export const Remap: MessageFns<Remap> = {
     }
     if (message.flowsUnknown !== false) {
       writer.uint32(264).bool(message.flowsUnknown);
+    }
+    if (message.takenOverAtMs !== undefined) {
+      if (BigInt.asUintN(64, message.takenOverAtMs) !== message.takenOverAtMs) {
+        throw new globalThis.Error("value provided for field message.takenOverAtMs of type uint64 too large");
+      }
+      writer.uint32(272).uint64(message.takenOverAtMs);
     }
     return writer;
   },
@@ -2275,6 +2284,14 @@ export const Remap: MessageFns<Remap> = {
             message.flowsUnknown = reader.bool();
             continue;
           }
+          case 34: {
+            if (tag !== 272) {
+              break;
+            }
+
+            message.takenOverAtMs = reader.uint64() as bigint;
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2347,6 +2364,9 @@ export const Remap: MessageFns<Remap> = {
     message.failover = object.failover ?? "";
     message.returned = object.returned ?? "";
     message.flowsUnknown = object.flowsUnknown ?? false;
+    message.takenOverAtMs = (object.takenOverAtMs !== undefined && object.takenOverAtMs !== null)
+      ? BigInt(object.takenOverAtMs)
+      : undefined;
     return message;
   },
 };
