@@ -1,5 +1,7 @@
 /** Answers which instances are free, and what keeps the others busy. Pure. */
+
 import { allUses, type Use } from "../../../src/core/api/use.ts";
+import { noStandbyText } from "../../../src/core/api/views.ts";
 import { isEnded } from "./curve.ts";
 import type { AddressRow, InstanceRow, RemapRow, Tables } from "./tables.ts";
 
@@ -24,6 +26,8 @@ export interface FleetInstance {
   readonly standbyOf: readonly string[];
   /** What an operator should mend, in words. */
   readonly troubles: readonly string[];
+  /** Why its addresses could not fail over. The instance itself works. */
+  readonly risks: readonly string[];
   /** The most urgent one first. */
   readonly states: readonly InstanceState[];
 }
@@ -64,6 +68,7 @@ export function fleetOf(tables: FleetTables): readonly FleetInstance[] {
       leaving,
       arriving,
       troubles: troublesOf(row, leaving, arriving),
+      risks: row.troubles?.filter(isRisk) ?? [],
     };
     const held = new Set(byStandby.has(row.name) ? known.holdings.map(({ address }) => address) : []);
     const standbyOf = (byStandby.get(row.name) ?? [])
@@ -111,6 +116,10 @@ function holdingsOf(uses: readonly Use[], { addresses }: FleetTables): readonly 
   return [...holdings.values()].sort((a, b) => byName(a.address, b.address));
 }
 
+function isRisk(trouble: string): boolean {
+  return trouble.includes(noStandbyText);
+}
+
 function troublesOf(
   { connected, heldBack, troubles = [] }: InstanceRow,
   leaving: readonly RemapRow[],
@@ -119,7 +128,7 @@ function troublesOf(
   return [
     ...(connected ? [] : ["Its agent is not connected"]),
     ...(heldBack === undefined ? [] : [`It is held back: ${heldBack}`]),
-    ...troubles,
+    ...troubles.filter((trouble) => !isRisk(trouble)),
     ...leaving.flatMap(({ stall }) => stall?.message ?? []),
     ...arriving
       .flatMap(({ checks = [] }) => checks.filter(({ passing }) => !passing))

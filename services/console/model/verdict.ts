@@ -11,7 +11,7 @@ const verdicts: Readonly<Record<RemapOutcome, (remap: RemapRow) => Verdict>> = {
     const moved = `The address has moved to ${remap.target}`;
     if (!remap.policy.follow) return ["warn", `${moved} at once, without its connections.`];
     if (remap.flows.lost > 0 || remap.flowsUnknown)
-      return ["warn", `${moved}, and ${remap.source} has lost ${lostText(remap)}.`];
+      return ["bad", `${moved}, and ${remap.source} has lost ${lostText(remap)}.`];
     return ["good", `${moved}, and ${remap.source} has finished its connections.`];
   },
   cut: ({ target, flows }) => [

@@ -72,7 +72,9 @@ describe("the console of a pair", { timeout: 120_000 }, () => {
     await handOver(lan, "lb1");
     await seesRow(`lb1 draining ${lan.address} old connections 20`);
     await seesRow(`10.0.1.12 serving ${lan.address}`);
-    await sees("This host is drained, but still has connections.");
+    await sees("This host is draining.");
+    await card("Where the packets go").getByText("20 old connections open").waitFor();
+    expect(await page.locator(".tiles, input[type=search]").count()).toBe(0);
     await seesRow("lb1 to 10.0.1.12 draining 20 of 20 open");
     await expectAccessible("draining");
     await card("Open drains").getByRole("link", { name: lan.address }).click();

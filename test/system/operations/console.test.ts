@@ -89,6 +89,9 @@ describe("the console", { timeout: 120_000 }, () => {
     await sees("healthy");
     await sees(/^20$/, rowOf("vm-a"));
     await expectAccessible("overview");
+    // Two instances get tiles and a search field only if the URL has a filter.
+    expect(await page.getByRole("searchbox").count()).toBe(0);
+    await page.goto(new URL("/?state=free", operator.url).href);
     await page.getByRole("link", { name: /^Serving/ }).click();
     await page.getByRole("searchbox").fill("113.11");
     await page.waitForURL(/\/\?state=serving&q=113\.11$/);
@@ -456,11 +459,13 @@ describe("the console", { timeout: 120_000 }, () => {
     await sees("Failover: vm-a does not answer gw1.");
     await saveScreenshot(page, "failover-open");
     await sees("vm-a failed, and lost 4 connections.", page.locator(".notice.bad"));
+    expect(await page.locator("main .notice").count()).toBe(1);
     await expectAccessible("failover");
     expect(await figure("Lost")).toBe("4");
     await expect.poll(() => summary("home"), { timeout: waitMs }).toMatchObject({ states: { failed: 4 } });
     await visit("Overview");
     await sees("in trouble", rowOf("vm-a"));
+    expect(await rowOf("vm-a in trouble").innerText()).not.toContain("about");
     await expectAccessible("trouble");
   });
 

@@ -1,13 +1,16 @@
 /** What the console concludes from the cluster's lists. */
+
 import { execFileSync } from "node:child_process";
 import { describe, expect, it } from "vitest";
 import { parsePolicy } from "../../../services/cli/console/command-line.ts";
 import { commandLine, optionWords } from "../../../services/console/model/command-line.ts";
+import { countText } from "../../../services/console/model/count.ts";
 import { isNoOlder, merged, type Sample, samplesMax, samplesOf } from "../../../services/console/model/curve.ts";
 import { connectionsByOwner, fleetOf, matching } from "../../../services/console/model/fleet.ts";
 import { outlookOf } from "../../../services/console/model/outlook.ts";
 import type { Tables } from "../../../services/console/model/tables.ts";
 import { trafficOf } from "../../../services/console/model/traffic.ts";
+import { noStandbyText } from "../../../src/core/api/views.ts";
 import { address, instance, remap, tablesOf } from "./rows.ts";
 
 const [a, b, c] = [instance("vm-a"), instance("vm-b"), instance("vm-c")];
@@ -45,6 +48,20 @@ describe("the fleet", () => {
 
   it("puts an instance in trouble first, and does not call it free", () => {
     expect(statesOf(tablesOf([a, instance("vm-z", { connected: false })], []))).toEqual(["vm-z trouble", "vm-a free"]);
+  });
+
+  it("does not put a holder in trouble because its standby is away", () => {
+    const troubles = [`203.0.113.10 ${noStandbyText}: vm-b is not connected`];
+    expect(fleetOf(tablesOf([instance("vm-a", { troubles })], [atA]))).toMatchObject([
+      { states: ["serving"], risks: troubles },
+    ]);
+  });
+
+  it("shows 0 connections only if that is exact", () => {
+    expect(countText(0, [{}], true)).toBe("0");
+    expect(countText(0, [{}], false)).toBeUndefined();
+    expect(countText(0, [{ flowsUnknown: true }], true)).toBeUndefined();
+    expect(countText(7, [{ flowsOnDemand: true }], true)).toBe("about 7");
   });
 
   it("shows cordons and standbys, a failing check as trouble, and finds a group", () => {

@@ -8,7 +8,7 @@ const failover = { outcome: "source-lost", failover: "vm-a does not answer gw1" 
 
 test.each<[string, string, Partial<RemapRow>]>([
   ["good", "The address has moved to vm-b, and vm-a has finished its connections.", {}],
-  ["warn", "The address has moved to vm-b, and vm-a has lost 20 connections.", { flows }],
+  ["bad", "The address has moved to vm-b, and vm-a has lost 20 connections.", { flows }],
   ["warn", "The address has returned to vm-a, because ops moved it back.", { returned: "ops moved it back" }],
   ["bad", "vm-a failed, and lost 20 connections.", { ...failover, flows }],
   ["bad", "vm-a failed, and lost an unknown number of connections.", { ...failover, flowsUnknown: true }],

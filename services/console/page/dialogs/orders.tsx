@@ -118,7 +118,7 @@ function AbortDialog({ remap }: Props): JSX.Element {
 
 function ResetDialog({ remap, order }: Props & { readonly order: "cut" | "release" }): JSX.Element {
   const { id, address, source, target, flows } = remap;
-  const connections = counted(flows.remaining, "connection");
+  const connections = remap.flowsUnknown ? "all old connections" : counted(flows.remaining, "connection");
   return (
     <Dialog
       title={order === "cut" ? `Cut the old connections of ${address}?` : `Release ${source}?`}
@@ -190,7 +190,8 @@ function DeadlineDialog({ remap: { id, policy, flows, source } }: Props): JSX.El
       {isCut && (
         <Notice tone="warn">
           <strong>
-            This breaks up to {counted(flows.remaining, "connection")} at {source}:
+            This breaks {remap.flowsUnknown ? "connections" : `up to ${counted(flows.remaining, "connection")}`} at{" "}
+            {source}:
           </strong>{" "}
           those that are left at the deadline.
         </Notice>

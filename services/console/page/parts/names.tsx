@@ -6,6 +6,7 @@ import { endWord } from "../../../../src/core/api/report.ts";
 import { isEnded } from "../../model/curve.ts";
 import type { FleetInstance, InstanceState } from "../../model/fleet.ts";
 import type { MoveRow, RemapRow } from "../../model/tables.ts";
+import { verdictOf } from "../../model/verdict.ts";
 import { Badge, type Tone } from "./layout.tsx";
 
 export const stateLooks: Readonly<Record<InstanceState, { readonly name: string; readonly tone: Tone }>> = {
@@ -87,7 +88,8 @@ export function PhaseBadge({ remap }: { readonly remap: RemapRow }): JSX.Element
   const { phase, stall } = remap;
   const word = endWord(remap);
   if (stall !== undefined) return <Badge tone="bad">stalled</Badge>;
-  if (word === undefined) return <Badge tone={phaseTones[phase]}>{phase}</Badge>;
+  if (word === undefined)
+    return <Badge tone={phase === "completed" ? verdictOf(remap)[0] : phaseTones[phase]}>{phase}</Badge>;
   return <Badge tone={word === "cut" || word === "returned" ? "warn" : "bad"}>{word.replace("-", " ")}</Badge>;
 }
 

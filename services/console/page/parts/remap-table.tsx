@@ -1,6 +1,8 @@
 /** A list of remaps, and when a drain will end. */
+
 import type { ComponentChildren, JSX } from "preact";
 import { formatDuration } from "../../../../src/core/api/duration.ts";
+import { startMsOf } from "../../../../src/core/api/report.ts";
 import { formatCount } from "../../../../src/core/api/units.ts";
 import { endMsOf } from "../../model/curve.ts";
 import { hasFlipped } from "../../model/fleet.ts";
@@ -48,7 +50,7 @@ function End({ remap }: { readonly remap: RemapRow }): ComponentChildren {
   return endMs === undefined ? (
     <DrainEnd remaps={[remap]} />
   ) : (
-    `after ${formatDuration(endMs - (remap.phaseAtMs.preparing ?? endMs))}`
+    `after ${formatDuration(endMs - (startMsOf(remap) ?? endMs))}`
   );
 }
 
@@ -75,9 +77,9 @@ const columns: readonly Column<RemapRow>[] = [
   { name: "Old connections", cell: (remap) => <Progress remap={remap} /> },
   {
     name: "Started",
-    cell: ({ phaseAtMs, requestedBy }) => (
+    cell: (remap) => (
       <>
-        <Relative atMs={phaseAtMs.preparing ?? 0} /> <span class="dim">by {requestedBy}</span>
+        <Relative atMs={startMsOf(remap) ?? 0} /> <span class="dim">by {remap.requestedBy}</span>
       </>
     ),
   },

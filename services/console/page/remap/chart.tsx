@@ -73,7 +73,7 @@ export function Curves({ curve, source, target, phaseAtMs }: CurvesProps): JSX.E
         </span>
         {target !== undefined && (
           <span class="fresh">
-            <b>{formatCount(fresh)}</b> new, accepted by {target} since the switch
+            <b>{formatCount(fresh)}</b> new, accepted by {target} since the switch (right axis)
           </span>
         )}
         {pointed !== undefined && <span class="dim">after {roughly(atMs - startMs)}</span>}
@@ -127,20 +127,35 @@ function colour(name: string, alpha = ""): () => string {
 const axis = { stroke: colour("--dim"), font, ticks: { show: false }, grid: { stroke: colour("--line"), width: 1 } };
 const series = (name: string): uPlot.Series => ({
   stroke: colour(name),
-  fill: colour(name, "22"),
   width: 2,
   // A count stays until the next sample, which may come much later.
   ...(uPlot.paths.stepped && { paths: uPlot.paths.stepped({ align: 1 }) }),
   points: { show: false },
 });
 
+/** A scale without values gets no range, which hides its axis. */
+const countScale: uPlot.Scale = {
+  range: (_plot, _min, max) => (Number.isFinite(max) ? [0, Math.max(4, max * 1.08)] : [null, null]),
+};
+const countAxis: uPlot.Axis = {
+  ...axis,
+  size: 56,
+  incrs: tickCounts,
+  values: (_plot, ticks) => ticks.map(formatCount),
+};
+
 const plotOptions: Omit<uPlot.Options, "width"> = {
   height: heightPx,
   padding: [22, 12, 0, 0],
   legend: { show: false },
   cursor: { y: false, drag: { x: false, y: false } },
-  scales: { x: { time: false }, y: { range: (_plot, _min, max) => [0, Math.max(4, max * 1.08)] } },
-  series: [{}, series("--old-line"), series("--fresh-line")],
+  // A busy server accepts far more new connections than it has old ones, so each curve has its own scale.
+  scales: { x: { time: false }, y: countScale, fresh: countScale },
+  series: [
+    {},
+    { ...series("--old-line"), fill: colour("--old-line", "22") },
+    { ...series("--fresh-line"), scale: "fresh" },
+  ],
   axes: [
     {
       ...axis,
@@ -150,7 +165,8 @@ const plotOptions: Omit<uPlot.Options, "width"> = {
       incrs: tickSeconds,
       values: (_plot, ticks) => ticks.map((at) => (at < 60 ? `${at} s` : formatDuration(at * 1_000))),
     },
-    { ...axis, size: 56, incrs: tickCounts, values: (_plot, ticks) => ticks.map(formatCount) },
+    { ...countAxis, stroke: colour("--old-line") },
+    { ...countAxis, stroke: colour("--fresh-line"), scale: "fresh", side: 1, grid: { show: false } },
   ],
 };
 

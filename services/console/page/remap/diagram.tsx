@@ -1,6 +1,8 @@
 /** Edge, target and source as boxes, with lines as wide as the number of connections that take them. */
+
 import type { JSX } from "preact";
 import { counted, formatBytes, formatCount } from "../../../../src/core/api/units.ts";
+import { hasFlipped } from "../../model/fleet.ts";
 import type { MoveRow, Owners, RemapRow } from "../../model/tables.ts";
 import { type Load, type Traffic, trafficOf } from "../../model/traffic.ts";
 import { useCluster } from "../cluster.ts";
@@ -18,12 +20,14 @@ export function Diagram({
 }): JSX.Element {
   const edge = useCluster().tables.addresses.get(remap.address)?.edge?.name ?? "gateways";
   const traffic = trafficOf(remap, owners);
+  const isCounted = hasFlipped(remap) ? !remap.flowsUnknown : owners !== undefined || traffic.old > 0;
   const carried = remap.followed.bytes > 0 ? `, ${formatBytes(remap.followed.bytes)} so far` : "";
   const texts = {
     edge,
     target: `${counted(traffic.fresh, "new connection")} so far`,
     channel: remap.channel && `${remap.channel.kind} channel${carried}`,
-    source: remap.flowsUnknown ? "old connections unknown" : `${counted(traffic.old, "old connection")} open`,
+    source: isCounted ? `${counted(traffic.old, "old connection")} open` : "old connections unknown",
+    emptyLine: isCounted ? "no connections" : "not counted",
   };
   return (
     <Picture
@@ -47,6 +51,7 @@ export function MoveDiagram({ move }: { readonly move: MoveRow }): JSX.Element {
     target: target === undefined ? "no peer has reported" : "gets the new connections",
     channel: channel && `${channel} channel`,
     source: `${counted(move.remaining, "old connection")} open`,
+    emptyLine: "no connections",
   };
   const traffic = { ...load, ...(target !== undefined && { toTarget: load, channel: load }) };
   return (
@@ -58,7 +63,7 @@ interface PictureProps {
   readonly of: Pick<MoveRow, "address" | "source" | "target">;
   readonly traffic: Traffic;
   readonly atSwitch: number;
-  readonly texts: Readonly<Record<"edge" | "target" | "channel" | "source", string | undefined>>;
+  readonly texts: Readonly<Record<"edge" | "target" | "channel" | "source" | "emptyLine", string | undefined>>;
   readonly isSteered: boolean;
 }
 
@@ -79,7 +84,7 @@ function Picture({ of, traffic, atSwitch, texts, isSteered }: PictureProps): JSX
         {load && (
           <>
             <span class="unseen">{label}: </span>
-            {loadText(load)}
+            {loadText(load) || texts.emptyLine}
           </>
         )}
         {note && <small class="dim">{note}</small>}
@@ -112,5 +117,5 @@ function Picture({ of, traffic, atSwitch, texts, isSteered }: PictureProps): JSX
 
 function loadText({ old, fresh }: Load): string {
   const parts = [...(fresh > 0 ? [`${formatCount(fresh)} new`] : []), ...(old > 0 ? [`${formatCount(old)} old`] : [])];
-  return parts.join(", ") || "no connections";
+  return parts.join(", ");
 }

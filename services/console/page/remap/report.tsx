@@ -2,6 +2,7 @@
 
 import type { JSX } from "preact";
 import { formatDuration } from "../../../../src/core/api/duration.ts";
+import { startMsOf, switchMsOf } from "../../../../src/core/api/report.ts";
 import { counted, formatBytes, formatCount } from "../../../../src/core/api/units.ts";
 import { endMsOf, isEnded } from "../../model/curve.ts";
 import { hasFlipped } from "../../model/fleet.ts";
@@ -10,7 +11,7 @@ import type { RemapRow } from "../../model/tables.ts";
 import { verdictOf } from "../../model/verdict.ts";
 import { useCluster } from "../cluster.ts";
 import { Advice } from "../parts/command.tsx";
-import { Card, Facts, Notice } from "../parts/layout.tsx";
+import { Card, Facts, Notice, sentence } from "../parts/layout.tsx";
 import { DrainEnd } from "../parts/remap-table.tsx";
 import { Absolute, Relative, roughly } from "../parts/time.tsx";
 
@@ -20,16 +21,24 @@ interface Props {
 
 const waitsShownMax = 5;
 
+/** One notice: the result sets its colour, and the causes follow as plain text. */
 export function Verdict({ remap }: Props): JSX.Element {
   const { remaps } = useCluster().tables;
   const later = [...remaps.values()].find(
     ({ address, generation }) => address === remap.address && generation > remap.generation,
   );
   const [tone, text] = verdictOf(remap);
+  const { failover, remarks = [], warnings = [] } = remap;
+  const details = [...(failover === undefined ? [] : [`Failover: ${failover}`]), ...remarks, ...warnings];
   return (
     <Notice tone={tone}>
       <strong>{text}</strong>{" "}
       {later && <a href={`/remaps/${later.id}`}>A later remap has the target {later.target}.</a>}
+      {details.map((detail) => (
+        <p key={detail}>
+          <Advice text={sentence(detail)} />
+        </p>
+      ))}
     </Notice>
   );
 }
@@ -69,8 +78,10 @@ export function Waits({ remap }: Props): JSX.Element {
 
 export function Figures({ remap }: Props): JSX.Element {
   const { remaps } = useCluster().tables;
-  const { flows, followed, channel, switchMs, longestSilenceMs, offline } = remap;
-  const [startMs = 0, endMs] = [remap.phaseAtMs.preparing, endMsOf(remap)];
+  const { flows, followed, channel, takenOverAtMs, longestSilenceMs, offline } = remap;
+  const switchMs = switchMsOf(remap);
+  const startMs = startMsOf(remap) ?? 0;
+  const endMs = endMsOf(remap);
   const ofSource = (count: number): string => (remap.flowsUnknown ? "unknown" : formatCount(count));
   const ofDrain = {
     "Open at the switch": ofSource(flows.atSwitch),
@@ -93,7 +104,8 @@ export function Figures({ remap }: Props): JSX.Element {
         <a href={`/remaps/${id}`}>{remaps.get(id)?.address ?? `other remap ${index + 1}`}</a>
       </p>
     )),
-    Started: <Absolute atMs={startMs} />,
+    [takenOverAtMs === undefined ? "Started" : "Taken over"]: <Absolute atMs={startMs} />,
+    "Adopted by a leader": takenOverAtMs !== undefined && <Absolute atMs={remap.phaseAtMs.preparing ?? 0} />,
     Duration: endMs !== undefined && formatDuration(endMs - startMs),
     Id: <span class="mono">{remap.id}</span>,
   };

@@ -1,7 +1,8 @@
 /** All addresses with their holders, standbys and checks. */
+
 import type { ComponentChildren, JSX } from "preact";
-import { formatCount } from "../../../../src/core/api/units.ts";
 import type { ListedAddress } from "../../model/addresses.ts";
+import { countText } from "../../model/count.ts";
 import { useAddresses, useCluster } from "../cluster.ts";
 import { AddAddress, AddressActions } from "../dialogs/address.tsx";
 import { parameter } from "../location.ts";
@@ -66,9 +67,7 @@ function checks({ mapped }: ListedAddress): JSX.Element {
 function Connections({ row: { address, holders } }: { readonly row: ListedAddress }): ComponentChildren {
   const { tables, notes } = useCluster();
   if (notes.counting === undefined || notes.counting === "failed") return <span class="dim">not known</span>;
-  const isRough = holders
-    .map((name) => tables.instances.get(name))
-    .some((row) => row?.flowsUnknown || row?.flowsOnDemand);
+  const owners = holders.map((name) => tables.instances.get(name));
   const count = Object.values(tables.connections.get(address) ?? {}).reduce((sum, own) => sum + own, 0);
-  return `${isRough || notes.counting === "incomplete" ? "about " : ""}${formatCount(count)}`;
+  return countText(count, owners, notes.counting !== "incomplete") ?? <span class="dim">not known</span>;
 }

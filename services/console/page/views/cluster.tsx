@@ -36,15 +36,17 @@ export function ClusterView(): JSX.Element {
       </Heading>
       <Findings withNotes={true} />
       <div class="tiles">
-        {parts.map(({ part, running, total, versions }) => (
-          <div key={part} class={running < total ? "bad" : "good"}>
-            <span>{part === "nats" ? "NATS servers" : part.replace(/^./, (letter) => letter.toUpperCase())}</span>
-            <b>
-              {formatCount(running)} of {formatCount(total)}
-            </b>
-            <small class="dim">{Object.keys(versions).join(", ")}</small>
-          </div>
-        ))}
+        {parts
+          .filter(({ total }) => total > 0)
+          .map(({ part, running, total, versions }) => (
+            <div key={part} class={running < total ? "bad" : "good"}>
+              <span>{part === "nats" ? "NATS servers" : part.replace(/^./, (letter) => letter.toUpperCase())}</span>
+              <b>
+                {formatCount(running)} of {formatCount(total)}
+              </b>
+              <small class="dim">{Object.keys(versions).join(", ")}</small>
+            </div>
+          ))}
       </div>
       {singleFailures.length > 0 && (
         <Card title="Single failures that it would not survive">

@@ -1,7 +1,6 @@
 /** One instance with all its addresses and open remaps. */
 
 import type { JSX } from "preact";
-import { formatCount } from "../../../../src/core/api/units.ts";
 import type { FleetInstance, Holding } from "../../model/fleet.ts";
 import { useCluster } from "../cluster.ts";
 import { AddAddress } from "../dialogs/address.tsx";
@@ -16,10 +15,10 @@ import { AddressLink, StateBadges } from "../parts/names.tsx";
 import { RemapTable } from "../parts/remap-table.tsx";
 import { type Column, Table } from "../parts/table.tsx";
 import { Relative } from "../parts/time.tsx";
-import { Connections, FreeWhen } from "./overview.tsx";
+import { Connections, FreeWhen, noteOf } from "./overview.tsx";
 
 export function InstanceView({ name }: { readonly name: string }): JSX.Element {
-  const { fleet, wording } = useCluster();
+  const { fleet, wording, source } = useCluster();
   const instance = fleet.find(({ row }) => row.name === name);
   if (instance === undefined)
     return (
@@ -34,6 +33,7 @@ export function InstanceView({ name }: { readonly name: string }): JSX.Element {
   const facts = {
     Connections: <Connections instance={instance} />,
     Free: troubles.length === 0 && <FreeWhen instance={instance} />,
+    Note: troubles.length === 0 && noteOf(instance, source),
     "Standby of": instance.standbyOf.join(", ") || undefined,
     "Private addresses": row.privateAddresses.length > 0 && (
       <span class="mono wide">{row.privateAddresses.join(", ")}</span>
@@ -86,8 +86,7 @@ function Holdings({ instance }: { readonly instance: FleetInstance }): JSX.Eleme
     {
       name: "Connections",
       kind: "number",
-      cell: ({ address }) =>
-        row.peer ? <Connections instance={instance} /> : formatCount(tables.connections.get(address)?.[name] ?? 0),
+      cell: ({ address }) => <Connections instance={instance} count={tables.connections.get(address)?.[name] ?? 0} />,
     },
     {
       name: "Actions",

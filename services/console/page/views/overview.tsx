@@ -1,8 +1,11 @@
 /** The overview: which instances are free, and when the others will be. */
+
 import type { ComponentChildren, JSX } from "preact";
 import { counted, formatCount } from "../../../../src/core/api/units.ts";
+import { countText } from "../../model/count.ts";
 import { isEnded } from "../../model/curve.ts";
 import { type FleetInstance, matching } from "../../model/fleet.ts";
+import type { RemapRow, Session } from "../../model/tables.ts";
 import { useCluster } from "../cluster.ts";
 import { AddHost } from "../dialogs/host.tsx";
 import { InstanceActions } from "../dialogs/instance-actions.tsx";
@@ -16,17 +19,24 @@ import { DrainEnd, RemapTable } from "../parts/remap-table.tsx";
 import { Findings, HealthBadge } from "../parts/status.tsx";
 import { type Column, Table } from "../parts/table.tsx";
 import { Relative } from "../parts/time.tsx";
+import { Diagram, MoveDiagram } from "../remap/diagram.tsx";
 
 const addressesShownMax = 3;
 /** The age of older data is shown. */
 const currentMs = 3_000;
 const remapsPerPage = 5;
+/** Up to this many instances need no tiles and no search. The overview draws their drains instead. */
+const fewInstancesMax = 2;
+const diagramsMax = 2;
 
 export function Overview(): JSX.Element {
   const { fleet, tables, source, wording, mayAct } = useCluster();
   const open = [...tables.remaps.values()].filter((remap) => !isEnded(remap));
   const addresses = tables.addresses.size + tables.floating.size;
   const name: Column<FleetInstance> = { name: wording.instance, cell: ({ row }) => <InstanceLink name={row.name} /> };
+  const note: Column<FleetInstance> = { name: "Note", cell: (instance) => noteOf(instance, source) };
+  const hasNotes = fleet.some((instance) => noteOf(instance, source) !== undefined);
+  const isFew = fleet.length <= fewInstancesMax && parameter("q") === "" && parameter("state") === "";
   const empty =
     fleet.length === 0 ? (
       <>
@@ -52,7 +62,7 @@ export function Overview(): JSX.Element {
           There is no <a href="/addresses">address</a> yet. Add one: <Command text={wording.addAddress("ADDRESS")} />
         </Notice>
       )}
-      <StateFilter />
+      {isFew ? <Diagrams remaps={open} /> : <StateFilter />}
       <Evacuations />
       <MovesCard title="Open drains" matches={({ state }) => state === "draining"} />
       {open.length > 0 && (
@@ -61,9 +71,9 @@ export function Overview(): JSX.Element {
         </Card>
       )}
       <Evacuated />
-      <Card title={wording.instances} aside={<Search name="q" label="Search by name, address or group" />}>
+      <Card title={wording.instances} aside={!isFew && <Search name="q" label="Search by name, address or group" />}>
         <Table
-          columns={[name, ...columns].filter(({ kind }) => mayAct || kind !== "actions")}
+          columns={[name, ...columns, ...(hasNotes ? [note] : []), ...(mayAct ? [actions] : [])]}
           rows={matching(fleet, parameter("q"), parameter("state"))}
           keyOf={({ row }) => row.name}
           empty={empty}
@@ -112,6 +122,16 @@ function AboutPair(): JSX.Element {
   );
 }
 
+function Diagrams({ remaps }: { readonly remaps: readonly RemapRow[] }): ComponentChildren {
+  const { connections } = useCluster().tables;
+  const moves = useMoves(({ state }) => state === "draining");
+  const diagrams = [
+    ...remaps.map((remap) => <Diagram key={remap.id} remap={remap} owners={connections.get(remap.address)} />),
+    ...moves.map((move) => <MoveDiagram key={move.id} move={move} />),
+  ];
+  return diagrams.length > 0 && <Card title="Where the packets go">{diagrams.slice(0, diagramsMax)}</Card>;
+}
+
 function StateFilter(): JSX.Element {
   const { fleet, wording } = useCluster();
   const all = { state: "", name: `All ${wording.instances.toLowerCase()}`, tone: "plain" };
@@ -149,7 +169,14 @@ function Addresses({ instance: { holdings, row, standbyOf } }: { readonly instan
   );
 }
 
-export function Connections({ instance }: { readonly instance: FleetInstance }): ComponentChildren {
+/** `count`: those of one address. Default: all of the instance. */
+export function Connections({
+  instance,
+  count,
+}: {
+  readonly instance: FleetInstance;
+  readonly count?: number;
+}): ComponentChildren {
   const {
     notes: { counting },
     counts,
@@ -157,41 +184,24 @@ export function Connections({ instance }: { readonly instance: FleetInstance }):
   } = useCluster();
   if (instance.row.peer) return <span class="dim">not known here</span>;
   if (counting === undefined || (counting === "failed" && isLive)) return <span class="dim">not known</span>;
-  const isExact = counting !== "incomplete" && !instance.row.flowsUnknown && !instance.row.flowsOnDemand;
-  return `${isExact ? "" : "about "}${formatCount(counts.get(instance.row.name) ?? 0)}`;
+  const text = countText(count ?? counts.get(instance.row.name) ?? 0, [instance.row], counting !== "incomplete");
+  return text ?? <span class="dim">not known</span>;
 }
 
-/** When the instance will be free, or why it will not. */
+/** When the instance will be free. */
 export function FreeWhen({
   instance: { row, states, leaving, holdings, troubles },
 }: {
   readonly instance: FleetInstance;
 }): ComponentChildren {
-  const { source } = useCluster();
   const moves = useMoves((move) => move.state === "draining" && move.source === row.name && move.remaining > 0);
-  if (troubles[0] !== undefined)
-    return (
-      <span class="trouble">
-        <Advice text={sentence(troubles[0])} />
-      </span>
-    );
+  if (troubles.length > 0) return <span class="dim">not known</span>;
   if (states.includes("free")) return "now";
   if (!states.includes("serving")) {
-    if (row.peer)
-      return (
-        <span class="dim">
-          ask there: <Command text="baton floating wait" />
-        </span>
-      );
+    if (row.peer) return <span class="dim">not known here</span>;
     // Each holding is a floating address that has left. Only one with an open move has an estimate.
     return holdings.length > moves.length ? "when its clients have left" : <DrainEnd remaps={[...leaving, ...moves]} />;
   }
-  if (source === "pair")
-    return (
-      <span class="dim">
-        after <Command text="baton floating drain" /> {row.peer && "there"}
-      </span>
-    );
   return (
     <span class="dim">
       when its addresses have moved
@@ -204,10 +214,42 @@ export function FreeWhen({
   );
 }
 
+/** What is wrong with the instance, or else the command that frees a host of a pair. */
+export function noteOf(
+  { row, states, troubles, risks }: FleetInstance,
+  source: Session["source"],
+): JSX.Element | undefined {
+  if (troubles[0] !== undefined)
+    return (
+      <span class="trouble">
+        <Advice text={sentence(troubles[0])} />
+      </span>
+    );
+  if (risks[0] !== undefined) return <Advice text={sentence(risks[0])} />;
+  if (source === "pair" && states.includes("serving"))
+    return (
+      <span class="dim">
+        To free it{row.peer && ", run there"}: <Command text="baton floating drain" />
+      </span>
+    );
+  if (row.peer)
+    return (
+      <span class="dim">
+        Ask there: <Command text="baton floating wait" />
+      </span>
+    );
+  return undefined;
+}
+
 const columns: readonly Column<FleetInstance>[] = [
   { name: "State", cell: (instance) => <StateBadges instance={instance} /> },
   { name: "Addresses", cell: (instance) => <Addresses instance={instance} /> },
   { name: "Connections", kind: "number", cell: (instance) => <Connections instance={instance} /> },
   { name: "Free", cell: (instance) => <FreeWhen instance={instance} /> },
-  { name: "Actions", kind: "actions", cell: (instance) => <InstanceActions instance={instance} /> },
 ];
+
+const actions: Column<FleetInstance> = {
+  name: "Actions",
+  kind: "actions",
+  cell: (instance) => <InstanceActions instance={instance} />,
+};

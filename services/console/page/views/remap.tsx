@@ -2,6 +2,7 @@
 
 import type { JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
+import { startMsOf } from "../../../../src/core/api/report.ts";
 import { isEnded, type RemapEvent } from "../../model/curve.ts";
 import { hasFlipped } from "../../model/fleet.ts";
 import type { RemapRow } from "../../model/tables.ts";
@@ -40,7 +41,7 @@ export function RemapView({ name: id }: { readonly name: string }): JSX.Element 
   return (
     <>
       <Heading
-        title={`Remap of ${remap.address}`}
+        title={`${remap.failover === undefined ? "Remap" : "Failover"} of ${remap.address}`}
         badges={
           <span role="status">
             <PhaseBadge remap={remap} /> <RemapTags remap={remap} />
@@ -50,24 +51,8 @@ export function RemapView({ name: id }: { readonly name: string }): JSX.Element 
       >
         <RemapActions remap={remap} />
       </Heading>
-      {isEnded(remap) && <Verdict remap={remap} />}
-      {remap.stall && (
-        <Notice tone="bad">
-          <strong>The old connections don't work.</strong> <Advice text={sentence(remap.stall.message)} />
-        </Notice>
-      )}
-      {remap.failover && (
-        <Notice tone="warn">
-          <strong>Failover:</strong> {remap.failover}.
-        </Notice>
-      )}
-      <Warnings of={remap.warnings} />
+      {isEnded(remap) ? <Verdict remap={remap} /> : <Notices remap={remap} />}
       {remap.error && <FaultNotice fault={remap.error} />}
-      {remap.remarks?.map((remark) => (
-        <Notice key={remark} tone="warn">
-          <Advice text={sentence(remark)} />
-        </Notice>
-      ))}
       {!isEnded(remap) && (
         <Card title="Where the packets go">
           <Diagram remap={remap} owners={owners} />
@@ -96,7 +81,30 @@ function About({ remap }: { readonly remap: RemapRow }): JSX.Element {
   return (
     <>
       <AddressLink address={remap.address} /> {remap.policy.ports?.join(",")} from <SourceToTarget remap={remap} />,
-      started <Relative atMs={remap.phaseAtMs.preparing ?? 0} /> by {remap.requestedBy}
+      started <Relative atMs={startMsOf(remap) ?? 0} /> by {remap.requestedBy}
+    </>
+  );
+}
+
+function Notices({ remap }: { readonly remap: RemapRow }): JSX.Element {
+  return (
+    <>
+      {remap.stall && (
+        <Notice tone="bad">
+          <strong>The old connections don't work.</strong> <Advice text={sentence(remap.stall.message)} />
+        </Notice>
+      )}
+      {remap.failover && (
+        <Notice tone="warn">
+          <strong>Failover:</strong> {remap.failover}.
+        </Notice>
+      )}
+      <Warnings of={remap.warnings} />
+      {remap.remarks?.map((remark) => (
+        <Notice key={remark} tone="warn">
+          <Advice text={sentence(remark)} />
+        </Notice>
+      ))}
     </>
   );
 }
