@@ -1,35 +1,22 @@
 /** Reads from the kernel what this host has of its floating addresses, and what it knows of its peers. */
 
 import { type AddressFamily, familyOf, type IpAddress } from "../core/flow/address.ts";
-import type { ConntrackRecord } from "../core/flow/observe.ts";
-import { listConnections, type TcpConnections } from "../host/connections/open-connections.ts";
+import type { TcpConnections } from "../host/connections/open-connections.ts";
 import { type FloatingAddress, familiesOf, floatingTable } from "../host/dataplane/floating/layout.ts";
-import { isFollowed } from "../host/dataplane/floating/ports.ts";
-import {
-  type HostSet,
-  type PeerSet,
-  peerSet,
-  restingSet,
-  sharedDevicesSet,
-  udpSet,
-} from "../host/dataplane/floating/sets.ts";
+import { type HostSet, type PeerSet, peerSet, restingSet, sharedDevicesSet } from "../host/dataplane/floating/sets.ts";
 import { openConntrack } from "../host/kernel/conntrack/conntrack.ts";
-import { findDevice } from "../host/kernel/devices/device.ts";
-import { KernelError } from "../host/kernel/kernel-error.ts";
 import { viewOf } from "../host/kernel/netlink/attributes.ts";
 import { streamSetKeys } from "../host/kernel/nftables/set-elements.ts";
-import { isLocal, pathTowards } from "../host/kernel/routing/route.ts";
+import { isLocal } from "../host/kernel/routing/route.ts";
 import { addressFromRaw, openRouteSocket } from "../host/kernel/routing/rtnetlink.ts";
 import { openSockDiag } from "../host/kernel/sockets/sock-diag.ts";
-import { withBalanced } from "./ipvs/connections.ts";
-import { listBalanced } from "./ipvs/listing.ts";
+import { atOnce } from "../runtime/slices.ts";
+import { type FlowTest, Selection } from "./counting/selection.ts";
+import { Tally } from "./counting/tally.ts";
+import { isMissing, streamUdpFlows, type UdpFlow } from "./counting/udp-flows.ts";
+import { walkConnections } from "./counting/walk.ts";
 
-export interface UdpFlow {
-  readonly address: IpAddress;
-  readonly client: IpAddress;
-  readonly clientPort: number;
-  readonly port: number;
-}
+export type { UdpFlow };
 
 /** What this host has of one floating address. */
 export interface Connections extends TcpConnections {
@@ -38,27 +25,6 @@ export interface Connections extends TcpConnections {
 
 export const countOf = ({ sockets, translated, udp }: Connections): number =>
   sockets.length + translated.length + udp.length;
-
-function followedOf(entry: FloatingAddress, { sockets, translated, udp }: Connections): Connections {
-  return {
-    sockets: sockets.filter(({ localPort }) => isFollowed(entry, "tcp", localPort)),
-    translated: translated.filter(({ original, reply }) =>
-      isFollowed(entry, "tcp", (original.destination === entry.address ? original : reply).destinationPort),
-    ),
-    udp: udp.filter(({ port }) => isFollowed(entry, "udp", port)),
-  };
-}
-
-/** Decodes a key of the set of UDP flows. */
-export function udpFlowOf(family: AddressFamily, key: Uint8Array): UdpFlow | undefined {
-  // Each field of a key takes a multiple of four bytes.
-  const size = family === 4 ? 4 : 16;
-  const [address, client] = [0, size].map((at) => addressFromRaw(key.subarray(at, at + size)));
-  const portAt = (at: number): number => ((key[at] ?? 0) << 8) | (key[at + 1] ?? 0);
-  return address && client && { address, client, clientPort: portAt(2 * size), port: portAt(2 * size + 4) };
-}
-
-const isMissing = (error: unknown): boolean => error instanceof KernelError && error.errno === "ENOENT";
 
 export class Census implements Disposable {
   readonly #resources = new DisposableStack();
@@ -70,36 +36,31 @@ export class Census implements Disposable {
     return isLocal(this.routes, address);
   }
 
-  /** Omits the ports that are left out. Reads each of the kernel's tables once, however many addresses there are. */
-  connections(addresses: readonly FloatingAddress[]): ReadonlyMap<IpAddress, Connections> {
-    const floating = addresses.map(({ address }) => address);
-    const [tcp, ipvs] = [listConnections(this, floating), listBalanced(this, floating)];
-    const udp = Map.groupBy(
-      familiesOf(addresses).flatMap((family) => [...this.udpFlows(family)]),
-      ({ address }) => address,
-    );
-    return new Map(
-      addresses.map((entry) => {
-        const { address } = entry;
-        const { sockets = [], translated = [] } = tcp.get(address) ?? {};
-        const { others, balanced } = withBalanced({ sockets, translated }, ipvs.get(address) ?? []);
-        const passed = this.#withoutRouted(address, others).concat(balanced);
-        const own = { sockets, translated: passed, udp: udp.get(address) ?? [] };
-        return [address, followedOf(entry, own)];
-      }),
-    );
+  /** Omits the ports that are left out, like the next methods. It takes about a second for a million connections. */
+  count(addresses: readonly FloatingAddress[]): ReadonlyMap<IpAddress, Tally> {
+    return atOnce(this.counting(addresses));
   }
 
-  /** None if the kernel lacks the set. Use nothing else of this census until the generator ends. */
-  *udpFlows(family: AddressFamily): Generator<UdpFlow> {
-    try {
-      for (const key of streamSetKeys(this.netfilter, floatingTable(family), udpSet)) {
-        const flow = udpFlowOf(family, key);
-        if (flow !== undefined) yield flow;
-      }
-    } catch (error) {
-      if (!isMissing(error)) throw error;
-    }
+  /** Counts in steps, between which the caller may use this census. */
+  *counting(addresses: readonly FloatingAddress[]): Generator<void, ReadonlyMap<IpAddress, Tally>> {
+    const tallies = addresses.map((entry) => new Tally(entry));
+    yield* walkConnections(this, tallies);
+    return new Map(tallies.map((tally) => [tally.entry.address, tally]));
+  }
+
+  /** Keeps an object for each wanted connection, so prefer {@link count}. */
+  connections(
+    addresses: readonly FloatingAddress[],
+    isWanted: FlowTest = () => true,
+  ): ReadonlyMap<IpAddress, Connections> {
+    const selections = addresses.map((entry) => new Selection(entry, isWanted));
+    atOnce(walkConnections(this, selections));
+    return new Map(selections.map((selection) => [selection.entry.address, selection]));
+  }
+
+  /** Use nothing else of this census until the generator ends. */
+  udpFlows(family: AddressFamily): Generator<UdpFlow> {
+    return streamUdpFlows(this.netfilter, family);
   }
 
   /** The elements of a set of addresses; undefined if the kernel lacks the set. */
@@ -165,18 +126,5 @@ export class Census implements Disposable {
 
   [Symbol.dispose](): void {
     this.#resources.dispose();
-  }
-
-  /** Leaves out a router's connections, as the rules do (src/host/dataplane/floating/exemption-rules.ts). */
-  #withoutRouted(address: IpAddress, records: readonly ConntrackRecord[]): readonly ConntrackRecord[] {
-    if (records.length === 0) return records;
-    const shared = this.sharedDevices(familyOf(address)).flatMap((name) => findDevice(this.routes, name)?.index ?? []);
-    const byMachine = Map.groupBy(records, ({ original, reply }) => {
-      if (original.source === reply.destination) return reply.source;
-      return original.destination === reply.source ? original.source : undefined;
-    });
-    return [...byMachine].flatMap(([inner, own]) =>
-      inner !== undefined && shared.includes(pathTowards(this.routes, inner)?.device ?? 0) ? [] : own,
-    );
   }
 }

@@ -1,6 +1,7 @@
 /** The floating addresses whose connections at this host now pass a peer. */
 import type { NewPath } from "../host/connections/introductions.ts";
 import type { FloatingAddress } from "../host/dataplane/floating/layout.ts";
+import { followedPorts } from "../host/dataplane/floating/ports.ts";
 import type { Census } from "./census.ts";
 import type { Roles } from "./roles.ts";
 
@@ -12,7 +13,8 @@ interface Host {
 
 /** Leaves out a holder that may not hand packets on. It would reset an idle connection that survives if the address returns. */
 export function newPaths({ addresses, roles, census }: Host): NewPath[] {
-  return addresses.flatMap(({ address, peers }): NewPath[] => {
+  return addresses.flatMap((entry): NewPath[] => {
+    const { address, peers } = entry;
     const left = roles.connections(address);
     if (left === undefined || roles.left(address) === 0) return [];
     const holders = peers.filter((peer) => census.ofPeer("holding", peer)?.has(address));
@@ -20,6 +22,16 @@ export function newPaths({ addresses, roles, census }: Host): NewPath[] {
       (peer) => census.ofPeer("answering", peer)?.has(address) && census.passesAnyPort(peer),
     );
     if (holders.length === 0 || !handOn) return [];
-    return [{ own: address, key: holders.join(), isOneWay: true, connections: () => Promise.resolve(left) }];
+    const isFollowed = followedPorts(entry, "tcp");
+    const sockets: NewPath["sockets"] = () => Promise.resolve(({ localPort }) => isFollowed(localPort));
+    return [
+      {
+        own: address,
+        key: holders.join(),
+        isOneWay: true,
+        sockets,
+        translated: () => Promise.resolve(left.translated),
+      },
+    ];
   });
 }

@@ -51,3 +51,11 @@ export async function inSlices<T>(work: Iterator<void, T>, clock: Clock, signal:
     } while (clock.monotonicMs() < endMs);
   }
 }
+
+/** Runs work that yields between its steps without a pause, and returns its result. */
+export function atOnce<T>(work: Iterator<void, T>): T {
+  for (;;) {
+    const step = work.next();
+    if (step.done === true) return step.value;
+  }
+}

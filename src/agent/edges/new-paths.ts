@@ -11,10 +11,11 @@ export function newPaths(state: AgentState, kernel: OpenConnections): NewPath[] 
     const hasGateways = onHost === undefined && packetSize === undefined;
     if (hasGateways || egress.kind !== "channel" || cut || returning) return [];
     const served = servedAddress(address, state);
-    const connections: NewPath["connections"] = async () => {
-      const sockets = await kernel.sockets(served);
-      return { sockets, translated: await kernel.translated(served, sockets) };
+    const sockets: NewPath["sockets"] = async () => {
+      const open = new Set((await kernel.sockets(served)).map(({ cookie }) => cookie));
+      return ({ cookie }) => open.has(cookie);
     };
-    return [{ own: address.private, key: `${address.generation} ${egress.link} ${guarded}`, connections }];
+    const translated: NewPath["translated"] = async () => kernel.translated(served, await kernel.sockets(served));
+    return [{ own: address.private, key: `${address.generation} ${egress.link} ${guarded}`, sockets, translated }];
   });
 }

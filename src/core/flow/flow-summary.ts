@@ -8,8 +8,8 @@ interface Group {
 }
 
 const portsMax = 64;
-const networksMax = 8;
-const networkBits = { 4: 24, 6: 48 } as const;
+export const networksMax = 8;
+export const networkBits = { 4: 24, 6: 48 } as const;
 const ageGroups = [
   { name: "under 1m", belowMs: 60_000 },
   { name: "1m to 10m", belowMs: 600_000 },
@@ -58,4 +58,13 @@ function largest(counts: ReadonlyMap<string, number>, max: number): Group[] {
   return groupsOf(counts)
     .sort((a, b) => b.flows - a.flows || (a.name < b.name ? -1 : 1))
     .slice(0, max);
+}
+
+/** Adds up the groups of the same name, and keeps the largest. */
+export function largestGroups(
+  all: Readonly<Record<"ports" | "networks", readonly Group[]>>,
+): ReturnType<FlowSummary["groups"]> {
+  const sums = (groups: readonly Group[]): Map<string, number> =>
+    groups.reduce((sum, { name, flows }) => sum.set(name, (sum.get(name) ?? 0) + flows), new Map<string, number>());
+  return { ports: largest(sums(all.ports), portsMax), networks: largest(sums(all.networks), networksMax), ages: [] };
 }

@@ -12,7 +12,7 @@ import { listIpvsServices } from "../../host/kernel/ipvs.ts";
 import { type SetElement, streamSetElements } from "../../host/kernel/nftables/set-elements.ts";
 import { type ProcSocket, socketsBeside } from "../../host/kernel/sockets/proc-sockets.ts";
 import { eachInSlices, type Slices } from "../../runtime/slices.ts";
-import { type UdpFlow, udpFlowOf } from "../census.ts";
+import { type UdpFlow, udpFlowOf } from "../counting/udp-flows.ts";
 import type { Containers } from "./containers.ts";
 
 /** Where datagrams arrive after this host's NAT. */

@@ -4,11 +4,12 @@ import { type ConntrackRecord, hasTrackingEntry } from "../../core/flow/observe.
 import type { Clock } from "../../runtime/clock.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 import { catchConnections, cutTable } from "../dataplane/nft/cut-table.ts";
-import { closeConntrack, deleteConntrack, openConntrack } from "../kernel/conntrack/conntrack.ts";
+import { closeConntrack, conntrackUsage, deleteConntrack, openConntrack } from "../kernel/conntrack/conntrack.ts";
 import { directRouting } from "../kernel/ipvs.ts";
 import { Nftables } from "../kernel/nftables/nftables.ts";
+import { TableWatch } from "../kernel/nftables/table-watch.ts";
 import { RawIpSocket } from "../kernel/sockets/raw-socket.ts";
-import { openSockDiag } from "../kernel/sockets/sock-diag.ts";
+import { destroyTcpSocket, openSockDiag } from "../kernel/sockets/sock-diag.ts";
 import type { TcpSocket } from "../kernel/sockets/sock-diag-codec.ts";
 import { subscribeToFreeGroup } from "./free-group.ts";
 import type { TcpConnections } from "./open-connections.ts";
@@ -43,11 +44,12 @@ const connectionsPerTransaction = 500;
  */
 export async function cutTcp(chosen: ByAddress, context: CutContext): Promise<CutOutcome> {
   using diag = openSockDiag();
-  using resets = new SocketResets(diag);
+  // Closing an entry that does not exist takes longer than the reset.
+  using resets = conntrackUsage()?.count ? new SocketResets(diag) : undefined;
   const all = [...chosen.values()];
   let unresettable = 0;
   const destroy = (socket: TcpSocket): void => {
-    if (resets.reset(socket) === "unsupported") unresettable++;
+    if ((resets?.reset(socket) ?? destroyTcpSocket(diag, socket)) === "unsupported") unresettable++;
   };
   const sockets = all.flatMap((own) => own.sockets);
   await eachInSlices(sockets, destroy, { sliceMs, signal: context.signal });
@@ -82,7 +84,8 @@ async function cutTranslated(chosen: ByAddress, context: CutContext): Promise<nu
     resources,
   );
   const nftables = resources.use(new Nftables());
-  await eachInSlices(transactions(group, [...left]), (commands) => nftables.apply(commands), { sliceMs, signal });
+  const apply = (commands: string): void => void TableWatch.own(() => nftables.apply(commands));
+  await eachInSlices(transactions(group, [...left]), apply, { sliceMs, signal });
   for (let isWaiting = true; isWaiting; ) {
     isWaiting = false;
     for (const [own, { translated }] of chosen) {

@@ -6,14 +6,14 @@
  */
 import type { IpAddress } from "../../core/flow/address.ts";
 import { hasTrackingEntry, isBalanced } from "../../core/flow/observe.ts";
-import type { Clock } from "../../runtime/clock.ts";
+import { type Clock, nextTurn } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
-import { eachInSlices } from "../../runtime/slices.ts";
-import { openSockDiag } from "../kernel/sockets/sock-diag.ts";
-import type { TcpActivity } from "../kernel/sockets/sock-diag-codec.ts";
-import { streamTcpActivity } from "../kernel/sockets/tcp-activity.ts";
+import type { Account } from "../../runtime/processor-budget.ts";
+import type { TcpSocket } from "../kernel/sockets/sock-diag-codec.ts";
+import type { SocketRow } from "../kernel/sockets/socket-row.ts";
+import { scanTcpSockets } from "../kernel/sockets/socket-scan.ts";
 import { removeLeftKeepAlives, sendKeepAlives } from "./keep-alives.ts";
-import type { TcpConnections } from "./open-connections.ts";
+import { hasEnded, type TcpConnections } from "./open-connections.ts";
 
 export interface NewPath {
   /** The address that the connections have at this host. */
@@ -22,12 +22,16 @@ export interface NewPath {
   readonly key: string;
   /** Replies may take another way. Linux forgets a connection after five minutes if it has seen only one direction. */
   readonly isOneWay?: boolean;
-  connections(): Promise<TcpConnections>;
+  /** Returns a test of whether an open socket of the address takes the path. */
+  sockets(): Promise<(socket: SocketRow) => boolean>;
+  translated(signal: AbortSignal): Promise<TcpConnections["translated"]>;
 }
 
 export interface IntroductionsParts {
   readonly clock: Clock;
   readonly log: Logger;
+  /** Slows the rounds down if they take too much processor time. */
+  readonly account?: Account;
 }
 
 /** The pause before each round. A round leaves out the sockets whose clients were heard on the new path. */
@@ -36,6 +40,9 @@ const pausesMs = [500, 1_500, 4_000, 8_000, 16_000] as const;
 const translatedRounds = 2;
 /** A round leaves out the sockets that were heard in the second half of this time. */
 const renewalMs = 180_000;
+
+/** Closing sockets come first, because somebody already waits for them. */
+const statesInOrder = [["FIN_WAIT1", "FIN_WAIT2", "CLOSE_WAIT", "LAST_ACK", "CLOSING"], ["ESTABLISHED"]] as const;
 
 interface Progress {
   path: NewPath;
@@ -87,12 +94,13 @@ export class Introductions implements Disposable {
   }
 
   async #runDue(): Promise<void> {
-    const { clock, log } = this.#parts;
+    const { clock, log, account } = this.#parts;
     for (const progress of this.#paths.values()) {
       if (clock.monotonicMs() < progress.dueMs) continue;
       const { path, ended } = progress;
       try {
-        await sendKeepAlives(path.own, await this.#quiet(progress), { clock, signal: ended.signal });
+        const connections = { sockets: this.#quietSockets(progress), translated: await translatedOf(progress) };
+        await sendKeepAlives(path.own, connections, { clock, account, signal: ended.signal });
       } catch (error) {
         if (!ended.signal.aborted)
           log.warn(
@@ -105,25 +113,31 @@ export class Introductions implements Disposable {
     }
   }
 
-  /** Closing sockets come first, because somebody already waits for them. */
-  async #quiet({ path, sinceMs, rounds, ended: { signal } }: Progress): Promise<TcpConnections> {
-    const { sockets, translated } = await path.connections();
-    const quietMs = Math.min(this.#parts.clock.monotonicMs() - sinceMs, renewalMs / 2);
-    const heard = new Set<bigint>();
-    const note = (activity: TcpActivity | undefined): void => {
-      if (activity !== undefined && activity.idleMs < quietMs) heard.add(activity.cookie);
+  /** Reads the kernel's table only as fast as the packets leave, so a long round keeps no list and skips clients that speak meanwhile. */
+  async *#quietSockets({ path, sinceMs, ended }: Progress): AsyncGenerator<TcpSocket> {
+    const { clock } = this.#parts;
+    const takesPath = await path.sockets();
+    const rememberedMs = path.isOneWay ? renewalMs / 2 : Number.POSITIVE_INFINITY;
+    const quiet: TcpSocket[] = [];
+    const take = (row: SocketRow): void => {
+      const awaitsLastAck = row.state === "LAST_ACK" || row.state === "CLOSING";
+      const isHeard = !awaitsLastAck && row.idleMs < Math.min(clock.monotonicMs() - sinceMs, rememberedMs);
+      if (!isHeard && !hasEnded(row) && takesPath(row) && row.remote !== row.local) quiet.push(row.toSocket());
     };
-    using diag = openSockDiag();
-    if (sockets.length > 0)
-      await eachInSlices(streamTcpActivity(diag, path.own), note, { sliceMs: 4, itemsPerLook: 32, signal });
-    const isOpening = (state: string | undefined): boolean => state?.startsWith("SYN_") === true;
-    // The real server of IPVS may reply past this host, or have the address itself.
-    const ofNat = translated.filter((record) => hasTrackingEntry(record) && !isBalanced(record));
-    return {
-      sockets: sockets
-        .filter(({ cookie, state, local, remote }) => !heard.has(cookie) && !isOpening(state) && remote !== local)
-        .sort((one, other) => Number(one.state === "ESTABLISHED") - Number(other.state === "ESTABLISHED")),
-      translated: rounds < translatedRounds ? ofNat.filter(({ tcpState }) => !isOpening(tcpState)) : [],
-    };
+    for (const states of statesInOrder)
+      for (const _ of scanTcpSockets({ localAddress: path.own, states, withInfo: true }, take)) {
+        yield* quiet.splice(0);
+        await nextTurn(clock);
+        ended.signal.throwIfAborted();
+      }
+    yield* quiet;
   }
+}
+
+async function translatedOf({ path, rounds, ended }: Progress): Promise<TcpConnections["translated"]> {
+  const records = rounds < translatedRounds ? await path.translated(ended.signal) : [];
+  // The real server of IPVS may reply past this host, or have the address itself.
+  return records.filter(
+    (record) => hasTrackingEntry(record) && !isBalanced(record) && !record.tcpState?.startsWith("SYN_"),
+  );
 }

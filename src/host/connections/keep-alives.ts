@@ -2,6 +2,7 @@
 import { randomInt } from "node:crypto";
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { Clock } from "../../runtime/clock.ts";
+import type { Account } from "../../runtime/processor-budget.ts";
 import {
   awaitAnswers,
   keepAliveTable,
@@ -14,23 +15,38 @@ import { buildTcpPacket, keepAliveFrom, parseTcpPacket } from "../dataplane/pack
 import { Nftables } from "../kernel/nftables/nftables.ts";
 import { TableWatch } from "../kernel/nftables/table-watch.ts";
 import { RawIpSocket } from "../kernel/sockets/raw-socket.ts";
+import type { TcpSocket } from "../kernel/sockets/sock-diag-codec.ts";
 import { subscribeToFreeGroup } from "./free-group.ts";
 import type { TcpConnections } from "./open-connections.ts";
 
 /** At most 2,000 connections a second. */
 const batch = { connections: 200, pauseMs: 100 } as const;
 
+export interface ProbedConnections extends Pick<TcpConnections, "translated"> {
+  /** Read one batch at a time. */
+  readonly sockets: Iterable<TcpSocket> | AsyncIterable<TcpSocket>;
+}
+
 /** @throws KernelError, or Error with nft's message */
 export async function sendKeepAlives(
   own: IpAddress,
-  connections: TcpConnections,
-  context: { readonly clock: Clock; readonly signal: AbortSignal },
+  connections: ProbedConnections,
+  context: { readonly clock: Clock; readonly signal: AbortSignal; readonly account?: Account | undefined },
 ): Promise<void> {
-  const ends = endsOf(own, connections);
-  if (ends.length === 0) return;
+  const { clock, account } = context;
+  await using resources = new AsyncDisposableStack();
+  const batches = batchesOf(endsOf(own, connections));
+  resources.defer(async () => void (await batches.return()));
+  const nextBatch = async (): Promise<ProbedEnd[] | undefined> => {
+    const waitMs = account?.waitMs() ?? 0;
+    if (waitMs > 0) await clock.sleep(waitMs, context.signal);
+    using _cost = account?.measure();
+    return (await batches.next()).value ?? undefined;
+  };
+  let some = await nextBatch();
+  if (some === undefined) return;
   const failed = new AbortController();
   const signal = AbortSignal.any([context.signal, failed.signal]);
-  await using resources = new AsyncDisposableStack();
   const raw = resources.use(new RawIpSocket());
   const onAnswer = (answer: Uint8Array): void => {
     const [packet, peer] = [keepAliveFrom(answer), parseTcpPacket(answer)?.destination];
@@ -47,15 +63,15 @@ export async function sendKeepAlives(
   const apply = (commands: string): void => void TableWatch.own(() => nftables.apply(commands));
   apply(keepAliveTable(round));
   resources.defer(() => void TableWatch.own(() => nftables.run(removeKeepAliveTable(round))));
-  for (let start = 0; start < ends.length; start += batch.connections) {
+  for (; some !== undefined; some = await nextBatch()) {
     signal.throwIfAborted();
-    const some = ends.slice(start, start + batch.connections);
+    using _cost = account?.measure();
     apply(awaitAnswers(round, some));
     for (const probe of some.map((end) => probeFor(round, end))) raw.send(buildTcpPacket(probe), probe.destination);
-    await context.clock.sleep(batch.pauseMs, signal);
+    await clock.sleep(batch.pauseMs, signal);
   }
   // After a pause of this process, the timer fires before the last answers are read.
-  await context.clock.sleep(batch.pauseMs, signal);
+  await clock.sleep(batch.pauseMs, signal);
 }
 
 /** Removes the tables that a killed process or a saved firewall has left. They do no harm, so a failure is ignored. */
@@ -66,16 +82,21 @@ export function removeLeftKeepAlives(): void {
   if (commands !== "") TableWatch.own(() => nftables.run(commands));
 }
 
-function endsOf(own: IpAddress, { sockets, translated }: TcpConnections): ProbedEnd[] {
-  const first = randomInt(2 ** 32);
-  return [
-    ...sockets.map(({ local, localPort, remote, remotePort }) => ({
-      tuple: { source: local, sourcePort: localPort, destination: remote, destinationPort: remotePort },
-      isSocket: true,
-    })),
-    ...translated.map(({ original, reply }) => ({
-      tuple: original.destination === own ? reply : original,
-      isSocket: false,
-    })),
-  ].map((end, index) => ({ ...end, sequence: (first + index) >>> 0 }));
+async function* endsOf(own: IpAddress, { sockets, translated }: ProbedConnections): AsyncGenerator<ProbedEnd, void> {
+  let sequence = randomInt(2 ** 32);
+  for await (const { local, localPort, remote, remotePort } of sockets) {
+    const tuple = { source: local, sourcePort: localPort, destination: remote, destinationPort: remotePort };
+    yield { tuple, isSocket: true, sequence: sequence++ >>> 0 };
+  }
+  for (const { original, reply } of translated)
+    yield { tuple: original.destination === own ? reply : original, isSocket: false, sequence: sequence++ >>> 0 };
+}
+
+async function* batchesOf(ends: AsyncIterable<ProbedEnd>): AsyncGenerator<ProbedEnd[], void> {
+  const some: ProbedEnd[] = [];
+  for await (const end of ends) {
+    some.push(end);
+    if (some.length === batch.connections) yield some.splice(0);
+  }
+  if (some.length > 0) yield some;
 }

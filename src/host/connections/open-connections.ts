@@ -17,9 +17,8 @@ import {
 import type { SilenceSample } from "../../core/flow/silence.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 import type { MarkLayout } from "../dataplane/nft/mark.ts";
-import { conntrackUsage, dumpConntrack, openConntrack, streamConntrack } from "../kernel/conntrack/conntrack.ts";
-import type { NetlinkSocket } from "../kernel/netlink/netlink.ts";
-import { listTcpSockets, openSockDiag, streamTcpSockets } from "../kernel/sockets/sock-diag.ts";
+import { openConntrack, streamConntrack } from "../kernel/conntrack/conntrack.ts";
+import { openSockDiag, streamTcpSockets } from "../kernel/sockets/sock-diag.ts";
 import type { TcpActivity, TcpSocket } from "../kernel/sockets/sock-diag-codec.ts";
 import { flowScopeOf, publicAddressOf, type ServedAddress } from "./served-address.ts";
 
@@ -121,33 +120,6 @@ export class KernelConnections implements OpenConnections, Disposable {
   }
 }
 
-/**
- * The connections of addresses that no gateway translates, with any peer and including those that this host is opening.
- * Reads each of the kernel's tables once and without a pause, however many addresses there are.
- */
-export function listConnections(
-  { diag, netfilter }: Readonly<Record<"diag" | "netfilter", NetlinkSocket>>,
-  addresses: readonly IpAddress[],
-): ReadonlyMap<IpAddress, TcpConnections> {
-  const [first, second] = addresses;
-  if (first === undefined) return new Map();
-  const only = second === undefined ? { localAddress: first } : {};
-  const sockets = Map.groupBy(listTcpSockets(diag, only), ({ local }) => local);
-  const tracked = (conntrackUsage()?.count ?? 0) > 0 ? [...dumpConntrack(netfilter, { protocol: "tcp", ...only })] : [];
-  const open = tracked.filter(isOpenTranslation);
-  const accepted = Map.groupBy(open, ({ original }) => original.destination);
-  const opened = Map.groupBy(open, ({ reply }) => reply.destination);
-  return new Map(
-    addresses.map((address) => {
-      const own = sockets.get(address) ?? [];
-      const hasSocket = endsAtOneOf(own, address);
-      const entries = new Set([...(accepted.get(address) ?? []), ...(opened.get(address) ?? [])]);
-      const translated = [...entries].filter((record) => !hasSocket(record));
-      return [address, { sockets: own.filter((socket) => !hasEnded(socket)), translated }];
-    }),
-  );
-}
-
 /** Idle times of the connections with an external peer. */
 export function externalActivity(activities: readonly TcpActivity[], address: ServedAddress): readonly SilenceSample[] {
   const flowScope = flowScopeOf(address);
@@ -164,11 +136,11 @@ export function isOpen(socket: TcpSocket, flowScope: FlowScope): boolean {
 }
 
 /** In FIN_WAIT2 the peer has acknowledged everything. If the process has closed the socket, it takes no more data either. */
-function hasEnded({ state, inode }: TcpSocket): boolean {
+export function hasEnded({ state, inode }: Pick<TcpSocket, "state" | "inode">): boolean {
   return state === "TIME_WAIT" || state === "CLOSE" || (state === "FIN_WAIT2" && inode === 0);
 }
 
-function isOpenTranslation(record: ConntrackRecord): boolean {
+export function isOpenTranslation(record: ConntrackRecord): boolean {
   return isTranslated(record) && record.tcpState !== "NONE" && !isEndedConnection(record);
 }
 

@@ -2,13 +2,12 @@
 import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { Census } from "../../../src/floating/census.ts";
 import { cutConnections } from "../../../src/floating/cut.ts";
-import { listConnections } from "../../../src/host/connections/open-connections.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
 import { serveCalls } from "../kernel/actor.ts";
 
 async function cutPort(address: IpAddress, port: number): Promise<void> {
   using census = new Census();
-  const { sockets = [], translated = [] } = listConnections(census, [address]).get(address) ?? {};
+  const { sockets = [], translated = [] } = census.connections([{ address, peers: [] }]).get(address) ?? {};
   const chosen = {
     sockets: sockets.filter(({ localPort }) => localPort === port),
     translated: translated.filter(({ original }) => original.destinationPort === port),

@@ -17,3 +17,13 @@ export function leftOut({ ports, except = [] }: FloatingAddress, field: "dport" 
     return elements.length === 0 ? [] : [`${protocol} ${field} { ${elements.join(", ")} }`];
   });
 }
+
+/** Like {@link isFollowed}, for many connections. */
+export function followedPorts(entry: FloatingAddress, protocol: Protocol): (port: number) => boolean {
+  if (entry.ports === undefined && entry.except === undefined) return () => true;
+  const known = new Map<number, boolean>();
+  return (port) => {
+    if (!known.has(port)) known.set(port, isFollowed(entry, protocol, port));
+    return known.get(port) === true;
+  };
+}

@@ -25,8 +25,8 @@ export function encodeMessage(
   header: { readonly type: number; readonly flags: number; readonly sequence: number },
   payload: Uint8Array,
 ): Uint8Array {
-  const bytes = new Uint8Array(messageHeaderBytes + payload.length);
-  const view = new DataView(bytes.buffer);
+  const bytes = pooledBytes(messageHeaderBytes + payload.length);
+  const view = viewOf(bytes);
   view.setUint32(0, bytes.length, true);
   view.setUint16(4, header.type, true);
   view.setUint16(6, header.flags, true);
@@ -211,7 +211,7 @@ export function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-function align4(length: number): number {
+export function align4(length: number): number {
   return (length + 3) & ~3;
 }
 
@@ -219,4 +219,10 @@ function encoded(length: number, write: (view: DataView) => void): Uint8Array {
   const bytes = new Uint8Array(length);
   write(viewOf(bytes));
   return bytes;
+}
+
+/** Zeros for a short time. They share a buffer with others, because allocating one takes longer than most requests. */
+export function pooledBytes(length: number): Uint8Array {
+  const { buffer, byteOffset } = Buffer.allocUnsafe(length);
+  return new Uint8Array(buffer, byteOffset, length).fill(0);
 }

@@ -17,6 +17,7 @@ import {
   socketType,
 } from "../libc.ts";
 import {
+  align4,
   concatBytes,
   decodeAttributes,
   decodeMessages,
@@ -47,6 +48,9 @@ export interface NetlinkRequest {
   readonly payload: Uint8Array;
 }
 
+/** The payload of a message is in `view` from `start` to `end`. The next datagram overwrites it. */
+export type PayloadVisitor = (view: DataView, start: number, end: number) => void;
+
 export interface NetlinkSocketOptions {
   /** Multicast groups by number (1 and up), joined before the constructor returns. */
   readonly groups?: readonly number[];
@@ -63,6 +67,11 @@ const maxDumpPasses = 10;
 /** Maximum number of messages in the answer to a request that is not a dump. */
 const maxAnswerMessages = 10_000;
 
+/** Their answers must fit into the default receive buffer. */
+const requestsPerDatagram = 32;
+/** struct nlmsghdr */
+const header = { length: 0, type: 4, sequence: 8, bytes: 16 } as const;
+
 const messageType = { noop: 1, error: 2, done: 3, overrun: 4, firstOfFamily: 16 } as const;
 const netlinkOption = { joinGroup: 1, capAcknowledgement: 10, extendedAcknowledgement: 11, strictCheck: 12 } as const;
 const extendedFlag = { capped: 0x100, attributes: 0x200 } as const;
@@ -73,6 +82,7 @@ export class NetlinkSocket implements Disposable {
   readonly #socket: KernelSocket;
   readonly #family: string;
   readonly #buffer = new Uint8Array(datagramBytes);
+  readonly #view = viewOf(this.#buffer);
   #sequence = 0;
 
   constructor(family: NetlinkFamily, options: NetlinkSocketOptions = {}) {
@@ -165,6 +175,46 @@ export class NetlinkSocket implements Disposable {
   }
 
   /**
+   * Like {@link stream}, but copies nothing and creates no object for a message. Each step reads one datagram. A caller
+   * that leaves early must close the socket, which ends the dump.
+   */
+  *scan(type: number, payload: Uint8Array, operation: string, visit: PayloadVisitor): Generator<void, void> {
+    const sequence = this.#send([{ type, flags: messageFlags.dump, payload }], operation);
+    for (;;) {
+      const error = this.#visitAnswers(sequence, operation, visit);
+      if (error === 0) return;
+      if (error !== undefined) throw new KernelError(operation, errnoName(error));
+      yield;
+    }
+  }
+
+  /**
+   * Sends many requests that have one answer each, and returns the errno of each refusal in their order.
+   * @param visit gets the answers. Without it, the kernel only acknowledges the requests.
+   */
+  requestEach(
+    type: number,
+    payloads: readonly Uint8Array[],
+    operation: string,
+    visit?: PayloadVisitor,
+  ): (ErrnoName | undefined)[] {
+    const flags = visit === undefined ? messageFlags.acknowledge : 0;
+    const refusals: (ErrnoName | undefined)[] = [];
+    while (refusals.length < payloads.length) {
+      const some = payloads.slice(refusals.length, refusals.length + requestsPerDatagram);
+      const sequence = this.#send(
+        some.map((payload) => ({ type, flags, payload })),
+        operation,
+      );
+      for (const _ of some) {
+        const error = this.#visitAnswers(sequence, operation, visit);
+        refusals.push(error ? errnoName(error) : undefined);
+      }
+    }
+    return refusals;
+  }
+
+  /**
    * Returns a consistent dump of a table. An interrupted pass is repeated, up to {@link maxDumpPasses} passes; then the
    * last one is returned.
    */
@@ -229,7 +279,8 @@ export class NetlinkSocket implements Disposable {
     const messages = requests.map(({ type, flags, payload }) =>
       encodeMessage({ type, flags: flags | messageFlags.request, sequence: this.#sequence }, payload),
     );
-    const errno = this.#socket.send(concatBytes(messages), kernelAddress);
+    const [first, second] = messages;
+    const errno = this.#socket.send(first && !second ? first : concatBytes(messages), kernelAddress);
     if (errno !== undefined) throw new KernelError(operation, errno);
     return this.#sequence;
   }
@@ -239,13 +290,38 @@ export class NetlinkSocket implements Disposable {
    * abandoned.
    */
   #answers(sequence: number, operation: string): readonly NetlinkMessage[] {
+    const received = this.#receiveAnswers(operation);
+    const messages = decodeMessages(this.#buffer.slice(0, received));
+    if (messages === undefined) throw new KernelError(operation, "EBADMSG", "malformed netlink datagram");
+    return messages.filter((message) => message.sequence === sequence && message.type !== messageType.noop);
+  }
+
+  /** Receives a datagram. If that ends the request, it returns the error's number, or 0 for success. */
+  #visitAnswers(sequence: number, operation: string, visit: PayloadVisitor | undefined): number | undefined {
+    const received = this.#receiveAnswers(operation);
+    const view = this.#view;
+    for (let start = 0; start < received; ) {
+      const end = start + view.getUint32(start + header.length, true);
+      const payload = start + header.bytes;
+      if (end < payload || end > received) throw new KernelError(operation, "EBADMSG", "malformed netlink datagram");
+      const type = view.getUint16(start + header.type, true);
+      if (view.getUint32(start + header.sequence, true) === sequence) {
+        if (type === messageType.error || type === messageType.done)
+          return end - payload < 4 ? 0 : Math.abs(view.getInt32(payload, true));
+        if (type >= messageType.firstOfFamily) visit?.(view, payload, end);
+      }
+      start = align4(end);
+    }
+    return undefined;
+  }
+
+  /** Returns the length of the datagram in the buffer. */
+  #receiveAnswers(operation: string): number {
     const received = this.#socket.receive(this.#buffer, 0);
     if (received === "empty") throw new KernelError(operation, "ETIMEDOUT", "the kernel did not answer");
     if (received === "overflow") throw new KernelError(operation, "ENOBUFS");
     if (received > this.#buffer.length) throw new KernelError(operation, "EMSGSIZE", `datagram of ${received} bytes`);
-    const messages = decodeMessages(this.#buffer.slice(0, received));
-    if (messages === undefined) throw new KernelError(operation, "EBADMSG", "malformed netlink datagram");
-    return messages.filter((message) => message.sequence === sequence && message.type !== messageType.noop);
+    return received;
   }
 
   /** Reads the rest of a dump, because the kernel refuses another dump before the end of this one. */

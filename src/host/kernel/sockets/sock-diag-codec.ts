@@ -10,12 +10,13 @@ import {
   type IpAddress,
   ipAddressFromBytes,
   ipAddressToBytes,
+  writeIpAddressWords,
 } from "../../../core/flow/address.ts";
 import type { SocketSighting, TcpSocketState } from "../../../core/flow/observe.ts";
 import type { SocketProgress } from "../../../core/flow/progress.ts";
-import { attribute, decodeAttributes, viewOf } from "../netlink/attributes.ts";
+import { attribute, decodeAttributes, pooledBytes, viewOf } from "../netlink/attributes.ts";
 
-export const sockDiagMessage = { byFamily: 20, destroy: 21 } as const;
+export const sockDiagMessage = { bothFamilies: 18, byFamily: 20, destroy: 21 } as const;
 
 export interface TcpSocket extends SocketSighting {
   readonly socketFamily: AddressFamily;
@@ -35,7 +36,7 @@ export interface TcpSocket extends SocketSighting {
 }
 
 /** By the kernel's number. Request sockets (12) are reported as SYN_RECV. */
-const stateNames: readonly (TcpSocketState | undefined)[] = [
+export const stateNames: readonly (TcpSocketState | undefined)[] = [
   undefined,
   "ESTABLISHED",
   "SYN_SENT",
@@ -51,18 +52,24 @@ const stateNames: readonly (TcpSocketState | undefined)[] = [
   "SYN_RECV",
 ];
 
-const familyNumber = { 4: 2, 6: 10 } as const;
+export const familyNumber = { 4: 2, 6: 10 } as const;
 const tcpProtocol = 6;
 const udpProtocol = 17;
 const requestBytes = 56;
 /** struct inet_diag_msg */
 export const answerBytes = 72;
-const attributeNumber = { tcpInfo: 2, ipv6Only: 11, mark: 15, cgroup: 21 } as const;
+export const attributeNumber = { tcpInfo: 2, ipv6Only: 11, mark: 15, cgroup: 21 } as const;
 /** Offsets in struct tcp_info (linux/tcp.h): milliseconds since data and since an acknowledgement last arrived. */
-const tcpInfoField = { lastDataSent: 44, lastDataReceived: 52, lastAckReceived: 56, end: 60 } as const;
-const progressField = { bytesAcked: 120, bytesReceived: 128, segments: 140, dataSegments: 152, end: 156 } as const;
+export const tcpInfoField = { lastDataSent: 44, lastDataReceived: 52, lastAckReceived: 56, end: 60 } as const;
+export const progressField = {
+  bytesAcked: 120,
+  bytesReceived: 128,
+  segments: 140,
+  dataSegments: 152,
+  end: 156,
+} as const;
 /** Offsets in struct inet_diag_sockid, which starts at byte 8 of a request and at byte 4 of an answer. */
-const endsField = {
+export const endsField = {
   sourcePort: 0,
   destinationPort: 2,
   source: 4,
@@ -71,7 +78,7 @@ const endsField = {
   cookie: 40,
 } as const;
 const requestField = { family: 0, protocol: 1, extensions: 2, states: 4, ends: 8 } as const;
-const answerField = {
+export const answerField = {
   family: 0,
   state: 1,
   unanswered: 3,
@@ -84,10 +91,32 @@ const answerField = {
 
 /** Requests all sockets of one socket family in these states. */
 export function listRequest(socketFamily: AddressFamily, states: Iterable<TcpSocketState>): Uint8Array {
-  const wanted = new Set<TcpSocketState | undefined>(states);
-  const mask = stateNames.reduce((bits, name, number) => (wanted.has(name) ? bits | (1 << number) : bits), 0);
   const bytes = emptyRequest(socketFamily);
-  viewOf(bytes).setUint32(requestField.states, mask, true);
+  viewOf(bytes).setUint32(requestField.states, maskOf(states), true);
+  return bytes;
+}
+
+function maskOf(states: Iterable<TcpSocketState>): number {
+  const wanted = new Set<TcpSocketState | undefined>(states);
+  return stateNames.reduce((bits, name, number) => (wanted.has(name) ? bits | (1 << number) : bits), 0);
+}
+
+/** struct inet_diag_req */
+const olderRequest = { extensions: 3, states: 52, bytes: 60 } as const;
+const infoExtension = 1 << (attributeNumber.tcpInfo - 1);
+
+/** Encodes the payload of {@link sockDiagMessage.bothFamilies}. The newer request walks the kernel's table once for each family. */
+export function scanRequest(states: Iterable<TcpSocketState>, withInfo: boolean): Uint8Array {
+  const bytes = new Uint8Array(olderRequest.bytes);
+  bytes[olderRequest.extensions] = withInfo ? infoExtension : 0;
+  viewOf(bytes).setUint32(olderRequest.states, maskOf(states), true);
+  return bytes;
+}
+
+/** Requests one socket with its tcp_info. */
+export function lookUpRequest(socket: TcpSocketName): Uint8Array {
+  const bytes = destroyRequest(socket);
+  bytes[requestField.extensions] = infoExtension;
   return bytes;
 }
 
@@ -115,7 +144,7 @@ export function udpListenerRequest(
 /** Like {@link listRequest}, but the answers include tcp_info. */
 export function activityRequest(socketFamily: AddressFamily, states: Iterable<TcpSocketState>): Uint8Array {
   const bytes = listRequest(socketFamily, states);
-  bytes[requestField.extensions] = 1 << (attributeNumber.tcpInfo - 1);
+  bytes[requestField.extensions] = infoExtension;
   return bytes;
 }
 
@@ -157,14 +186,14 @@ export type TcpSocketName = Pick<
 
 /** Encodes the payload of {@link sockDiagMessage.destroy}. */
 export function destroyRequest(socket: TcpSocketName): Uint8Array {
-  const bytes = emptyRequest(socket.socketFamily);
+  const bytes = emptyRequest(socket.socketFamily, pooledBytes(requestBytes));
   const view = viewOf(bytes);
   const ends = requestField.ends;
   view.setUint32(requestField.states, 0xffff_ffff, true);
   view.setUint16(ends + endsField.sourcePort, socket.localPort);
   view.setUint16(ends + endsField.destinationPort, socket.remotePort);
-  bytes.set(addressBytes(socket.local, socket.socketFamily), ends + endsField.source);
-  bytes.set(addressBytes(socket.remote, socket.socketFamily), ends + endsField.destination);
+  writeAddress(view, ends + endsField.source, socket.local, socket.socketFamily);
+  writeAddress(view, ends + endsField.destination, socket.remote, socket.socketFamily);
   view.setUint32(ends + endsField.device, socket.device, true);
   view.setBigUint64(ends + endsField.cookie, socket.cookie, true);
   return bytes;
@@ -257,8 +286,7 @@ export function localAddressMatcher(address: IpAddress): (payload: Uint8Array) =
   };
 }
 
-function emptyRequest(socketFamily: AddressFamily): Uint8Array {
-  const bytes = new Uint8Array(requestBytes);
+function emptyRequest(socketFamily: AddressFamily, bytes: Uint8Array = new Uint8Array(requestBytes)): Uint8Array {
   bytes[requestField.family] = familyNumber[socketFamily];
   bytes[requestField.protocol] = tcpProtocol;
   return bytes;
@@ -270,4 +298,12 @@ function addressAt(payload: Uint8Array, start: number, socketFamily: AddressFami
 
 function addressBytes(address: IpAddress, socketFamily: AddressFamily): Uint8Array {
   return ipAddressToBytes(address).subarray(socketFamily === 4 ? 12 : 0);
+}
+
+const words = new Uint32Array(4);
+
+function writeAddress(view: DataView, start: number, address: IpAddress, socketFamily: AddressFamily): void {
+  writeIpAddressWords(address, words);
+  const first = socketFamily === 4 ? 3 : 0;
+  for (let word = first; word < 4; word++) view.setUint32(start + 4 * (word - first), words[word] ?? 0);
 }

@@ -6,6 +6,7 @@
  */
 import { type AddressFamily, familyOf, type IpAddress, parseIpAddress } from "../../../core/flow/address.ts";
 import type { TcpSocketState } from "../../../core/flow/observe.ts";
+import { type ErrnoName, KernelError } from "../kernel-error.ts";
 import type { NetlinkMessage } from "../netlink/attributes.ts";
 import { NetlinkSocket, netlinkFamily } from "../netlink/netlink.ts";
 import {
@@ -25,7 +26,7 @@ import {
 export type ConnectionState = Exclude<TcpSocketState, "LISTEN">;
 
 /** All states except CLOSE and LISTEN. */
-const connectionStates: readonly ConnectionState[] = [
+export const connectionStates: readonly ConnectionState[] = [
   "ESTABLISHED",
   "SYN_SENT",
   "SYN_RECV",
@@ -179,12 +180,15 @@ function listenersOf(messages: Iterable<NetlinkMessage>): TcpListener[] {
  * Resets the connection: the peer gets an RST, the process ECONNABORTED. Also ends sockets in SYN_RECV and TIME_WAIT.
  */
 export function destroyTcpSocket(netlink: NetlinkSocket, socket: TcpSocketName): DestroyOutcome {
-  const outcome = netlink.tryRequest(sockDiagMessage.destroy, 0, destroyRequest(socket), "destroy a TCP socket");
-  if (outcome.ok) return "destroyed";
-  if (outcome.error.errno === "ENOENT" || outcome.error.errno === "ESTALE") return "absent";
-  if (outcome.error.errno === "EOPNOTSUPP") return "unsupported";
-  throw outcome.error;
+  const operation = "destroy a TCP socket";
+  const [errno] = netlink.requestEach(sockDiagMessage.destroy, [destroyRequest(socket)], operation);
+  if (errno === undefined) return "destroyed";
+  if (isAbsent(errno)) return "absent";
+  if (errno === "EOPNOTSUPP") return "unsupported";
+  throw new KernelError(operation, errno);
 }
+
+export const isAbsent = (errno: ErrnoName): boolean => errno === "ENOENT" || errno === "ESTALE";
 
 /** Finds out whether the kernel can destroy sockets, by trying it on one that can't exist. */
 export function canDestroyTcpSockets(netlink: NetlinkSocket): boolean {
