@@ -274,7 +274,7 @@ function outputRaw(scope: RuleScope): string[] {
 function prerouting(scope: RuleScope): string[] {
   const { saddr, daddr } = scope.words;
   const { state } = scope;
-  const external = `${saddr} != ${scope.fabric}`;
+  const external = scope.outsideFabric(saddr);
   const deciding = state.addresses.filter((address) => address.follows.length > 0);
   return [
     ...forwardAnswers(scope),
@@ -289,7 +289,7 @@ function prerouting(scope: RuleScope): string[] {
       .flatMap((link) => [
         // The owner may pass connections to containers of this host. Those packets are no return traffic.
         ...(link.kind === "direct" ? acceptAttached(scope, `${saddr} ${link.peerPrivate} `) : []),
-        `${saddr} ${servedAtPeer(link)} ${daddr} != ${scope.fabric} ${scope.fromPeer(link)} goto ${chainFor.returned(link.id)}`,
+        `${saddr} ${servedAtPeer(link)} ${scope.outsideFabric(daddr)} ${scope.fromPeer(link)} goto ${chainFor.returned(link.id)}`,
         `${saddr} ${state.probeSource} ${daddr} ${link.localPrivate} tcp dport ${link.id} goto ${chainFor.follow(link.id)}`,
       ]),
     ...dropStrayPackets(scope),
@@ -370,7 +370,7 @@ function toSent(scope: RuleScope): string[] {
     .filter((link) => !link.ownerEnd)
     .map((link) => `${scope.hasMark(packetMark(scope.host.marks, "returned", link.id))} accept`);
   const own = sendingAddresses(scope).map(
-    (address) => `${saddr} ${address} ${daddr} != ${scope.fabric} goto ${chainFor.sent(address)}`,
+    (address) => `${saddr} ${address} ${scope.outsideFabric(daddr)} goto ${chainFor.sent(address)}`,
   );
   return own.length === 0 ? [] : [...returned, ...own];
 }
@@ -422,8 +422,8 @@ function tracked(scope: RuleScope): string[] {
       ...(address.follows.length === 0
         ? []
         : [
-            `${daddr} ${address.private} ${saddr} != ${scope.fabric} meta l4proto tcp goto ${chainFor.unknown(address.private)}`,
-            `${daddr} ${address.private} ${saddr} != ${scope.fabric} meta l4proto udp goto ${chainFor.unknownDatagram(address.private)}`,
+            `${daddr} ${address.private} ${scope.outsideFabric(saddr)} meta l4proto tcp goto ${chainFor.unknown(address.private)}`,
+            `${daddr} ${address.private} ${scope.outsideFabric(saddr)} meta l4proto udp goto ${chainFor.unknownDatagram(address.private)}`,
           ]),
       ...relayOthers(scope, address),
     ]),
@@ -433,7 +433,7 @@ function tracked(scope: RuleScope): string[] {
 function outputRoute(scope: RuleScope): string[] {
   const { saddr, daddr, icmp } = scope.words;
   const { state } = scope;
-  const external = ({ private: own }: AgentAddress) => `${saddr} ${own} ${daddr} != ${scope.fabric}`;
+  const external = ({ private: own }: AgentAddress) => `${saddr} ${own} ${scope.outsideFabric(daddr)}`;
   const toEgress = ({ private: own }: AgentAddress) => `goto ${chainFor.egress(own)}`;
   return [
     ...catchCut(scope),

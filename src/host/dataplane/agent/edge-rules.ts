@@ -10,8 +10,8 @@ const isReset = "tcp flags & rst == rst";
 export function edgeChains(scope: RuleScope): Chain[] {
   const { saddr, daddr } = scope.words;
   const { addresses } = scope.state;
-  const arriving = ({ private: own }: AgentAddress): string => `${daddr} ${own} ${saddr} != ${scope.fabric}`;
-  const leaving = ({ private: own }: AgentAddress): string => `${saddr} ${own} ${daddr} != ${scope.fabric}`;
+  const arriving = ({ private: own }: AgentAddress): string => `${daddr} ${own} ${scope.outsideFabric(saddr)}`;
+  const leaving = ({ private: own }: AgentAddress): string => `${saddr} ${own} ${scope.outsideFabric(daddr)}`;
   const guarded = addresses.filter((address) => address.guarded);
   return [
     {
@@ -57,7 +57,7 @@ function noteFlip(scope: RuleScope, address: AgentAddress): string[] {
   if (link === undefined) return [];
   const { marks } = scope.host;
   const newWay = address.returning
-    ? `meta mark & ${formatMark(marks.mask)} != ${formatMark(arrivedMark(marks))} iifname != "lo" ${saddr} != ${scope.fabric}`
+    ? `meta mark & ${formatMark(marks.mask)} != ${formatMark(arrivedMark(marks))} iifname != "lo" ${scope.outsideFabric(saddr)}`
     : scope.hasMark(arrivedMark(marks));
   const note = `add @${setName.ofLink("flipped", link)} { meta nfproto }`;
   return [`${newWay} ${daddr} ${address.private} ct state established ${note}`];
@@ -72,10 +72,10 @@ export function afterFlip(scope: RuleScope, address: AgentAddress): string[] {
 }
 
 /** Only the answer to a packet of an unknown connection is a reset without ACK. */
-function quietSpares({ words: { saddr, daddr }, state, fabric }: RuleScope): string[] {
+function quietSpares({ words: { saddr, daddr }, state, outsideFabric }: RuleScope): string[] {
   const spares = [...(state.spares ?? []), ...state.addresses.flatMap((entry) => (entry.quiet ? entry.private : []))];
   if (spares.length === 0) return [];
-  return [`tcp flags & (rst | ack) == rst ${saddr} { ${spares.join(", ")} } ${daddr} != ${fabric} drop`];
+  return [`tcp flags & (rst | ack) == rst ${saddr} { ${spares.join(", ")} } ${outsideFabric(daddr)} drop`];
 }
 
 /** The kernel never raises the size. */

@@ -15,13 +15,13 @@ import { type Chain, pureSyn, type RuleScope } from "./rule-scope.ts";
 /** Returns no rules while the fabric's prefixes are unknown, because external packets can't be recognized then. */
 export function guardHosted(scope: RuleScope): string[] {
   const { saddr, daddr } = scope.words;
-  const { state, host, fabric, family } = scope;
+  const { state, host, outsideFabric, family } = scope;
   if (state.fabric.length === 0) return [];
   const ports = host.hostedPorts.filter(({ address }) => address === undefined || familyOf(address) === family);
   return ports.map(({ protocol, address, port }) => {
     const destination = address === undefined ? "" : ` ${daddr} ${address}`;
     // Packets that the host sends to itself may have any source address.
-    return `iifname != "lo" ${saddr} != ${fabric}${destination} ${protocol} dport ${port} counter drop`;
+    return `iifname != "lo" ${outsideFabric(saddr)}${destination} ${protocol} dport ${port} counter drop`;
   });
 }
 

@@ -209,6 +209,6 @@ function passOn(link: LinkId): string {
   return `goto ${chainFor.opening(link)}`;
 }
 
-function external({ words: { saddr, daddr }, fabric }: RuleScope, address: AgentAddress): string {
-  return `${daddr} ${address.private} ${saddr} != ${fabric}`;
+function external({ words: { saddr, daddr }, outsideFabric }: RuleScope, address: AgentAddress): string {
+  return `${daddr} ${address.private} ${outsideFabric(saddr)}`;
 }

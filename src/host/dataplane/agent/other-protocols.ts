@@ -19,7 +19,7 @@ export function decidesOthers(address: AgentAddress): boolean {
 export function toOtherProtocols(scope: RuleScope, address: AgentAddress): string[] {
   const { saddr, daddr } = scope.words;
   if (!decidesOthers(address)) return [];
-  return [`${daddr} ${address.private} ${saddr} != ${scope.fabric} goto ${chainFor.otherProtocols(address.private)}`];
+  return [`${daddr} ${address.private} ${scope.outsideFabric(saddr)} goto ${chainFor.otherProtocols(address.private)}`];
 }
 
 export function otherProtocolChains(scope: RuleScope, address: AgentAddress): Chain[] {
@@ -46,7 +46,7 @@ export function noteHolderProtocols(scope: RuleScope): string[] {
       behind === undefined
         ? `meta mark & ${formatMark(marks.mask)} == 0`
         : scope.hasMark(packetMark(marks, "returned", behind.link));
-    const sent = `${saddr} ${address.private} ${daddr} != ${scope.fabric} ${isHolders}`;
+    const sent = `${saddr} ${address.private} ${scope.outsideFabric(daddr)} ${isHolders}`;
     const note = `update ${holderProtocols(address)} { ${daddr} . meta l4proto }`;
     return [`meta l4proto != { tcp, udp, ${icmp} }`, `${icmp} type echo-request`].map(
       (packets) => `${packets} ${sent} ${note}`,

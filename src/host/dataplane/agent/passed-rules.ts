@@ -45,7 +45,7 @@ function isNoProbe({ state }: RuleScope, end: string): string {
 }
 
 function isClient(scope: RuleScope, end: string): string {
-  return `${end} != ${scope.fabric} ${isNoProbe(scope, end)}`;
+  return `${scope.outsideFabric(end)} ${isNoProbe(scope, end)}`;
 }
 
 /** The link between a relay and its holder carries new connections, and stays after the drain. */
@@ -83,7 +83,7 @@ function deliveredTranslated(scope: RuleScope, links: readonly Link[]): string[]
       delivered(
         scope,
         link,
-        `ct direction ${way} ct ${way} ${daddr} ${link.localPrivate} ct ${way} ${saddr} != ${scope.fabric}`,
+        `ct direction ${way} ct ${way} ${daddr} ${link.localPrivate} ${scope.outsideFabric(`ct ${way} ${saddr}`)}`,
       ),
     ),
   );

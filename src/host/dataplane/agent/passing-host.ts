@@ -42,7 +42,7 @@ export function throughGateway(scope: RuleScope): string | undefined {
   const { attached, routed } = passingOf(scope);
   if (routed === undefined) return undefined;
   const nearby = prefixSet(scope, [...attached, ...routed]);
-  return `${daddr} != ${scope.fabric}${nearby === undefined ? "" : ` ${daddr} != ${nearby}`}`;
+  return `${scope.outsideFabric(daddr)}${nearby === undefined ? "" : ` ${daddr} != ${nearby}`}`;
 }
 
 /** Matches for the packets to a private address that IPVS takes. */

@@ -46,7 +46,7 @@ export function relayOthers(scope: RuleScope, { private: own, egress, moving }: 
   const { saddr, daddr, icmp } = scope.words;
   if (egress.kind !== "relay" || moving?.kind === "only") return [];
   const undecided = `meta mark & ${formatMark(scope.host.marks.mask)} == 0`;
-  const other = `${daddr} ${own} ${saddr} != ${scope.fabric} ${undecided}`;
+  const other = `${daddr} ${own} ${scope.outsideFabric(saddr)} ${undecided}`;
   return [
     `${other} ct state new goto ${chainFor.opening(egress.link)}`,
     `${other} ct state invalid ${icmp} type echo-reply goto ${chainFor.follow(egress.link)}`,

@@ -16,7 +16,7 @@ import type { AgentAddress, AgentState, Link, LinkId } from "../../../core/node/
 import type { GuardedDevices } from "../nft/ipv6-forwarding.ts";
 import { formatMark, hasMark, keptMark, type MarkLayout, setMark } from "../nft/mark.ts";
 import { channelDeviceName } from "../nft/names.ts";
-import { oneOf } from "../nft/one-of.ts";
+import { inNoneOf, oneOf } from "../nft/one-of.ts";
 import { type FamilyWords, familyWords } from "../nft/rule-family.ts";
 import type { VirtualService } from "../nft/virtual-services.ts";
 import { probeSourceOf } from "../packets/probe-source.ts";
@@ -148,6 +148,8 @@ export class RuleScope {
    * must never enter a channel.
    */
   readonly fabric: string;
+  /** Returns the match for a field whose address is not in {@link fabric}. */
+  readonly outsideFabric: (field: string) => string;
   readonly family: AddressFamily;
   readonly words: FamilyWords;
   readonly #followed: ReadonlySet<LinkId>;
@@ -165,6 +167,7 @@ export class RuleScope {
     this.words = familyWords[this.family];
     const prefixes = [...state.fabric, ...(this.family === 6 ? linkScopes : [])].map(formatPrefix);
     this.fabric = oneOf(prefixes);
+    this.outsideFabric = (field) => inNoneOf(field, prefixes);
     this.#followed = new Set(state.addresses.flatMap((address) => address.follows.map((follow) => follow.link)));
   }
 

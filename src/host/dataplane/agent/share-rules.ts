@@ -78,7 +78,7 @@ export function countAnswers(scope: RuleScope): Chain {
     .map(({ link }) => `${scope.hasMark(packetMark(scope.host.marks, "returned", link))} accept`);
   const counts = compared.flatMap((address) => {
     const count = (packet: string, kind: (typeof answerKinds)[number]): string =>
-      `${packet} ${saddr} ${address.private} ${daddr} != ${scope.fabric} counter name ${answerCounter(kind, address)} accept`;
+      `${packet} ${saddr} ${address.private} ${scope.outsideFabric(daddr)} counter name ${answerCounter(kind, address)} accept`;
     return [
       count(synAck, "accepted"),
       count(synRefusal, "refused"),

@@ -36,7 +36,7 @@ export function returnReply(scope: RuleScope, address: AgentAddress): string[] {
   const { saddr, daddr } = scope.words;
   const { private: own, egress, moving, cut } = address;
   if (egress.kind !== "channel" || moving !== undefined || cut || awaitedFlip(address) !== undefined) return [];
-  const reply = `${saddr} ${own} ${daddr} != ${scope.fabric}${notAttached(scope)} ct direction reply`;
+  const reply = `${saddr} ${own} ${scope.outsideFabric(daddr)}${notAttached(scope)} ct direction reply`;
   const mark = scope.setMark(packetMark(scope.host.marks, "egress", egress.link));
   return [`${reply} ${mark} counter name ${counterName("returned", egress.link)} accept`];
 }

@@ -78,8 +78,8 @@ export function translatedEgress(scope: RuleScope, { private: own, egress }: Age
   const masqueraded = `ct direction original ct reply ${daddr} ${own}`;
   const outward = throughGateway(scope);
   return [
-    `ct direction reply ct original ${daddr} ${own} ct original ${saddr} != ${scope.fabric}`,
-    `${masqueraded} ct status ! dnat ct original ${daddr} != ${scope.fabric}`,
+    `ct direction reply ct original ${daddr} ${own} ${scope.outsideFabric(`ct original ${saddr}`)}`,
+    `${masqueraded} ct status ! dnat ${scope.outsideFabric(`ct original ${daddr}`)}`,
     ...(outward === undefined ? [] : [`${masqueraded} ${outward}`]),
   ].map((packet) => `${packet} goto ${chainFor.egress(own)}`);
 }

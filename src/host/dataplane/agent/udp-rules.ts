@@ -177,7 +177,7 @@ export function noteSentDatagrams(scope: RuleScope, address: AgentAddress): stri
   const inFlow = [
     `${outboundDatagram} ${sent}`,
     // A client's flow that this host passes on to a backend behind a gateway must count only once.
-    `ct status assured ${isOld} ct original ${daddr} != ${scope.fabric}`,
+    `ct status assured ${isOld} ${scope.outsideFabric(`ct original ${daddr}`)}`,
     `${outboundDatagram} @${setName.ofLink("udp_heard", link)}`,
   ];
   const cut = address.cuts ? [`${outboundDatagram} @${setName.ofLink("udp_cut", link)} drop`] : [];
@@ -245,7 +245,7 @@ export function renewDirectDatagrams(scope: RuleScope, { private: own, egress, c
 export function rememberAsked(scope: RuleScope): string[] {
   const { saddr, daddr, inboundDatagram } = scope.words;
   return ambiguous(scope).flatMap(({ own, contacted }) => {
-    const external = `${saddr} != ${scope.fabric}`;
+    const external = scope.outsideFabric(saddr);
     const remember = `update ${contacted} { ${inboundDatagram} timeout ${answerSeconds}s }`;
     const tracked = [
       `${daddr} ${own} ${external} ct direction original ${remember}`,
@@ -263,7 +263,7 @@ export function rememberAsked(scope: RuleScope): string[] {
 export function answerAsAsked(scope: RuleScope): string[] {
   const { saddr, daddr, outboundDatagram } = scope.words;
   return ambiguous(scope).map(({ own, contacted }) => {
-    const answer = `${saddr} != ${own} ${daddr} != ${scope.fabric} ${outboundDatagram} ${contacted} socket wildcard 1`;
+    const answer = `${saddr} != ${own} ${scope.outsideFabric(daddr)} ${outboundDatagram} ${contacted} socket wildcard 1`;
     return `${answer} ${saddr} set ${own} update ${contacted} { ${outboundDatagram} timeout ${answerSeconds}s }`;
   });
 }

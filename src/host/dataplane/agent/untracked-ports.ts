@@ -1,8 +1,10 @@
 /** Finds ports whose traffic another program exempts from connection tracking. The agent sees none of their flows. */
-import { formatPrefix } from "../../../core/flow/address.ts";
+
+import { formatPrefix, linkScopes } from "../../../core/flow/address.ts";
 import { type Port, parsePort } from "../../../core/flow/port.ts";
 import type { AgentAddress } from "../../../core/node/state.ts";
 import { chainFor, setName } from "../nft/names.ts";
+import { comparedPrefixesMax } from "../nft/one-of.ts";
 import type { Chain, RuleScope } from "./rule-scope.ts";
 
 /** Of look-ups of sockets. */
@@ -16,10 +18,10 @@ function mayMeetUntracked({ state, host, tracks }: RuleScope): boolean {
 /** After connection tracking. */
 export function toUntracked(scope: RuleScope): string[] {
   const { saddr, daddr } = scope.words;
-  const { fabric, state } = scope;
+  const { outsideFabric, state } = scope;
   if (!mayMeetUntracked(scope)) return [];
   const chains = state.addresses.map(({ private: own }) => `${own} : jump ${chainFor.untracked(own)}`);
-  return [`ct state untracked ${saddr} != ${fabric} ${daddr} vmap { ${chains.join(", ")} }`];
+  return [`ct state untracked ${outsideFabric(saddr)} ${daddr} vmap { ${chains.join(", ")} }`];
 }
 
 /** Only ports with a socket count, and no SYN, because a SYN proxy exempts only handshakes. */
@@ -38,12 +40,9 @@ export function untrackedChains(scope: RuleScope, { private: own }: AgentAddress
   return [{ name: chainFor.untracked(own), rules }];
 }
 
-/**
- * On Linux 6.18, a packet from the fabric can miss a set of the fabric's prefixes while the rules change. Its port would then count
- * as exempt for minutes. A single prefix needs no set.
- */
-function skipFabric({ words, state, family }: RuleScope): string[] {
-  if (family === 4 && state.fabric.length === 1) return [];
+/** A fabric with many prefixes needs a set, which a packet can miss (see `inNoneOf`). Its port would count as exempt for minutes. */
+function skipFabric({ words, state }: RuleScope): string[] {
+  if (state.fabric.length + linkScopes.length <= comparedPrefixesMax) return [];
   return state.fabric.map((prefix) => `${words.saddr} ${formatPrefix(prefix)} return`);
 }
 

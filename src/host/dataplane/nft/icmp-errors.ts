@@ -229,7 +229,7 @@ export function errorsToClients(scope: RuleScope): string[] {
     .map((link) => {
       const owner = rawAddress(link.peerPrivate);
       return [
-        `${isError} ${quoted.destination} ${owner} ${daddr} != ${scope.fabric}`,
+        `${isError} ${quoted.destination} ${owner} ${scope.outsideFabric(daddr)}`,
         `${exchangeChecksums}${outer.destination} set ${owner}`,
         `${daddr} set ${link.localPrivate}`,
         copyAddress(outer.destination, quoted.destination),
