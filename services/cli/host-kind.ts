@@ -35,7 +35,7 @@ export function hostKind(env: NodeJS.ProcessEnv): HostKind {
   return {
     kind: "none",
     next:
-      "this host is in no cluster. A keepalived pair needs none:  baton floating add --from keepalived. " +
+      "this host is in no cluster. A keepalived pair needs none:  baton floating init. " +
       "Create a cluster with  baton init, get access to one with  baton users add  on its control host, " +
       'or set --endpoint or BATON_ENDPOINT; for the lab: eval "$(npm run -s lab -- env)"',
   };

@@ -5,8 +5,8 @@ import { version } from "../../src/runtime/version.ts";
 const description = "Moves an IP address to another machine while its connections keep working.";
 
 const starts = `Start in one of two ways:
-  baton floating add --from keepalived  on each host of a keepalived pair
-  baton init --agent --agents vm-b      on the first host of a new cluster`;
+  baton floating init               on each host of a keepalived pair
+  baton init --agent --agents vm-b  on the first host of a new cluster`;
 
 /** Every command, by group. Related commands share a line. */
 export const helpGroups: Readonly<Record<string, Readonly<Record<string, string>>>> = {

@@ -91,7 +91,7 @@ function troubleOf(
     const options = tunnel === undefined ? "" : ` --channel ${tunnel.kind} --local ${peer}`;
     const steps = [
       ...(isResting ? ["check that baton's agent runs here, and may send TCP packets to port 9 of the address"] : []),
-      `run  baton floating add ${address} --peer ${local}${options}${isResting ? " --keep planned" : ""}  there`,
+      `run  baton floating ${isResting ? "init" : "add"} ${address} --peer ${local}${options}  there${isResting ? ", with the same ports" : ""}`,
       `both hosts need the same --channel${tunnel?.kind === "wireguard" ? " and key file" : ""}`,
       ...(tunnel === undefined
         ? []

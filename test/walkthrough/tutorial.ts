@@ -13,6 +13,8 @@ const pair: readonly Step[] = [
   run("npm run lab -- up --edge keepalived", /lab baton is up/),
   prepareShell,
   makeDirectory,
+  run("baton lab exec lb1 -- baton floating init --include tcp/8080 --yes", /^tcp\/8080 +node +yes/m),
+  run("baton lab exec lb2 -- baton floating init --include tcp/8080 --yes", /^tcp\/8080 +node +yes/m),
 
   run("baton lab exec client1 -- curl -sSN 10.0.1.100:8080/lines </dev/null >$dir/download & download=$!"),
   retry("baton lab exec lb1 -- baton floating", /^10\.0\.1\.100 +this host +1 +10\.0\.1\.12 ok$/m),

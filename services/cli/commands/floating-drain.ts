@@ -9,12 +9,16 @@ export function registerHandover(command: (text: CommandText) => Command, host: 
     usage: "drain",
     summary: "hand this host's floating addresses to a peer, and wait until their connections have ended",
     exitCodes: "0 this host is free, 1 no peer holds an address or the deadline has passed, 3 no peer is ready",
-    examples: [{ command: "baton floating drain --deadline 10m --on-deadline cut", what: "before an upgrade" }],
+    examples: [
+      { command: "baton floating drain --dry-run", what: "which connections would break?" },
+      { command: "baton floating drain --deadline 10m --on-deadline cut", what: "before an upgrade" },
+    ],
   }).action(
     action(host, async (options: DrainOptions & FloatingOptions) =>
       (await import("../floating/drain.ts")).drain(host.shell, options),
     ),
   );
+  drain.option("--dry-run", "only say what the drain would keep and break");
   for (const option of drainOptions()) drain.addOption(option);
 
   command({

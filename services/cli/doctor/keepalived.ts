@@ -28,7 +28,9 @@ export function checkKeepalived(
       },
     ];
   const differs = (found: string, next: string): CheckResult => ({ name, state: "limited", found, next });
-  const next = "run  baton floating add --from keepalived  on each host";
+  // On a host that follows every move, init would change more than the addresses.
+  const command = floating.every(({ keep }) => keep === "planned") ? "init" : "add --from keepalived";
+  const next = `run  baton floating ${command}  on each host`;
   const differences = addresses.flatMap(({ address, peers, place }) => {
     const ours = entryOf(address, floating)?.peers.toSorted().join(", ");
     const theirs = peers

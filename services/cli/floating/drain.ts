@@ -5,18 +5,22 @@ import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { Census } from "../../../src/floating/census.ts";
 import { findDatabaseWarnings } from "../../../src/floating/databases.ts";
 import { Handover } from "../../../src/floating/handover/handover.ts";
+import { findKnownObjection } from "../../../src/floating/handover/known-objection.ts";
 import { findObstacles } from "../../../src/floating/handover/obstacles.ts";
 import { type DrainCaller, drainHost } from "../../../src/floating/handover/steps.ts";
 import type { Trouble } from "../../../src/floating/peer-paths.ts";
+import { countNotKept, forecastDrain } from "../../../src/floating/ports/forecast.ts";
 import { findScreeningWarnings } from "../../../src/floating/screening.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import type { Shell } from "../shell.ts";
 import { checkDrainOptions, type DrainOptions } from "./drain-options.ts";
+import { previewJson, previewLines } from "./drain-preview.ts";
 import { followDrain } from "./follow-drain.ts";
 import { addHint, type FloatingOptions, type HostConfig, readFloating } from "./host-config.ts";
 
-type Options = DrainOptions & FloatingOptions & { readonly atShutdown?: true; readonly leftOut?: readonly IpAddress[] };
+type Options = DrainOptions &
+  FloatingOptions & { readonly dryRun?: true; readonly atShutdown?: true; readonly leftOut?: readonly IpAddress[] };
 
 export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
   const { terminal, clock } = shell;
@@ -30,24 +34,36 @@ export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
   const warn = (troubles: readonly Trouble[]): void => {
     for (const { found, next } of troubles) terminal.note(`warning: ${found}\nnext: ${next}`);
   };
+  const say = (text: string): void => (options.json ? terminal.note(text) : terminal.lines([[text]]));
   using census = new Census();
+  using handover = new Handover({ ...settings, served }, shell);
+  const held = handover.held();
+  // At shutdown the addresses move first, because counting takes time on a busy host.
+  if (!options.atShutdown) {
+    const forecasts = forecastDrain(census, served, held);
+    if (options.json && options.dryRun) terminal.json({ dryRun: true, addresses: previewJson(forecasts) });
+    else for (const line of previewLines(forecasts, options)) say(line);
+  }
   const obstacles = findObstacles(census, settings);
-  const refusal = obstacles.find(({ refuses }) => refuses);
+  const refusal = obstacles.find(({ refuses }) => refuses) ?? (options.dryRun && findKnownObjection(census, served));
   if (refusal !== undefined) throw errorOf("refused", refusal);
   warn(obstacles);
   // At shutdown the time is short, and nobody can act on these.
   if (!options.atShutdown)
     warn([...findDatabaseWarnings(census, config.served), ...findScreeningWarnings(census, served)]);
-  using handover = new Handover({ ...settings, served }, shell);
+  if (options.dryRun) {
+    if (!options.json) say("This dry run has changed nothing.");
+    return exitCodes.done;
+  }
   await drainHost(handover, {
-    say: (text) => (options.json ? terminal.note(text) : terminal.lines([[text]])),
+    say,
     note: (text) => terminal.note(text),
     errorOf,
     guard: () => resumeIfKilled(options),
     untilFree(watch) {
       const { deadline } = options;
       const rest = deadline === undefined ? {} : { deadline: Math.max(0, beganMs + deadline - clock.monotonicMs()) };
-      return followDrain(shell, config, served, { ...options, ...rest }, watch);
+      return followDrain(shell, config, served, { ...options, ...rest, notKept: countNotKept(census, held) }, watch);
     },
   });
   return exitCodes.done;

@@ -6,12 +6,14 @@ import { HistoryFile } from "../../../src/floating/history/history-file.ts";
 import { recentDoubts, recentLosses } from "../../../src/floating/letting-go/ledger.ts";
 import { findOwnConnections } from "../../../src/floating/own-connections.ts";
 import type { Trouble } from "../../../src/floating/peer-paths.ts";
+import { type PortCounts, totalOf } from "../../../src/floating/ports/forecast.ts";
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import { moveJson, moveReport } from "../render/moves.ts";
 import type { Shell } from "../shell.ts";
 import type { DrainOptions } from "./drain-options.ts";
+import { notKeptLines } from "./drain-preview.ts";
 import { openDrainView } from "./drain-view.ts";
 import type { FloatingOptions, HostConfig } from "./host-config.ts";
 
@@ -29,7 +31,7 @@ export async function followDrain(
   shell: Shell,
   config: HostConfig,
   addresses: readonly FloatingAddress[],
-  options: DrainOptions & FloatingOptions,
+  options: DrainOptions & FloatingOptions & { readonly notKept?: PortCounts },
   watch?: Watch,
 ): Promise<void> {
   const { terminal, clock, signal } = shell;
@@ -51,8 +53,21 @@ export async function followDrain(
     .flatMap(({ address }) => all.findLast((move) => move.address === address) ?? [])
     .filter(({ endedAtMs = 0 }) => endedAtMs >= sinceMs);
   const ofCut = cut === 0 ? "" : `: ${counted(cut, "connection")} ${cut === 1 ? "was" : "were"} cut`;
-  if (options.json) terminal.json({ free: true, cut, ...(letGo.length > 0 && { letGo }), moves: moves.map(moveJson) });
-  else terminal.lines([...moves.map(moveReport), [`This host is free${ofCut}.`]]);
+  const { notKept } = options;
+  if (options.json)
+    terminal.json({
+      free: true,
+      cut,
+      ...(notKept && { notKept: totalOf(notKept) }),
+      ...(letGo.length > 0 && { letGo }),
+      moves: moves.map(moveJson),
+    });
+  else
+    terminal.lines([
+      ...moves.map(moveReport),
+      ...(notKept ? notKeptLines(notKept) : []),
+      [`This host is free${ofCut}.`],
+    ]);
 }
 
 async function untilFree(

@@ -17,7 +17,7 @@ export interface FloatingOptions {
   readonly directory?: string | undefined;
 }
 
-export const addHint = "baton floating add ADDRESS --peer PEER";
+export const addHint = "baton floating init";
 
 export const agentFile = ({ directory }: FloatingOptions): string => configFile(hostFiles(directory), "agent");
 

@@ -89,8 +89,7 @@ export function floatingJson({ address, hosts }: FloatingAddressView): Json {
 }
 
 export function floatingTable(views: readonly FloatingAddressView[]): Line[] {
-  if (views.length === 0)
-    return [["No floating addresses. Add one on each host: baton floating add ADDRESS --peer PEER"]];
+  if (views.length === 0) return [["No floating addresses. Add one on each host: baton floating init"]];
   const rows = views.map(({ address, hosts }) => [
     address,
     holdersOf(hosts).join(", ") || paint("not known", "yellow"),

@@ -30,6 +30,6 @@ export const wordings: Readonly<Record<Session["source"], Wording>> = {
     connections: "Connections at this host",
     standbys: "Other hosts",
     lost: "The console can't read this host's state.",
-    addAddress: (address) => `baton floating add ${address} --peer PEER`,
+    addAddress: (address) => `baton floating init ${address} --peer PEER`,
   },
 };

@@ -1,4 +1,5 @@
 /** Finds out which program uses each port of an address on this host, and whether keeping its connections is safe. */
+import { basename } from "node:path";
 import { familyOf, type IpAddress } from "../../core/flow/address.ts";
 import { formatInterval, type PortRange } from "../../core/flow/port-range.ts";
 import { readListenerPrograms } from "../../host/connections/listener-programs.ts";
@@ -12,7 +13,7 @@ import {
   readEphemeralPorts,
 } from "../../host/connections/listeners.ts";
 import { kindOf } from "../../host/databases/kinds.ts";
-import { commandLineOf, listProcesses } from "../../host/kernel/processes.ts";
+import { commandLineOf, listProcesses, type Process } from "../../host/kernel/processes.ts";
 import { readSysctl } from "../../host/kernel/sysctl.ts";
 import type { PortUse } from "./port-list.ts";
 import { type Judgement, judgeProgram } from "./programs.ts";
@@ -42,7 +43,7 @@ export function readPortUses(sockets: HostSockets): (address: IpAddress) => Port
 }
 
 /** The ports that the kernel gives to outgoing TCP connections. */
-export function readOutgoingPorts(): { readonly range: PortRange; readonly mayHaveServers: boolean } {
+function readOutgoingPorts(): { readonly range: PortRange; readonly mayHaveServers: boolean } {
   const numbers = readSysctl("net/ipv4/ip_local_port_range")?.split(/\s+/).map(Number) ?? [];
   const [from = firstEphemeralPort, to = 60_999] = numbers;
   return { range: `tcp/${formatInterval({ from, to })}`, mayHaveServers: from < firstEphemeralPort };
@@ -63,12 +64,18 @@ function judgeListeners(sockets: HostSockets): Judged[] {
     ({ pid, program }) => kindOf(program, () => commandLineOf(pid))?.name ?? [],
   );
   return listListeners(sockets).map((listener) => {
-    const program = listener.via === "ipvs" ? "IPVS" : processOf(listener)?.program;
+    const program = listener.via === "ipvs" ? "IPVS" : nameOf(processOf(listener));
     const otherwise = listener.via === "dnat" ? `NAT to ${listener.target}` : "unknown";
     // A process chooses its own name, and the name goes to a terminal.
     const shown = program?.replace(/\p{Cc}/gu, "?") ?? otherwise;
     return { ...listener, ...judgeProgram(program, listener, databases), program: shown };
   });
+}
+
+/** Node.js names its main thread, and that name replaces the program's. */
+function nameOf(process: Process | undefined): string | undefined {
+  if (!process?.program.endsWith("MainThread")) return process?.program;
+  return basename(commandLineOf(process.pid).split(" ")[0] ?? "");
 }
 
 function rangeOf({ protocol, port }: HostListener): PortRange {

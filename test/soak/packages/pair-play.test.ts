@@ -17,7 +17,7 @@ const timeout = 20 * 60_000;
 const units = "/etc/systemd/system";
 
 function setUp(lan: Lan, host: string): Step[] {
-  const server = `/share/files/usr/lib/baton/node/bin/node /share/files/usr/lib/baton/dist/services/lab/traffic/server.js ${host}`;
+  const server = `/share/files/usr/lib/baton/node/bin/node /share/files/usr/lib/baton/dist/services/lab/traffic/server.js ${host} ${lan.address}`;
   const instance = `interface eth0\nvirtual_router_id 51\npriority ${host === "lb1" ? 150 : 100}`;
   return [
     write("/etc/hosts", lan.hosts.map((name) => `${name === host ? "127.0.1.1" : lan.own(name)} ${name}\n`).join("")),
@@ -46,6 +46,8 @@ it("installs baton on a pair of slow hosts, and upgrades both while no connectio
   onTestFinished(() => lan[Symbol.asyncDispose]());
   const terminals = await Promise.all(
     lan.hosts.map(async (name) => {
+      // The server listens at the floating address alone.
+      lan.sh(name, "sysctl -qw net.ipv4.ip_nonlocal_bind=1");
       const terminal = await boot({ root, share }, { name, namespace: lan.inside(name).at(-1) ?? "" });
       for (const step of setUp(lan, name)) await terminal.perform(step);
       return terminal;
@@ -56,7 +58,7 @@ it("installs baton on a pair of slow hosts, and upgrades both while no connectio
   await traffic.open("first", "lb1");
   await traffic.visit(100);
 
-  writeFileSync(join(share, "play.yaml"), blockWith("docs/fleet.md", "--from keepalived"));
+  writeFileSync(join(share, "play.yaml"), blockWith("docs/fleet.md", "floating init"));
   writeFileSync(
     join(share, "hosts"),
     lan.hosts.map((host) => `${host} ansible_user=root ansible_host=${lan.own(host)}\n`).join(""),
@@ -76,7 +78,7 @@ it("installs baton on a pair of slow hosts, and upgrades both while no connectio
     "--inventory",
     "hosts",
     "--extra-vars",
-    JSON.stringify({ deb, upgrade, service_port: 7000 }),
+    JSON.stringify({ deb, upgrade, service_port: 7000, init_options: "--peer lb1,lb2 --include 7000-7002,8080" }),
     "play.yaml",
   ];
   const play = execute("env", [...lan.inside("near"), ...command], { env, cwd: share });

@@ -150,7 +150,7 @@ describe("the command tree", () => {
 describe("baton --help", () => {
   it("begins with the two ways to start, and fits a screen and a half", () => {
     const lines = helpOf(program).trimEnd().split("\n");
-    expect(lines.slice(0, 5).join()).toMatch(/baton floating add.*baton init/);
+    expect(lines.slice(0, 5).join()).toMatch(/baton floating init.*baton init/);
     expect(lines.length).toBeLessThanOrEqual(36);
     expect(lines.filter((line) => line.length > 80)).toEqual([]);
   });

@@ -31,7 +31,7 @@ export function chooseOptions(
       .flatMap((range) => (overlaps(range, named) ? withoutPorts([range], named) : range));
   // A configuration can't have an empty list of ports.
   const lists: PortOptions =
-    ports.length > 0 ? { ports, except } : { ports: [allPorts], except: [...except, allPorts] };
+    ports.length > 0 ? { ports, except } : { ports: [allPorts], except: [...new Set([...except, allPorts])] };
   const keep = given.keep ?? earlier.keep ?? (last === undefined ? "planned" : "all");
   return { options: { ...given, ...lists, keep }, proposal };
 }
@@ -40,14 +40,16 @@ function chooseList(
   earlier: FloatingAddress,
   last: Proposal | undefined,
   uses: readonly PortUse[],
-  { ports: given, include = [] }: InitPortOptions,
+  { ports: given, include = [], except }: InitPortOptions,
 ): { readonly ports: readonly PortRange[]; readonly proposal: Proposal } {
+  if (except?.includes(allPorts)) return { ports: [], proposal: "fixed" };
   const hasNoList = earlier.ports === undefined && (last === undefined || earlier.except?.includes(allPorts));
   const listed = given ?? (hasNoList ? [] : (earlier.ports ?? [allPorts]));
   const ports = [...new Set([...listed, ...include])];
-  if (given !== undefined || last === "fixed" || (last === undefined && !hasNoList))
-    return { ports, proposal: "fixed" };
-  const proposed = (last ?? []).filter((range) => !include.includes(range));
+  // If the operator has left all ports out, a new --except ends that.
+  const wasFixed = hasNoList ? last === "fixed" && except === undefined : last === "fixed" || last === undefined;
+  if (given !== undefined || wasFixed) return { ports, proposal: "fixed" };
+  const proposed = (typeof last === "object" ? last : []).filter((range) => !include.includes(range));
   const updated = updatePortList({ ports, proposed }, uses);
   return { ports: updated.ports, proposal: updated.proposed };
 }

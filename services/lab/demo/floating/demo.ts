@@ -7,14 +7,13 @@ import { sleep } from "../../../../src/runtime/retry.ts";
 import type { OpenLab } from "../../directory.ts";
 import { createLab, hostOf, rebootHost, serviceOf } from "../../lab.ts";
 import { defaultOptions, type LabEdge } from "../../options.ts";
-import { addCommands } from "../../pair/configuration.ts";
 import { untilHeldBy } from "../../pair/holder.ts";
 import { udpIdleMs } from "../../pair/programs.ts";
 import { pairHosts } from "../../plan.ts";
 import { stopService } from "../../services.ts";
 import { reserveLabs } from "../labs.ts";
 import type { Screen } from "../screen.ts";
-import { drainArguments, runDrain } from "./drain.ts";
+import { drainArguments, initArguments, runBaton } from "./commands.ts";
 import { connectionSets, faultsOf, type Move, moves, udpFlows } from "./outcome.ts";
 import { address, MeasuredPair } from "./pair.ts";
 import { comparisonLines } from "./text.ts";
@@ -28,6 +27,17 @@ const moveTimeoutMs = 30_000;
 async function together<T>(steps: readonly Promise<T>[]): Promise<T[]> {
   await Promise.allSettled(steps);
   return await Promise.all(steps);
+}
+
+/** Shows the first host's table of ports. */
+async function setUp(lab: OpenLab, screen: Screen, signal: AbortSignal): Promise<void> {
+  for (const host of pairHosts) {
+    screen.say(`  ${host}# baton ${initArguments.join(" ")}`);
+    const onLine = (line: string): void => {
+      if (host === pairHosts[0] && /^(?:PORT |tcp\/|udp\/|baton: )/.test(line)) screen.say(`    ${line}`);
+    };
+    await runBaton(lab, host, initArguments, onLine, signal);
+  }
 }
 
 /** Returns the drain's report. */
@@ -63,7 +73,7 @@ async function upgrade(
     output.push(line);
     if (line.startsWith("by port")) counted.resolve();
   };
-  const draining = runDrain(withBaton.lab, away.from, onLine, signal);
+  const draining = runBaton(withBaton.lab, away.from, drainArguments, onLine, signal);
   await together([
     stopService(alone.lab, serviceOf(alone.lab, `keepalived-${away.from}`), signal),
     Promise.race([counted.promise, draining]),
@@ -93,8 +103,7 @@ export async function runFloatingDemo(screen: Screen, signal: AbortSignal): Prom
   await together(labs);
   await using alone = new MeasuredPair(await labs[0]);
   await using withBaton = new MeasuredPair(await labs[1]);
-  for (const host of pairHosts)
-    for (const args of addCommands(withBaton.lab.plan, host)) screen.say(`  ${host}# baton ${args.join(" ")}`);
+  await setUp(withBaton.lab, screen, signal);
   const report = await upgrade(alone, withBaton, screen, signal);
   const outcomes = await Promise.all([alone.finish(), withBaton.finish()]);
   const faults = faultsOf(...outcomes);

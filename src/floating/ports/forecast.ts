@@ -1,0 +1,87 @@
+/** What a drain does with the connections of each port. */
+import type { IpAddress } from "../../core/flow/address.ts";
+import { type Port, partsOfPort } from "../../core/flow/port.ts";
+import { everyPort, listensAt, listListeners, serversAmong } from "../../host/connections/listeners.ts";
+import type { FloatingAddress } from "../../host/dataplane/floating/layout.ts";
+import { isFollowed } from "../../host/dataplane/floating/ports.ts";
+import type { Census } from "../census.ts";
+
+/** Connections and UDP flows by local port. */
+export type PortCounts = ReadonlyMap<Port, number>;
+
+export interface Forecast {
+  readonly entry: FloatingAddress;
+  /** False if a peer has the address already. */
+  readonly moves: boolean;
+  readonly kept: PortCounts;
+  readonly broken: PortCounts;
+  /** Ports of UDP servers whose flows baton learns only when the drain has begun. */
+  readonly udpToLearn: readonly Port[];
+  /** Ports of UDP servers that are left out. baton never counts their flows. */
+  readonly udpLeftOut: readonly Port[];
+}
+
+/** A DNS query needs no flow, and always goes to the holder. */
+const dnsPort = 53;
+
+/** Reads the kernel's connections once. @param held the addresses that the drain moves */
+export function forecastDrain(
+  census: Census,
+  served: readonly FloatingAddress[],
+  held: readonly FloatingAddress[],
+): Forecast[] {
+  const counts = countAllPorts(census, served);
+  const udpServers = serversAmong(listListeners(census)).filter(
+    ({ protocol, port }) => protocol === "udp" && port !== dnsPort && port !== everyPort,
+  );
+  return served.map((entry) => {
+    const moves = held.some(({ address }) => address === entry.address);
+    const open = [...(counts.get(entry.address) ?? [])];
+    const listeners = moves ? udpServers.filter((each) => listensAt(each, entry.address)) : [];
+    const udp = [...new Set(listeners.map(({ port }): Port => `udp/${port}`))];
+    return {
+      entry,
+      moves,
+      kept: new Map(open.filter(([port]) => isKept(entry, port))),
+      broken: new Map(open.filter(([port]) => moves && !isKept(entry, port))),
+      udpToLearn: census.isResting(entry) ? udp.filter((port) => isKept(entry, port)) : [],
+      udpLeftOut: udp.filter((port) => !isKept(entry, port)),
+    };
+  });
+}
+
+/** Call it just after the move. The clients' resets go to the new holder, so this host still has the broken connections. */
+export function countNotKept(census: Census, moved: readonly FloatingAddress[]): PortCounts {
+  const partial = moved.filter(({ ports, except }) => ports !== undefined || except !== undefined);
+  const sums = new Map<Port, number>();
+  if (partial.length === 0) return sums;
+  const counts = countAllPorts(census, partial);
+  for (const entry of partial)
+    for (const [port, count] of counts.get(entry.address) ?? [])
+      if (!isKept(entry, port)) sums.set(port, (sums.get(port) ?? 0) + count);
+  return sums;
+}
+
+export function totalOf(counts: PortCounts): number {
+  return [...counts.values()].reduce((sum, count) => sum + count, 0);
+}
+
+function isKept(entry: FloatingAddress, port: Port): boolean {
+  const { protocol, number } = partsOfPort(port);
+  return isFollowed(entry, protocol, number);
+}
+
+function countAllPorts(census: Census, entries: readonly FloatingAddress[]): ReadonlyMap<IpAddress, PortCounts> {
+  const connections = census.connections(entries.map(({ address, peers }) => ({ address, peers })));
+  return new Map(
+    Array.from(connections, ([address, { sockets, translated, udp }]) => {
+      const counts = new Map<Port, number>();
+      const add = (port: Port): void => void counts.set(port, (counts.get(port) ?? 0) + 1);
+      for (const { localPort } of sockets) add(`tcp/${localPort}`);
+      for (const { original, reply } of translated)
+        add(`tcp/${(original.destination === address ? original : reply).destinationPort}`);
+      for (const { port } of udp) add(`udp/${port}`);
+      return [address, counts];
+    }),
+  );
+}
