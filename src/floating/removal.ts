@@ -1,6 +1,5 @@
 /** Removes from the kernel what baton has added for floating addresses. */
 
-import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { addressFamilies } from "../core/flow/address.ts";
 import { removeLeftKeepAlives } from "../host/connections/keep-alives.ts";
@@ -13,6 +12,7 @@ import { removeTunnelFilter } from "../host/kernel/devices/tunnel-filter.ts";
 import { Nftables } from "../host/kernel/nftables/nftables.ts";
 import { openRouteSocket } from "../host/kernel/routing/rtnetlink.ts";
 import { SavedSysctls } from "../host/kernel/sysctl.ts";
+import { removeBootFile } from "../runtime/boot-file.ts";
 import type { FloatingConfig } from "./config.ts";
 import { HandoverFile } from "./handover/record.ts";
 import { historyPath } from "./history/history-file.ts";
@@ -54,6 +54,6 @@ export function removeFloating(
     plansFile(config),
     new WishFile(config).path,
   ])
-    rmSync(file, { force: true });
-  rmSync(sysctlFile(config), { force: true });
+    removeBootFile(file);
+  removeBootFile(sysctlFile(config));
 }

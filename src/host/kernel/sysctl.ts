@@ -10,7 +10,7 @@
  */
 import { readFileSync, renameSync, writeFileSync } from "node:fs";
 import { z } from "zod";
-import { readDurableFile, writeDurableFile } from "../../runtime/durable-file.ts";
+import { readBootFile, writeBootFile } from "../../runtime/boot-file.ts";
 import { KernelError } from "./kernel-error.ts";
 
 export interface Sysctl {
@@ -124,7 +124,7 @@ export class SavedSysctls {
 
   #save(records: readonly SettingRecord[]): void {
     if (JSON.stringify(records) === JSON.stringify(this.#records)) return;
-    writeDurableFile(this.#file, `${JSON.stringify({ boot: bootId(), settings: records }, null, 2)}\n`);
+    writeBootFile(this.#file, `${JSON.stringify({ boot: bootId(), settings: records }, null, 2)}\n`);
     this.#records = records;
   }
 }
@@ -140,7 +140,7 @@ type LoadedRecords =
   | { readonly ok: false; readonly message: string };
 
 function loadRecords(file: string): LoadedRecords {
-  const text = readDurableFile(file);
+  const text = readBootFile(file);
   if (text === undefined) return { ok: true, records: [] };
   const parsed = fileSchema.safeParse(parseJson(text));
   if (!parsed.success) return { ok: false, message: `${file} does not contain saved sysctls` };
