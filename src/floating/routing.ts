@@ -17,7 +17,13 @@ import { familyWords } from "../host/dataplane/nft/rule-family.ts";
 import type { NetlinkSocket } from "../host/kernel/netlink/netlink.ts";
 import { type Route, reconcileRoutes } from "../host/kernel/routing/route.ts";
 import { routeTables } from "../host/kernel/routing/rtnetlink.ts";
-import { type ListedRule, listRules, type Rule, reconcileRules } from "../host/kernel/routing/rule.ts";
+import {
+  type ListedRule,
+  leadingPreferences,
+  listRules,
+  type Rule,
+  reconcileRules,
+} from "../host/kernel/routing/rule.ts";
 import { keepSourceRoutes } from "../host/kernel/routing/source-routes.ts";
 
 const sourceDevice = "baton-floating";
@@ -59,6 +65,9 @@ export function applyRouting(socket: NetlinkSocket, wanted: Wanted, replyPaths: 
     const before = listRules(socket, family);
     const rules =
       local.length === 0 ? [] : [...markRules(wanted, family, before), ...replyRules(wanted, paths, family)];
+    const placeOf = (table: number): number => before.findLastIndex((rule) => rule.table === table);
+    if (placeOf(awayTable) >= 0 && placeOf(awayTable) < placeOf(routeTables.local))
+      reconcileRules(socket, [], family, (table) => table === awayTable);
     reconcileRules(socket, rules, family, isFloatingTable);
     for (const { table } of before)
       if (isFloatingTable(table) && !rules.some((rule) => rule.table === table))
@@ -78,7 +87,10 @@ function markRules({ peers, marks }: Wanted, family: AddressFamily, present: rea
       table: tunnelTable(index),
     }));
   // Other programs may have moved the rule for the table local, which must come first.
-  const preference = 1 + (present.findLast(({ table }) => table === routeTables.local)?.preference ?? 0);
+  const local = present.findLast(({ table }) => table === routeTables.local)?.preference ?? 0;
+  // Of rules with one preference, the kernel tries the older one first.
+  const isNextTaken = present.some((rule) => rule.preference === local + 1 && !isFloatingTable(rule.table));
+  const preference = local > leadingPreferences && isNextTaken ? local : local + 1;
   const locating = { ...bit(locatingMark(marks)), preference, incomingDevice: "lo", table: awayTable };
   return [
     { ...bit(keptMark(marks)), preference: firstPreference, table: localTable },

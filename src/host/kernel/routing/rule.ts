@@ -74,7 +74,7 @@ const invertFlag = 2;
 const ruleHeaderBytes = 12;
 const lookUpTable = 1;
 const wholeMark = 0xffffffff;
-const leadingPreferences = 3;
+export const leadingPreferences = 3;
 const freePreferencesMax = 20;
 
 /** Returns false if the same rule already exists. */
