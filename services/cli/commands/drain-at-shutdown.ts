@@ -6,10 +6,17 @@ import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import type { Shell } from "../shell.ts";
 import { limitArgument, type ShutdownLimit } from "../shutdown/limit.ts";
-import { describeShutdown, expectShutdownUnits, readShutdownLimit, setShutdownLimit } from "../shutdown/units.ts";
+import {
+  describeShutdown,
+  expectShutdownUnits,
+  powerOffLimitMs,
+  readShutdownLimit,
+  setShutdownLimit,
+} from "../shutdown/units.ts";
 
 interface Options {
   readonly json?: true;
+  readonly powerOff?: ShutdownLimit;
   readonly now?: true;
   readonly afterBoot?: true;
   readonly directory?: string;
@@ -27,6 +34,11 @@ export function registerDrainAtShutdown(program: Command, host: Host): void {
     ],
   })
     .argument("[duration]", "the longest delay, or off", limitArgument)
+    .addOption(
+      new Option("--power-off <duration>", "the longest delay of a power-off (default: 30s)")
+        .argParser(limitArgument)
+        .conflicts(["now", "afterBoot"]),
+    )
     .option("--now", "drain now, as systemd does at shutdown, and change no setting")
     .addOption(
       new Option("--after-boot", "undo the drain of the floating addresses, as systemd does at boot").conflicts("now"),
@@ -44,16 +56,27 @@ async function run(shell: Shell, limit: ShutdownLimit | undefined, options: Opti
     if (typeof limit !== "number") throw new CommandFailed(exitCodes.wrongUsage, "--now needs a duration");
     return (await import("../shutdown/run.ts")).drainForShutdown(shell, limit, options);
   }
+  const { powerOff } = options;
+  if (powerOff === "off" || (powerOff !== undefined && (typeof limit !== "number" || powerOff > limit)))
+    throw new CommandFailed(
+      exitCodes.wrongUsage,
+      "--power-off needs a duration, and one for reboots that is at least as long",
+      "for example: baton drain-at-shutdown 5m --power-off 2m",
+    );
   if (limit !== undefined) {
     expectShutdownUnits(options.directory);
     const { addHint, readFloating } = await import("../floating/host-config.ts");
     if (limit !== "off" && (await readFloating(options)) === undefined)
       throw new CommandFailed(exitCodes.refused, "this host has no agent", `run  ${addHint}  or  baton join`);
-    setShutdownLimit(limit);
+    setShutdownLimit(limit, powerOff);
     if (limit !== "off") await (await import("../shutdown/obstacle.ts")).warnOfObstacle(shell);
   }
   const present = readShutdownLimit();
-  if (options.json) shell.terminal.json({ limitMs: present === "off" ? null : present });
+  if (options.json)
+    shell.terminal.json({
+      limitMs: present === "off" ? null : present,
+      ...(present !== "off" && { powerOffLimitMs: powerOffLimitMs(present) }),
+    });
   else shell.terminal.lines([[describeShutdown(present)]]);
   return exitCodes.done;
 }

@@ -21,9 +21,16 @@ export function readShutdownLimit(): ShutdownLimit {
   return ms === undefined ? "off" : Number(ms);
 }
 
+/** The setting for a power-off. drain-at-shutdown.sh has the same default, and takes the limit for reboots if that is shorter. */
+function readPowerOffSetting(): number {
+  return Number(/^Environment=POWER_OFF_LIMIT=(\d+)ms$/m.exec(readDurableFile(dropInOf(unit)) ?? "")?.[1] ?? 30_000);
+}
+
+export const powerOffLimitMs = (limitMs: number): number => Math.min(limitMs, readPowerOffSetting());
+
 export function describeShutdown(limit: ShutdownLimit): string {
   if (limit === "off") return "This host does not drain at shutdown.";
-  return `This host drains at shutdown, for at most ${formatDuration(limit)}.`;
+  return `This host drains at shutdown, for at most ${formatDuration(limit)}. A power-off waits at most ${formatDuration(powerOffLimitMs(limit))}, because a hypervisor may cut the power.`;
 }
 
 /** Throws unless {@link setShutdownLimit} can work. */
@@ -42,18 +49,24 @@ export function expectShutdownUnits(directory: string | undefined): void {
     );
 }
 
-export function setShutdownLimit(limit: ShutdownLimit): void {
-  if (limit !== "off") turnOn(limit);
+export function setShutdownLimit(limit: ShutdownLimit, powerOffMs?: number): void {
+  if (limit !== "off") turnOn(limit, powerOffMs ?? readPowerOffSetting());
   else if (existsSync(dropInOf(unit))) turnOff();
 }
 
-function turnOn(limitMs: number): void {
+function turnOn(limitMs: number, powerOffMs: number): void {
   const write = (file: string, ...lines: string[]): void => {
     mkdirSync(dirname(file), { recursive: true });
     const text = ["# To remove this file: baton drain-at-shutdown off", ...lines, ""].join("\n");
     writeDurableFile(file, text, { mode: 0o644, uid: 0, gid: 0 });
   };
-  write(dropInOf(unit), "[Service]", `Environment=LIMIT=${limitMs}ms`, `TimeoutStopSec=${limitMs + overrunMs}ms`);
+  write(
+    dropInOf(unit),
+    "[Service]",
+    `Environment=LIMIT=${limitMs}ms`,
+    `Environment=POWER_OFF_LIMIT=${powerOffMs}ms`,
+    `TimeoutStopSec=${limitMs + overrunMs}ms`,
+  );
   for (const file of orderFiles) write(file, "[Unit]", `Before=${unit}`);
   systemctl("enable", "--no-reload", bootUnit);
   systemctl("daemon-reload");

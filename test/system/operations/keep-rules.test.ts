@@ -1,4 +1,4 @@
-/** What nftables.service removes when it stops, in a container with this machine's systemd and baton's units. */
+/** What nftables.service removes when it stops, and the limit of the drain at shutdown, in a container with this machine's systemd and baton's units. */
 import { execFileSync } from "node:child_process";
 import { cpSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -25,7 +25,7 @@ const ownStop = [
 ];
 const stop = (tables: RegExp): Step => run("systemctl stop nftables && nft list tables", tables);
 
-async function tablesAfterShutdown(steps: readonly Step[]): Promise<string[]> {
+async function tablesAfterShutdown(steps: readonly Step[], verb = "exit"): Promise<string[]> {
   const host = new Namespace("keep-rules");
   const share = mkdtempSync(join(tmpdir(), "baton-t-keep-rules-"));
   onTestFinished(() => {
@@ -39,10 +39,10 @@ async function tablesAfterShutdown(steps: readonly Step[]): Promise<string[]> {
   const load = run("systemctl start nftables && nft add table inet other");
   for (const step of [load, ...steps, load]) await terminal.perform(step);
   // The shell ends first, because systemd would wait for it.
-  await terminal.perform(run('systemd-run sh -c "tail --pid=$$ -s 0.1 -f /dev/null; systemctl exit"'));
+  await terminal.perform(run(`systemd-run sh -c "tail --pid=$$ -s 0.1 -f /dev/null; systemctl ${verb}"`));
   await expect(terminal.perform(run("exit"))).rejects.toThrow("the shell has ended");
   await until("the shutdown", 120_000, () => execFileSync("ip", ["netns", "pids", host.name]).length === 0);
-  return host.exec("nft", "list", "tables").match(/own|other/g) ?? [];
+  return host.exec("nft", "list", "tables").match(/own|other|limit_\w+/g) ?? [];
 }
 
 test("an installation without a set-up leaves nftables.service as it was", async () => {
@@ -56,4 +56,23 @@ test("an upgraded host keeps its rules in a shutdown, but not at a stop of nftab
 
 test("an administrator's own ExecStop runs at a stop and in a shutdown (D14)", async () => {
   expect(await tablesAfterShutdown([...upgrade, ...ownStop, stop(/other/)])).toEqual(["other"]);
+});
+
+test.each([
+  ["reboot", "LIMIT=300000ms", "300000ms"],
+  ["poweroff", "LIMIT=300000ms", "30000ms"],
+  ["poweroff", "LIMIT=90000ms POWER_OFF_LIMIT=120000ms", "90000ms"],
+])("a %s with %s drains for at most %s", async (verb, settings, limit) => {
+  const steps = [
+    run(`mkdir /opt/baton/bin ${units}/baton-shutdown.service.d`),
+    // A table outlasts the container, so this program notes its limit there.
+    write("/opt/baton/bin/baton", '#!/bin/sh\nnft add table inet "limit_$2"\n'),
+    write(
+      `${units}/baton-shutdown.service.d/limit.conf`,
+      `[Unit]\nAfter=nftables.service\n[Service]\nEnvironment=${settings}\n`,
+    ),
+    ...ownStop,
+    run("chmod +x /opt/baton/bin/baton && systemctl start baton-shutdown && systemctl restart baton-shutdown"),
+  ];
+  expect(await tablesAfterShutdown(steps, verb)).toEqual(["other", `limit_${limit}`]);
 });
