@@ -64,6 +64,7 @@ export async function writeCommonFiles(root: string, architecture: Architecture)
     write(join(root, `usr/share/man/man1/${name}.1.gz`), gzipSync(page));
   write(join(root, "usr/share/bash-completion/completions/baton"), completion("bash"));
   write(join(root, "usr/share/fish/vendor_completions.d/baton.fish"), completion("fish"));
+  write(join(root, "etc/needrestart/conf.d/baton.conf"), read("packaging/needrestart.conf"));
   run("chmod", ["-R", "u+w,go-w,a+rX", root]);
 }
 

@@ -39,6 +39,7 @@ import { isAbort } from "../../src/runtime/retry.ts";
 import { ServiceError } from "../../src/runtime/service-error.ts";
 import { prepareStateDirectory, readStateFile } from "../../src/runtime/state-file.ts";
 import { assemble, type Parts, stateCodec } from "./assembly.ts";
+import { warnBeforeCleanup } from "./cleanup-warnings.ts";
 import { ClusterFloating } from "./cluster-floating.ts";
 import { floatingMetrics } from "./floating-metrics.ts";
 import { hostingMetrics } from "./hosting-metrics.ts";
@@ -90,6 +91,8 @@ function controlEndpoints({ coordinators, trackers, nats }: AgentConfig): readon
 
 /** Removes the files last, so that an interrupted clean-up can be repeated. */
 async function cleanUp(config: AgentConfig, kernel: KernelState, log: Logger): Promise<void> {
+  const saved = await readStateFile(agentStateFile(config), stateCodec).catch(() => undefined);
+  warnBeforeCleanup(config, saved?.kind === "found" ? saved.value.state.addresses : []);
   removeSshTunnels(join(config.stateDirectory, "ssh"));
   removeFloating(config, (message) => log.error(message));
   kernel.cleanup();

@@ -14,6 +14,7 @@ import { loadConfig, printConfig } from "../../src/runtime/config.ts";
 import { createLog, type Logger } from "../../src/runtime/log.ts";
 import { isAbort } from "../../src/runtime/retry.ts";
 import { prepareStateDirectory } from "../../src/runtime/state-file.ts";
+import { warnBeforeCleanup } from "./cleanup-warnings.ts";
 import { awaitPeers } from "./floating-start.ts";
 import type { RunOptions } from "./run-options.ts";
 
@@ -36,6 +37,7 @@ export async function run(options: RunOptions): Promise<number> {
     const onLost = (message: string): void => log.error(message);
     if (options.cleanup !== true)
       return await serve(config, new SavedSysctls(sysctlFile(config), onLost), log, options);
+    warnBeforeCleanup(config);
     removeFloating(config, onLost);
     new AddressStateFiles(config).remove();
     log.info("removed everything that baton had added to the kernel");
