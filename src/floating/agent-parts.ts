@@ -63,7 +63,7 @@ export function openAgentParts(config: FloatingSettings, { sysctls, log, clock }
   const list = new AddressList(config.floating, new AddressStateFiles(config), census, log);
   const plans = new Plans(config, census, log, clock);
   const isResting = (address: IpAddress): boolean => plans.resting.includes(address);
-  const isPlanned = (): boolean => plans.ticket !== undefined;
+  const isPlanned = (address: IpAddress): boolean => plans.isPlanned(address);
   const roles = new Roles(census, () => list.served, clock, isResting);
   const moves = new MoveRecorder(new HistoryFile(config, (message) => log.warn(message)), census, roles, clock);
   const ledger = new Ledger(config, log, { onLosses: (losses) => moves.noteLosses(losses) });

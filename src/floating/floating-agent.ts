@@ -9,7 +9,7 @@ import { WorkCost } from "../runtime/work-cost.ts";
 import type { AgentParts } from "./agent-parts.ts";
 import type { Census } from "./census.ts";
 import type { DatabaseWarnings } from "./databases.ts";
-import { keepHandover } from "./handover/upkeep.ts";
+import { endFailedDrain, keepHandover } from "./handover/upkeep.ts";
 import type { Ledger } from "./letting-go/ledger.ts";
 import type { StallWatch } from "./letting-go/stall-watch.ts";
 import { newPaths } from "./new-paths.ts";
@@ -165,6 +165,7 @@ export class FloatingAgent implements Disposable {
     if (mustReconcile(tick, questions)) this.#reconcile(false);
     if (due.report && kernel.layout?.isFollowing) this.#tellLosses();
     if (plans.isActive && kernel.layout !== undefined) reporter.sendLetters(kernel.layout, due.report);
+    if (due.report && plans.ticket !== undefined) endFailedDrain(this.#parts.config, this.#parts.log);
     if (due.report) takeover.step(kernel.layout);
   }
 

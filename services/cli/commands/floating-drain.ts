@@ -3,6 +3,7 @@ import type { Command } from "commander";
 import { action, type CommandText, type Host } from "../command.ts";
 import { type DrainOptions, drainOptions } from "../floating/drain-options.ts";
 import type { FloatingOptions } from "../floating/host-config.ts";
+import { ignorePortsOption } from "../floating/port-options.ts";
 
 export function registerHandover(command: (text: CommandText) => Command, host: Host): void {
   const drain = command({
@@ -20,6 +21,9 @@ export function registerHandover(command: (text: CommandText) => Command, host: 
   );
   drain.option("--dry-run", "only say what the drain would keep and break");
   for (const option of drainOptions()) drain.addOption(option);
+  drain
+    .addOption(ignorePortsOption())
+    .option("--ignore-checks", "drain although a check of keepalived has lowered a peer's priority");
 
   command({
     usage: "resume",

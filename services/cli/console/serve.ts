@@ -1,6 +1,8 @@
 /** `baton console`: serves the page for a cluster, or for this host's floating addresses, until Ctrl-C. */
+
 import { randomBytes } from "node:crypto";
 import { hostname } from "node:os";
+import { ports } from "../../../src/core/api/ports.ts";
 import { parseIpAddress } from "../../../src/core/flow/address.ts";
 import { openBrowser } from "../../../src/runtime/browser.ts";
 import { formatEndpoint, isLoopback, parseEndpoint } from "../../../src/runtime/endpoint.ts";
@@ -22,7 +24,7 @@ export interface ConsoleOptions extends ClusterOptions {
   readonly open: boolean;
 }
 
-const defaultListen = "127.0.0.1:7480";
+const defaultListen = `127.0.0.1:${ports.console}`;
 const tokenForm = /^[\w-]{16,128}$/;
 
 export async function serveConsole(shell: Shell, options: ConsoleOptions): Promise<ExitCode> {

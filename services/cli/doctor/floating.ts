@@ -3,13 +3,16 @@
 import { Census } from "../../../src/floating/census.ts";
 import { type FloatingConfig, floatingConfigSchema } from "../../../src/floating/config.ts";
 import { findDatabaseWarnings } from "../../../src/floating/databases.ts";
+import { findObstacles } from "../../../src/floating/handover/obstacles.ts";
+import { findKeepalived } from "../../../src/floating/keepalived/host-source.ts";
 import { recentLosses } from "../../../src/floating/letting-go/ledger.ts";
+import { notRunning } from "../../../src/floating/movers/keepalived-obstacles.ts";
 import { findOwnConnections } from "../../../src/floating/own-connections.ts";
 import { findScreeningWarnings } from "../../../src/floating/screening.ts";
 import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
 import { loadConfig } from "../../../src/runtime/config.ts";
-import { shutdownObstacle } from "../shutdown/obstacle.ts";
+import { readShutdownLimit } from "../shutdown/units.ts";
 import type { CheckResult } from "./check.ts";
 import { checkKeepalived } from "./keepalived.ts";
 
@@ -42,8 +45,12 @@ export function checkPeers(
       others.push({ name: "own connections", state: "limited", ...trouble });
     for (const trouble of findScreeningWarnings(census, addresses))
       others.push({ name: "floating UDP flows", state: "limited", ...trouble });
-    const obstacle = addresses.length > 0 && shutdownObstacle(config);
-    if (obstacle) others.push({ name: "drain at shutdown", state: "limited", ...obstacle });
+    // A host without keepalived or commands may never drain.
+    const drainsAtShutdown = readShutdownLimit() !== "off";
+    const drain = drainsAtShutdown ? "drain at shutdown" : "floating drain";
+    for (const { found, next } of addresses.length > 0 ? findObstacles(census, { ...config, served: addresses }) : [])
+      if (drainsAtShutdown || findKeepalived().length > 0 || found !== notRunning)
+        others.push({ name: drain, state: "limited", found, next });
     if (troubles.length === 0) return [{ name, state: "ok", found: "all return test packets of full size" }, ...others];
     return [...troubles.map((trouble): CheckResult => ({ name, state: "failed", ...trouble })), ...others];
   } catch (error) {

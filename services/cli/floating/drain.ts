@@ -4,7 +4,7 @@ import { spawn } from "node:child_process";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { Census } from "../../../src/floating/census.ts";
 import { findDatabaseWarnings } from "../../../src/floating/databases.ts";
-import { Handover } from "../../../src/floating/handover/handover.ts";
+import { Handover, type Overrides } from "../../../src/floating/handover/handover.ts";
 import { findKnownObjection } from "../../../src/floating/handover/known-objection.ts";
 import { findObstacles } from "../../../src/floating/handover/obstacles.ts";
 import { type DrainCaller, drainHost } from "../../../src/floating/handover/steps.ts";
@@ -20,6 +20,7 @@ import { followDrain } from "./follow-drain.ts";
 import { addHint, type FloatingOptions, type HostConfig, readFloating } from "./host-config.ts";
 
 type Options = DrainOptions &
+  Overrides &
   FloatingOptions & { readonly dryRun?: true; readonly atShutdown?: true; readonly leftOut?: readonly IpAddress[] };
 
 export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
@@ -28,7 +29,12 @@ export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
   checkDrainOptions(options);
   const config = await requireConfig(options);
   const served = config.served.filter(({ address }) => !options.leftOut?.includes(address));
-  const settings = { ...config, atShutdown: options.atShutdown };
+  const settings = {
+    ...config,
+    atShutdown: options.atShutdown,
+    ignorePorts: options.ignorePorts,
+    ignoreChecks: options.ignoreChecks,
+  };
   const errorOf: DrainCaller["errorOf"] = (outcome, { found, next }) =>
     new CommandFailed(exitCodes[outcome], found, next);
   const warn = (troubles: readonly Trouble[]): void => {

@@ -39,6 +39,12 @@ export function portOptions(defaults: PortDefaults): Option[] {
   ];
 }
 
+export const ignorePortsOption = (): Option =>
+  new Option(
+    "--ignore-ports <ports>",
+    "drain although a peer does not listen at these, like tcp/9100, or all",
+  ).argParser(rangesArgument("all", [allPorts]));
+
 function rangesArgument(word: string, meaning: readonly PortRange[]) {
   const read = (text: string): PortRange | readonly PortRange[] => {
     const range = text.trim() === word ? meaning : parsePortRange(text);

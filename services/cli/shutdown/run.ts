@@ -60,6 +60,6 @@ async function drainFloating(
   }
   using handover = new Handover({ ...config, atShutdown: true }, shell);
   // The peers must be prepared when the addresses return.
-  if (handover.held().length > 0) handover.announce();
+  if (handover.held().length > 0) handover.announce((text) => shell.terminal.note(`warning: ${text}`));
   shell.terminal.lines([["The floating addresses have no connections here."]]);
 }

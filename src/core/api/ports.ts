@@ -11,6 +11,7 @@ export const ports = {
   hostedGossip: 7422,
   /** Of agents, if `rehearsalPort` follows the documentation. */
   rehearsal: 7440,
+  console: 7480,
   nats: 4222,
   /** Between NATS servers. */
   route: 6222,

@@ -1,23 +1,34 @@
 /** The steps in which this host hands its floating addresses to its peers, and takes them back. */
 
 import { familyOf, type IpAddress } from "../../core/flow/address.ts";
-import type { FloatingAddress } from "../../host/dataplane/floating/layout.ts";
+import type { PortRange } from "../../core/flow/port-range.ts";
+import { type FloatingAddress, peersOf, sharedWith } from "../../host/dataplane/floating/layout.ts";
+import { justFailedMs, type PriorityFloor } from "../../host/dataplane/floating/vrrp-rules.ts";
 import { announcements } from "../../host/dataplane/packets/announcement.ts";
 import { listDevices } from "../../host/kernel/devices/device.ts";
 import { FrameSocket } from "../../host/kernel/sockets/frame-socket.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import { Census } from "../census.ts";
 import { commandMover, type MoverCommands } from "../movers/commands.ts";
-import { keepalived } from "../movers/keepalived.ts";
+import { keepalivedMover, setVrrpRules } from "../movers/keepalived.ts";
 import type { Mover } from "../movers/mover.ts";
 import type { Trouble } from "../peer-paths.ts";
+import { floorsOf } from "../planned/priorities.ts";
 import { type PeerReadiness, readReadiness } from "../planned/readiness.ts";
-import { WishFile } from "../planned/wish.ts";
+import { prioritiesPort, type Service, servicesMax, WishFile } from "../planned/wish.ts";
 import { HandoverFile } from "./record.ts";
-import { servicesInUse } from "./services.ts";
+import { findServices, withConnections } from "./services.ts";
 import { hasHealthyPeers, lacksAll, objectionTo, warningsOf } from "./verdict.ts";
 
-export interface HandoverSettings {
+/** What the operator accepts of a peer. */
+export interface Overrides {
+  /** It need not listen there. */
+  readonly ignorePorts?: readonly PortRange[] | undefined;
+  /** A check of its keepalived may have lowered its priority. */
+  readonly ignoreChecks?: boolean | undefined;
+}
+
+export interface HandoverSettings extends Overrides {
   readonly stateDirectory: string;
   readonly served: readonly FloatingAddress[];
   readonly mover?: MoverCommands | undefined;
@@ -25,7 +36,7 @@ export interface HandoverSettings {
 }
 
 export const moverOf = ({ mover, stateDirectory }: HandoverSettings): Mover =>
-  mover === undefined ? keepalived : commandMover(mover, stateDirectory);
+  mover === undefined ? keepalivedMover() : commandMover(mover, stateDirectory);
 
 interface Context {
   readonly clock: Clock;
@@ -35,6 +46,8 @@ interface Context {
 const pollMs = 100;
 /** After a firewall has removed baton's rules, the peers' reports are missing for a moment. */
 const doubtMs = 1_500;
+/** Meanwhile keepalived takes the addresses back. The peer must see a failover in that, and no planned return. */
+const failoverMs = 0.6 * justFailedMs;
 const resumed: Trouble = { found: "another command has ended the drain", next: "run  baton floating drain  again" };
 
 /** A step that fails returns why, and leaves it to the caller to {@link Handover.undo} the earlier ones. */
@@ -46,6 +59,7 @@ export class Handover implements Disposable {
   readonly #addresses: readonly FloatingAddress[];
   readonly #context: Context;
   readonly #atShutdown: boolean;
+  readonly #overrides: Overrides;
 
   constructor(settings: HandoverSettings, context: Context) {
     this.file = new HandoverFile(settings);
@@ -54,12 +68,16 @@ export class Handover implements Disposable {
     this.#wishes = new WishFile(settings);
     this.#addresses = settings.served;
     this.#context = context;
+    this.#overrides = settings;
   }
 
-  /** The addresses that this host has, unless clients send to a peer that has them too. */
+  /** The addresses that this host has, unless clients send to a peer that has them too. One that the mover removes counts until it has left. */
   held(): FloatingAddress[] {
     const found = this.#census.bypassed(this.#addresses, "sure");
-    const bypassed = found.length === 0 || this.mover.overlapMs() > 0 ? [] : found;
+    const bypassed =
+      found.length === 0 || this.mover.overlapMs() > 0
+        ? []
+        : found.filter(({ address }) => !this.mover.addresses().includes(address));
     return this.#addresses.filter((entry) => this.#census.holds(entry.address) && !bypassed.includes(entry));
   }
 
@@ -68,23 +86,43 @@ export class Handover implements Disposable {
   }
 
   /** Tells the peers that this host wants to drain. */
-  announce(): void {
+  announce(warn: (text: string) => void): void {
     const held = this.held();
+    const asked = new Set(peersOf(this.#addresses).flatMap((peer) => sharedWith(peer, this.#addresses).slice(0, 1)));
+    const services = [
+      ...Array.from(asked, (address): Service => ({ address, protocol: "tcp", port: prioritiesPort })),
+      ...findServices(this.#census, held, { ignored: this.#overrides.ignorePorts ?? [], isUrgent: this.#atShutdown }),
+    ];
+    if (services.length > servicesMax)
+      warn(
+        `baton asks the peers about only ${servicesMax - asked.size} of this host's ${services.length - asked.size} ports`,
+      );
     this.file.update({ atShutdown: this.#atShutdown });
-    this.#wishes.announce({ held: held.map(({ address }) => address), services: servicesInUse(this.#census, held) });
+    this.#wishes.announce({ held: held.map(({ address }) => address), services: services.slice(0, servicesMax) });
   }
 
+  /** Returns why this host must not give up its addresses. */
   async untilReady(warn: (text: string) => void): Promise<Trouble | undefined> {
+    using inspection = this.mover.inspect(this.#addresses.map(({ address }) => address));
+    return (await this.#untilPeersAreReady(warn)) ?? (await inspection?.finish(this.#context));
+  }
+
+  async #untilPeersAreReady(warn: (text: string) => void): Promise<Trouble | undefined> {
     const { clock, signal } = this.#context;
-    const [beganMs, atShutdown] = [clock.monotonicMs(), this.file.read()?.atShutdown];
+    const beganMs = clock.monotonicMs();
+    let inUse: Service[] | undefined;
     // The drain at shutdown has checked the peers before its announcement.
-    let wasHealthy = atShutdown === true;
+    let wasHealthy = this.#atShutdown;
     for (;;) {
       const wish = this.#wishes.read();
       if (wish?.phase !== "leaving") return resumed;
       const readiness = readReadiness(this.#census, this.#addresses, wish);
       // A shutdown moves the addresses anyway, so one missing port is no reason to break the connections of the others.
-      const lacksTooMuch = (peer: PeerReadiness): boolean => !atShutdown || lacksAll(readiness, peer, wish.services);
+      const lacksTooMuch = (peer: PeerReadiness): boolean => {
+        if (!this.#atShutdown) return true;
+        inUse ??= withConnections(this.#census, wish.services);
+        return inUse.length > 0 && lacksAll(readiness, peer, inUse);
+      };
       wasHealthy ||= hasHealthyPeers(readiness);
       const objection = objectionTo(readiness, lacksTooMuch, wasHealthy);
       if (objection === undefined) for (const text of warningsOf(readiness)) warn(text);
@@ -96,9 +134,11 @@ export class Handover implements Disposable {
   /** Returns when peers hold all addresses. @throws Error if the mover fails */
   async giveUp(warn: (text: string) => void): Promise<Trouble | undefined> {
     let unproven = this.#needingProof(warn);
-    this.file.update({ mover: this.mover.kind });
+    const floors = this.#floors(warn);
+    this.#wishes.endQuestions();
+    this.file.update({ mover: this.mover.kind, floors });
     if (this.mover.kind === "commands") this.#wishes.keepAcrossBoots();
-    await this.mover.drain(this.#context.signal);
+    await this.mover.drain(this.#context.signal, floors);
     return await this.#untilNone(
       () => {
         unproven = unproven.filter(
@@ -118,13 +158,16 @@ export class Handover implements Disposable {
   }
 
   /** Returns at once while the peers keep the addresses. */
-  check(): Promise<Trouble | undefined> {
+  async check(): Promise<Trouble | undefined> {
     // A peer whose agent has ended does not report that it holds an address. A mover that falls back knows better.
-    return this.#untilNone(
+    const trouble = await this.#untilNone(
       () => this.held()[0] ?? (this.mover.fallsBack ? undefined : this.#withoutHolder()),
       () => doubtMs,
       (address) => ({ found: `no peer holds ${address} any more`, next: "check the peers: baton floating" }),
     );
+    if (trouble !== undefined && trouble === this.mover.failure())
+      await this.#context.clock.sleep(failoverMs, this.#context.signal);
+    return trouble;
   }
 
   /** It may be repeated. @throws Error if the mover fails; the host then still counts as drained */
@@ -134,7 +177,7 @@ export class Handover implements Disposable {
     // The agent would restore keepalived's rules while the file names that mover.
     if (record?.mover === "keepalived") this.file.update({ mover: undefined });
     else if (record?.mover !== undefined) await this.mover.resume();
-    await keepalived.resume();
+    setVrrpRules(false);
     this.#wishes.withdraw();
     this.file.remove();
   }
@@ -154,6 +197,23 @@ export class Handover implements Disposable {
       const own = addresses.filter(({ address }) => linkAddress !== "" && held.includes(address));
       for (const frame of own.flatMap(({ address }) => announcements(address, linkAddress))) socket.send(frame, index);
     }
+  }
+
+  /** A shutdown moves the addresses anyway, so a failed check is no reason to break their connections. */
+  #floors(warn: (text: string) => void): readonly PriorityFloor[] {
+    if (this.#atShutdown || this.#overrides.ignoreChecks) return [];
+    const answers = new Map(
+      peersOf(this.#addresses).map((peer) => [peer, new Set(this.#census.numbersOfPeer("answers", peer))]),
+    );
+    const { floors, unknown } = floorsOf(this.mover.instances(), ({ advertised }) => {
+      const entry = this.#addresses.find(({ address }) => advertised.includes(address)) ?? this.#addresses[0];
+      return entry?.peers.flatMap((peer) => answers.get(peer) ?? []) ?? [];
+    });
+    if (unknown.length > 0)
+      warn(
+        `baton can't tell whether the checks of ${unknown.join(", ")} succeed at a peer, whose agent is older, does not run or can't read keepalived's configuration`,
+      );
+    return floors;
   }
 
   /** A peer that has an address already may not announce it. Only clients' packets that arrive there show that it does. */
@@ -184,6 +244,8 @@ export class Handover implements Disposable {
     const { clock, signal } = this.#context;
     const beganMs = clock.monotonicMs();
     while (this.#wishes.read()?.phase === "leaving") {
+      const failure = this.mover.failure();
+      if (failure !== undefined) return failure;
       const found = find();
       if (found === undefined) return undefined;
       if (clock.monotonicMs() - beganMs >= limitMs()) return troubleOf(found.address);

@@ -1,21 +1,39 @@
 /** Finds out in advance why this host would refuse a drain. It changes nothing, and asks no peer. */
-import { type Census, countOf } from "../census.ts";
+
+import { familyOf, type IpAddress, networkOf } from "../../core/flow/address.ts";
+import { listDevices, type NetworkDevice } from "../../host/kernel/devices/device.ts";
+import type { Census } from "../census.ts";
 import { entryOf } from "../draining.ts";
-import type { Mover } from "../movers/mover.ts";
-import type { Trouble } from "../peer-paths.ts";
+import type { Mover, Obstacle } from "../movers/mover.ts";
 import { type HandoverSettings, moverOf } from "./handover.ts";
 
-export interface Obstacle extends Trouble {
-  /** A drain that begins now is refused. Otherwise it only warns, for example because this host holds no address. */
-  readonly refuses: boolean;
-}
+export type { Obstacle };
 
 /** It needs no agent. */
 export function findObstacles(census: Census, settings: HandoverSettings): Obstacle[] {
   const mover = moverOf(settings);
-  const refuses = settings.served.some(({ address }) => census.holds(address));
-  const obstacle = mover.obstacle();
-  return [...(obstacle ? [{ ...obstacle, refuses }] : []), ...findUnkept(mover, census, settings)];
+  const addresses = settings.served.map(({ address }) => address);
+  return [
+    ...findInVrf(addresses, listDevices(census.routes)),
+    ...mover.obstacles(addresses.some((address) => census.holds(address))),
+    ...findUnkept(mover, census, settings),
+  ];
+}
+
+/** A backup lacks the address, so the devices of its network count there. Pure. */
+export function findInVrf(floating: readonly IpAddress[], devices: readonly NetworkDevice[]): Obstacle[] {
+  return floating.flatMap((address) => {
+    const isNear = ({ address: own, prefixLength }: NetworkDevice["addresses"][number]): boolean =>
+      familyOf(own) === familyOf(address) && networkOf(own, prefixLength) === networkOf(address, prefixLength);
+    const holding = devices.filter(({ addresses }) => addresses.some((own) => own.address === address));
+    const found = holding.length > 0 ? holding : devices.filter(({ addresses }) => addresses.some(isNear));
+    if (found.length === 0 || !found.every(({ isInVrf }) => isInVrf)) return [];
+    return {
+      found: `${address} belongs to ${found[0]?.name}, which is in a VRF, where baton can't keep connections`,
+      next: `take the device out of the VRF, or run  baton floating rm ${address}`,
+      refuses: true,
+    };
+  });
 }
 
 /** The addresses that the mover holds here, and that baton lacks. An inner gateway's has no connections, and may move. */
@@ -23,9 +41,7 @@ function findUnkept(mover: Mover, census: Census, { served, atShutdown }: Handov
   const unkept = mover.addresses().filter((address) => entryOf(address, served) === undefined && census.holds(address));
   if (unkept.length === 0) return [];
   const hasConnections = (): boolean =>
-    [...census.connections(unkept.map((address) => ({ address, peers: [] }))).values()].some(
-      (each) => countOf(each) > 0,
-    );
+    [...census.count(unkept.map((address) => ({ address, peers: [] }))).values()].some(({ total }) => total > 0);
   return [
     {
       found: `a drain also moves ${unkept.join(", ")}, whose connections baton does not keep`,

@@ -1,15 +1,24 @@
 /** The file that says that this host is drained, from the start of `baton floating drain` until it is undone. */
-import { rmSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
+import { floorPeers } from "../../host/dataplane/floating/vrrp-rules.ts";
 import { networkIdentity, systemBootId } from "../../host/kernel/network-identity.ts";
-import { readDurableFile, writeDurableFile } from "../../runtime/durable-file.ts";
+import { readBootFile, removeBootFile, writeBootFile } from "../../runtime/boot-file.ts";
+import { addressField } from "../../runtime/config-fields.ts";
 import { moverKinds } from "../movers/mover.ts";
 
+const floorSchema = z.object({
+  routerId: z.int(),
+  advertised: z.array(addressField).readonly(),
+  priority: z.int(),
+  peers: z.enum(floorPeers),
+});
 const recordSchema = z.object({
   boot: z.string(),
   /** The mover that may have given up the addresses. Absent while the peers prepare. */
   mover: z.enum(moverKinds).optional(),
+  floors: z.array(floorSchema).readonly().optional(),
   atShutdown: z.boolean().optional(),
 });
 
@@ -26,7 +35,8 @@ export class HandoverFile {
 
   /** A damaged file counts as one of an earlier boot. */
   read(): HandoverRecord | undefined {
-    const text = readDurableFile(this.#file);
+    const text = readBootFile(this.#file);
+    if (text === "") return { boot: "", mover: "commands" };
     try {
       return text === undefined ? undefined : recordSchema.parse(JSON.parse(text));
     } catch {
@@ -36,13 +46,13 @@ export class HandoverFile {
 
   /** Keeps the other fields. */
   update(fields: Omit<HandoverRecord, "boot">): void {
-    writeDurableFile(
-      this.#file,
-      `${JSON.stringify({ ...this.read(), ...fields, boot: networkIdentity(systemBootId()) })}\n`,
-    );
+    const record = { ...this.read(), ...fields, boot: networkIdentity(systemBootId()) };
+    const isOnDisk = writeBootFile(this.#file, `${JSON.stringify(record)}\n`);
+    // A command's effect may outlast the boot. An empty file records that, and needs no room.
+    if (!isOnDisk && record.mover === "commands") writeFileSync(this.#file, "", { mode: 0o600 });
   }
 
   remove(): void {
-    rmSync(this.#file, { force: true });
+    removeBootFile(this.#file);
   }
 }

@@ -1,70 +1,104 @@
 /** Finds the ports at which this host serves clients of its floating addresses. */
-import { readFileSync } from "node:fs";
+import { ports } from "../../core/api/ports.ts";
+import { includesPort, type PortRange } from "../../core/flow/port-range.ts";
+import {
+  everyPort,
+  type HostListener,
+  listensAt,
+  listListeners,
+  serversAmong,
+} from "../../host/connections/listeners.ts";
 import type { FloatingAddress } from "../../host/dataplane/floating/layout.ts";
 import { isFollowed } from "../../host/dataplane/floating/ports.ts";
-import { listIpvsServices } from "../../host/kernel/ipvs.ts";
-import { listTcpListeners, listTcpSockets, listUdpPorts } from "../../host/kernel/sockets/sock-diag.ts";
-import { type Census, countOf } from "../census.ts";
-import { listenersOf } from "../planned/listeners.ts";
-import { type Service, servicesMax } from "../planned/wish.ts";
+import { isTunnelPort } from "../../host/dataplane/floating/tunnel.ts";
+import { conntrackUsage } from "../../host/kernel/conntrack/conntrack.ts";
+import { readDurableFile } from "../../runtime/durable-file.ts";
+import type { Census } from "../census.ts";
+import type { Service } from "../planned/wish.ts";
 
-/** DNS, DHCP, NTP, SNMP and local name services. Most hosts have such sockets, and they have no lasting flows. */
-const hostUdpPorts = [53, 67, 68, 111, 123, 161, 546, 547, 5353, 5355];
+/** DNS and DHCP have no lasting flows. */
+const flowlessUdpPorts = [53, 67, 547];
+/** On a host with more sockets and tracking entries, a listing would delay the handover. */
+const listedMax = 1_000;
 
-const firstEphemeralPort = (): number =>
-  Number.parseInt(readFileSync("/proc/sys/net/ipv4/ip_local_port_range", "utf8"), 10);
+/** baton's own services and tunnels differ from host to host. */
+const mayBeBatons = ({ via, protocol, port }: HostListener): boolean =>
+  via === "socket" && (Object.values<number>(ports).includes(port) || (protocol === "udp" && isTunnelPort(port)));
 
-function virtualPorts({ address }: FloatingAddress, protocol: Service["protocol"]): number[] {
-  return listIpvsServices().flatMap(({ service }) =>
-    "port" in service && service.address === address && service.protocol === protocol && service.port > 0
-      ? service.port
-      : [],
-  );
-}
+const serversOf = (listeners: readonly HostListener[]): HostListener[] =>
+  serversAmong(listeners).filter((listener) => !mayBeBatons(listener));
 
-/** With `keep: planned`, baton learns UDP flows only during a drain. Until then, a UDP server counts in their place. */
-export function mayHaveConnections(census: Census, addresses: readonly FloatingAddress[]): boolean {
-  const chosenFrom = firstEphemeralPort();
-  const servesUdp = (entry: FloatingAddress): boolean =>
-    [...(listUdpPorts(census.diag, entry.address) ?? []), ...virtualPorts(entry, "udp")].some(
-      (port) => port < chosenFrom && !hostUdpPorts.includes(port) && isFollowed(entry, "udp", port),
-    );
-  return (
-    [...census.connections(addresses).values()].some((connections) => countOf(connections) > 0) ||
-    addresses.some((entry) => entry.keep === "planned" && census.holds(entry.address) && servesUdp(entry))
-  );
+function isBusyHost(): boolean {
+  const text = ["sockstat", "sockstat6"].map((name) => readDurableFile(`/proc/self/net/${name}`) ?? "").join("");
+  const sockets = Array.from(text.matchAll(/^TCP6?: inuse (\d+)/gm), ([, count]) => Number(count));
+  return sockets.reduce((sum, count) => sum + count, conntrackUsage()?.count ?? 0) > listedMax;
 }
 
 /**
- * A port is in use if it has a connection or had one in the last minute, or if a server listens there at the address alone. Of
- * more than {@link servicesMax} ports it returns the lowest.
+ * It lists no connections on a busy holder. With `keep: planned`, baton learns UDP flows only during a drain. Until then, a UDP server
+ * counts in their place.
  */
-export function servicesInUse(census: Census, addresses: readonly FloatingAddress[]): Service[] {
-  const [listens, connections] = [listenersOf(census), census.connections(addresses)];
-  const ended = listTcpSockets(census.diag, { states: ["TIME_WAIT"] });
-  // A port that the kernel has chosen, as for FTP's data, is another one at the peer.
-  const chosenFrom = firstEphemeralPort();
-  const bound = listTcpListeners(census.diag).filter(({ localPort }) => localPort < chosenFrom);
-  const others = Map.groupBy([...ended, ...bound], ({ local }) => local);
-  const services = addresses.flatMap((entry) => {
-    const { address } = entry;
-    const { sockets = [], translated = [], udp = [] } = connections.get(address) ?? {};
-    const at = (protocol: Service["protocol"], ports: readonly number[]): Service[] =>
-      [...new Set(ports)]
-        .filter((port) => isFollowed(entry, protocol, port))
-        .map((port) => ({ address, protocol, port }));
-    const own = [...sockets, ...(others.get(address) ?? [])].map(({ localPort }) => localPort);
-    const passedOn = translated.flatMap(({ original }) =>
-      original.destination === address ? original.destinationPort : [],
+export function mayHaveConnections(census: Census, addresses: readonly FloatingAddress[]): boolean {
+  const held = addresses.filter(({ address }) => census.holds(address));
+  if (held.length > 0 && isBusyHost()) return true;
+  const servers = serversOf(listListeners(census));
+  const mayHaveFlows = (entry: FloatingAddress, server: HostListener): boolean =>
+    entry.keep === "planned" &&
+    server.protocol === "udp" &&
+    !flowlessUdpPorts.includes(server.port) &&
+    isFollowed(entry, "udp", server.port);
+  return (
+    held.some((entry) =>
+      servers.some(
+        (server) => listensAt(server, entry.address) && (server.via === "ipvs" || mayHaveFlows(entry, server)),
+      ),
+    ) || [...census.count(addresses).values()].some(({ total }) => total > 0)
+  );
+}
+
+interface Search {
+  readonly ignored: readonly PortRange[];
+  /** There is no time to list the connections. */
+  readonly isUrgent: boolean;
+}
+
+/**
+ * The ports of all servers, also those that baton leaves out. Another TCP listener, such as one at an ephemeral port, counts if it has
+ * a connection. Each port comes once before any comes for a second address.
+ */
+export function findServices(
+  census: Census,
+  addresses: readonly FloatingAddress[],
+  { ignored, isUrgent }: Search,
+): Service[] {
+  const listeners = listListeners(census).filter(
+    ({ protocol, port }) => port !== everyPort && !includesPort(ignored, protocol, port),
+  );
+  const servicesOf = (some: readonly HostListener[]): Service[] =>
+    addresses.flatMap(({ address }) =>
+      some
+        .filter((listener) => listensAt(listener, address))
+        .map(({ via, protocol, port }) => ({
+          address,
+          protocol,
+          port,
+          ...(via === "dnat" && protocol === "udp" && { isPublishedUdp: true }),
+        })),
     );
-    const ofUdp = udp.map(({ port }) => port).filter((port) => port < chosenFrom);
-    return [
-      ...at("tcp", [...own, ...passedOn, ...virtualPorts(entry, "tcp")]),
-      ...at("udp", [...ofUdp, ...virtualPorts(entry, "udp")]),
-    ];
-  });
-  return services
-    .filter(listens)
-    .sort((a, b) => a.port - b.port)
-    .slice(0, servicesMax);
+  const servers = new Set(serversOf(listeners));
+  const others = isUrgent ? [] : listeners.filter((listener) => listener.protocol === "tcp" && !servers.has(listener));
+  const all = [...servicesOf([...servers]), ...withConnections(census, servicesOf(others))];
+  const unique = new Map(all.map((service) => [`${service.address} ${service.protocol} ${service.port}`, service]));
+  return [...Map.groupBy(unique.values(), ({ protocol, port }) => `${protocol} ${port}`).values()]
+    .flatMap((ofPort) => ofPort.map((service, rank) => ({ service, rank })))
+    .sort((one, other) => one.rank - other.rank || one.service.port - other.service.port)
+    .map(({ service }) => service);
+}
+
+/** It lists all connections of the services' addresses. */
+export function withConnections(census: Census, services: readonly Service[]): Service[] {
+  const addresses = new Set(services.map(({ address }) => address));
+  if (addresses.size === 0) return [];
+  const all = census.count(Array.from(addresses, (address) => ({ address, peers: [] })));
+  return services.filter(({ address, protocol, port }) => all.get(address)?.ports[protocol].has(port));
 }

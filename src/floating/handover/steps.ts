@@ -28,7 +28,7 @@ export async function drainHost(handover: Handover, caller: DrainCaller): Promis
   };
   using _guard = staysDrained ? undefined : caller.guard();
   try {
-    handover.announce();
+    handover.announce(warn);
     caller.say("Asking the peers whether they are ready.");
     const objection = await handover.untilReady(warn);
     if (objection !== undefined) throw caller.errorOf("refused", objection);

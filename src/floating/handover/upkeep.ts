@@ -2,7 +2,9 @@
 import { areInForce, vrrpTable } from "../../host/dataplane/floating/vrrp-rules.ts";
 import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
 import { listObjects } from "../../host/kernel/nftables/nft-objects.ts";
-import { setVrrpRules } from "../movers/keepalived.ts";
+import type { Logger } from "../../runtime/log.ts";
+import { failedCheck, readElection, setVrrpRules } from "../movers/keepalived.ts";
+import { WishFile } from "../planned/wish.ts";
 import { HandoverFile, isOfThisBoot } from "./record.ts";
 
 /**
@@ -19,6 +21,16 @@ export function keepHandover(directory: { readonly stateDirectory: string }, net
   if (!hasRules && chains.length > 0) setVrrpRules(false);
   while (hasRules !== (file.read()?.mover === "keepalived")) {
     hasRules = !hasRules;
-    setVrrpRules(hasRules);
+    setVrrpRules(hasRules, file.read()?.floors);
   }
+}
+
+/** Ends a drain whose peer has a failed check. The rules have stepped back already, and a running command has had time to end it. */
+export function endFailedDrain(directory: { readonly stateDirectory: string }, log: Pick<Logger, "warn">): void {
+  const file = new HandoverFile(directory);
+  if (!file.read()?.floors?.length || readElection().failure !== "old") return;
+  file.remove();
+  setVrrpRules(false);
+  new WishFile(directory).withdraw();
+  log.warn(`this host is no longer drained: ${failedCheck.found}`);
 }

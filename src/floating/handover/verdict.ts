@@ -8,6 +8,8 @@ export interface Objection extends Trouble {
   readonly patienceMs: number;
 }
 
+export const portOf = ({ protocol, port }: Service): string => `${protocol}/${port}`;
+
 const answerMs = 30_000;
 /** A peer that has just resumed or started needs a moment to say so. */
 const settledMs = 3_000;
@@ -42,7 +44,7 @@ export function objectionTo(
     }
     const lacking = staying.find((peer) => peer.missing.length > 0 && lacksTooMuch(peer));
     if (lacking !== undefined) {
-      const next = "start the server there, or leave the port out with  baton floating add --except";
+      const next = `start the server there, or drain with  --ignore-ports ${lacking.missing.map(portOf).join(",")}`;
       return { found: lackText(lacking), next, patienceMs: 0 };
     }
   }
@@ -58,7 +60,9 @@ export function hasHealthyPeers({ peers }: Readiness): boolean {
 export function lacksAll({ peers }: Readiness, { peer }: PeerReadiness, services: readonly Service[]): boolean {
   return peers
     .filter((each) => each.peer === peer)
-    .every(({ address, missing }) => missing.length === services.filter((each) => each.address === address).length);
+    .every(({ address, missing }) =>
+      services.every((each) => each.address !== address || missing.map(portOf).includes(portOf(each))),
+    );
 }
 
 /** What the operator should know although the host goes on. */
@@ -72,6 +76,5 @@ export function warningsOf({ peers }: Readiness): string[] {
 }
 
 function lackText({ peer, address, missing }: PeerReadiness): string {
-  const portOf = ({ protocol, port }: Service): string => `${protocol}/${port}`;
   return `${peer} does not listen at ${missing.map(portOf).join(", ")} of ${address}`;
 }

@@ -1,29 +1,24 @@
 /** Finds and reads the configuration that keepalived uses on this host. */
-import { existsSync, readdirSync, readFileSync, readlinkSync, statSync } from "node:fs";
+import { existsSync, readFileSync, readlinkSync, statSync } from "node:fs";
 import { hostname } from "node:os";
 import { resolve } from "node:path";
 import { parseArgs } from "node:util";
-import { glob } from "../../host/kernel/glob.ts";
-import { decodeConfigText } from "../../runtime/config-text.ts";
+import { listPids, networkIdOf } from "../../host/kernel/processes.ts";
 import { type KeepalivedAddresses, readAddresses } from "./addresses.ts";
-import type { Files, KeepalivedSource } from "./lines.ts";
+import { filesBelow } from "./files.ts";
+import type { KeepalivedSource } from "./lines.ts";
 
 export const usualFile = "/etc/keepalived/keepalived.conf";
 /** Where Debian's and Red Hat's services have keepalived's arguments. */
 const argumentFiles = ["/etc/default/keepalived", "/etc/sysconfig/keepalived"];
 
-const files: Files = {
-  read: (file) => decodeConfigText(readFileSync(file)),
-  match: (pattern) => glob(pattern).filter((file) => statSync(file, { throwIfNoEntry: false })?.isFile()),
-};
-
 export function readKeepalived(sources: readonly KeepalivedSource[]): KeepalivedAddresses {
-  return readAddresses(sources, files);
+  return readAddresses(sources, ({ root }) => filesBelow(root));
 }
 
 /** One for each keepalived that runs in this network namespace, or else what its service would read. `given` takes precedence. */
 export function findKeepalived(given: Partial<KeepalivedSource> = {}): KeepalivedSource[] {
-  const running = readdirSync("/proc").flatMap(sourceOfProcess);
+  const running = listPids().flatMap(sourceOfProcess);
   const found = running.length > 0 ? running : [sourceOf(serviceArguments(), "/")];
   const file = given.file === undefined ? undefined : resolve(given.file);
   const chosen =
@@ -31,21 +26,30 @@ export function findKeepalived(given: Partial<KeepalivedSource> = {}): Keepalive
       ? found.filter((source) => running.length > 0 || existsSync(source.file))
       : [{ ...(found.find((source) => source.file === file) ?? sourceOf([], "/")), file }];
   const sources = chosen.map((source) => ({ ...source, configId: given.configId ?? source.configId }));
-  return [...new Map(sources.map((source) => [`${source.configId} ${source.file}`, source])).values()];
+  return [...new Map(sources.map((source) => [keyOf(source), source])).values()];
 }
 
-function sourceOfProcess(pid: string): KeepalivedSource[] {
-  const at = (name: string): string => `/proc/${pid}/${name}`;
+function sourceOfProcess(pid: number): KeepalivedSource[] {
+  const read = (name: string): string => readFileSync(`/proc/${pid}/${name}`, "utf8");
   try {
-    // Any user can give a process this name.
-    if (readFileSync(at("comm"), "utf8") !== "keepalived\n" || !/^Uid:\s+0\s/m.test(readFileSync(at("status"), "utf8")))
-      return [];
-    if (readlinkSync(at("ns/net")) !== readlinkSync("/proc/self/ns/net")) return [];
-    return [sourceOf(readFileSync(at("cmdline"), "utf8").split("\0").slice(1), readlinkSync(at("cwd")))];
+    // The snap's programs end with a kernel's version. Any user can give a process such a name.
+    if (!/^keepalived(-\d+)?\n$/.test(read("comm")) || !/^Uid:\s+0\s/m.test(read("status"))) return [];
+    if (networkIdOf(pid) !== networkIdOf("self")) return [];
+    const args = read("cmdline").split("\0").slice(1);
+    // The packaged agent may not look at another process's files.
+    if (!existsSync(`/proc/${pid}/root`)) return [sourceOf(args, "/")];
+    const hasOwnFiles = readlinkSync(`/proc/${pid}/ns/mnt`) !== readlinkSync("/proc/self/ns/mnt");
+    return [sourceOf(args, readlinkSync(`/proc/${pid}/cwd`), hasOwnFiles ? `/proc/${pid}/root` : "")];
   } catch {
-    // It is no process, or has ended.
+    // It has ended.
     return [];
   }
+}
+
+/** Equal for the processes of one keepalived. Two containers may have different files at the same path. */
+function keyOf({ configId, file, root }: KeepalivedSource): string {
+  const device = root && statSync(root, { throwIfNoEntry: false })?.dev;
+  return `${configId} ${file} ${device}`;
 }
 
 function serviceArguments(): string[] {
@@ -54,12 +58,19 @@ function serviceArguments(): string[] {
   return settings.at(-1)?.[1]?.match(/[^\s"']+/g) ?? [];
 }
 
-function sourceOf(args: string[], directory: string): KeepalivedSource {
+function sourceOf(args: string[], directory: string, root = ""): KeepalivedSource {
   const options = {
     "use-file": { type: "string", short: "f" },
     "config-id": { type: "string", short: "i" },
   } as const;
   const { values } = parseArgs({ args, options, strict: false });
-  const file = values["use-file"] ?? [usualFile, `/usr/local${usualFile}`].find(existsSync) ?? usualFile;
-  return { file: resolve(directory, String(file)), configId: String(values["config-id"] ?? hostname().split(".")[0]) };
+  const file =
+    values["use-file"] ??
+    [usualFile, `/usr/local${usualFile}`].find((each) => filesBelow(root).match(each).length > 0) ??
+    usualFile;
+  return {
+    file: resolve(directory, String(file)),
+    configId: String(values["config-id"] ?? hostname().split(".")[0]),
+    ...(root !== "" && { root }),
+  };
 }

@@ -20,6 +20,8 @@ export interface KeepalivedSource {
   readonly file: string;
   /** What `@name` is compared with. */
   readonly configId: string;
+  /** Where this process finds the root directory of a keepalived in a container. */
+  readonly root?: string;
 }
 
 export interface Remarks {
@@ -29,8 +31,10 @@ export interface Remarks {
 }
 
 const depthMax = 64;
-const linesMax = 1_000_000;
-const lineCharactersMax = 65_536;
+/** For the sum of all files and of every step of their expansion. */
+const charactersMax = 4_000_000;
+/** What a line counts besides its text, so that many short lines reach the limit too. */
+const lineCharacters = 16;
 const definition = /^\$([A-Za-z_]\w*)\s*=[ \t]*(.*)$/s;
 const parameter = /\$\{(\w+)\}|\$(\w+)(?=\s|$)/g;
 
@@ -48,7 +52,7 @@ class Expansion {
   readonly #files: Files;
   readonly #remarks: Remarks;
   readonly #parameters = new Map<string, string>();
-  #taken = 0;
+  #characters = 0;
   #hasStopped = false;
 
   constructor(configId: string, files: Files, remarks: Remarks) {
@@ -59,6 +63,7 @@ class Expansion {
   }
 
   read({ file, place, depth }: Origin): void {
+    if (this.#hasStopped) return;
     let content: string;
     try {
       content = this.#files.read(file);
@@ -66,7 +71,11 @@ class Expansion {
       this.#remarks.faults.push({ place, text: error instanceof Error ? error.message : String(error) });
       return;
     }
-    for (const [number, text] of logicalLines(content)) this.#take(text, { file, place: `${file}:${number}`, depth });
+    if (!this.#isWithinLimits(content, { file, place, depth })) return;
+    for (const [number, text] of logicalLines(content)) {
+      if (this.#hasStopped) return;
+      this.#take(text, { file, place: `${file}:${number}`, depth });
+    }
   }
 
   #take(text: string, from: Origin): void {
@@ -89,9 +98,12 @@ class Expansion {
     else this.lines.push({ place: origin.place, text });
   }
 
-  #replace(text: string, { file }: Origin): string {
-    this.#parameters.set("_PWD", dirname(file));
-    return text.replace(parameter, (whole, braced, bare) => this.#parameters.get(braced ?? bare) ?? whole);
+  #replace(text: string, origin: Origin): string {
+    this.#parameters.set("_PWD", dirname(origin.file));
+    return text.replace(parameter, (whole, braced, bare) => {
+      const value = this.#parameters.get(braced ?? bare) ?? whole;
+      return this.#isWithinLimits(value, origin) ? value : "";
+    });
   }
 
   #repeat(text: string, origin: Origin): void {
@@ -117,10 +129,11 @@ class Expansion {
   }
 
   #isWithinLimits(line: string, { place, depth }: Origin): boolean {
+    this.#characters += line.length + lineCharacters;
     const text =
       (depth > depthMax && `includes or parameters are nested more than ${depthMax} times`) ||
-      (++this.#taken > linesMax && `the configuration expands to more than ${linesMax} lines`) ||
-      (line.length > lineCharactersMax && `the line has more than ${lineCharactersMax} characters`);
+      (this.#characters > charactersMax &&
+        `the configuration and its expansion have more than ${charactersMax} characters`);
     if (text && !this.#hasStopped) this.#remarks.faults.push({ place, text });
     this.#hasStopped ||= text !== false;
     return !this.#hasStopped;

@@ -12,7 +12,7 @@ export interface CutsParts {
   readonly ledger: Ledger;
   readonly doubts: Ledger;
   /** This host wants to drain. Any other move may be a failover, even while the hosts are still prepared. */
-  isPlanned(): boolean;
+  isPlanned(address: IpAddress): boolean;
   readonly log: Logger;
   readonly clock: Clock;
   /** The last count is out of date. */
@@ -54,7 +54,7 @@ export class Cuts {
   /** For connections that may recover. A planned drain only reports them, because no failure has moved the address. */
   suspect(address: IpAddress, chosen: Partial<Connections>, reason: Pick<Loss, "cause" | "port">): void {
     const count = countOf({ sockets: [], translated: [], udp: [], ...chosen });
-    if (!this.#parts.isPlanned()) this.start(address, chosen, reason);
+    if (!this.#parts.isPlanned(address)) this.start(address, chosen, reason);
     else if (count > 0 && this.#choose(`${address} ${reason.cause} ${reason.port}`))
       this.#parts.doubts.note([{ address, ...reason, count }]);
   }

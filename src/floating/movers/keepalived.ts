@@ -3,72 +3,83 @@
  * virtual servers, may restart, and takes the addresses back if the peers fail.
  */
 import {
-  heardSets,
+  type InstanceSet,
   intervalMsOf,
-  overlapSets,
+  type PriorityFloor,
   removeVrrpTable,
   sentSet,
-  vrrpProtocol,
   vrrpRules,
   vrrpTable,
   vrrpVersions,
 } from "../../host/dataplane/floating/vrrp-rules.ts";
 import { openConntrack } from "../../host/kernel/conntrack/conntrack.ts";
 import { KernelError } from "../../host/kernel/kernel-error.ts";
-import { listObjects } from "../../host/kernel/nftables/nft-objects.ts";
 import { Nftables } from "../../host/kernel/nftables/nftables.ts";
 import { commit } from "../../host/kernel/nftables/set-changes.ts";
 import { streamSetKeys } from "../../host/kernel/nftables/set-elements.ts";
 import { bypassRenames } from "../../host/kernel/nftables/table-copy.ts";
 import { TableWatch } from "../../host/kernel/nftables/table-watch.ts";
-import { readDurableFile } from "../../runtime/durable-file.ts";
+import type { KeepalivedAddresses } from "../keepalived/addresses.ts";
 import { findKeepalived, readKeepalived } from "../keepalived/host-source.ts";
+import type { Trouble } from "../peer-paths.ts";
+import { inspectAdvertisements, keepalivedObstacles } from "./keepalived-obstacles.ts";
 import type { Mover } from "./mover.ts";
 
-const authenticationHeader = 51;
 /** A new master's notify script may have to call a provider. */
 const takeoverMaxMs = 60_000;
 /** This host advertises within one interval, and a backup answers within the next. */
 const silentIntervalsMax = 4;
 const overlapIntervalsMax = 1.5;
 const silenceMinMs = 2_000;
+/** A backup preempts after it has ignored this many advertisements. */
+const preemptionIntervals = 4;
+/** The time in which a new master becomes a backup again. */
+const retreatMs = 250;
 
-export const keepalived: Mover = {
-  kind: "keepalived",
-  fallsBack: true,
-  remedy: "check that keepalived runs at the peer, and that its track scripts succeed there",
-  obstacle() {
-    const protocols = rawProtocols();
-    const commands = "set mover.drain and mover.resume in the agent's configuration";
-    if (protocols.includes(authenticationHeader))
-      return {
-        found: "keepalived uses auth_type AH, so baton can't lower its priority",
-        next: `use auth_type PASS, or ${commands}`,
-      };
-    if (protocols.includes(vrrpProtocol)) return undefined;
-    return {
-      found: "keepalived does not run on this host",
-      next: `if another program moves the addresses, ${commands}`,
-    };
-  },
-  addresses: () => readKeepalived(findKeepalived()).addresses.map(({ address }) => address),
-  drain: async () => setVrrpRules(true),
-  takeoverMs() {
-    const { isAnswered, overlaps, intervalMs } = readElection();
-    if ((isAnswered && !overlaps) || intervalMs === 0) return takeoverMaxMs;
-    return Math.max(silenceMinMs, silentIntervalsMax * intervalMs);
-  },
-  overlapMs() {
-    const { overlaps, intervalMs } = readElection();
-    return overlaps ? overlapIntervalsMax * intervalMs : 0;
-  },
-  resume: async () => setVrrpRules(false),
+export const failedCheck: Trouble = {
+  found: "a check of keepalived has failed at the peer, which advertises a lower priority",
+  next: "repair that peer, or drain with --ignore-checks",
 };
 
+/** It reads keepalived's configuration at most once. */
+export function keepalivedMover(): Mover {
+  let read: KeepalivedAddresses | undefined;
+  const config = (): KeepalivedAddresses => (read ??= readKeepalived(findKeepalived()));
+  let awaitsPreemption = false;
+  return {
+    kind: "keepalived",
+    fallsBack: true,
+    get remedy() {
+      const remedy = "check that keepalived runs at the peer, and that its track scripts succeed there";
+      return awaitsPreemption ? `${remedy}; --ignore-checks accepts a priority that a check has lowered` : remedy;
+    },
+    obstacles: (holdsAny) => keepalivedObstacles(config(), holdsAny),
+    inspect: (floating) => inspectAdvertisements(config(), floating),
+    instances: () => config().instances,
+    addresses: () => config().addresses.map(({ address }) => address),
+    async drain(_signal, floors) {
+      awaitsPreemption = floors.some(({ peers }) => peers === "one-preempting");
+      setVrrpRules(true, floors);
+    },
+    failure: () => (readElection().failure === "none" ? undefined : failedCheck),
+    takeoverMs() {
+      const { isAnswered, overlaps, intervalMs } = readElection();
+      if ((isAnswered && !overlaps) || intervalMs === 0) return takeoverMaxMs;
+      return Math.max(silenceMinMs, (silentIntervalsMax + (awaitsPreemption ? preemptionIntervals : 0)) * intervalMs);
+    },
+    overlapMs() {
+      const { overlaps, intervalMs, failure } = readElection();
+      if (!overlaps) return 0;
+      return failure === "none" ? overlapIntervalsMax * intervalMs : retreatMs;
+    },
+    resume: async () => setVrrpRules(false),
+  };
+}
+
 /** @throws Error with nft's message */
-export function setVrrpRules(isWanted: boolean): void {
+export function setVrrpRules(isWanted: boolean, floors: readonly PriorityFloor[] = []): void {
   using nftables = new Nftables();
-  TableWatch.own(() => nftables.apply(removeVrrpTable + (isWanted ? vrrpRules() : "")));
+  TableWatch.own(() => nftables.apply(removeVrrpTable + (isWanted ? vrrpRules(floors) : "")));
   if (!isWanted) return;
   using netfilter = openConntrack();
   try {
@@ -80,24 +91,37 @@ export function setVrrpRules(isWanted: boolean): void {
   }
 }
 
-/** What the rules have seen. `intervalMs` is the longest one, or 0 if this host has not advertised. */
-function readElection(): { isAnswered: boolean; overlaps: boolean; intervalMs: number } {
+/** What the rules have seen. */
+interface Election {
+  /** A peer has become the master of an instance that this host has given up. */
+  readonly isAnswered: boolean;
+  readonly overlaps: boolean;
+  /** Of a peer's check. */
+  readonly failure: "none" | "recent" | "old";
+  /** The longest one, or 0 if this host has not advertised. */
+  readonly intervalMs: number;
+}
+
+export function readElection(): Election {
   using netfilter = openConntrack();
-  const { sets } = listObjects(netfilter, vrrpTable);
-  const keysOf = (set: string): Uint8Array[] =>
-    sets.includes(set) ? Array.from(streamSetKeys(netfilter, vrrpTable, set), (key) => key.slice()) : [];
+  const keysOf = (set: string): Uint8Array[] => {
+    try {
+      return Array.from(streamSetKeys(netfilter, vrrpTable, set), (key) => key.slice());
+    } catch (error) {
+      if (error instanceof KernelError && error.errno === "ENOENT") return [];
+      throw error;
+    }
+  };
+  const instancesIn = (set: InstanceSet): string[] => keysOf(set).map(String);
+  const heard = instancesIn("heard");
+  const age = (): Election["failure"] => (instancesIn("just_failed").length > 0 ? "recent" : "old");
   return {
-    isAnswered: heardSets.flatMap(keysOf).length > 0,
-    overlaps: overlapSets.flatMap(keysOf).length > 0,
+    isAnswered: instancesIn("mastered").some((instance) => heard.includes(instance)),
+    overlaps: instancesIn("overlap").length > 0,
+    failure: instancesIn("failed").length > 0 ? age() : "none",
     intervalMs: Math.max(
       0,
       ...vrrpVersions.flatMap((version) => keysOf(sentSet(version)).map((key) => intervalMsOf(version, key))),
     ),
   };
-}
-
-/** The IP protocols for which this network namespace has raw sockets. The kernel lists them in place of the port. */
-function rawProtocols(): number[] {
-  const text = ["raw", "raw6"].map((name) => readDurableFile(`/proc/self/net/${name}`) ?? "").join("");
-  return Array.from(text.matchAll(/^ *\d+: \w+:(\w+)/gm), ([, protocol = ""]) => Number.parseInt(protocol, 16));
 }

@@ -1,8 +1,21 @@
 /** A mover is the program that decides which host holds the floating addresses. */
 import type { IpAddress } from "../../core/flow/address.ts";
+import type { PriorityFloor } from "../../host/dataplane/floating/vrrp-rules.ts";
+import type { Clock } from "../../runtime/clock.ts";
+import type { Instance } from "../keepalived/instances.ts";
 import type { Trouble } from "../peer-paths.ts";
 
 export const moverKinds = ["keepalived", "commands"] as const;
+
+export interface Obstacle extends Trouble {
+  /** A drain that begins now is refused. Otherwise it only warns, for example because this host holds no address. */
+  readonly refuses: boolean;
+}
+
+/** Watches the running mover for an obstacle, and changes nothing. */
+export interface Inspection extends Disposable {
+  finish(context: { readonly clock: Clock; readonly signal: AbortSignal }): Promise<Trouble | undefined>;
+}
 
 export interface Mover {
   readonly kind: (typeof moverKinds)[number];
@@ -11,11 +24,16 @@ export interface Mover {
   /** What to do if no peer takes over. */
   readonly remedy: string;
   /** Why it can't make this host give up an address. */
-  obstacle(): Trouble | undefined;
+  obstacles(holdsAny: boolean): Obstacle[];
+  inspect(floating: readonly IpAddress[]): Inspection | undefined;
+  /** Its VRRP instances. */
+  instances(): readonly Instance[];
   /** All addresses that {@link drain} moves, as far as baton can tell. */
   addresses(): IpAddress[];
   /** Makes this host give up its addresses. It may return before they have moved, and may be repeated. */
-  drain(signal: AbortSignal): Promise<void>;
+  drain(signal: AbortSignal, floors: readonly PriorityFloor[]): Promise<void>;
+  /** Since {@link drain}, it has found that a peer must not have an address. */
+  failure(): Trouble | undefined;
   /** How long after {@link drain} a peer may still take over. The answer may change meanwhile. */
   takeoverMs(): number;
   /** While it lets this host and a peer both have an address: the time within which a live peer ends that. Otherwise 0. */

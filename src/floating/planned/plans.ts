@@ -2,20 +2,20 @@
  * Decides which addresses are in a planned drain. One begins with a host's wish. It lasts through the address's return, until no
  * host has followed connections. Outside it, an address with `keep: planned` *rests*: no rule applies to its clients.
  */
-import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import { familyOf, type IpAddress } from "../../core/flow/address.ts";
 import { type FloatingAddress, peersOf } from "../../host/dataplane/floating/layout.ts";
 import type { PeerSet } from "../../host/dataplane/floating/sets.ts";
+import { removeBootFile, writeBootFile } from "../../runtime/boot-file.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import { addressField } from "../../runtime/config-fields.ts";
-import { writeDurableFile } from "../../runtime/durable-file.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { Census } from "../census.ts";
 import type { Roles } from "../roles.ts";
 import { readRecord } from "./record.ts";
-import { type Service, type Wish, WishFile } from "./wish.ts";
+import { isPlannedReturn, nextReturnState, type ReturnState } from "./returns.ts";
+import { ageMsOf, type Service, type Wish, WishFile } from "./wish.ts";
 
 type Directory = { readonly stateDirectory: string };
 type Kernel = Pick<Census, "ofPeer" | "addressesIn">;
@@ -48,6 +48,7 @@ export class Plans {
   /** For each address in a planned drain, the updates since it was last needed. */
   #ages: ReadonlyMap<IpAddress, number>;
   #ownNeeds: ReadonlySet<IpAddress> = new Set();
+  #returns: ReadonlyMap<IpAddress, ReturnState> = new Map();
   #addresses: readonly FloatingAddress[] = [];
   #resting: readonly IpAddress[] = [];
   #wish: Wish | undefined;
@@ -96,6 +97,11 @@ export class Plans {
     return this.#ownNeeds.has(address);
   }
 
+  /** An operator has asked for the address to leave this host: with a drain here, or by resuming a peer. */
+  isPlanned(address: IpAddress): boolean {
+    return this.ticket !== undefined || isPlannedReturn(this.#returns.get(address));
+  }
+
   isPrepared(address: IpAddress): boolean {
     return this.has(address) && this.#clock.monotonicMs() - this.#begunMs >= learningMs;
   }
@@ -123,6 +129,7 @@ export class Plans {
     this.#ownNeeds = ownNeeds;
     this.#addresses = addresses;
     this.#resting = addresses.flatMap(({ address, keep }) => (keep === "planned" && !this.has(address) ? address : []));
+    this.#followReturns(roles);
     this.#save();
     const changed = addresses.filter(({ address }) => before.has(address) !== this.has(address));
     for (const { address } of changed) {
@@ -130,6 +137,15 @@ export class Plans {
       this.#log.info({ address }, this.has(address) ? "preparing for a planned drain" : "the planned drain has ended");
     }
     return changed.length > 0;
+  }
+
+  #followReturns(roles: OwnRoles): void {
+    const states = new Map<IpAddress, ReturnState>();
+    for (const entry of this.#addresses.filter(({ address }) => this.has(address))) {
+      const seen = { peerLeaves: this.#anyPeer("leaves", entry), isDraining: roles.isDraining(entry.address) };
+      states.set(entry.address, nextReturnState(this.#returns.get(entry.address), seen));
+    }
+    this.#returns = states;
   }
 
   /** Returns whether this host wants to drain, or waits for its addresses. */
@@ -142,7 +158,7 @@ export class Plans {
     const isBack = (entry: FloatingAddress): boolean =>
       roles.of(entry.address) === "holder" &&
       (this.#isAddressed(entry) || (this.#anyPeer("released", entry) && !this.#anyPeer("holding", entry)));
-    const isLate = this.#clock.nowMs() - Date.parse(wish.since) > returnMs;
+    const isLate = ageMsOf(wish) > returnMs;
     if (isLate || addresses.filter(({ address }) => wish.held.includes(address)).every(isBack))
       this.#returned = wish.ticket;
     return !isLate;
@@ -172,8 +188,8 @@ export class Plans {
     if (text === this.#saved) return;
     this.#saved = text;
     try {
-      if (isResting || this.isActive || this.#wish !== undefined) writeDurableFile(this.#file, `${text}\n`);
-      else rmSync(this.#file, { force: true });
+      if (isResting || this.isActive || this.#wish !== undefined) writeBootFile(this.#file, `${text}\n`);
+      else removeBootFile(this.#file);
     } catch (error) {
       this.#log.error({ error }, `could not write ${this.#file}, so a restart of the agent may end a planned drain`);
     }

@@ -4,12 +4,14 @@
  */
 import type { IpAddress } from "../../core/flow/address.ts";
 import { fnv1a32 } from "../../core/flow/shard.ts";
+import { type HostListener, listListeners, serves } from "../../host/connections/listeners.ts";
 import { type FloatingLayout, sharedWith } from "../../host/dataplane/floating/layout.ts";
 import type { Message } from "../../host/dataplane/floating/reports.ts";
 import type { BusyPeer } from "../busy-peers.ts";
 import type { Census } from "../census.ts";
-import { listenersOf } from "./listeners.ts";
-import { type Service, servicesMax } from "./wish.ts";
+import { findKeepalived, readKeepalived } from "../keepalived/host-source.ts";
+import { priorityAnswerOf } from "./priorities.ts";
+import { prioritiesPort, type Service, servicesMax } from "./wish.ts";
 
 export type Letter = BusyPeer & { readonly message: Message };
 
@@ -26,16 +28,30 @@ export const answerOf = ({ address, protocol, port }: Service, listens: boolean)
 
 /** This host's questions about the services, and its answers to the peers' recent questions. */
 export function lettersOf(census: Census, layout: FloatingLayout, services: readonly Service[]): Letter[] {
-  let listens: ReturnType<typeof listenersOf> | undefined;
+  let listeners: HostListener[] | undefined;
+  let priorities: number[] | undefined;
+  const answersTo = (service: Service): number[] => {
+    if (service.port === prioritiesPort) {
+      priorities ??= readPriorities();
+      // The last answer says that the others are complete.
+      return [...priorities, answerOf(service, true)];
+    }
+    listeners ??= listListeners(census);
+    return [
+      answerOf(
+        service,
+        listeners.some((listener) => serves(listener, service)),
+      ),
+    ];
+  };
   return layout.peers.flatMap((peer) => {
     const shared = sharedWith(peer.address, layout.addresses);
     const tagged = Map.groupBy(shared, tagOf);
     const asked = census.numbersOfPeer("questions", peer.address).slice(0, servicesMax);
     const answers = asked.flatMap((question) =>
-      (tagged.get(question >>> addressShift) ?? []).map((address): Letter => {
+      (tagged.get(question >>> addressShift) ?? []).flatMap((address): Letter[] => {
         const service: Service = { address, protocol: question & udpBit ? "udp" : "tcp", port: question % udpBit };
-        listens ??= listenersOf(census);
-        return { peer, address, message: { kind: "answer", value: answerOf(service, listens(service)) } };
+        return answersTo(service).map((value) => ({ peer, address, message: { kind: "answer", value } }));
       }),
     );
     const questions = services
@@ -43,4 +59,10 @@ export function lettersOf(census: Census, layout: FloatingLayout, services: read
       .map((each): Letter => ({ peer, address: each.address, message: { kind: "question", value: questionOf(each) } }));
     return [...answers, ...questions];
   });
+}
+
+/** None if the configuration has a fault, because a part of it may give wrong priorities. */
+function readPriorities(): number[] {
+  const { instances, faults } = readKeepalived(findKeepalived());
+  return faults.length > 0 ? [] : instances.slice(0, servicesMax).map(priorityAnswerOf);
 }

@@ -12,7 +12,7 @@ import { pathToPeer, type Trouble } from "../peer-paths.ts";
 import { readHostNetwork } from "../peers.ts";
 import { surveyPeers } from "../survey.ts";
 import { answerOf } from "./questions.ts";
-import type { Service, Wish } from "./wish.ts";
+import { prioritiesPort, type Service, type Wish } from "./wish.ts";
 
 export interface PeerReadiness {
   readonly address: IpAddress;
@@ -51,6 +51,13 @@ export function readReadiness(census: Census, addresses: readonly FloatingAddres
     const kinds = ["prepared", "holding", "released", "negotiates", "leaves"] as const;
     const [prepared, holding, released, negotiates, leaves] = kinds.map((kind) => census.ofPeer(kind, peer));
     const answers = new Set(census.numbersOfPeer("answers", peer));
+    const knowsPublishedUdp = wish.services.some(
+      (each) => each.port === prioritiesPort && answers.has(answerOf(each, true)),
+    );
+    const lacks = (service: Service): boolean =>
+      service.port !== prioritiesPort &&
+      (knowsPublishedUdp || !service.isPublishedUdp) &&
+      answers.has(answerOf(service, false));
     const path = pathToPeer(peer, addresses, host);
     return sharedWith(peer, addresses).map((address): PeerReadiness => {
       const trouble = views.get(address)?.find((view) => view.address === peer)?.trouble;
@@ -65,7 +72,7 @@ export function readReadiness(census: Census, addresses: readonly FloatingAddres
         wantsToDrain: (leaves?.size ?? 0) > 0,
         goesFirst: !path.ok || peer < path.value.local,
         isOlder,
-        missing: own.filter((service) => answers.has(answerOf(service, false))),
+        missing: own.filter(lacks),
         unanswered: own.filter((service) => ![true, false].some((listens) => answers.has(answerOf(service, listens)))),
         ...(trouble && { trouble }),
       };

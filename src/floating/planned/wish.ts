@@ -1,4 +1,4 @@
-/** The file in which a command tells the agent that this host wants to drain. Only commands write it. */
+/** The file in which a command tells the agent that this host wants to drain. */
 import { randomInt } from "node:crypto";
 import { uptime } from "node:os";
 import { join } from "node:path";
@@ -6,18 +6,28 @@ import { z } from "zod";
 import type { IpAddress } from "../../core/flow/address.ts";
 import { ticketsMax } from "../../host/dataplane/floating/reports.ts";
 import { systemBootId } from "../../host/kernel/network-identity.ts";
+import { writeBootFile } from "../../runtime/boot-file.ts";
 import { addressField } from "../../runtime/config-fields.ts";
-import { writeDurableFile } from "../../runtime/durable-file.ts";
 import { readRecord } from "./record.ts";
 
 export const servicesMax = 1_024;
+/** A question about this TCP port asks for keepalived's priorities. Version 0.4.0 answers that it does not listen there. */
+export const prioritiesPort = 0;
 
-const serviceSchema = z.object({ address: addressField, protocol: z.enum(["tcp", "udp"]), port: z.int() });
+const serviceSchema = z.object({
+  address: addressField,
+  protocol: z.enum(["tcp", "udp"]),
+  port: z.int(),
+  /** A DNAT rule publishes this UDP port. Version 0.4.0 does not know such rules. */
+  isPublishedUdp: z.boolean().optional(),
+});
 const wishSchema = z.object({
   /** `returning`: the wish is withdrawn, and the addresses may come back. */
   phase: z.enum(["leaving", "returning"]),
   /** When the phase began. */
   since: z.string(),
+  /** The same as the time since the boot, which a change of the clock does not affect. */
+  sinceUptimeMs: z.number().optional(),
   boot: z.string(),
   outlastsBoot: z.boolean().optional(),
   /** Tells the answers to this wish from those to an earlier one. */
@@ -31,6 +41,12 @@ const wishSchema = z.object({
 export type Service = Readonly<z.infer<typeof serviceSchema>>;
 export type Wish = Readonly<z.infer<typeof wishSchema>>;
 
+/** How long the wish has been in its phase. */
+export function ageMsOf({ boot, since, sinceUptimeMs }: Wish): number {
+  if (sinceUptimeMs === undefined || boot !== systemBootId()) return Date.now() - Date.parse(since);
+  return uptime() * 1_000 - sinceUptimeMs;
+}
+
 export class WishFile {
   readonly path: string;
 
@@ -42,7 +58,14 @@ export class WishFile {
   read(): Wish | undefined {
     const wish = readRecord(this.path, wishSchema);
     if (wish?.phase !== "leaving" || wish.outlastsBoot || wish.boot === systemBootId()) return wish;
-    return { ...wish, phase: "returning", services: [], since: new Date(Date.now() - uptime() * 1_000).toISOString() };
+    return {
+      ...wish,
+      phase: "returning",
+      services: [],
+      boot: systemBootId(),
+      sinceUptimeMs: 0,
+      since: new Date(Date.now() - uptime() * 1_000).toISOString(),
+    };
   }
 
   /** @throws RangeError for more than {@link servicesMax} services */
@@ -64,14 +87,20 @@ export class WishFile {
     if (wish?.phase === "leaving") this.#write({ ...wish, outlastsBoot: true });
   }
 
+  /** The peers have answered. */
+  endQuestions(): void {
+    const wish = this.read();
+    if (wish?.phase === "leaving") this.#write({ ...wish, services: [] });
+  }
+
   withdraw(): void {
     const wish = this.read();
     if (wish?.phase === "leaving") this.#write({ ...wish, phase: "returning", services: [] });
   }
 
   #write(fields: Omit<Wish, "since" | "boot">): Wish {
-    const wish = { ...fields, boot: systemBootId(), since: new Date().toISOString() };
-    writeDurableFile(this.path, `${JSON.stringify(wish)}\n`);
+    const wish = { ...fields, boot: systemBootId(), since: new Date().toISOString(), sinceUptimeMs: uptime() * 1_000 };
+    writeBootFile(this.path, `${JSON.stringify(wish)}\n`);
     return wish;
   }
 }

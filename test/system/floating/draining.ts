@@ -10,16 +10,35 @@ import { Traffic } from "./traffic.ts";
 let commands = 0;
 
 /** keepalived runs on all hosts. lb1 holds the address, and has the connections of the group `old`. */
-export async function startPair(lan: Lan, { keep = "all", more = "" } = {}): Promise<Traffic> {
+export async function startPair(
+  lan: Lan,
+  { keep = "all", more = "", priorities = [150, 100, 50] } = {},
+): Promise<Traffic> {
   for (const [index, host] of lan.hosts.entries()) {
-    lan.startKeepalived(host, 150 - 50 * index, more);
-    if (more === "nopreempt") await lan.untilHeldBy("lb1");
+    lan.startKeepalived(host, priorities[index] ?? 1, more);
+    if (more.includes("nopreempt")) await lan.untilHeldBy("lb1");
   }
   await Promise.all([lan.install("--keep", keep), ...lan.hosts.map((host) => lan.serve(host, { bound: true }))]);
   await lan.untilHeldBy("lb1");
   const traffic = new Traffic(lan, { udp: false });
   await traffic.open("old", "lb1");
   return traffic;
+}
+
+/** Gives each host a device. Returns the lines with which keepalived lowers the host's priority while that is down. */
+export function weighted(lan: Lan): string {
+  for (const host of lan.hosts)
+    lan.sh(host, "ip link add uplink up type veth peer name far-end; ip link set far-end up");
+  return "track_interface {\nuplink weight -20\n}";
+}
+
+/** Returns when keepalived has noticed. */
+export async function setCheck(lan: Lan, host: string, state: "up" | "down"): Promise<void> {
+  const earlier = lan.log(`keepalived-${host}`).length;
+  lan.sh(host, `ip link set uplink ${state}`);
+  await expect
+    .poll(() => lan.log(`keepalived-${host}`).slice(earlier), { timeout: withinMs })
+    .toContain("Changing effective priority");
 }
 
 export function configure(site: Site, host: string, yaml: string): void {

@@ -47,12 +47,25 @@ it.each([
   ["faults", "include *.conf\ninclude *.conf", 1, "nested"],
   ["faults", "$A=$A $A\n$A", 2, "characters"],
   ["faults", "~SEQ(A, 1, 0, 2) x", 1, "~SEQ"],
-  ["faults", "~SEQ(A, 99999999999)", 1, "lines"],
+  ["faults", "~SEQ(A, 99999999999)", 1, "characters"],
   ["warnings", "include other.conf", 1, "no file"],
   ["warnings", instance("fe80::1"), 3, "link-local"],
   ["warnings", one.slice(0, -2), 1, "no closing"],
 ] as const)("names the line among the %s of %j", (kind, text, line, words) => {
   expect(read(text)[kind]).toEqual([{ place: `${file}:${line}`, text: expect.stringContaining(words) }]);
+});
+
+it.each([
+  ["a long parameter in many lines", `$A=${"x ".repeat(30_000)}\n~SEQ(i,1,400000) $A $i`],
+  ["a long parameter many times in a line", `$A=${"x".repeat(500_000)}\n${"$A ".repeat(10_000)}`],
+  ["a line of 20 MB", "x".repeat(20_000_000)],
+  ["a line just within the limit", "x".repeat(3_999_000)],
+])("stops at one limit with %s", (_, text) => {
+  expect(read(text).faults).toMatchObject([{ text: expect.stringContaining("more than 4000000 characters") }]);
+});
+
+it("reads 2,550 addresses", () => {
+  expect(read(instance(`~SEQ(A, 10) ~SEQ(B, 255) 10.0.\${A}.$B`)).addresses).toHaveLength(2_550);
 });
 
 it("refuses a peer's name that has two addresses, or lacks the family that other names have", () => {

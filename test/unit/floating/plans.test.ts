@@ -1,9 +1,10 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { tmpdir, uptime } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { Plans } from "../../../src/floating/planned/plans.ts";
+import { isPlannedReturn, nextReturnState, type ReturnState } from "../../../src/floating/planned/returns.ts";
 import { WishFile } from "../../../src/floating/planned/wish.ts";
 import type { Role } from "../../../src/host/dataplane/floating/reports.ts";
 import type { PeerSet } from "../../../src/host/dataplane/floating/sets.ts";
@@ -38,7 +39,7 @@ test("a host stays prepared through its reboot and the address's return, until i
   writeFileSync(wishes.path, JSON.stringify({ ...wish, boot: "earlier" }));
   expect(wishes.read()?.phase).toBe("returning");
   // The phase begins with the boot, and this machine may have run for long.
-  writeFileSync(wishes.path, JSON.stringify({ ...wishes.read(), since: new Date() }));
+  writeFileSync(wishes.path, JSON.stringify({ ...wishes.read(), sinceUptimeMs: uptime() * 1_000 }));
   expect(rests("idle", "holding")).toBe(false);
   expect(rests("holder", "released", "plans", "answering")).toBe(false);
   expect(rests("holder", "released")).toBe(true);
@@ -57,7 +58,11 @@ test("a host stops waiting for an address that does not come back", () => {
   wishes.announce({ held: [address], services: [] });
   wishes.withdraw();
   expect(rests("idle", "holding")).toBe(false);
+  // The clock has been set.
   writeFileSync(wishes.path, JSON.stringify({ ...wishes.read(), since: new Date(Date.now() - 601_000) }));
+  expect(rests("idle", "holding")).toBe(false);
+  // Version 0.4.0 has written only the date.
+  writeFileSync(wishes.path, JSON.stringify({ ...wishes.read(), sinceUptimeMs: undefined }));
   expect(rests("idle", "holding")).toBe(true);
 });
 
@@ -73,4 +78,17 @@ test("a wish that is kept across boots ends only when it is withdrawn", () => {
   expect(phaseAfterBoot()).toBe("leaving");
   wishes.withdraw();
   expect(phaseAfterBoot()).toBe("returning");
+});
+
+const holding = { peerLeaves: true, isDraining: false };
+const failingOver = { peerLeaves: true, isDraining: true };
+const returning = { peerLeaves: false, isDraining: true };
+
+test.each([
+  ["the peer has resumed", true, [holding, returning]],
+  ["the address is quicker than the peer's report", true, [holding, failingOver, returning]],
+  ["the peer was still drained", false, [holding, failingOver, failingOver, failingOver, returning]],
+  ["no peer has drained", false, [returning]],
+])("an address leaves, and %s: planned is %s (Z10)", (_, isPlanned, updates) => {
+  expect(isPlannedReturn(updates.reduce<ReturnState>(nextReturnState, undefined))).toBe(isPlanned);
 });

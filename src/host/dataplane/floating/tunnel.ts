@@ -41,6 +41,9 @@ const kinds: Readonly<Record<TunnelKind, Kind>> = {
   wireguard: { fragments: [4, 6], port: (id) => 61_000 + (id % 4_096), traffic: udpPort },
 };
 
+/** Whether a tunnel may listen at this UDP port. */
+export const isTunnelPort = (port: number): boolean => port === kinds.vxlan.port(0) || port >= kinds.wireguard.port(0);
+
 const ethernetMtu = 1_500;
 const devicePrefix = "baton-f-";
 

@@ -1,8 +1,9 @@
 /**
  * Rules that make this host the last choice in all its VRRP instances, of version 2 or 3. Its own advertisements leave with the
  * priority 0, at which a backup takes over even without preemption. Those of other hosts arrive with 255, so this host becomes a
- * backup and stays one while they arrive.
+ * backup and stays one while they arrive. A {@link PriorityFloor} makes an exception for a peer with a failed check.
  */
+import { familyOf, type IpAddress, ipAddressToBytes } from "../../../core/flow/address.ts";
 import { bypassOf, finalChainName, padded } from "../nft/saved-copies.ts";
 
 export const vrrpTable = "inet baton_vrrp";
@@ -11,19 +12,46 @@ export const vrrpVersions = [2, 3] as const;
 type VrrpVersion = (typeof vrrpVersions)[number];
 /** The two bytes with the interval, of each advertisement that this host has sent. */
 export const sentSet = (version: VrrpVersion): string => `sent_v${version}`;
-const families = ["ipv4", "ipv6"] as const;
-/** The instances in which another host has advertised a priority above 1. */
-export const heardSets: readonly string[] = families.map((family) => `heard_${family}`);
-/** The instances that have two masters, because the rules have dropped the other one's last advertisement. */
-export const overlapSets: readonly string[] = families.map((family) => `overlap_${family}`);
+/** Sets of instances. */
+export const instanceSets = [
+  /** This host has advertised. */
+  "mastered",
+  /** Another host has advertised a priority above 1. */
+  "heard",
+  /** There are two masters, because the rules have hidden the other one's last advertisement. */
+  "overlap",
+  /** Another host has advertised less than the floor. From then on the ordinary election applies. */
+  "failed",
+  /** That has begun within {@link justFailedMs}. */
+  "just_failed",
+] as const;
+export type InstanceSet = (typeof instanceSets)[number];
+export const justFailedMs = 10_000;
+
+export const floorPeers = ["one-preempting", "one", "several"] as const;
+
+/** The lowest priority of an instance's peers while all their checks succeed. */
+export interface PriorityFloor {
+  readonly routerId: number;
+  readonly advertised: readonly IpAddress[];
+  readonly priority: number;
+  /** To one that preempts, this host advertises the next lower priority. So that peer takes over only if its checks succeed. */
+  readonly peers: (typeof floorPeers)[number];
+}
 
 export const removeVrrpTable = `add table ${vrrpTable}\ndelete table ${vrrpTable}\n`;
 
 /** An advertisement's bytes from the priority to the checksum. */
 const field = "@th,16,48";
-const routerId = "@th,8,8";
-/** nft 1.0.2 can't read its own listing of a set of raw fields. So the sets take their types from named fields of the same size. */
-const keyOfBits = { 8: "ip ttl", 16: "udp length" } as const;
+const priority = "@th,16,8";
+/**
+ * A router id is unique only on one link. `th sport` is the version and the id, because nft 1.0.2 can't read its own listing of a set
+ * of raw fields.
+ */
+const incoming = "meta nfproto . iifname . th sport";
+const outgoing = "meta nfproto . oifname . th sport";
+const bits = [0, 1, 2, 3, 4, 5, 6, 7];
+const changesPerBit = 17;
 
 /** False for the chains of a saved copy, which changes no packet. */
 export const areInForce = (chains: readonly string[]): boolean => chains.map(finalChainName).includes(padded("output"));
@@ -39,11 +67,11 @@ export interface BitChange {
  * Changes that clear or set the lowest bits of the priority, and keep the checksum right. nftables can't add, and does not know
  * VRRP's checksum. Clearing a bit adds it to the checksum, in ones' complement. So each length of the carry has its own change.
  */
-export function priorityChanges(action: "clear" | "set", bits: number): BitChange[] {
+export function priorityChanges(action: "clear" | "set", count: number): BitChange[] {
   const changes: BitChange[] = [];
-  for (let bit = 0n; bit < bits; bit++) {
+  for (let bit = 0n; bit < count; bit++) {
     let ones = 1n << (40n + bit);
-    for (let carries = 0n; carries <= 16n; carries++) {
+    for (let carries = 0n; carries < changesPerBit; carries++) {
       const next = 1n << ((8n + bit + carries) % 16n);
       const mask = ones | next;
       // Subtracting is the same with all bits inverted.
@@ -59,41 +87,87 @@ function ruleOf({ mask, value, flip }: BitChange): string {
   return `${field} & ${hex(mask)} == ${hex(value)} ${field} set ${field} ^ ${hex(flip)}`;
 }
 
-export function vrrpRules(): string {
-  const set = (name: string, key: string): string => `set ${name} { typeof ${key}; size 4096; flags dynamic; }`;
-  const chain = (name: string, ...rules: string[]): string => [`chain ${name} {`, ...rules, "}"].join("\n");
-  const atHook = (hook: string, ...rules: string[]): string => {
-    const [type, bypass] = [`type filter hook ${hook} priority mangle`, bypassOf({ name: hook })];
-    return [
-      chain(bypass.name, type, ...bypass.rules),
-      chain(hook, type, `meta l4proto != ${vrrpProtocol} accept`, ...rules),
-    ].join("\n");
+const chain = (name: string, ...rules: string[]): string => [`chain ${name} {`, ...rules, "}"].join("\n");
+
+function atHook(hook: string, ...rules: string[]): string {
+  const type = `type filter hook ${hook} priority mangle`;
+  const bypass = bypassOf({ name: hook });
+  return [
+    chain(bypass.name, type, ...bypass.rules),
+    chain(hook, type, `meta l4proto != ${vrrpProtocol} accept`, ...rules),
+  ].join("\n");
+}
+
+/** The chain `priority_N` gives an advertisement that priority. */
+function priorityChains(values: readonly number[]): string[] {
+  const setting = priorityChanges("set", bits.length).map(ruleOf);
+  return [
+    chain("clear_bits", ...priorityChanges("clear", bits.length).map(ruleOf)),
+    ...bits.map((bit) => chain(`set_bit_${bit}`, ...setting.slice(bit * changesPerBit, (bit + 1) * changesPerBit))),
+    ...[...new Set(values)].map((value) =>
+      chain(
+        `priority_${value}`,
+        "jump clear_bits",
+        ...bits.filter((bit) => (value >> bit) & 1).map((bit) => `jump set_bit_${bit}`),
+      ),
+    ),
+  ];
+}
+
+/** An advertisement of the instance matches one of these. The hosts may list the addresses in any order. */
+function matchesOf({ routerId, advertised }: PriorityFloor): string[] {
+  const firstIs = (address: IpAddress): string => {
+    const bytes = Buffer.from(ipAddressToBytes(address)).subarray(familyOf(address) === 4 ? -4 : 0);
+    return `@th,64,${8 * bytes.length} 0x${bytes.toString("hex")}`;
   };
-  const isFirstOf = (heard: string): string => `@th,16,8 > 1 ${routerId} != ${heard} add ${heard} { ${routerId} }`;
-  const each = (rule: (family: string) => string): string[] =>
-    families.map((family) => `meta nfproto ${family} ${rule(family)}`);
+  return (advertised.length > 0 ? advertised.map(firstIs) : ["@th,24,8 0"]).map(
+    (match) => `@th,8,8 ${routerId} ${match}`,
+  );
+}
+
+export function vrrpRules(floors: readonly PriorityFloor[]): string {
+  const set = (name: string, type: string, flags = "flags dynamic"): string =>
+    `set ${name} { ${type}; size 4096; ${flags}; }`;
+  const expiring = `flags dynamic, timeout; timeout ${justFailedMs}ms`;
+  const preempting = floors.filter(({ peers }) => peers === "one-preempting");
+  // A third host that is drained advertises 1.
+  const isBelow = (floor: PriorityFloor): string =>
+    `${priority} > ${floor.peers === "several" ? 1 : 0} ${priority} < ${floor.priority}`;
   return [
     `table ${vrrpTable} {`,
-    ...vrrpVersions.map((version) => set(sentSet(version), keyOfBits[16])),
-    ...[...heardSets, ...overlapSets, "mastered"].map((name) => set(name, keyOfBits[8])),
-    chain("priority_one", ...priorityChanges("set", 1).map(ruleOf)),
+    ...vrrpVersions.map((version) => set(sentSet(version), "typeof udp length")),
+    ...instanceSets.map((name) =>
+      set(name, "type nf_proto . ifname . inet_service", name === "just_failed" ? expiring : undefined),
+    ),
+    ...priorityChains([0, 1, 254, 255, ...preempting.map((floor) => floor.priority - 1)]),
+    chain(
+      "below_floor",
+      `${incoming} != @failed add @just_failed { ${incoming} } add @failed { ${incoming} }`,
+      // This host has not given way yet. It stays the master, whatever its own priority is.
+      `${incoming} @mastered ${incoming} != @heard add @overlap { ${incoming} } goto priority_1`,
+      `delete @overlap { ${incoming} }`,
+    ),
     atHook(
       "output",
-      ...priorityChanges("clear", 8).map(ruleOf),
       ...vrrpVersions.map((version) => `@th,0,8 0x${version}1 add @${sentSet(version)} { @th,32,16 }`),
-      `add @mastered { ${routerId} }`,
+      `add @mastered { ${outgoing} }`,
+      // keepalived stops, or has a fault.
+      `${priority} 0 accept`,
+      `${outgoing} @failed ${outgoing} @overlap goto priority_254`,
+      `${outgoing} @failed accept`,
+      ...preempting.flatMap((floor) => matchesOf(floor).map((match) => `${match} goto priority_${floor.priority - 1}`)),
       // Neighbours may have learnt either master. At the priority 1, unlike 0, the other one repeats its gratuitous ARP.
-      ...each((family) => `${routerId} @heard_${family} goto priority_one`),
+      `${outgoing} @heard goto priority_1`,
+      "goto priority_0",
     ),
     atHook(
       "input",
+      ...floors.flatMap((floor) => matchesOf(floor).map((match) => `${match} ${isBelow(floor)} goto below_floor`)),
+      `${incoming} @failed accept`,
       // A new master advertises before it has the address. Without that packet, this host keeps it until the neighbours know.
-      ...each(
-        (family) =>
-          `${isFirstOf(`@heard_${family}`)} ${routerId} @mastered add @overlap_${family} { ${routerId} } drop`,
-      ),
-      ...each((family) => `delete @overlap_${family} { ${routerId} }`),
-      ...priorityChanges("set", 8).map(ruleOf),
+      `${priority} > 1 ${incoming} != @heard add @heard { ${incoming} } ${incoming} @mastered add @overlap { ${incoming} } drop`,
+      `delete @overlap { ${incoming} }`,
+      "goto priority_255",
     ),
     "}\n",
   ].join("\n");

@@ -25,6 +25,8 @@ export interface Device {
   readonly up: boolean;
   /** Absent for the default group. */
   readonly group?: number;
+  /** It is a VRF or a member of one. */
+  readonly isInVrf?: true;
 }
 
 export interface DeviceAddress {
@@ -39,6 +41,8 @@ export interface NetworkDevice extends Device {
 
 export const deviceMessage = { create: 16, remove: 17, get: 18, set: 19 } as const;
 export const deviceField = { address: 1, name: 3, mtu: 4, info: 18, group: 27, infoKind: 1, infoData: 2 } as const;
+/** IFLA_INFO_SLAVE_KIND */
+const masterKindField = 4;
 const addressesGet = 22;
 const addressField = { address: 1, local: 2 } as const;
 const deviceHeaderBytes = 16;
@@ -157,6 +161,9 @@ function decodeLink(payload: Uint8Array): InspectedDevice | undefined {
     kind: info?.text(deviceField.infoKind) ?? "",
     up: (view.getUint32(8, true) & upFlag) !== 0,
     ...(group !== 0 && { group }),
+    ...([deviceField.infoKind, masterKindField].some((field) => info?.text(field) === "vrf") && {
+      isInVrf: true as const,
+    }),
   };
   return { link, data: info?.nested(deviceField.infoData) };
 }

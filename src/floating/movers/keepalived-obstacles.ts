@@ -1,0 +1,88 @@
+/** Finds the set-ups of keepalived in which baton must not change priorities, from its configuration and from its packets. */
+import type { IpAddress } from "../../core/flow/address.ts";
+import { vrrpProtocol } from "../../host/dataplane/floating/vrrp-rules.ts";
+import { listAddresses } from "../../host/kernel/devices/device.ts";
+import { openRouteSocket } from "../../host/kernel/routing/rtnetlink.ts";
+import { VrrpSocket } from "../../host/kernel/sockets/vrrp-socket.ts";
+import { readDurableFile } from "../../runtime/durable-file.ts";
+import type { KeepalivedAddresses } from "../keepalived/addresses.ts";
+import { ownerPriority } from "../keepalived/instances.ts";
+import type { Trouble } from "../peer-paths.ts";
+import type { Inspection, Obstacle } from "./mover.ts";
+
+const authenticationHeader = 51;
+const commands = "set mover.drain and mover.resume in the agent's configuration";
+export const notRunning = "keepalived does not run on this host";
+const advertisementWaitMs = 5_000;
+const pollMs = 100;
+
+const signs = (who: string): Trouble => ({
+  found: `${who} signs its advertisements (auth_hmac), so baton can't change their priority`,
+  next: commands,
+});
+
+const owns = (who: string): Trouble => ({
+  found: `${who} has the priority ${ownerPriority}, at which keepalived does not give way to a peer`,
+  next: "give it a priority of at most 254, and reload keepalived",
+});
+
+export function keepalivedObstacles({ instances, faults }: KeepalivedAddresses, holdsAny: boolean): Obstacle[] {
+  const protocols = rawProtocols();
+  const refusals = instances.flatMap(({ place, name, hasHmac, priority }) => {
+    const who = `${place}: the instance ${name}`;
+    return [hasHmac ? signs(who) : [], priority === ownerPriority ? owns(who) : []].flat();
+  });
+  const obstacles = refusals.map((trouble) => ({ ...trouble, refuses: true }));
+  if (protocols.includes(authenticationHeader))
+    obstacles.push({
+      found: "keepalived uses auth_type AH, so baton can't lower its priority",
+      next: `use auth_type PASS, or ${commands}`,
+      refuses: holdsAny,
+    });
+  else if (!protocols.includes(vrrpProtocol))
+    obstacles.push({
+      found: notRunning,
+      next: `if another program moves the addresses, ${commands}`,
+      refuses: holdsAny,
+    });
+  const [fault] = faults;
+  if (fault !== undefined || (instances.length === 0 && protocols.includes(vrrpProtocol)))
+    obstacles.push({
+      found: `baton can't read keepalived's configuration: ${fault ? `${fault.place}: ${fault.text}` : "it has found no instance"}`,
+      next: "check that  baton floating  lists all of keepalived's addresses, because a drain moves them all",
+      refuses: false,
+    });
+  return obstacles;
+}
+
+/** keepalived may run with another configuration than its files have now. Without readable files, this waits for a packet. */
+export function inspectAdvertisements(config: KeepalivedAddresses, floating: readonly IpAddress[]): Inspection {
+  using routes = openRouteSocket();
+  const own = new Set(listAddresses(routes).map(({ address }) => address));
+  const isUnknown = config.faults.length > 0 || config.instances.length === 0;
+  const waitMs = isUnknown && rawProtocols().includes(vrrpProtocol) ? advertisementWaitMs : 0;
+  const socket = new VrrpSocket();
+  return {
+    async finish({ clock, signal }) {
+      const beganMs = clock.monotonicMs();
+      for (;;) {
+        const seen = [...socket.receive()].filter(
+          ({ source, addresses }) => own.has(source) || addresses.some((address) => floating.includes(address)),
+        );
+        for (const { source, priority, isSigned } of seen) {
+          if (isSigned) return signs(`keepalived at ${source}`);
+          if (priority === ownerPriority && own.has(source)) return owns("an instance of the running keepalived");
+        }
+        if (seen.length > 0 || clock.monotonicMs() - beganMs >= waitMs) return undefined;
+        await clock.sleep(pollMs, signal);
+      }
+    },
+    [Symbol.dispose]: () => socket[Symbol.dispose](),
+  };
+}
+
+/** The IP protocols for which this network namespace has raw sockets. The kernel lists them in place of the port. */
+function rawProtocols(): number[] {
+  const text = ["raw", "raw6"].map((name) => readDurableFile(`/proc/self/net/${name}`) ?? "").join("");
+  return Array.from(text.matchAll(/^ *\d+: \w+:(\w+)/gm), ([, protocol = ""]) => Number.parseInt(protocol, 16));
+}

@@ -1,0 +1,48 @@
+/**
+ * A check with a weight shows only in keepalived's priority. So a peer tells which priority each of its instances has while all
+ * checks succeed, and the host that drains gives way only to that. Pure.
+ */
+import { fnv1a32 } from "../../core/flow/shard.ts";
+import type { PriorityFloor } from "../../host/dataplane/floating/vrrp-rules.ts";
+import { type Instance, ownerPriority } from "../keepalived/instances.ts";
+
+type Standing = Pick<Instance, "healthyPriority" | "preempts">;
+
+/** The hosts may give an instance different names and devices. */
+export const priorityAnswerOf = ({ routerId, advertised, healthyPriority, preempts }: Instance): number =>
+  fnv1a32(`${routerId} ${advertised[0]} ${healthyPriority} ${preempts}`);
+
+/** An answer is a hash, so the host tries all values. */
+function standingIn(answers: ReadonlySet<number>, own: Instance): Standing | undefined {
+  for (let priority = 0; priority < ownerPriority; priority++)
+    for (const preempts of [true, false]) {
+      const standing = { healthyPriority: priority === 0 ? undefined : priority, preempts };
+      if (answers.has(priorityAnswerOf({ ...own, ...standing }))) return standing;
+    }
+  return undefined;
+}
+
+export interface Floors {
+  readonly floors: readonly PriorityFloor[];
+  /** The names of the instances that have weights here, and whose priorities at the peers are unknown. */
+  readonly unknown: readonly string[];
+}
+
+/** @param answersFor the answers of each peer that may take part in an instance */
+export function floorsOf(
+  instances: readonly Instance[],
+  answersFor: (instance: Instance) => readonly ReadonlySet<number>[],
+): Floors {
+  const floors: PriorityFloor[] = [];
+  const unknown: string[] = [];
+  for (const instance of instances.filter(({ routerId }) => Number.isInteger(routerId))) {
+    const standings = answersFor(instance).map((answers) => standingIn(answers, instance));
+    if (standings.includes(undefined) && instance.healthyPriority !== undefined) unknown.push(instance.name);
+    const priority = Math.min(...standings.map((standing) => standing?.healthyPriority ?? 0));
+    if (priority <= 1 || standings.length === 0) continue;
+    const ofPair = standings[0]?.preempts ? "one-preempting" : "one";
+    const { routerId, advertised } = instance;
+    floors.push({ routerId, advertised, priority, peers: standings.length > 1 ? "several" : ofPair });
+  }
+  return { floors, unknown };
+}
