@@ -61,6 +61,7 @@ import { RawIpSocket } from "../../src/host/kernel/sockets/raw-socket.ts";
 import { canDestroyTcpSockets, openSockDiag } from "../../src/host/kernel/sockets/sock-diag.ts";
 import { countTcpSockets, listTcpActivity } from "../../src/host/kernel/sockets/tcp-activity.ts";
 import { systemClock } from "../../src/runtime/clock.ts";
+import { DiskWatch } from "../../src/runtime/disk-watch.ts";
 import { KeptState } from "../../src/runtime/kept-state.ts";
 import type { Logger } from "../../src/runtime/log.ts";
 import { writeStateFile } from "../../src/runtime/state-file.ts";
@@ -134,7 +135,7 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
   const pace = new Pace();
   const watching = serviceParts({ ...surroundings, ...sources, listeners }, report, resources);
   const edges = resources.use(edgeTasksOf(surroundings, watching.keeper, report));
-  const health: HostHealth = healthOf(surroundings, flowEvents, tracking, watching.keeper);
+  const health: HostHealth = healthOf(surroundings, flowEvents, tracking, watching.keeper, resources);
   const agent: Agent = new Agent({
     ...watching,
     kernel,
@@ -276,13 +277,22 @@ function relayClientsOf(
 }
 
 function healthOf(
-  { config, kernel, floating }: Surroundings,
+  { config, kernel, floating, log }: Surroundings,
   { bus }: FlowEvents,
   tracking: Tracking,
   keeper: ClaimKeeper,
+  resources: AsyncDisposableStack,
 ): HostHealth {
   const { privateAddresses } = config;
+  const directories = [config.stateDirectory, config.hosting.enabled ? config.hosting.dataDirectory : undefined];
+  const disk = resources.use(
+    new DiskWatch(
+      directories.filter((one) => one !== undefined),
+      log,
+    ),
+  );
   const others = (): readonly string[] => [
+    ...(disk.trouble === undefined ? [] : [`${disk.trouble}; free space on that disk, or make it writable`]),
     ...keeper.claims.troubles(),
     ...tracking.troubles,
     ...floating.agent.troubles(),

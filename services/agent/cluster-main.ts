@@ -1,5 +1,6 @@
 /** The process of an agent in a cluster: loads the configuration, starts the agent's parts in order, and stops them. */
 
+import { existsSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { Registry } from "prom-client";
@@ -33,6 +34,7 @@ import { answerRehearsals } from "../../src/host/rehearsal/responder.ts";
 import { serveAdmin } from "../../src/runtime/admin.ts";
 import { loadConfig, printConfig } from "../../src/runtime/config.ts";
 import { followConfig } from "../../src/runtime/config-follow.ts";
+import { probeDisks } from "../../src/runtime/disk-watch.ts";
 import { onDrainSignal } from "../../src/runtime/lifetime.ts";
 import { createLog, type Logger } from "../../src/runtime/log.ts";
 import { isAbort } from "../../src/runtime/retry.ts";
@@ -64,7 +66,9 @@ export async function run(options: RunOptions): Promise<number> {
     // The agent can still track connections and host shards.
     const obstacle = rewritingObstacle();
     if (obstacle !== undefined) log.error(`remaps will fail: ${obstacle}`);
-    prepareStateDirectory(config.stateDirectory);
+    // With a saved state, the agent must also start on a read-only disk: its connections wait for the rules.
+    const isDiskFaulty = (await probeDisks([config.stateDirectory])) !== undefined;
+    if (!isDiskFaulty || !existsSync(agentStateFile(config))) prepareStateDirectory(config.stateDirectory);
     using controlPeers = new ControlPeers(() => controlEndpoints(config));
     const chosen = { ...config, markMask: chooseMarkMask(config) };
     if (chosen.markMask !== config.markMask)

@@ -8,6 +8,8 @@ const settingsSchema = z.object({
   name: z.coerce.string().optional(),
   identity: z.string().optional(),
   stateDirectory: z.string().optional(),
+  dataDirectory: z.string().optional(),
+  authority: z.object({ file: z.string() }).optional().catch(undefined),
   coordinators: z.array(z.string()).optional(),
   listen: z.array(z.string()).optional(),
   nats: z

@@ -55,9 +55,12 @@ export async function openAuthority(parts: ControlParts): Promise<OpenAuthority 
     known: readRecords(recordsFile),
     onRecords: (records) => writeSecretFile(recordsFile, `${JSON.stringify(records)}\n`),
     onNatsUsers: async (users, trust, plainAtFirst) => {
-      natsUsers?.write(users, trust, plainAtFirst, control.keeper?.admission());
-      // Revocations apply at once, so that a revoked administrator can't add another one.
-      identity.replace({ trust: { ...identity.trust, revoked: trust.revoked } });
+      try {
+        natsUsers?.write(users, trust, plainAtFirst, control.keeper?.admission());
+      } finally {
+        // Revocations apply at once, also on a full disk, so that a revoked administrator can't add another one.
+        identity.replace({ trust: { ...identity.trust, revoked: trust.revoked } });
+      }
     },
     onKeys: keysKeeper(keys, config, natsUsers, log),
     natsOutside: (trusted) => serversOutside(trusted, settingsOf(parts, authority.plans.plan).nats, identity),

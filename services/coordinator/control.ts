@@ -74,6 +74,7 @@ function keeperOf(parts: ControlParts, authority: ClusterAuthority, identity: Id
       file: join(dirname(natsUsersFile), "nats.conf"),
       usersFile: natsUsersFile,
       pidFile,
+      stateDirectory: dirname(dirname(file)),
       isSupervised,
       clock,
       log,

@@ -1,6 +1,7 @@
 /** The coordinator service: sets up its parts and runs them until it is stopped. */
 
 import { randomBytes } from "node:crypto";
+import { keepStreamCopies } from "../../src/cluster/bus/copy-keeper.ts";
 import { KvEpochLog } from "../../src/cluster/bus/kv-epoch-log.ts";
 import { connectBus, type NatsBus } from "../../src/cluster/bus/nats.ts";
 import { ClusterEvents } from "../../src/cluster/membership/events.ts";
@@ -41,6 +42,7 @@ import { loadConfig, printConfig } from "../../src/runtime/config.ts";
 import { createLog, type Logger } from "../../src/runtime/log.ts";
 import { version } from "../../src/runtime/version.ts";
 import { type Audit, openAuthority } from "./authority.ts";
+import { watchDisks } from "./disks.ts";
 import { type CoordinatorMetrics, coordinatorMetrics } from "./metrics.ts";
 import { Store } from "./store.ts";
 import { flowAges, trackerQueries } from "./trackers.ts";
@@ -82,13 +84,7 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
   const endpoint = config.advertise ?? config.listen[0] ?? "";
   using trackers = new TrackerClient(liveEndpoints("trackers", config.trackers), [endpoint]);
   using peers = new TrackerPeers();
-  const epochs = new KvEpochLog({
-    bus,
-    replicas: config.store.replicas,
-    shards: config.shards,
-    log,
-    onMalformed: (key, reason) => log.error({ key, reason }, "skipped an epoch record that can't be read"),
-  });
+  const epochs = epochLog(config, bus, log);
   const processId = randomBytes(processIdBytes).toString("hex");
   const metrics: CoordinatorMetrics = coordinatorMetrics({
     leader: () => coordinator.leader,
@@ -109,8 +105,10 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
   const hasLeader = (): boolean => coordinator.settled;
   const { authority, control } =
     (await openAuthority({ config, bus, membership, endpoint, hasLeader, audit, log })) ?? {};
+  await using disks = watchDisks(parts, control?.keeper);
+  membership.publishTrouble(disks.trouble);
   using proxy = new LeaderProxy(() => (coordinator.leader === undefined ? coordinator.otherLeader() : undefined));
-  const ready = (): string[] => [...identityTroubles(), ...reasonsNotReady(store, coordinator)];
+  const ready = (): string[] => [...identityTroubles(), ...reasonsNotReady(store, coordinator, disks.trouble())];
   const snapshot = (address: IpAddress) => coordinator.leader?.snapshots.take(address);
   const sources = { ...parts, coordinator, epochs, calls, ready, membership, authority, control };
   const status = () => controlStatus(sources, signal);
@@ -141,6 +139,7 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
   const places = [endpoint, ...config.listen, ...(config.authority?.names ?? [])];
   const following = [
     epochs.run(signal),
+    keepStreamCopies({ bus, replicas: config.store.replicas, leads: () => term() !== undefined, log }, signal),
     authority?.run(signal),
     control?.keeper?.run(signal),
     keepIdentity({ log, known: () => [endpoint], places, isCutOff: () => !bus.connected }, signal),
@@ -149,6 +148,16 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
   await coordinator.run(signal);
   await publishing.end();
   await Promise.all([published, ...following, placing]);
+}
+
+function epochLog(config: CoordinatorConfig, bus: NatsBus, log: Logger): KvEpochLog {
+  return new KvEpochLog({
+    bus,
+    replicas: config.store.replicas,
+    shards: config.shards,
+    log,
+    onMalformed: (key, reason) => log.error({ key, reason }, "skipped an epoch record that can't be read"),
+  });
 }
 
 function leaseThread(config: CoordinatorConfig, log: Logger): LeaseThread {
@@ -241,9 +250,9 @@ function assemble(parts: CoreParts, sealKey: CoordinatorOptions["sealKey"]): Coo
   });
 }
 
-function reasonsNotReady({ trouble }: Store, coordinator: Coordinator): string[] {
+function reasonsNotReady({ trouble }: Store, coordinator: Coordinator, ofDisks: string | undefined): string[] {
   if (trouble !== undefined) return [trouble];
   const heldBack = coordinator.leader?.cluster.unexplained() ?? [];
   if (heldBack.length > 0) return heldBack.map(({ name, unexplained }) => `${name} is held back: ${unexplained}`);
-  return coordinator.settled ? [] : ["no coordinator leads yet"];
+  return coordinator.settled ? [] : [ofDisks ?? "no coordinator leads yet"];
 }

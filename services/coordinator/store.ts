@@ -15,6 +15,7 @@ export class Store {
   readonly #config: CoordinatorConfig;
   readonly #bus: NatsBus;
   readonly #log: Logger;
+  #bucket: NatsKvBucket | undefined;
   #fault: string | undefined;
   /** Version of nats-server that a warning has named. */
   #warnedOf: string | undefined;
@@ -30,6 +31,10 @@ export class Store {
     return this.#bus.trouble ?? this.#fault;
   }
 
+  get isOutOfStorage(): boolean {
+    return this.#bucket?.isOutOfStorage === true;
+  }
+
   /** Retries until the bucket is open or the signal aborts. A lasting fault is logged once. */
   async open(signal: AbortSignal): Promise<KvBucket> {
     const bucket = await retry(
@@ -41,6 +46,7 @@ export class Store {
       { signal, initialMs: retryInitialMs, maxMs: retryMaxMs, onError: (error) => this.#noteFault(error) },
     );
     this.#fault = undefined;
+    this.#bucket = bucket;
     return bucket;
   }
 

@@ -23,6 +23,7 @@ import type { EpochHistory } from "../../src/core/placement/epoch-log.ts";
 import type { ReplicaPhase } from "../../src/core/placement/replica-phase.ts";
 import { serveAdmin } from "../../src/runtime/admin.ts";
 import { systemClock } from "../../src/runtime/clock.ts";
+import { DiskWatch } from "../../src/runtime/disk-watch.ts";
 import type { Logger } from "../../src/runtime/log.ts";
 import { isAbort, retry, sleep } from "../../src/runtime/retry.ts";
 import { version } from "../../src/runtime/version.ts";
@@ -92,12 +93,11 @@ export async function serveTracker(options: TrackerServiceOptions, signal: Abort
   await keeper.begin();
   await using membership = await openMembership?.();
   membership?.register(metrics.registry);
+  using disk = membership && new DiskWatch([config.dataDirectory], log);
+  membership?.publishTrouble(() => disk?.trouble ?? keeper.failure);
   const stream = new StreamHealth(log);
-  const ready = (): string[] => [
-    ...identityTroubles(),
-    ...(bus.connected && stream.fault !== undefined ? [stream.fault] : []),
-    ...reasonsNotReady(bus, tracker, keeper),
-  ];
+  const streamFaults = (): string[] => (bus.connected && stream.fault !== undefined ? [stream.fault] : []);
+  const ready = (): string[] => [...identityTroubles(), ...streamFaults(), ...reasonsNotReady(bus, tracker, keeper)];
   const onBug = (error: unknown): void => log.error({ error }, "a call failed");
   await using _server = await serveGrpc({
     endpoints: config.listen,

@@ -44,6 +44,10 @@ export function writeDurableFile(
     }
     writeFileSync(file, content);
     fsyncSync(file);
+  } catch (error) {
+    // On a full disk, each attempt would leave a file.
+    rmSync(temporary, { force: true });
+    throw error;
   } finally {
     closeSync(file);
   }

@@ -1,5 +1,6 @@
 /** Logs: one JSON object per line on standard output, with the kind and the name of the service in each. */
-import { pino } from "pino";
+import { type DestinationStream, destination, pino } from "pino";
+import { diskFaultOf } from "./disk-fault.ts";
 
 export type { Logger } from "pino";
 
@@ -16,13 +17,32 @@ export interface LogOptions {
 
 /** Writes are synchronous, so that the last line before an exit is not lost. */
 export function createLog(options: LogOptions) {
-  return pino({
-    level: options.level ?? "info",
-    base: { service: options.service, name: options.name, pid: process.pid },
-    timestamp: pino.stdTimeFunctions.isoTime,
-    formatters: { level: (label) => ({ level: label }) },
-    serializers: { error: serializeError },
-  });
+  return pino(
+    {
+      level: options.level ?? "info",
+      base: { service: options.service, name: options.name, pid: process.pid },
+      timestamp: pino.stdTimeFunctions.isoTime,
+      formatters: { level: (label) => ({ level: label }) },
+      serializers: { error: serializeError },
+    },
+    standardOutput(),
+  );
+}
+
+/** If the output is a file on a full disk, the lines are lost and the service continues. */
+function standardOutput(): DestinationStream {
+  let output = destination({ sync: true });
+  return {
+    write(line) {
+      try {
+        output.write(line);
+      } catch (error) {
+        if (diskFaultOf(error) === undefined) throw error;
+        // The old destination would keep every unwritten line in memory.
+        output = destination({ sync: true });
+      }
+    },
+  };
 }
 
 /**

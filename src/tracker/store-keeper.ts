@@ -5,6 +5,7 @@
  * later barriers are not reached. When the database works again, all shards are reloaded from it, so the tables in
  * memory are never ahead of the disk.
  */
+import { diskFaultIn } from "../runtime/disk-fault.ts";
 import type { Logger } from "../runtime/log.ts";
 import { retry, sleep } from "../runtime/retry.ts";
 import { DatabaseFault, type StoreFaultKind } from "./database-fault.ts";
@@ -48,15 +49,16 @@ export class StoreKeeper {
   }
 
   /**
-   * Opens the database and loads the shards, before the tracker answers calls. Leaves a full disk to {@link run}, which
-   * retries, and throws all other faults.
+   * Opens the database and loads the shards, before the tracker answers calls. Leaves a full or read-only disk to
+   * {@link run}, which retries, and throws all other faults.
    */
   async begin(): Promise<void> {
     try {
       await this.#openAndLoad();
       this.#fault = undefined;
     } catch (error) {
-      if (!(error instanceof DatabaseFault) || error.kind !== "full") throw error;
+      if (!(error instanceof DatabaseFault) || (error.kind !== "full" && diskFaultIn(error.message) === undefined))
+        throw error;
       this.#note(error);
     }
   }

@@ -101,7 +101,8 @@ async function runChecks(shell: Shell, options: DoctorOptions): Promise<CheckRes
     clusterChecks.checkNodes(endpoints, signal),
     Promise.all(servers.map(checkServer)),
   ]);
-  return [...host, ...network.results, ...coordinators, ...nodes.map(ofCluster), ...nats.flat()];
+  const disks = await (await import("../doctor/disks.ts")).checkDisks(options.config);
+  return [...host, ...disks, ...network.results, ...coordinators, ...nodes.map(ofCluster), ...nats.flat()];
 }
 
 /** False on a coordinator's host, and in a cluster without certificates. */

@@ -1,13 +1,15 @@
 /**
  * Checks whether a NATS server has room for baton's streams, by creating one of their total size and deleting it again.
- * JetStream reports a server's limits only to the system account.
+ * JetStream reports a server's limits only to the system account. If the streams exist, it asks for a failed write.
  */
 
 import { Identity } from "../../../src/cluster/authority/identity.ts";
 import { BusError } from "../../../src/cluster/bus/bus.ts";
 import { connectBus } from "../../../src/cluster/bus/nats.ts";
 import { newStreamBytesMax } from "../../../src/cluster/bus/stream-sizes.ts";
+import { writeFaultOfSingle } from "../../../src/cluster/bus/write-fault.ts";
 import { flowStreamName } from "../../../src/core/flow/events.ts";
+import { abortable } from "../../../src/runtime/abortable.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
 import type { CheckResult } from "./check.ts";
 import type { HostServices } from "./network.ts";
@@ -15,6 +17,8 @@ import type { HostServices } from "./network.ts";
 const timeoutMs = 5_000;
 const trial = { name: "BATON_DOCTOR", subjects: ["baton.doctor.trial"] };
 const limits = { maxAgeMs: 60_000, duplicateWindowMs: 60_000, replicas: 1 };
+const afterWriteFault =
+  "free space on its disk, or make it writable. A control host then restarts its nats-server; restart any other yourself";
 const mebibyte = 1_048_576;
 
 export async function checkStorage(
@@ -32,6 +36,11 @@ export async function checkStorage(
       () => true,
       () => false,
     );
+    // In a secure cluster, only a coordinator may ask.
+    const mayAsk = exists && (services.coordinator !== undefined || !(await bus.checksKeys(signal)));
+    const fault = mayAsk ? await abortable(writeFaultOfSingle(await bus.connection(signal)), signal) : undefined;
+    if (fault !== undefined)
+      return { name, state: "failed", found: `${server} has stopped storing: ${fault}`, next: afterWriteFault };
     if (exists) return { name, state: "ok", found: `${server} stores baton's streams already` };
     await bus.ensureStream({ ...trial, ...limits, maxBytes }, signal);
     const manager = await (await bus.connection(signal)).jetstreamManager();

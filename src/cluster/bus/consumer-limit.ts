@@ -10,12 +10,12 @@ import { abortable } from "../../runtime/abortable.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { isAbort, sleep } from "../../runtime/retry.ts";
 import { limitsConsumers } from "./nats-version.ts";
+import { ownStream } from "./stream-copies.ts";
 
 /** The server takes -1 for "not set". */
 const consumersMax = 1_000_000;
 const requestTimeoutMs = 5_000;
 const checkIntervalMs = 10_000;
-const ownStream = /^(?:BATON_|KV_baton(?:_|$))/;
 
 /** Keeps a limit that an operator has set. Returns why the server has not taken the limit. */
 export async function raiseConsumerLimit(connection: NatsConnection, stream: string): Promise<string | undefined> {

@@ -11,6 +11,8 @@ export const apiCodes = {
   streamNotFound: 10059,
   consumerNotFound: 10014,
   messageNotFound: 10037,
+  /** The server has reached the limit of its storage. */
+  insufficientResources: 10023,
   wrongLastSequence: 10071,
 } as const;
 

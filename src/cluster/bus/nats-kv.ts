@@ -24,6 +24,8 @@ const sliceMs = 10;
 /** Timeout of one request to the store. */
 const requestTimeoutMs = 1_000;
 const retryPauseMs = 50;
+/** A create is repeated until it succeeds, so an older refusal has ended. */
+const refusalValidMs = 2_000;
 /** Maximum number of markers that one call removes. */
 const markersAtOnce = 16;
 /** Maximum number of markers that are remembered. Later watches find the others. */
@@ -35,6 +37,7 @@ export class NatsKvBucket implements KvBucket {
   readonly #name: string;
   /** Markers of removed keys that a watch has received, with the time, oldest first. */
   readonly #markers = new Map<string, number>();
+  #refusedMs = Number.NEGATIVE_INFINITY;
 
   private constructor(kv: KV, connection: NatsConnection, name: string) {
     this.#kv = kv;
@@ -73,6 +76,11 @@ export class NatsKvBucket implements KvBucket {
     return new NatsKvBucket(kv, connection, name);
   }
 
+  /** Whether the server refuses to create keys, because it has reached the limit of its storage. */
+  get isOutOfStorage(): boolean {
+    return performance.now() - this.#refusedMs < refusalValidMs;
+  }
+
   /** After a lost answer it reads the key to find out whether the create succeeded. */
   async create(key: string, value: Uint8Array, signal: AbortSignal): Promise<Created> {
     for (let unsure = false; ; unsure = true) {
@@ -82,6 +90,7 @@ export class NatsKvBucket implements KvBucket {
         return { kind: "created" };
       } catch (error) {
         if (!(error instanceof NatsError)) throw error;
+        if (apiCode(error) === apiCodes.insufficientResources) this.#refusedMs = performance.now();
         if (apiCode(error) === apiCodes.wrongLastSequence) {
           const found = unsure ? await this.#stored(key, value) : "other";
           if (found !== "unknown") return found === "other" ? { kind: "taken" } : found;

@@ -9,6 +9,8 @@ const requestTimeoutMs = 5_000;
 const managedPrefix = "baton-store-";
 /** The number of copies in a cluster of control hosts, and the number of hosts from which there is one. */
 export const clusterCopies = 3;
+/** Other programs may use the same servers. */
+export const ownStream: RegExp = /^(?:BATON_|KV_baton(?:_|$))/;
 
 /** The name of a cluster that baton's control hosts form. */
 export function managedClusterName(generation: number): string {
@@ -25,16 +27,17 @@ export async function replicasAt(connection: NatsConnection, configured: number)
 
 /**
  * Never lowers the number, because coordinators' configurations differ while an operator changes them. Leaves a server that
- * stands alone as it is. Throws BusError.
+ * stands alone as it is. Returns whether it has raised the number. Throws BusError.
  */
-export async function raiseReplicas(connection: NatsConnection, stream: string, replicas: number): Promise<void> {
-  if (replicas === 1 || connection.info?.cluster === undefined) return;
-  const raise = async (): Promise<void> => {
+export async function raiseReplicas(connection: NatsConnection, stream: string, replicas: number): Promise<boolean> {
+  if (replicas === 1 || connection.info?.cluster === undefined) return false;
+  const raise = async (): Promise<boolean> => {
     const { streams } = await connection.jetstreamManager({ timeout: requestTimeoutMs, checkAPI: false });
-    if ((await streams.info(stream)).config.num_replicas < replicas)
-      await streams.update(stream, { num_replicas: replicas });
+    if ((await streams.info(stream)).config.num_replicas >= replicas) return false;
+    await streams.update(stream, { num_replicas: replicas });
+    return true;
   };
-  await translated(`give the stream ${stream} ${replicas} copies`, raise());
+  return await translated(`give the stream ${stream} ${replicas} copies`, raise());
 }
 
 /** The streams that have fewer current copies than they should. Throws BusError. */
@@ -59,10 +62,15 @@ const healthSchema = z.object({ data: z.object({ error: z.string().optional() })
  * can't take over. `connection`: of the system account. Throws BusError.
  */
 export async function isCatchingUp(connection: NatsConnection): Promise<boolean> {
+  return /\bstream\b.* not current/.test(await healthErrorAt(connection));
+}
+
+/** Empty if the server is healthy. `connection`: of the system account. Throws BusError. */
+export async function healthErrorAt(connection: NatsConnection): Promise<string> {
   const subject = `$SYS.REQ.SERVER.${connection.info?.server_id}.HEALTHZ`;
   const answer = connection.request(subject, "{}", { timeout: requestTimeoutMs });
   const { data } = healthSchema.parse((await translated("ask a NATS server for its health", answer)).json());
-  return /\bstream\b.* not current/.test(data?.error ?? "");
+  return data?.error ?? "";
 }
 
 const serverNotMember = 10044;

@@ -17,12 +17,15 @@ export interface MemberMetadata {
   readonly release?: string;
   /** Most of the load comes from other programs than the tracker. It is sent only with `release`. */
   readonly isApplicationLoad?: boolean;
+  /** What an operator should mend on the member's host. It is sent only with `release`, and shortened to fit. */
+  readonly trouble?: string | undefined;
 }
 
 const version = 1;
 const pairsMax = 16;
 /** Maximum length of a key or value. An endpoint may be a path. */
 const textMax = 128;
+const troubleLengthMin = 32;
 
 export type EncodedMetadata =
   | { readonly ok: true; readonly bytes: Uint8Array }
@@ -35,6 +38,7 @@ export function encodeMetadata({
   hosting = "ready",
   release,
   isApplicationLoad,
+  trouble,
 }: MemberMetadata): EncodedMetadata {
   const pairs = [...Object.entries(services), ...Object.entries(labels)];
   const long = pairs.find((pair) => pair.some((part) => part.length > textMax));
@@ -42,6 +46,11 @@ export function encodeMetadata({
   const parts = [version, roles.map((role) => memberRoles.indexOf(role)), services, labels];
   const encode = (all: readonly unknown[]): Uint8Array => new TextEncoder().encode(JSON.stringify(all));
   const withHosting = [...parts, hostingReadiness.indexOf(hosting)];
+  if (release !== undefined && trouble !== undefined)
+    for (let length = textMax; length >= troubleLengthMin; length /= 2) {
+      const bytes = encode([...withHosting, release, isApplicationLoad ? 1 : 0, shortened(trouble, length)]);
+      if (bytes.length <= metadataBytesMax) return { ok: true, bytes };
+    }
   const whole =
     release === undefined ? undefined : encode([...withHosting, release, ...(isApplicationLoad ? [1] : [])]);
   if (whole !== undefined && whole.length <= metadataBytesMax) return { ok: true, bytes: whole };
@@ -49,6 +58,11 @@ export function encodeMetadata({
   if (bytes.length <= metadataBytesMax) return { ok: true, bytes };
   const message = `the metadata has ${bytes.length} bytes; the maximum is ${metadataBytesMax}: shorten labels or addresses`;
   return { ok: false, message };
+}
+
+/** Keeps the end, which has the cause. */
+function shortened(text: string, length: number): string {
+  return text.length <= length ? text : `…${text.slice(1 - length)}`;
 }
 
 /** Never fails. A member whose metadata is invalid or has an unknown version has no roles. */
@@ -64,6 +78,7 @@ export function decodeMetadata(bytes: Uint8Array): MemberMetadata {
     labels: texts(value[3]),
     ...hostingOf(value[4]),
     ...release,
+    ...texts({ trouble: value[7] }),
     ...(value[6] === 1 && { isApplicationLoad: true }),
   };
 }

@@ -51,6 +51,8 @@ export interface ClusterMember {
   readonly characteristics?: Characteristics;
   /** Of baton. Undefined before 0.3.0. */
   readonly version?: string;
+  /** What an operator should mend on its host. Agents report that to the leader instead. */
+  readonly trouble?: string;
   /** Address of the member's gossip port. */
   readonly gossip: string;
   /** Only the member itself increases it: at each start, refutation and change of its metadata. */
@@ -111,6 +113,8 @@ export class ClusterMembership implements Membership, AsyncDisposable {
   #applicationLoad = 0;
   #isApplicationLoad = false;
   #offer: Offer | undefined;
+  #readTrouble: (() => string | undefined) | undefined;
+  #trouble: string | undefined;
 
   private constructor(gossip: Gossip, options: MembershipOptions) {
     this.#gossip = gossip;
@@ -131,7 +135,19 @@ export class ClusterMembership implements Membership, AsyncDisposable {
   offer(offer: Offer): void {
     this.#offer = offer;
     if (this.#tasks.length === 0) return;
-    this.#gossip.setMetadata(metadataOf({ ...this.#options, ...offer }, this.#isApplicationLoad));
+    this.#gossip.setMetadata(metadataOf({ ...this.#options, ...offer }, this.#isApplicationLoad, this.#trouble));
+  }
+
+  /** The member calls `read` every second. Gossip needs neither NATS nor a leader, which the trouble may have stopped. */
+  publishTrouble(read: () => string | undefined): void {
+    this.#readTrouble = read;
+  }
+
+  #updateTrouble(): void {
+    const trouble = this.#readTrouble?.();
+    if (trouble === this.#trouble) return;
+    this.#trouble = trouble;
+    this.offer(this.#offer ?? this.#options);
   }
 
   /** Opens the gossip ports. Rejects with a ServiceError. */
@@ -236,6 +252,7 @@ export class ClusterMembership implements Membership, AsyncDisposable {
         atMs = nowMs;
         this.#load = load;
         this.#gossip.setLoad(load);
+        this.#updateTrouble();
       }
     } catch (error) {
       if (!isAbort(error, signal)) throw error;
@@ -277,10 +294,11 @@ function learntSeeds({ seeds, listen }: GossipSection, identity: Identity | unde
 function metadataOf(
   { roles, services, hosting = "ready", section }: MembershipOptions,
   isApplicationLoad = false,
+  trouble?: string,
 ): Uint8Array {
   const { cpus, memoryMiB } = characteristics();
   const labels = { ...section.labels, cpus: String(cpus), memoryMiB: String(memoryMiB) };
-  const encoded = encodeMetadata({ roles, services, labels, hosting, release: version, isApplicationLoad });
+  const encoded = encodeMetadata({ roles, services, labels, hosting, release: version, isApplicationLoad, trouble });
   if (!encoded.ok) throw new ServiceError(`gossip.labels: ${encoded.message}`);
   return encoded.bytes;
 }
@@ -302,6 +320,7 @@ function memberOf({ profile, state, incarnation, load }: Member): ClusterMember 
     hosting = "ready",
     release,
     isApplicationLoad,
+    trouble,
   } = decodeMetadata(profile.metadata);
   const { cpus, memoryMiB, ...labels } = published;
   const measured = { cpus: Number(cpus), memoryMiB: Number(memoryMiB) };
@@ -317,6 +336,7 @@ function memberOf({ profile, state, incarnation, load }: Member): ClusterMember 
     hosting,
     ...(isMeasured && { characteristics: measured }),
     ...(release !== undefined && { version: release }),
+    ...(trouble !== undefined && { trouble }),
     gossip: profile.address,
     incarnation,
   };

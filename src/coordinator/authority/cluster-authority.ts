@@ -76,6 +76,8 @@ export interface ClusterAuthorityOptions {
   readonly log: Logger;
 }
 
+/** NATS must learn of changed members soon after a full disk has room again. */
+const applyRetryMs = 5_000;
 const natsCheckTimeoutMs = 500;
 /** A server needs a moment to load changed users. */
 const reloadWaitsMs = [200, 400, 800];
@@ -95,6 +97,7 @@ export class ClusterAuthority implements AuthorityApi {
   readonly receipts: AccessReceipts;
   /** The changes of the records that `onRecords` has seen. */
   #keptChanges = 0;
+  #retry: Disposable | undefined;
 
   constructor(options: ClusterAuthorityOptions) {
     this.#options = options;
@@ -148,6 +151,7 @@ export class ClusterAuthority implements AuthorityApi {
     // nats-server does not start with a list of users that it can't read, as version 0.2.0 wrote for some names.
     if (this.users.length > 0) await this.#apply();
     await Promise.all([this.#store.run(signal), this.rotation.run(signal)]);
+    this.#retry?.[Symbol.dispose]();
   }
 
   async #apply(): Promise<void> {
@@ -162,6 +166,8 @@ export class ClusterAuthority implements AuthorityApi {
       this.#keptChanges = changes;
     } catch (error) {
       log.error({ error }, "could not apply a change of the cluster's members on this host");
+      this.#retry?.[Symbol.dispose]();
+      this.#retry = this.#options.clock.after(applyRetryMs, () => void this.#apply());
     }
   }
 

@@ -1,6 +1,7 @@
 /** Makes this control host follow the plan: configures its NATS server, moves the store, and ends removals. */
 
 import { removeServer } from "../../cluster/bus/stream-copies.ts";
+import { writeFaultOfPeer } from "../../cluster/bus/write-fault.ts";
 import { accept, type Result } from "../../core/api/result.ts";
 import { isAbort } from "../../runtime/retry.ts";
 import { type Admission, admissionOf, closedAdmission } from "./admission.ts";
@@ -15,9 +16,11 @@ import {
   releasedHost,
   serverOf,
   stayingHosts,
+  storeHosts,
 } from "./plan.ts";
 import { afterCancelledMove, afterFailedRestore, founded, withoutHost } from "./plan-changes.ts";
 import { atServer } from "./server-access.ts";
+import type { RestartableServer } from "./server-recovery.ts";
 import { type Situation, StoreMove, type StoreMoveOptions } from "./store-move.ts";
 
 /** What another control host knows. */
@@ -82,6 +85,20 @@ export class ControlKeeper {
     if (keys === undefined || this.#situation() !== undefined) return false;
     const isOwn = ({ routeCertificate }: ControlHost): boolean => routeCertificate === keys.route.certificate;
     return keys.isRemoved || plans.all.some(({ hosts }) => hosts.some(isOwn));
+  }
+
+  get server(): RestartableServer {
+    return this.#options.server;
+  }
+
+  /** Why this host's server stores nothing. `ofSingle` asks the server that has the only copy of the store. */
+  async writeFault(ofSingle: () => Promise<string | undefined>): Promise<string | undefined> {
+    const situation = this.#situation();
+    if (situation === undefined) return this.hasLeft ? undefined : await ofSingle();
+    const { plan, host, keys } = situation;
+    if (plan.move !== undefined || this.#move.isRestoring(plan) || !storeHosts(plan).includes(host)) return undefined;
+    if (!isClustered(plan)) return await ofSingle();
+    return await atServer({ host, key: keys.system, identity: this.#options.identity }, writeFaultOfPeer);
   }
 
   /** Stores the first plan in which this host takes part, if its server has the whole store. */

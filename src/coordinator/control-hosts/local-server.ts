@@ -12,6 +12,8 @@ import { readPid } from "../../runtime/pid-file.ts";
 import type { HostKeys } from "./host-keys.ts";
 import { clusterNameOf, configured, hasSection, routeFiles, storeDirectoryIn, withoutPeers } from "./nats-conf.ts";
 import type { ControlHost, ServerSetting } from "./plan.ts";
+import type { RestartableServer, StoreDisk } from "./server-recovery.ts";
+import { probeStoreDisk } from "./store-disk.ts";
 
 export interface LocalServerOptions {
   /** nats.conf. */
@@ -19,6 +21,8 @@ export interface LocalServerOptions {
   /** The part of it that names the members. */
   readonly usersFile: string;
   readonly pidFile: string;
+  /** The coordinator may write below it. */
+  readonly stateDirectory: string;
   /** Whether systemd runs the services, and so starts nats-server again. */
   readonly isSupervised: boolean;
   readonly clock: Clock;
@@ -37,6 +41,9 @@ const supervisorWaitMs = 2_000;
 const startMs = 30_000;
 /** A server that ends within this time after a change of its files has crashed at the reload. */
 const reloadMs = 5_000;
+/** After a failed write, nats-server 2.9 does not end at SIGTERM. */
+const stopMs = 10_000;
+const pollMs = 100;
 
 /** Returns false if the files were as they should be. */
 export function writeServerFiles(file: string, { host, keys, setting }: ServerTask): boolean {
@@ -57,7 +64,7 @@ export function writeServerFiles(file: string, { host, keys, setting }: ServerTa
   return changed.length > 0;
 }
 
-export class LocalServer {
+export class LocalServer implements RestartableServer {
   readonly #options: LocalServerOptions;
   /** An earlier process may have written the files and ended before the signal. */
   #needsReload = true;
@@ -82,13 +89,41 @@ export class LocalServer {
 
   /** Whether the running server has read this configuration, and not another one. */
   usesFile(): boolean {
+    return this.pid !== undefined;
+  }
+
+  get pid(): number | undefined {
     try {
       const pid = readPid(this.#options.pidFile);
       const words = readFileSync(`/proc/${pid}/cmdline`, "utf8").split(/[\0=]/);
-      return words.some((word) => word.endsWith(".conf") && resolve(dirname(this.file), word) === this.file);
+      const isOwn = words.some((word) => word.endsWith(".conf") && resolve(dirname(this.file), word) === this.file);
+      return isOwn ? pid : undefined;
     } catch {
-      return false;
+      return undefined;
     }
+  }
+
+  probeDisk(): Promise<StoreDisk | undefined> {
+    return probeStoreDisk(this.file, this.#options.stateDirectory);
+  }
+
+  /** Resolves when a new server runs. */
+  async restart(signal: AbortSignal): Promise<void> {
+    const { clock } = this.#options;
+    const { pid } = this;
+    if (pid === undefined) return;
+    process.kill(pid, "SIGTERM");
+    const killAtMs = clock.monotonicMs() + stopMs;
+    while (this.pid === pid && clock.monotonicMs() < killAtMs) await clock.sleep(pollMs, signal);
+    if (this.pid === pid) process.kill(pid, "SIGKILL");
+    this.#startDueMs = undefined;
+    const giveUpAtMs = clock.monotonicMs() + 2 * startMs;
+    while ((this.pid ?? pid) === pid) {
+      if (clock.monotonicMs() > giveUpAtMs) throw new Error("nats-server has not started again");
+      this.#startUnlessSupervised();
+      await clock.sleep(pollMs, signal);
+    }
+    this.#startDueMs = undefined;
   }
 
   /**

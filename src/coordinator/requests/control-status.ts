@@ -106,10 +106,17 @@ function serviceOf(
   sources: StatusSources,
   signal: AbortSignal,
 ): Promise<ServiceStatus> | undefined {
-  const { name, roles, version = "" } = member;
+  const { name, roles, version = "", trouble } = member;
   const role = serviceRoleOf(roles);
   if (role === undefined) return undefined;
-  return stateOf(member, sources, signal).then((state) => ({ name, role, address: addressOf(member), state, version }));
+  return stateOf(member, sources, signal).then((state) => ({
+    name,
+    role,
+    address: addressOf(member),
+    state,
+    version,
+    trouble,
+  }));
 }
 
 /** The gossip can't say whether a coordinator could lead. */

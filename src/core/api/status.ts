@@ -9,6 +9,7 @@ export interface ServiceStatus {
   readonly address: string;
   readonly state: (typeof serviceStates)[number];
   readonly version: string;
+  readonly trouble?: string | undefined;
 }
 
 export interface ShardCopies {

@@ -2,6 +2,7 @@
 import type { ShardCopies } from "../api/status.ts";
 import type { Facts, NodeFacts } from "./facts.ts";
 import { isRunning, type Layout, validCertificates } from "./layout.ts";
+import { serviceTroubles } from "./service-troubles.ts";
 import { count, listed, subject } from "./words.ts";
 
 /** `failure`: remaps or packets have stopped. `warning`: they work, and something needs mending. `note`: nothing is wrong. */
@@ -43,6 +44,7 @@ const checks: readonly Check[] = [
   ["no-gateway-connected", "failure", noGatewayConnected],
   ["shards-without-copy", "failure", shardsWithoutCopy],
   ["remaps-stalled", "failure", remapsStalled],
+  ["service-troubles", "warning", (_facts, layout) => serviceTroubles(layout)],
   ["control-hosts-change", "warning", controlHostsChange],
   ["store-empty", "warning", storeEmpty],
   ["services-down", "warning", servicesDown],
@@ -74,9 +76,14 @@ export function findingsOf(facts: Facts, layout: Layout): readonly Finding[] {
   return severities.flatMap((severity) => found.filter((one) => one.severity === severity));
 }
 
-function noLeader({ nodes, control }: Facts): Observation | undefined {
+function noLeader({ nodes, control }: Facts, layout: Layout): Observation | undefined {
   if (nodes !== undefined) return undefined;
   const effect = "No remap can begin or go on. The nodes keep forwarding packets.";
+  if (layout.coordinators.length === 1 && layout.coordinators[0]?.trouble !== undefined)
+    return {
+      text: `No coordinator leads. ${effect}`,
+      next: `mend the trouble of ${layout.coordinators[0].host} first`,
+    };
   if (control.storeTrouble !== "" && control.controlChange !== undefined)
     return {
       text: `The store is closed or down while the control hosts change. ${effect}`,

@@ -1,5 +1,13 @@
 /** The troubles from which a cluster must recover. Each runs at every role. */
-import { fullDisk } from "./kinds/full-disk.ts";
+
+import { bootWithFullDisk, fullDisk, unseenFullDisk } from "./kinds/full-disk.ts";
+import { bootWithReadOnlyDisk, readOnlyDisk } from "./kinds/read-only-disk.ts";
 import type { Trouble } from "./trouble.ts";
 
-export const troubles: readonly Trouble[] = [fullDisk];
+export const troubles: readonly Trouble[] = [
+  fullDisk,
+  bootWithFullDisk,
+  unseenFullDisk,
+  readOnlyDisk,
+  bootWithReadOnlyDisk,
+];

@@ -65,6 +65,8 @@ export interface ServiceStatus {
   state: string;
   /** Empty before 0.3.0. */
   version: string;
+  /** What an operator should mend on its host, such as a full disk. Absent: nothing, or a version before 0.5.0. */
+  trouble?: string | undefined;
 }
 
 /** Shards whose copies are at the same trackers. */
@@ -393,7 +395,7 @@ export const Adoption: MessageFns<Adoption> = {
 };
 
 function createBaseServiceStatus(): ServiceStatus {
-  return { name: "", role: "", address: "", state: "", version: "" };
+  return { name: "", role: "", address: "", state: "", version: "", trouble: undefined };
 }
 
 export const ServiceStatus: MessageFns<ServiceStatus> = {
@@ -412,6 +414,9 @@ export const ServiceStatus: MessageFns<ServiceStatus> = {
     }
     if (message.version !== "") {
       writer.uint32(42).string(message.version);
+    }
+    if (message.trouble !== undefined) {
+      writer.uint32(50).string(message.trouble);
     }
     return writer;
   },
@@ -469,6 +474,14 @@ export const ServiceStatus: MessageFns<ServiceStatus> = {
             message.version = reader.string();
             continue;
           }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.trouble = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -491,6 +504,7 @@ export const ServiceStatus: MessageFns<ServiceStatus> = {
     message.address = object.address ?? "";
     message.state = object.state ?? "";
     message.version = object.version ?? "";
+    message.trouble = object.trouble ?? undefined;
     return message;
   },
 };

@@ -1,0 +1,52 @@
+/**
+ * Asks a NATS server whether a failed write has stopped it. After one such write, version 2.15 stores nothing more in that
+ * stream, and older versions hang or turn JetStream off. The publisher gets no answer, and only a restart helps.
+ */
+import { ErrorCode, type JetStreamManager, type NatsConnection, NatsError } from "nats";
+import { diskFaultIn } from "../../runtime/disk-fault.ts";
+import { healthErrorAt, ownStream } from "./stream-copies.ts";
+
+/** A busy server must not count as one that hangs. */
+const requestTimeoutMs = 15_000;
+const unusedSequence = Number.MAX_SAFE_INTEGER;
+const silent = "JetStream does not answer";
+
+/**
+ * For a server that stands alone, and a client that may change streams. Undefined in a cluster, where the request would be
+ * stored itself. Rejects if the server can't be asked.
+ */
+export async function writeFaultOfSingle(connection: NatsConnection): Promise<string | undefined> {
+  if (connection.info === undefined || connection.info.cluster !== undefined) return undefined;
+  try {
+    const manager = await connection.jetstreamManager({ timeout: requestTimeoutMs, checkAPI: false });
+    for await (const name of manager.streams.names()) {
+      const fault = ownStream.test(name) ? await faultOfStream(manager, name) : undefined;
+      if (fault !== undefined) return fault;
+    }
+    return undefined;
+  } catch (error) {
+    const isUnanswered =
+      error instanceof NatsError && (error.code === ErrorCode.Timeout || error.code === ErrorCode.NoResponders);
+    if (!isUnanswered) throw error;
+    // Rejects if the whole server is silent.
+    await connection.rtt();
+    return silent;
+  }
+}
+
+/** Deleting a message that does not exist changes nothing, and the answer has the stream's write error. */
+async function faultOfStream({ streams }: JetStreamManager, name: string): Promise<string | undefined> {
+  try {
+    await streams.deleteMessage(name, unusedSequence, false);
+    return undefined;
+  } catch (error) {
+    if (!(error instanceof NatsError) || !error.isJetStreamError()) throw error;
+    return diskFaultIn(error.message);
+  }
+}
+
+/** For a server in a cluster. `connection`: of the system account. Throws BusError. */
+export async function writeFaultOfPeer(connection: NatsConnection): Promise<string | undefined> {
+  const error = await healthErrorAt(connection);
+  return diskFaultIn(error) ?? /write error|JetStream not enabled/i.exec(error)?.[0];
+}

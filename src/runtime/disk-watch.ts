@@ -1,0 +1,76 @@
+/** Finds a full or read-only disk by writing to it, also while a service has nothing to store. */
+import { randomUUID } from "node:crypto";
+import { constants, type FileHandle, open, unlink } from "node:fs/promises";
+import { join } from "node:path";
+import { systemClock } from "./clock.ts";
+import { diskFaultOf } from "./disk-fault.ts";
+import type { Logger } from "./log.ts";
+
+/** A full disk often has a few blocks left. The file ends before the kernel writes these bytes to the device. */
+const probeBytes = 65_536;
+const probeIntervalMs = 5_000;
+/** O_TMPFILE of open(2). */
+const unnamedFlags = 0o20000000 | constants.O_DIRECTORY | constants.O_WRONLY;
+const fileMode = 0o600;
+
+/** Names the first directory whose disk refuses a write. Skips those that are missing, or closed to this user. */
+export async function probeDisks(directories: readonly string[]): Promise<string | undefined> {
+  for (const directory of directories) {
+    try {
+      await using file = await openUnnamed(directory);
+      await file.writeFile(Buffer.alloc(probeBytes));
+    } catch (error) {
+      const fault = diskFaultOf(error);
+      if (fault !== undefined) return `can't write to ${directory}: ${fault}`;
+    }
+  }
+  return undefined;
+}
+
+async function openUnnamed(directory: string): Promise<FileHandle> {
+  try {
+    return await open(directory, unnamedFlags, fileMode);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== "ENOTSUP") throw error;
+    const path = join(directory, `.probe-${randomUUID()}`);
+    await using onFailure = new AsyncDisposableStack();
+    const file = onFailure.use(await open(path, "wx", fileMode));
+    await unlink(path);
+    onFailure.move();
+    return file;
+  }
+}
+
+export class DiskWatch implements Disposable {
+  readonly #directories: readonly string[];
+  readonly #log: Logger;
+  readonly #timer: Disposable;
+  #isProbing = false;
+  #trouble: string | undefined;
+
+  constructor(directories: readonly string[], log: Logger) {
+    this.#directories = directories;
+    this.#log = log;
+    this.#timer = systemClock.every(probeIntervalMs, () => void this.#probe());
+    void this.#probe();
+  }
+
+  get trouble(): string | undefined {
+    return this.#trouble;
+  }
+
+  [Symbol.dispose](): void {
+    this.#timer[Symbol.dispose]();
+  }
+
+  async #probe(): Promise<void> {
+    if (this.#isProbing) return;
+    this.#isProbing = true;
+    const trouble = await probeDisks(this.#directories);
+    this.#isProbing = false;
+    if (trouble === this.#trouble) return;
+    this.#trouble = trouble;
+    if (trouble === undefined) this.#log.info("the disk accepts writes again");
+    else this.#log.error(trouble);
+  }
+}
