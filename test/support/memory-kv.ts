@@ -40,6 +40,8 @@ export class MemoryKv {
   /** Counts the stops of the server. A connection works only in the run in which it was made. */
   run = 0;
   isUp = true;
+  /** Asked before each write of a client. A refused write gets no answer. */
+  acceptsWrite = (): boolean => true;
   /** Called at every write, and by {@link wake}. */
   readonly watchers = new Set<() => void>();
 
@@ -138,7 +140,7 @@ export class MemoryKvBucket implements KvBucket {
   async create(key: string, value: Uint8Array, signal: AbortSignal): Promise<Created> {
     for (let unsure = false; ; unsure = true) {
       signal.throwIfAborted();
-      const created = await this.#request((server): Created => {
+      const created = await this.#write((server): Created => {
         const found = server.entries.get(key);
         if (found === undefined) server.write(key, value);
         const isOwn = unsure && found?.value !== undefined && Buffer.compare(found.value, value) === 0;
@@ -154,7 +156,7 @@ export class MemoryKvBucket implements KvBucket {
   }
 
   renew(key: string, value: Uint8Array): Promise<boolean> {
-    return this.#request((server) => server.write(key, value)).then(
+    return this.#write((server) => server.write(key, value)).then(
       () => true,
       () => false,
     );
@@ -163,14 +165,14 @@ export class MemoryKvBucket implements KvBucket {
   async remove(keys: readonly string[], signal: AbortSignal): Promise<void> {
     for (const key of keys) {
       signal.throwIfAborted();
-      await this.#request((server) => server.write(key));
+      await this.#write((server) => server.write(key));
     }
   }
 
   async removeMarkers(keptMs = markersKeptMs): Promise<boolean> {
     const due = [...this.#markers].filter(([, atMs]) => atMs <= this.#clock.monotonicMs() - keptMs);
     for (const [key] of due) {
-      await this.#request(({ entries }) => entries.delete(key));
+      await this.#write(({ entries }) => entries.delete(key));
       this.#markers.delete(key);
     }
     return false;
@@ -238,14 +240,18 @@ export class MemoryKvBucket implements KvBucket {
     });
   }
 
+  #write<T>(work: (server: MemoryKv) => T): Promise<T> {
+    return this.#request(work, () => this.#server.acceptsWrite());
+  }
+
   /** Rejects if the request or its answer is lost. */
-  #request<T>(work: (server: MemoryKv) => T): Promise<T> {
+  #request<T>(work: (server: MemoryKv) => T, isAccepted = (): boolean => true): Promise<T> {
     const { promise, resolve, reject } = Promise.withResolvers<T>();
     const send = (): void => {
       waiting?.[Symbol.dispose]();
       const run = this.#run;
       this.#path.request(() => {
-        if (!this.#isReachable || run !== this.#server.run) return;
+        if (!this.#isReachable || run !== this.#server.run || !isAccepted()) return;
         const answer = work(this.#server);
         this.#path.answer(() => {
           if (!this.#isReachable || run !== this.#run) return;

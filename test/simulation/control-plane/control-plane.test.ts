@@ -19,7 +19,7 @@ function simulate(...args: readonly string[]): string {
 
 describe("the simulated control plane", () => {
   it(
-    `keeps its invariants and comes to rest with seeds 1 to ${seeds}, which use every fault, request and edge`,
+    `keeps its invariants and becomes healthy with seeds 1 to ${seeds}, which use every fault, request and edge`,
     async () => {
       const results: RunResult[] = [];
       for (let seed = 1; seed <= seeds; seed++) results.push(await runSeed(seed));

@@ -36,6 +36,10 @@ export const faults = {
   "late-trackers": { about: "the trackers do not answer", cause: delayTrackers },
   "stalled-watch": { about: "a coordinator's watch of the store brings nothing more", cause: stallWatch },
   "power-cut": { about: "the store restarts without its last writes", cause: loseLastWrites },
+  "failing-writes": {
+    about: "the store's disk is full, and its server stores nothing until it restarts",
+    cause: fillDisk,
+  },
   "emptied-store": { about: "the store of a secure cluster restarts without any key", cause: emptyStore },
   "clock-drift": { about: "a clock runs up to a tenth too fast or too slowly", cause: drift },
   "clock-jump": { about: "a coordinator's wall clock jumps by seconds, minutes or a day", cause: jump },
@@ -174,6 +178,11 @@ function loseLastWrites(world: World, forMs: number): string | undefined {
   const lost = 1 + random.below(random.pick([3, 10, 40]));
   const revision = Math.min(store.revision, Math.max(setUpRevision, store.revision - lost));
   return restartStore(world, revision, forMs);
+}
+
+function fillDisk({ storeServer }: World, forMs: number): string {
+  storeServer.fillDisk(forMs);
+  return storeHost;
 }
 
 function emptyStore(world: World, forMs: number): string | undefined {

@@ -6,6 +6,7 @@ import type { IpAddress } from "../../../src/core/flow/address.ts";
 import type { RemapRecord } from "../../../src/core/remap/record.ts";
 import { nextTurn, systemClock } from "../../../src/runtime/clock.ts";
 import { Random } from "../random.ts";
+import { illnessOf } from "./health.ts";
 import { invariants } from "./invariants.ts";
 import { drivenEdge, type Layout, layoutOf } from "./layout.ts";
 import { endGivenUp } from "./packets.ts";
@@ -61,7 +62,7 @@ export const controlPlane: Scenario = {
   begin: (world, _fail, seed) => new Schedule(world, seed % hastyEvery === 0),
 };
 
-/** Time after the last fault within which the cluster must come to rest. */
+/** Time after the last fault within which the cluster must come to rest, and be healthy. */
 const restWithinMs = 90_000;
 const troublesMaxMs = 300_000;
 const lookMs = 250;
@@ -155,12 +156,14 @@ async function ask({ clock, leaders }: World, call: (leader: Coordinator) => Pro
 async function awaitRest(world: World, hasFailed: () => boolean): Promise<string | undefined> {
   world.provider.nextConducts.length = 0;
   world.transcript.write("the faults have ended", true);
-  for (let waitedMs = 0; waitedMs < restWithinMs; waitedMs += lookMs) {
-    if (hasFailed() || unrestOf(world) === undefined) return undefined;
+  const endMs = world.clock.monotonicMs() + restWithinMs;
+  for (;;) {
+    if (hasFailed()) return undefined;
+    const missing = unrestOf(world) ?? (await illnessOf(world)) ?? unrestOf(world);
+    if (missing === undefined || world.clock.monotonicMs() >= endMs) return missing;
     if (onlyDrains(world)) endDrains(world);
     await world.clock.advance(lookMs);
   }
-  return unrestOf(world);
 }
 
 function onlyDrains({ leaders }: World): boolean {

@@ -12,6 +12,7 @@ import { Ledger } from "./ledger.ts";
 import { Network } from "./network.ts";
 import { SimulatedNode } from "./node.ts";
 import { Provider } from "./provider.ts";
+import { StoreServer } from "./store-server.ts";
 import type { Surroundings, WorldEvent } from "./surroundings.ts";
 import { Transcript } from "./transcript.ts";
 
@@ -22,6 +23,8 @@ export class World implements Surroundings, Disposable {
   /** The true time. Each process has a clock of its own. */
   readonly clock = SimulatedClock.withoutEventLoop();
   readonly store = new MemoryKv(this.clock);
+  /** On the host of the first coordinator. */
+  readonly storeServer = new StoreServer(this.store, () => this.#closeConnections());
   readonly ledger = new Ledger();
   readonly transcript = new Transcript(this.clock);
   readonly provider = new Provider(this);
@@ -90,6 +93,12 @@ export class World implements Surroundings, Disposable {
     });
     this.coordinators.set(name, started);
     this.processes.push(started);
+    if (name === this.layout.coordinators[0]) this.storeServer.watchFrom(clock);
+  }
+
+  #closeConnections(): void {
+    for (const { clock, bucket, leaseBucket } of this.coordinators.values())
+      for (const each of [bucket, leaseBucket]) clock.after(1, () => each.noteStop());
   }
 
   /** Node.js keeps a combined signal with listeners until it aborts, and with it the whole run. */

@@ -37,6 +37,13 @@ const knownFaults: readonly KnownFault[] = [
     shows: /^liveness: .* 0 coordinators lead/,
   },
   {
+    fault: "a store that nobody restarts after a failed write",
+    file: "src/coordinator/control-hosts/server-recovery.ts",
+    from: "await server?.restart(signal);",
+    to: "",
+    shows: /^liveness: .* (0 coordinators lead|restarts nats-server)/,
+  },
+  {
     fault: "an old lease in an emptied store",
     file: "src/coordinator/election/lease-writer.ts",
     from: "if (this.#stored === own || (await isIn(bucket, own)))",
