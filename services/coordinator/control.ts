@@ -22,6 +22,7 @@ import { accept, type Result } from "../../src/core/api/result.ts";
 import { abortable } from "../../src/runtime/abortable.ts";
 import { systemClock as clock } from "../../src/runtime/clock.ts";
 import { parseEndpoint } from "../../src/runtime/endpoint.ts";
+import { isUnderSystemd } from "../../src/runtime/lifetime.ts";
 import type { Logger } from "../../src/runtime/log.ts";
 
 export interface ControlParts {
@@ -65,7 +66,7 @@ function keeperOf(parts: ControlParts, authority: ClusterAuthority, identity: Id
   const { config, bus, hasLeader, audit, log } = parts;
   if (config.authority?.natsUsersFile === undefined) return undefined;
   const { file, natsUsersFile, natsPidFile: pidFile } = config.authority;
-  const isSupervised = process.env["SYSTEMD_EXEC_PID"] === String(process.pid);
+  const isSupervised = isUnderSystemd();
   return new ControlKeeper({
     plans: authority.plans,
     keysFile: keysFileBeside(file),

@@ -36,7 +36,7 @@ export function watchDisks({ config, bus, store, log }: DiskParts, keeper: Contr
   const end = new AbortController();
   const running = recovery.run(end.signal);
   return {
-    trouble: () => recovery.trouble ?? own.trouble,
+    trouble: () => own.trouble ?? recovery.trouble,
     async [Symbol.asyncDispose]() {
       own[Symbol.dispose]();
       end.abort();

@@ -5,6 +5,7 @@
 import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, unlinkSync, writeFileSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
+import { diskFaultOf } from "./disk-fault.ts";
 import { readDurableFile, writeDurableFile } from "./durable-file.ts";
 
 /** The RuntimeDirectory of baton-agent.service. */
@@ -12,12 +13,7 @@ const spareDirectory = "/run/baton-agent";
 /** Hides a file that a read-only disk keeps. */
 const removed = "";
 
-const isDiskFault = (error: unknown): boolean =>
-  error instanceof Error &&
-  "code" in error &&
-  ["ENOSPC", "EDQUOT", "EROFS", "EIO", "EPERM"].includes(String(error.code));
-
-function spareOf(path: string): string {
+export function spareOf(path: string): string {
   const directory = createHash("sha256")
     .update(dirname(resolve(path)))
     .digest("hex")
@@ -75,7 +71,7 @@ function tryDisk(change: () => void): boolean {
     change();
     return true;
   } catch (error) {
-    if (isDiskFault(error)) return false;
+    if (diskFaultOf(error) !== undefined) return false;
     throw error;
   }
 }

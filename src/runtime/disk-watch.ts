@@ -4,7 +4,9 @@ import { constants, type FileHandle, open, unlink } from "node:fs/promises";
 import { join } from "node:path";
 import { systemClock } from "./clock.ts";
 import { diskFaultOf } from "./disk-fault.ts";
+import { isUnderSystemd } from "./lifetime.ts";
 import type { Logger } from "./log.ts";
+import { isFileSystemReadOnly } from "./mounts.ts";
 
 /** A full disk often has a few blocks left. The file ends before the kernel writes these bytes to the device. */
 const probeBytes = 65_536;
@@ -12,6 +14,7 @@ const probeIntervalMs = 5_000;
 /** O_TMPFILE of open(2). */
 const unnamedFlags = 0o20000000 | constants.O_DIRECTORY | constants.O_WRONLY;
 const fileMode = 0o600;
+const outdatedMount = "baton's services have started on a read-only disk, and need a restart to write to it";
 
 /** Names the first directory whose disk refuses a write. Skips those that are missing, or closed to this user. */
 export async function probeDisks(directories: readonly string[]): Promise<string | undefined> {
@@ -45,6 +48,8 @@ export class DiskWatch implements Disposable {
   readonly #directories: readonly string[];
   readonly #log: Logger;
   readonly #timer: Disposable;
+  /** The directories whose file system was read-only during the present trouble. */
+  readonly #readOnly = new Set<string>();
   #isProbing = false;
   #trouble: string | undefined;
 
@@ -66,11 +71,24 @@ export class DiskWatch implements Disposable {
   async #probe(): Promise<void> {
     if (this.#isProbing) return;
     this.#isProbing = true;
-    const trouble = await probeDisks(this.#directories);
+    const fault = await probeDisks(this.#directories);
+    if (fault === undefined) this.#readOnly.clear();
+    const needsRestart = fault !== undefined && (await this.#hasOutdatedMount());
+    const trouble = needsRestart ? outdatedMount : fault;
     this.#isProbing = false;
     if (trouble === this.#trouble) return;
     this.#trouble = trouble;
     if (trouble === undefined) this.#log.info("the disk accepts writes again");
     else this.#log.error(trouble);
+    if (needsRestart && isUnderSystemd()) process.kill(process.pid, "SIGTERM");
+  }
+
+  /** A systemd unit has its own copy of each mount. A copy that began as read-only stays so after the host's remount. */
+  async #hasOutdatedMount(): Promise<boolean> {
+    for (const directory of this.#directories) {
+      if (await isFileSystemReadOnly(directory)) this.#readOnly.add(directory);
+      else if (this.#readOnly.has(directory) && (await probeDisks([directory])) !== undefined) return true;
+    }
+    return false;
   }
 }

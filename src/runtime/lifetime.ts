@@ -6,6 +6,11 @@ import { ServiceError } from "./service-error.ts";
 /** Time from the first SIGTERM or SIGINT until the process is forced to exit. */
 let graceMs = 10_000;
 
+/** Whether systemd has started this process. baton's units start a service again when it ends. */
+export function isUnderSystemd(): boolean {
+  return process.env["SYSTEMD_EXEC_PID"] === String(process.pid);
+}
+
 /** For a service whose work begins with the signal to stop. */
 export function extendGrace(moreMs: number): void {
   graceMs += moreMs;

@@ -2,11 +2,13 @@
  * A secure cluster on a LAN: the control hosts c1, …, and vm-a and vm-b as each other's standbys. Each host has its own disk
  * and clock. A service that ends starts again, as under systemd.
  */
+import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, vi } from "vitest";
 import { runCommand } from "../../../services/lab/command.ts";
 import { hostOf } from "../../../services/lab/lab.ts";
 import type { Finding } from "../../../src/core/status/findings.ts";
+import { spareOf } from "../../../src/runtime/boot-file.ts";
 import { repositoryRoot } from "../../check/files.ts";
 import { expectCopies } from "../secure/grown-cluster.ts";
 import { type Initialized, TypedCluster, waitMs } from "../secure/typed-cluster.ts";
@@ -67,6 +69,7 @@ export class Site implements AsyncDisposable {
   /** After `cluster.powerOff`. */
   async boot(host: string): Promise<void> {
     await this.cluster.powerOn(host);
+    this.#removeSpareFile(host);
     const isInstance = instances.includes(host);
     if (isInstance) await this.exec(host, "nft", "-f", join(repositoryRoot, "packaging/systemd/agent-gate.nft"));
     for (const service of isInstance ? ["agent"] : ["nats", "coordinator", "tracker"])
@@ -101,6 +104,12 @@ export class Site implements AsyncDisposable {
       await using _disk = disk;
       await this.cluster.powerOff(host);
     }
+    for (const host of instances) this.#removeSpareFile(host);
+  }
+
+  /** An agent with a bad disk writes to /run, which the hosts share with the machine. */
+  #removeSpareFile(host: string): void {
+    rmSync(spareOf(this.cluster.at(host, "state/agent/sysctls.json")), { force: true });
   }
 
   async #install(): Promise<void> {
