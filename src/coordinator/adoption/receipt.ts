@@ -38,15 +38,14 @@ export function sealReceipt(cluster: ClusterState, address: IpAddress, kind: Nod
   const { entry = { kind: "address-removed", address, generation: 0n }, remaps: all } = recordsOf(cluster, address);
   const kept = remapsToKeep(all, generationOf(entry), kind);
   // Earlier versions refuse a record with these fields.
-  const remaps = kept.map(({ warnings: _warnings, returned: _returned, takenOverAtMs: _takenOver, ...record }) =>
+  const remaps = kept.map(({ warnings: _warnings, returned: _returned, takenOverAtMs: _takenOver, drainedMs: _drained, ...record }) =>
     withRetirementAsStage(hasEnded(record) ? withEarlierPolicy(record) : record),
   );
-  const reasons = kept.flatMap(({ id, returned }) => (returned === undefined ? [] : [[id, returned]]));
-  const times = kept.flatMap(({ id, takenOverAtMs }) => (takenOverAtMs === undefined ? [] : [[id, takenOverAtMs]]));
-  const more = {
-    ...(reasons.length > 0 && { returned: Object.fromEntries(reasons) }),
-    ...(times.length > 0 && { takenOverAtMs: Object.fromEntries(times) }),
+  const byId = (field: keyof RemapRecord): object | undefined => {
+    const values = kept.flatMap((record) => (record[field] === undefined ? [] : [[record.id, record[field]]]));
+    return values.length === 0 ? undefined : Object.fromEntries(values);
   };
+  const more = { returned: byId("returned"), takenOverAtMs: byId("takenOverAtMs"), drainedMs: byId("drainedMs") };
   return seal.close(`receipt ${address}`, encode({ entry, remaps, ...more }));
 }
 

@@ -134,7 +134,7 @@ export class LocalServer implements RestartableServer {
     const { file, usersFile, clock } = this.#options;
     const isRunning = this.usesFile();
     const isFresh = (path: string): boolean =>
-      clock.nowMs() - (statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0) < reloadMs;
+      Math.abs(clock.nowMs() - (statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0)) < reloadMs;
     if (this.#wasRunning && !isRunning) this.#hasCrashed ||= isMoving || [file, usersFile].some(isFresh);
     this.#wasRunning = isRunning;
     return this.#hasCrashed;

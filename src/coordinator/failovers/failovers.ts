@@ -97,8 +97,8 @@ export class Failovers {
   #facts(): FailoverFacts {
     const { cluster, reconciler, clock } = this.#parts;
     const silentMs = (name: string): number => {
-      const lastSeenMs = cluster.nodes.get(name)?.lastSeenMs;
-      return lastSeenMs === undefined ? reconciler.ledMs : clock.nowMs() - lastSeenMs;
+      const heardAtMs = cluster.nodes.get(name)?.heardAtMs;
+      return heardAtMs === undefined ? reconciler.ledMs : clock.monotonicMs() - heardAtMs;
     };
     return { world: cluster.world, cordoned: cluster.inventory.cordoned, silentMs };
   }

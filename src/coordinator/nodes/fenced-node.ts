@@ -22,6 +22,7 @@ import type { DueReceipts, Receipts } from "../../core/node/receipts.ts";
 import type { AgentState, GatewayState, WatchOrder } from "../../core/node/state.ts";
 import { emptyStatus, type NodeHello, type NodeKind, type NodeStatus } from "../../core/node/status.ts";
 import type { NodeFacts } from "../../core/remap/world.ts";
+import type { Clock } from "../../runtime/clock.ts";
 import type { Audit } from "../dependencies.ts";
 import type { FenceOrigin, OwnTerm, TermHistory } from "../election/term-history.ts";
 import { digestWithPosition, includesState, isSameContent, type WritePosition } from "../election/write-position.ts";
@@ -90,6 +91,7 @@ export class FencedNode {
   #status: NodeStatus = emptyStatus;
   #unexplained: Extract<FenceOrigin, { kind: "unexplained" }> | undefined;
   #lastSeenMs: number | undefined;
+  #heardAtMs: number | undefined;
   /** How far the node's receipts went when it connected. */
   #watermark: WritePosition | undefined;
   /** What has become of these receipts. */
@@ -107,6 +109,16 @@ export class FencedNode {
 
   get lastSeenMs(): number | undefined {
     return this.#lastSeenMs;
+  }
+
+  /** Like `lastSeenMs`, by the monotonic clock. */
+  get heardAtMs(): number | undefined {
+    return this.#heardAtMs;
+  }
+
+  #noteHeard(clock: Clock): void {
+    this.#lastSeenMs = clock.nowMs();
+    this.#heardAtMs = clock.monotonicMs();
   }
 
   get hello(): NodeHello | undefined {
@@ -165,7 +177,7 @@ export class FencedNode {
   }
 
   /** Replaces an older stream of the same node. Returns the node's fence if it shows that this leader is outdated. */
-  connect(hello: NodeHello, session: NodeSession, nowMs: number): Fence | undefined {
+  connect(hello: NodeHello, session: NodeSession, clock: Clock): Fence | undefined {
     this.#session?.end({
       code: "INVALID_ARGUMENT",
       message: `${this.name} has opened a newer stream, which replaces this one`,
@@ -178,17 +190,17 @@ export class FencedNode {
     this.#receiptRequest = "due";
     this.#status = emptyStatus;
     this.#applied = undefined;
-    this.#lastSeenMs = nowMs;
+    this.#noteHeard(clock);
     const origin = this.#judge();
     this.#resume();
     return origin.kind === "newer" ? hello.held : undefined;
   }
 
   /** False if a newer stream had already replaced this one. */
-  disconnect(session: NodeSession, nowMs: number): boolean {
+  disconnect(session: NodeSession, clock: Clock): boolean {
     if (this.#session !== session) return false;
     this.#session = undefined;
-    this.#lastSeenMs = nowMs;
+    this.#noteHeard(clock);
     return true;
   }
 
@@ -203,12 +215,12 @@ export class FencedNode {
   }
 
   /** Takes a status of the node. Returns the node's fence if it shows that this leader is outdated. */
-  report(session: NodeSession, status: NodeStatus, nowMs: number): Fence | undefined {
+  report(session: NodeSession, status: NodeStatus, clock: Clock): Fence | undefined {
     if (this.#session !== session) return undefined;
     if (this.#greeting !== undefined && !isDeepStrictEqual(status.devices, this.#status.devices))
       this.#hello = { ...this.#greeting, devices: status.devices ?? this.#greeting.devices };
     this.#status = status;
-    this.#lastSeenMs = nowMs;
+    this.#noteHeard(clock);
     const { applied } = status;
     if (applied === undefined) return undefined;
     this.#held = applied;

@@ -53,7 +53,7 @@ export class NodeStreams {
     // Before the node gets a new watermark, which would lack these gateways.
     for (const name of cluster.addLostGateways(hello))
       this.#register({ name, kind: "gateway", privateAddresses: [], version: "unknown" });
-    const newer = node.connect(hello, session, clock.nowMs());
+    const newer = node.connect(hello, session, clock);
     if (newer !== undefined) {
       leadership.lose(`${hello.name} holds a state from ${newer.leader} in term ${newer.term}`, newer.term);
       return false;
@@ -74,7 +74,7 @@ export class NodeStreams {
     const node = cluster.nodes.get(name);
     if (leadership.isOver() || node === undefined) return undefined;
     const { unexplained: before, hello } = node;
-    const newer = node.report(session, status, clock.nowMs());
+    const newer = node.report(session, status, clock);
     if (newer !== undefined) {
       leadership.lose(`${name} holds a state from ${newer.leader} in term ${newer.term}`, newer.term);
       return undefined;
@@ -89,7 +89,7 @@ export class NodeStreams {
   disconnect(name: string, session: NodeSession): FencedNode | undefined {
     const { cluster, leadership, clock, log } = this.#options;
     const node = cluster.nodes.get(name);
-    if (leadership.stopped || node === undefined || !node.disconnect(session, clock.nowMs())) return undefined;
+    if (leadership.stopped || node === undefined || !node.disconnect(session, clock)) return undefined;
     this.#leftAtMs.set(node, leadership.ledMs);
     cluster.noteFacts(node);
     log.warn({ node: name }, "node disconnected");

@@ -245,16 +245,19 @@ const addressRecords = z
     /** These fields of each remap, by its id. Earlier versions refuse them in a record. */
     returned: z.record(text, z.string()).default({}),
     takenOverAtMs: z.record(text, count).default({}),
+    drainedMs: z.record(text, count).default({}),
   })
-  .transform(({ entry, remaps, returned, takenOverAtMs }) => ({
+  .transform(({ entry, remaps, returned, takenOverAtMs, drainedMs }) => ({
     entry,
     remaps: remaps.map((record): RemapRecord => {
       const why = returned[record.id];
       const atMs = takenOverAtMs[record.id];
+      const countMs = drainedMs[record.id];
       return {
         ...record,
         ...(why !== undefined && { returned: why }),
         ...(atMs !== undefined && { takenOverAtMs: atMs }),
+        ...(countMs !== undefined && { drainedMs: countMs }),
       };
     }),
   }));
@@ -303,7 +306,7 @@ function laterForm(later: unknown, earlier: unknown): { readonly later?: unknown
 
 /**
  * Version 0.1.0 reads `value` and ignores `whole`, which is there only if it differs. Earlier versions ignore `group`,
- * `warnings`, `returned`, `takenOverAtMs` and `sourceRetiring`.
+ * `warnings`, `returned`, `takenOverAtMs`, `drainedMs` and `sourceRetiring`.
  */
 export function encodeRemap(
   remap: RemapRecord,
@@ -312,7 +315,7 @@ export function encodeRemap(
   group?: readonly string[],
   write?: number,
 ): Uint8Array {
-  const { warnings, returned, takenOverAtMs, ...later } = withRetirementAsStage(remap);
+  const { warnings, returned, takenOverAtMs, drainedMs, ...later } = withRetirementAsStage(remap);
   const record = hasEnded(remap) ? withEarlierPolicy(later) : later;
   const value = compatibleRemap(record);
   return encode({
@@ -324,6 +327,7 @@ export function encodeRemap(
     warnings,
     returned,
     takenOverAtMs,
+    drainedMs,
     sourceRetiring: remap.sourceRetiring,
     ...(!isDeepStrictEqual(value, record) && { whole: record }),
     ...laterForm(later, record),
@@ -356,6 +360,7 @@ const envelopeForm = z
     warnings: z.exactOptional(z.array(text)),
     returned: z.exactOptional(z.string()),
     takenOverAtMs: z.exactOptional(count),
+    drainedMs: z.exactOptional(count),
     sourceRetiring: trueOrAbsent,
   })
   .transform(({ later, whole, ...envelope }) => ({ ...envelope, value: later ?? whole ?? envelope.value }));
@@ -373,13 +378,14 @@ export function decodeLease(key: string, data: Uint8Array): Lease {
 
 /** `isHistory`: the record decides nothing any more, so settings of later versions are left out. */
 export function decodeRemap(key: string, data: Uint8Array, isHistory = false): RemapRecord {
-  const { value, warnings, returned, takenOverAtMs, sourceRetiring } = readEnvelope(key, data);
+  const { value, warnings, returned, takenOverAtMs, drainedMs, sourceRetiring } = readEnvelope(key, data);
   const record = withRetirementInDrain(readable(key, () => parse(remapRecord, value, isHistory)));
   return {
     ...record,
     ...(warnings && { warnings }),
     ...(returned && { returned }),
     ...(takenOverAtMs !== undefined && { takenOverAtMs }),
+    ...(drainedMs !== undefined && { drainedMs }),
     ...(sourceRetiring && { sourceRetiring }),
   };
 }

@@ -25,12 +25,13 @@ export type ChannelKind = (typeof channelKindWords)[number];
 
 const hourMs = 3_600_000;
 const dayMs = 24 * hourMs;
+export const deadlineMaxMs = 30 * dayMs;
 const rampMaxMs = 7 * dayMs;
 
 /** The keys are the names of the fields of `RemapPolicy` in remap.proto. The order is that of the JSON form. */
 export const policyOptions = {
   /** Milliseconds from the start of draining. */
-  deadlineMs: { ...optional(duration("deadline", 30 * dayMs), "deadline", "milliseconds"), ignorable: true },
+  deadlineMs: { ...optional(duration("deadline", deadlineMaxMs), "deadline", "milliseconds"), ignorable: true },
   onDeadline: defaulted(choice("OnDeadline", ["cut", "wait", "keep"]), "onDeadline", "wait"),
   /** How long all counts must stay at zero before the drain is complete, milliseconds. */
   lingerMs: defaulted(duration("linger", hourMs), "linger", 10_000),

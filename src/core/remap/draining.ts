@@ -9,13 +9,13 @@
  */
 
 import { countWaitText } from "../api/goal.ts";
-import { policyRefusals } from "../api/policy.ts";
 import type { DrainReport } from "../node/status.ts";
 import { stayingAt } from "./address-remaps.ts";
 import { noteBypass } from "./bypass.ts";
 import { edgeWaits, trackerNode } from "./checklist.ts";
 import { checkWaits, noteChecks } from "./checks.ts";
 import { beginCut, isCutGradually, isCutOrdered, noteCutsDone } from "./cuts.ts";
+import { isDue, storeDrainedTime, withDrainStart } from "./deadline.ts";
 import { noteDrainProgress } from "./drain-estimate.ts";
 import {
   drainReportOf,
@@ -63,7 +63,7 @@ export function observeDraining(state: Draining, _event: EventOf<"observed">, co
   if (state.record.phase.released === true) return observeReleased(state, context);
   const retired = noteRetired(state, context);
   if (retired !== undefined) return retired;
-  const watched = noteBypass(noteSilence(state, context), context);
+  const watched = noteBypass(noteSilence(withDrainStart(state, context), context), context);
   const loss = lossOf(watched, context);
   if (loss !== undefined) return endAsLost(watched, loss, context);
   // Store the last figures of a silent source, because a later leader needs them if it declares the source lost.
@@ -100,7 +100,7 @@ function steer(before: Draining, context: Context): Step {
   const state = noteDrainProgress(noteSides(noteListeners(noteChecks(before, view), view), view), context);
   const cuts = isDue(state, context) && state.record.policy.onDeadline === "cut" && !isCutOrdered(state.record);
   if (cuts && checkWaits(state).length === 0) return beginCut(state, context);
-  return noteCutsDone(state, context) ?? advanceRamp(state, context);
+  return noteCutsDone(state, context) ?? storeDrainedTime(state, context) ?? advanceRamp(state, context);
 }
 
 function endAsLost(state: RemapState, why: string, context: Context): Step {
@@ -234,11 +234,6 @@ function openConnections(state: RemapState, open: number, cut: boolean, context:
     : `${what}, past the deadline`;
 }
 
-function isDue({ record }: RemapState, { now }: Context): boolean {
-  const { deadlineMs } = record.policy;
-  return deadlineMs !== undefined && now.wallMs - (record.phaseAtMs.draining ?? now.wallMs) >= deadlineMs;
-}
-
 /** The linger time starts when the last of the three counts reaches zero. */
 export function noteCount(state: Draining, event: EventOf<"counted">, { now, view }: Context): Step {
   if (needsTrackersCount(state, { view }))
@@ -271,17 +266,4 @@ function observeReleased(state: Draining, context: Context): Step {
   if (open > 0 && waitedMs(waiting, context) < releaseMaxMs) return stay(waiting);
   const outcome = state.live.flows.cut > 0 ? "cut" : "completed";
   return enter(state, { kind: "finalizing", outcome, released: true }, context);
-}
-
-export function moveDeadline(state: Draining, event: EventOf<"deadline">, context: Context): Step {
-  const [refusal] = policyRefusals(event.deadlineMs === undefined ? {} : { deadlineMs: event.deadlineMs });
-  if (refusal !== undefined) return refused(state, refusal.code, refusal.message);
-  if (isCutOrdered(state.record))
-    return refused(state, "WRONG_PHASE", "the remaining connections are already being reset");
-  const { deadlineMs: _before, ...policy } = state.record.policy;
-  if (event.deadlineMs === undefined) return enter(state, state.record.phase, context, { policy });
-  const begun = state.record.phaseAtMs.draining ?? context.now.wallMs;
-  // This clock may be behind the one that has timed the drain's start. No leader could read a negative deadline.
-  const deadlineMs = Math.max(0, context.now.wallMs - begun + event.deadlineMs);
-  return enter(state, state.record.phase, context, { policy: { ...policy, deadlineMs } });
 }

@@ -10,7 +10,8 @@
 import type { RemapPhase } from "../api/remap.ts";
 import { abortByOperator, noteBarrier, observeAborting, observeArming, observePreparing } from "./before-flip.ts";
 import { cutDraining, cutSome } from "./cuts.ts";
-import { moveDeadline, noteCount, observeDraining, releaseDraining } from "./draining.ts";
+import { moveDeadline } from "./deadline.ts";
+import { noteCount, observeDraining, releaseDraining } from "./draining.ts";
 import { observeFinalizing } from "./finalizing.ts";
 import type { RemapState } from "./record.ts";
 import { orderShare } from "./share.ts";

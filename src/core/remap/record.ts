@@ -110,6 +110,8 @@ export interface RemapRecord {
   /** The drain has begun, and the edge has not confirmed stage `retire` yet; see retirement.ts. */
   readonly sourceRetiring?: true;
   readonly phaseAtMs: Partial<Readonly<Record<RemapPhase, number>>>;
+  /** The time that counts towards the deadline so far; see deadline.ts. */
+  readonly drainedMs?: number;
   /** Packet size that every gateway has proven through the remap's channels; 0: not proven yet. */
   readonly provenMtu: number;
   readonly flows: RemapFlows;
@@ -208,6 +210,8 @@ export interface RemapLive {
   readonly barrierTrouble?: string;
   /** When the flip was sent to the gateways, monotonic milliseconds. */
   readonly flipSentMs?: number;
+  /** From when the deadline counts, monotonic milliseconds. */
+  readonly drainStartMs?: number;
   readonly driver?: DriverReport;
   readonly flows: RemapFlows;
   readonly traffic: readonly LinkTraffic[];

@@ -131,7 +131,9 @@ export function enter(
 ): Step {
   const sameKind = state.record.phase.kind === phase.kind;
   const phaseAtMs = sameKind ? state.record.phaseAtMs : { ...state.record.phaseAtMs, [phase.kind]: now.wallMs };
-  const revised = revise(state, { ...more, phase, phaseAtMs });
+  const startsDeadline = !sameKind && phase.kind === "draining" && state.record.policy.deadlineMs !== undefined;
+  const timed = startsDeadline ? amend(state, { drainStartMs: now.monotonicMs }) : state;
+  const revised = revise(timed, { ...more, phase, phaseAtMs, ...(startsDeadline && { drainedMs: 0 }) });
   return { state: { ...revised, live: atStart(revised.live) }, effects };
 }
 

@@ -42,7 +42,7 @@ export const faults = {
   },
   "emptied-store": { about: "the store of a secure cluster restarts without any key", cause: emptyStore },
   "clock-drift": { about: "a clock runs up to a tenth too fast or too slowly", cause: drift },
-  "clock-jump": { about: "a coordinator's wall clock jumps by seconds, minutes or a day", cause: jump },
+  "clock-jump": { about: "the wall clock of a coordinator's host is wrong by seconds or up to years", cause: jump },
   "late-flip": { about: "the provider flips up to 30 s late", cause: misbehaving("late") },
   "double-flip": { about: "the provider flips, flips back, and flips again", cause: misbehaving("twice") },
   "no-flip": { about: "the provider does not flip, whatever it answers", cause: misbehaving("never") },
@@ -212,11 +212,13 @@ function drift(world: World): string | undefined {
   return name && `${name} at ${rate.toFixed(2)}`;
 }
 
-function jump(world: World): string | undefined {
-  const process = someCoordinator(world);
-  const ms = world.random.pick([-1, 1]) * world.random.pick([5_000, 300_000, dayMs]);
-  process?.clock.jump(ms);
-  return process && `${process.name} by ${ms / 1_000} s`;
+function jump(world: World, forMs: number): string | undefined {
+  const host = coordinatorHost(world);
+  const ms = world.random.pick([-1, 1]) * world.random.pick([5_000, 300_000, dayMs, 2_000 * dayMs]);
+  if (host === undefined) return undefined;
+  world.stepClock(host, ms);
+  world.clock.after(forMs, () => world.stepClock(host, -ms));
+  return `${host} by ${ms / 1_000} s`;
 }
 
 function misbehaving(conduct: keyof typeof conducts): Fault["cause"] {

@@ -1,10 +1,13 @@
 /** The invariants of SPEC.md that a run checks, each after the events that can break it. */
+
 import { mappingIn } from "../../../src/core/node/gateway-change.ts";
 import type { AgentState, GatewayState } from "../../../src/core/node/state.ts";
+import { isCutOrdered } from "../../../src/core/remap/cuts.ts";
 import { hasEnded, hasReached, isFlipped, isPending, isSourceLost } from "../../../src/core/remap/phase.ts";
 import { loadId, type RemapRecord } from "../../../src/core/remap/record.ts";
 import { brokenWays } from "./packets.ts";
 import type { WorldEvent } from "./surroundings.ts";
+import { distantDeadlineMs } from "./workloads.ts";
 import type { World } from "./world.ts";
 
 type EventOf<Kind extends WorldEvent["kind"]> = Extract<WorldEvent, { readonly kind: Kind }>;
@@ -80,6 +83,10 @@ export const invariants: readonly Invariant[] = [
   after(["record"], "R14", ({ record }, { ledger }) => {
     const hasFailed = ledger.failedHosts.has(record.source);
     return isSourceLost(record) && !hasFailed && `${record.id} has lost ${record.source}, whose host has never failed`;
+  }),
+  after(["record"], "R26", ({ record }, { ledger }) => {
+    const isEarly = record.policy.deadlineMs === distantDeadlineMs && !ledger.askedToCut.has(record.id);
+    return isEarly && isCutOrdered(record) && `${record.id} is cut before its deadline`;
   }),
   after(["record"], "W1", ({ record: { failover, address, source, companions } }, { ledger }) => {
     // The addresses of a group go along, also from another holder.

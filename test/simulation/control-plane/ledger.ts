@@ -14,6 +14,8 @@ export class Ledger {
   readonly failedHosts = new Set<string>();
   /** Ids of the remaps with a record that reached the store after the lease of a later leader (R13). */
   readonly late = new Set<string>();
+  /** Ids of the remaps that an operator has asked to cut. */
+  readonly askedToCut = new Set<string>();
   hasLostWrites = false;
   /** A coordinator's clock has missed a pause, so two coordinators may believe that they lead. */
   hasSuspended = false;

@@ -20,6 +20,8 @@ export interface Call {
 export type Workload = (world: World, key: string) => Call | undefined;
 
 const by = "operator";
+/** No run lasts as long. */
+export const distantDeadlineMs = 7_200_000;
 
 /** A remap has each of these options with the same probability. */
 const options: readonly Partial<RemapPolicy>[] = [
@@ -31,6 +33,7 @@ const options: readonly Partial<RemapPolicy>[] = [
   { unknown: "reset" },
   { channel: "vxlan" },
   { deadlineMs: 500, onDeadline: "cut" },
+  { deadlineMs: distantDeadlineMs, onDeadline: "cut" },
   { deadlineMs: 300, onDeadline: "keep" },
   { clientAffinityMs: 0 },
   { checks: ["tcp:443"] },
@@ -90,6 +93,7 @@ function requestFor(world: World, address: IpAddress | undefined, idempotencyKey
 function orderSome({ random, ledger }: World, order: RemapOrder): Call | undefined {
   const id = random.pick([...ledger.remaps.values()].filter((record) => !hasEnded(record)))?.id;
   if (id === undefined) return undefined;
+  if (order.kind === "cut") ledger.askedToCut.add(id);
   return { text: `${Object.values(order).join(" ")} ${id}`, make: (leader) => leader.orderRemap(id, order, by) };
 }
 

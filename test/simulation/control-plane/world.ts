@@ -43,6 +43,8 @@ export class World implements Surroundings, Disposable {
   trackersBackMs = 0;
   /** The store's revision after the set-up. A power cut loses only later writes. */
   setUpRevision = 0;
+  /** By how much the wall clock of each coordinator's host is ahead. */
+  readonly #clockErrorsMs = new Map<string, number>();
 
   constructor(layout: Layout, random: Random, agentOf = plainAgent) {
     this.layout = layout;
@@ -77,10 +79,17 @@ export class World implements Surroundings, Disposable {
     for (const listener of this.listeners) listener(event);
   }
 
+  /** A coordinator that starts later has the same wrong time. */
+  stepClock(host: string, ms: number): void {
+    this.#clockErrorsMs.set(host, (this.#clockErrorsMs.get(host) ?? 0) + ms);
+    this.coordinators.get(host)?.clock.jump(ms);
+  }
+
   /** Does nothing if the coordinator runs. */
   startCoordinator(name: string): void {
     if (this.coordinators.get(name)?.hasCrashed === false) return;
     const clock = this.clock.fork();
+    clock.jump(this.#clockErrorsMs.get(name) ?? 0);
     const started = new SimulatedCoordinator({
       ...{ name, clock, store: this.store, tracker: this.#tracker(clock) },
       random: this.random.fork(this.processes.length),

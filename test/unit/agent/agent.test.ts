@@ -1,4 +1,5 @@
 /** Fences that a restarted agent reports if its kernel holds a state of an earlier run. */
+
 import pino from "pino";
 import { describe, expect, it } from "vitest";
 import { Agent, type AgentParts } from "../../../src/agent/agent.ts";
@@ -6,6 +7,7 @@ import type { DesiredState } from "../../../src/cluster/rpc/codec/node-codec.ts"
 import { TermHistory } from "../../../src/coordinator/election/term-history.ts";
 import { FencedNode } from "../../../src/coordinator/nodes/fenced-node.ts";
 import { type Fence, judgeFence } from "../../../src/core/node/fence.ts";
+import { systemClock } from "../../../src/runtime/clock.ts";
 import { FakeNode } from "../../support/fake-node.ts";
 import { agentState } from "../host/dataplane/agent-states.ts";
 
@@ -34,7 +36,7 @@ describe("an agent whose kernel has a newer state than its disk", () => {
     const { standing } = agent;
     const hello = { ...new FakeNode("vm-a", "agent", 11).hello(), ...(standing && { held: standing }) };
     const session = { send: (desired: DesiredState) => void sent.push(desired), end: () => undefined };
-    expect(node.connect(hello, session, 0)).toBeUndefined();
+    expect(node.connect(hello, session, systemClock)).toBeUndefined();
     expect(sent.map(({ fence }) => judgeFence(inKernel, fence).kind)).toEqual(["apply"]);
     expect(node.facts().applied).toBeUndefined();
   });

@@ -4,6 +4,7 @@ import { nextTerm, TermHistory, termsAheadMax } from "../../../src/coordinator/e
 import { type Content, FencedNode } from "../../../src/coordinator/nodes/fenced-node.ts";
 import { type Fence, judgeFence } from "../../../src/core/node/fence.ts";
 import { emptyStatus } from "../../../src/core/node/status.ts";
+import { systemClock } from "../../../src/runtime/clock.ts";
 import { ip } from "../../support/fake-cluster.ts";
 import { FakeNode } from "../../support/fake-node.ts";
 
@@ -40,7 +41,7 @@ describe("a node under one leader", () => {
 
   it("is sent each new content once, with an increasing generation", () => {
     const node = fenced(1n);
-    node.connect(hello(), session, 0);
+    node.connect(hello(), session, systemClock);
     for (const link of [1, 1, 2, 2, 1]) node.want(content(link));
     expect(sent.map(({ fence }) => fence.generation)).toEqual([1n, 2n, 3n]);
     expect(sent[0]?.fence.digest).toBe(sent[2]?.fence.digest);
@@ -48,10 +49,10 @@ describe("a node under one leader", () => {
 
   it("may acknowledge a state after a newer one was sent, and earlier ones are forgotten then", () => {
     const node = fenced(1n);
-    node.connect(hello(), session, 0);
+    node.connect(hello(), session, systemClock);
     for (const link of [1, 2, 3]) node.want(content(link));
     const acknowledge = (index: number) => {
-      node.report(session, { ...emptyStatus, applied: (sent[index] as DesiredState).fence }, 0);
+      node.report(session, { ...emptyStatus, applied: (sent[index] as DesiredState).fence }, systemClock);
       return node.facts().applied;
     };
     expect([1, 0, 2].map(acknowledge)).toEqual([content(2).state, undefined, content(3).state]);
@@ -59,10 +60,10 @@ describe("a node under one leader", () => {
 
   it("is sent nothing if it already holds this state from the same leader", () => {
     const before = fenced(1n);
-    before.connect(hello(), session, 0);
+    before.connect(hello(), session, systemClock);
     before.want(content(1));
     const held = lastFence();
-    before.connect(hello(held), session, 0);
+    before.connect(hello(held), session, systemClock);
     expect(sent.length).toBe(1);
     expect(before.facts().applied).toBeDefined();
     expect(before.current).toBe(true);
@@ -74,31 +75,31 @@ describe("a node under one leader", () => {
     const first = { ...hello(), boot: "01", devices: card("02:00:00:00:00:01"), privateAddresses: [ip("10.0.0.1")] };
     const other = { ...first, boot: "02", devices: card("02:00:00:00:00:02") };
     expect(node.rivalOf(first)).toBeUndefined();
-    node.connect(first, session, 0);
+    node.connect(first, session, systemClock);
     expect(node.rivalOf(other)).toBe(
       "gw1 is connected from the host with 10.0.0.1: give this node another name, or stop that one",
     );
     expect(node.rivalOf({ ...first, boot: "02" })).toBeUndefined();
     expect(node.rivalOf({ ...other, boot: "01" })).toBeUndefined();
     expect(node.rivalOf({ ...other, devices: card("00:00:00:00:00:00") })).toBeUndefined();
-    node.disconnect(session, 0);
+    node.disconnect(session, systemClock);
     expect(node.rivalOf(other)).toBeUndefined();
   });
 
   it("is sent the new term by a new leader, and counts as current only after acknowledging it", () => {
     const before = fenced(1n);
-    before.connect(hello(), session, 0);
+    before.connect(hello(), session, systemClock);
     before.want(content(1));
     const held = lastFence();
     const after = fenced(2n, "c2");
-    after.connect(hello(held), session, 0);
+    after.connect(hello(held), session, systemClock);
     after.want(content(1));
     expect(lastFence()).toEqual({ ...held, term: 2n, leader: "c2", lease: leaseOf(2n) });
     expect(judgeFence(held, lastFence())).toEqual({ kind: "repeat" });
     expect(after.facts().applied).toBeUndefined();
-    after.report(session, { ...emptyStatus, applied: held }, 0);
+    after.report(session, { ...emptyStatus, applied: held }, systemClock);
     expect(after.facts().applied).toBeUndefined();
-    after.report(session, { ...emptyStatus, applied: lastFence() }, 0);
+    after.report(session, { ...emptyStatus, applied: lastFence() }, systemClock);
     expect(after.facts().applied).toEqual(content(1).state);
   });
 
@@ -106,10 +107,10 @@ describe("a node under one leader", () => {
     const node = fenced(3n);
     const held = { term: 2n, leader: "c9", generation: 41n, digest: "ab".repeat(32) };
     node.want(content(1));
-    node.connect(hello(held), session, 0);
+    node.connect(hello(held), session, systemClock);
     expect(lastFence().generation).toBe(42n);
     expect(judgeFence(held, lastFence())).toEqual({ kind: "apply" });
-    node.report(session, { ...emptyStatus, applied: { ...held, generation: 50n } }, 0);
+    node.report(session, { ...emptyStatus, applied: { ...held, generation: 50n } }, systemClock);
     expect(lastFence().generation).toBe(51n);
   });
 
@@ -117,10 +118,10 @@ describe("a node under one leader", () => {
     const newer = { term: 5n, leader: "c2", generation: 1n, digest: "ab".repeat(32) };
     const node = fenced(4n);
     node.want(content(1));
-    expect(node.connect(hello(newer), session, 0)).toEqual(newer);
+    expect(node.connect(hello(newer), session, systemClock)).toEqual(newer);
     expect(sent).toEqual([]);
     const same = { ...newer, term: 4n };
-    expect(node.connect(hello(same), session, 0)).toEqual(same);
+    expect(node.connect(hello(same), session, systemClock)).toEqual(same);
     expect(judgeFence(newer, { ...newer, term: 4n, leader: "c1", generation: 9n }).kind).toBe("refuse");
   });
 
@@ -134,9 +135,9 @@ describe("a node under one leader", () => {
     ])("is sent nothing while it holds %s, and its reports are ignored", (_, held, reason) => {
       const node = fenced(7n);
       node.want(content(1));
-      expect(node.connect(hello(held), session, 0)).toBeUndefined();
+      expect(node.connect(hello(held), session, systemClock)).toBeUndefined();
       node.want(content(2));
-      node.report(session, { ...emptyStatus, applied: held, retired: [ip("10.0.0.9")] }, 0);
+      node.report(session, { ...emptyStatus, applied: held, retired: [ip("10.0.0.9")] }, systemClock);
       expect(sent).toEqual([]);
       expect(node.unexplained).toContain(reason);
       expect(node.unexplained).toContain("baton cluster begin-anew");
@@ -146,7 +147,7 @@ describe("a node under one leader", () => {
     it("is sent the newest state, with a higher generation, once an operator has accepted its own", () => {
       const node = fenced(7n);
       node.want(content(1));
-      node.connect(hello({ ...older, term: 3n }), session, 0);
+      node.connect(hello({ ...older, term: 3n }), session, systemClock);
       history.accept(7n);
       expect(node.reconsider()).toBe(true);
       expect(sent.map(({ fence }) => [fence.term, fence.generation])).toEqual([[7n, 42n]]);
@@ -157,8 +158,8 @@ describe("a node under one leader", () => {
     it("is sent states again after a leader of this store has replaced its state", () => {
       const node = fenced(7n);
       node.want(content(1));
-      node.connect(hello({ ...older, term: 3n }), session, 0);
-      node.report(session, { ...emptyStatus, applied: older }, 0);
+      node.connect(hello({ ...older, term: 3n }), session, systemClock);
+      node.report(session, { ...emptyStatus, applied: older }, systemClock);
       expect(node.unexplained).toBeUndefined();
       expect(sent).toHaveLength(1);
     });
@@ -167,18 +168,18 @@ describe("a node under one leader", () => {
       const node = fenced(7n);
       node.want(content(1));
       const held = { ...older, term: 7n + termsAheadMax + 1n };
-      expect(node.connect(hello(held), session, 0)).toBeUndefined();
+      expect(node.connect(hello(held), session, systemClock)).toBeUndefined();
       history.accept(7n);
       expect(node.reconsider()).toBe(false);
       expect([node.acceptable, sent.length]).toEqual([false, 0]);
       expect(node.unexplained).toContain("more than 1000000 above term 7");
-      expect(node.connect(hello({ ...held, term: 7n + termsAheadMax }), session, 0)).toBeDefined();
+      expect(node.connect(hello({ ...held, term: 7n + termsAheadMax }), session, systemClock)).toBeDefined();
     });
 
     it("is accepted without a lease id if term and leader match", () => {
       const node = fenced(7n);
       node.want(content(1));
-      node.connect(hello(older), session, 0);
+      node.connect(hello(older), session, systemClock);
       expect(sent).toHaveLength(1);
     });
   });
@@ -194,11 +195,11 @@ describe("a node under one leader", () => {
   it("keeps only the newest stream and ignores reports from older ones", () => {
     const node = fenced(1n);
     const older = { send: () => undefined, end: () => void ended.push("older") };
-    node.connect(hello(), older, 0);
-    node.connect(hello(), session, 0);
+    node.connect(hello(), older, systemClock);
+    node.connect(hello(), session, systemClock);
     expect(ended).toEqual(["older"]);
     expect(node.disconnect(older, 7_000)).toBe(false);
-    node.report(older, { ...emptyStatus, retired: [ip("10.0.0.9")] }, 0);
+    node.report(older, { ...emptyStatus, retired: [ip("10.0.0.9")] }, systemClock);
     expect(node.facts().status.retired).toEqual([]);
     expect(node.disconnect(session, 9_000)).toBe(true);
     expect(node.lastSeenMs).toBe(9_000);
@@ -206,7 +207,7 @@ describe("a node under one leader", () => {
 
   it("reports faults of the last state that it was sent, not of older ones", () => {
     const node = fenced(1n);
-    node.connect(hello(), session, 0);
+    node.connect(hello(), session, systemClock);
     node.want(content(1));
     const old = lastFence();
     node.want(content(2));

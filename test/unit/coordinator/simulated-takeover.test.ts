@@ -52,6 +52,33 @@ async function expectEnd(cluster: SimulatedCluster, phase: RemapPhase, at: strin
   return await cluster.ask((leader) => leader.createRemap(request));
 }
 
+describe("a deadline (R26)", () => {
+  const yearMs = 365 * 86_400_000;
+  const timed = { ...request, policy: { ...policy, deadlineMs: 60_000, onDeadline: "cut" as const } };
+
+  it.each([
+    { stepMs: yearMs, crashes: false, lateMs: 1_000 },
+    { stepMs: -yearMs, crashes: false, lateMs: 1_000 },
+    { stepMs: yearMs, crashes: true, lateMs: 10_000 + 2 * leaseMs },
+    { stepMs: -yearMs, crashes: true, lateMs: 10_000 + 2 * leaseMs },
+  ])(
+    "counts elapsed time if the clocks step by $stepMs ms (new leader: $crashes)",
+    async ({ stepMs, crashes, lateMs }) => {
+      const cluster = await serving();
+      const first = await cluster.leader();
+      await cluster.ask((leader) => leader.createRemap(timed));
+      await reach(cluster, "draining");
+      await cluster.clock.advance(45_000);
+      for (const { clock } of cluster.coordinators) clock.jump(stepMs);
+      if (crashes) first.crash();
+      await cluster.clock.advance(14_000);
+      expect(cluster.node("vm-a").flowsOf(publicA)).toBe(5);
+      await cluster.clock.advance(1_000 + lateMs);
+      expect(cluster.node("vm-a").flowsOf(publicA)).toBe(0);
+    },
+  );
+});
+
 describe("a leader that crashes", () => {
   it.each(["preparing", "arming", "switching", "draining", "finalizing"] as const)(
     "while a remap is %s is replaced by one that completes it (R2, R7, R18)",

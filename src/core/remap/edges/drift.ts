@@ -26,6 +26,7 @@ export interface DriftFacts {
   /** All remaps of the address that are remembered. */
   readonly remembered: readonly RemapState[];
   readonly inventory: Pick<Inventory, "nodes">;
+  /** A record may have a later date, from a wrong clock. That must not keep it recent. */
   readonly wallMs: number;
 }
 
@@ -35,7 +36,7 @@ export function driftOf({ at }: Location, facts: DriftFacts): Drift {
   if (late !== undefined) return { kind: "late-call", remap: late.id };
   const recent = facts.remembered.find(({ record: { sourcePrivate, phaseAtMs } }) => {
     const flippedMs = phaseAtMs.draining ?? phaseAtMs.finalizing;
-    return flippedMs !== undefined && facts.wallMs - flippedMs < outdatedMs && at.includes(sourcePrivate);
+    return flippedMs !== undefined && Math.abs(facts.wallMs - flippedMs) < outdatedMs && at.includes(sourcePrivate);
   });
   if (recent !== undefined) return { kind: "outdated", remap: recent.record.id };
   for (const { name, privateAddresses } of facts.inventory.nodes.values()) {
@@ -51,7 +52,7 @@ export function inDoubt({ remaps, remembered, wallMs }: Omit<DriftFacts, "invent
   return remembered.flatMap(({ record }) => {
     const { phaseAtMs, callsAnswered, adopts, targetPrivate } = record;
     const endedMs = phaseAtMs.aborting ?? phaseAtMs.draining ?? phaseAtMs.finalizing ?? wallMs;
-    const isRecent = phaseAtMs.switching !== undefined && wallMs - endedMs < lateCallMs;
+    const isRecent = phaseAtMs.switching !== undefined && Math.abs(wallMs - endedMs) < lateCallMs;
     return isRecent && !callsAnswered && !adopts && targetPrivate !== holder.private ? [record] : [];
   });
 }

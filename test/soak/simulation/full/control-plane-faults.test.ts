@@ -23,6 +23,20 @@ interface KnownFault {
 
 const knownFaults: readonly KnownFault[] = [
   {
+    fault: "a deadline that a step of the clock makes pass",
+    file: "src/core/remap/deadline.ts",
+    from: "drainedMs(state, context) >= deadlineMs",
+    to: "drainedByDateMs(state, context) >= deadlineMs",
+    shows: /^R26: .* is cut before its deadline/,
+  },
+  {
+    fault: "a deadline that a new leader counts by its date",
+    file: "src/core/remap/deadline.ts",
+    from: "return record.drainedMs ?? ",
+    to: "return ",
+    shows: /^R26: .* is cut before its deadline/,
+  },
+  {
     fault: "the deadlock of two remaps at a takeover",
     file: "src/core/remap/switching.ts",
     from: "if (later.exists && holdsBack(state))",
