@@ -3,13 +3,14 @@
 import { readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { z } from "zod";
-import { readSecretFile, writeSecretFile } from "../../src/cluster/authority/identity.ts";
+import { Identity, readSecretFile, writeSecretFile } from "../../src/cluster/authority/identity.ts";
 import type { NatsTls } from "../../src/cluster/authority/nats-configuration.ts";
 import { ownIdentity } from "../../src/cluster/authority/own-identity.ts";
 import { serversOutside, serversRefusing } from "../../src/cluster/bus/nats-admission.ts";
 import { NatsKvBucket } from "../../src/cluster/bus/nats-kv.ts";
 import { isInStoreAccount } from "../../src/cluster/bus/store-account.ts";
 import type { ClusterSettings } from "../../src/cluster/rpc/server/authority-server.ts";
+import type { ClockReadings } from "../../src/cluster/rpc/server/clock-readings.ts";
 import { accessBucketName } from "../../src/coordinator/authority/access-store.ts";
 import { type AuthorityKeys, ClusterAuthority } from "../../src/coordinator/authority/cluster-authority.ts";
 import { keepNatsCertificate } from "../../src/coordinator/authority/nats-certificate.ts";
@@ -38,7 +39,7 @@ const keysSchema = z.strictObject({
 });
 
 /** Undefined if this coordinator issues no certificates. Throws a ServiceError if the authority's file can't be used. */
-export async function openAuthority(parts: ControlParts): Promise<OpenAuthority | undefined> {
+export async function openAuthority(parts: ControlParts, clocks: ClockReadings): Promise<OpenAuthority | undefined> {
   const { config, bus, audit, log } = parts;
   const { authority: section } = config;
   if (section === undefined) return undefined;
@@ -82,13 +83,27 @@ export async function openAuthority(parts: ControlParts): Promise<OpenAuthority 
       await NatsKvBucket.open(await bus.connection(signal), config.store.replicas, accessBucketName),
     settings: () => settingsOf(parts, authority.plans.plan),
     isRemoved: () => identity.isRevoked || control.keeper?.hasLeft === true,
+    hostIdentities: () => [identity, ...identitiesBeside(section.file)],
+    notYetValid: () => clocks.notYetValid(),
     audit,
     clock: systemClock,
     log,
   });
   const control = openControl(parts, authority, identity);
-  await authority.renewExpired(identity);
+  await authority.host.renewInvalid(identity);
   return { authority, control };
+}
+
+/** `baton init` and `baton join` put the identities of a host into one directory. */
+function identitiesBeside(authorityFile: string): readonly Identity[] {
+  return ["tracker", "agent", "gateway"].flatMap((role) => {
+    try {
+      return [Identity.read(join(dirname(authorityFile), `${role}.json`))];
+    } catch {
+      // The host lacks this service, or the service reports the fault of its file.
+      return [];
+    }
+  });
 }
 
 function natsUsersOf(

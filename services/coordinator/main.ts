@@ -12,6 +12,7 @@ import { TrackerPeers } from "../../src/cluster/rpc/client/tracker-peers.ts";
 import { liveEndpoints, presentEndpoints } from "../../src/cluster/rpc/known-endpoints.ts";
 import { refusedCalls } from "../../src/cluster/rpc/server/access.ts";
 import { authorityService } from "../../src/cluster/rpc/server/authority-server.ts";
+import { ClockReadings } from "../../src/cluster/rpc/server/clock-readings.ts";
 import { controlService } from "../../src/cluster/rpc/server/control-server.ts";
 import { coordinatorFlowService } from "../../src/cluster/rpc/server/coordinator-flows.ts";
 import { coordinatorServices } from "../../src/cluster/rpc/server/coordinator-server.ts";
@@ -103,14 +104,15 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
   const trackerEndpoints = presentEndpoints("trackers", config.trackers);
   const calls = new ClusterCalls({ coordinator, epochs, peers, trackerEndpoints, bus, membership, audit, clock });
   const hasLeader = (): boolean => coordinator.settled;
+  const clocks = new ClockReadings(clock);
   const { authority, control } =
-    (await openAuthority({ config, bus, membership, endpoint, hasLeader, audit, log })) ?? {};
+    (await openAuthority({ config, bus, membership, endpoint, hasLeader, audit, log }, clocks)) ?? {};
   await using disks = watchDisks(parts, control?.keeper);
   membership.publishTrouble(disks.trouble);
   using proxy = new LeaderProxy(() => (coordinator.leader === undefined ? coordinator.otherLeader() : undefined));
   const ready = (): string[] => [...identityTroubles(), ...reasonsNotReady(store, coordinator, disks.trouble())];
   const snapshot = (address: IpAddress) => coordinator.leader?.snapshots.take(address);
-  const sources = { ...parts, coordinator, epochs, calls, ready, membership, authority, control };
+  const sources = { ...parts, coordinator, epochs, calls, ready, membership, authority, control, clocks };
   const status = () => controlStatus(sources, signal);
   await using _server = await serveGrpc({
     endpoints: config.listen,
@@ -126,6 +128,7 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
       ...(control === undefined ? [] : [controlService(control.hosts, onBug)]),
     ],
     onRefused: refusedCalls(audit, log),
+    clocks,
     signal,
     ready: () => ready().length === 0,
   });

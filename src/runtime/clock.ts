@@ -56,6 +56,19 @@ export function timeoutError(): Error {
   return new DOMException("The operation was aborted due to timeout", "TimeoutError");
 }
 
+/** Smaller changes of the wall clock are ignored. */
+const stepMinMs = 5_000;
+
+/** Returns a function that says whether the wall clock was set since its last call. */
+export function stepDetector(clock: Clock): () => boolean {
+  let offsetMs = clock.nowMs() - clock.monotonicMs();
+  return () => {
+    const beforeMs = offsetMs;
+    offsetMs = clock.nowMs() - clock.monotonicMs();
+    return Math.abs(offsetMs - beforeMs) >= stepMinMs;
+  };
+}
+
 /** Resolves when work that is deferred now would run. */
 export function nextTurn(clock: Clock): Promise<void> {
   return new Promise((resolve) => clock.defer(resolve));

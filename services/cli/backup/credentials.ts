@@ -45,7 +45,7 @@ export async function renewCredentials(saved: SavedCredentials, renewal: Renewal
   const signing = new SigningKeys(saved.keys, records);
   const keys = { ...saved.keys, ...signing.current };
   const ended = [...saved.identities, ...saved.replaced];
-  for (const [serial, { role, name }] of records.valid(nowMs))
+  for (const [serial, { role, name }] of records.unrevoked())
     if (ended.some((subject) => subject.role === role && subject.name === name))
       records.add(`revoked.${serial}`, JSON.stringify({ atMs: nowMs, by: "restore" }));
   const identities = new Map<string, IdentityContent>();

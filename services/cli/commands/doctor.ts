@@ -83,7 +83,7 @@ async function runChecks(shell: Shell, options: DoctorOptions): Promise<CheckRes
   // On a member, only its own checks decide the exit code. The leader's reports may be about other hosts, or older than a fix.
   const ofCluster = (result: CheckResult): CheckResult =>
     isMember && result.state === "failed" ? { ...result, state: "limited" } : result;
-  const [host, coordinators, nodes, nats] = await Promise.all([
+  const [host, coordinators, nodes, nats, dates] = await Promise.all([
     Promise.all([
       hostChecks.checkNode(),
       hostChecks.checkPrivileges(),
@@ -100,9 +100,10 @@ async function runChecks(shell: Shell, options: DoctorOptions): Promise<CheckRes
     ]),
     clusterChecks.checkNodes(endpoints, signal),
     Promise.all(servers.map(checkServer)),
+    memberChecks.checkHostDates(options.config, signal),
   ]);
   const disks = await (await import("../doctor/disks.ts")).checkDisks(options.config);
-  return [...host, ...disks, ...network.results, ...coordinators, ...nodes.map(ofCluster), ...nats.flat()];
+  return [...host, ...disks, ...dates, ...network.results, ...coordinators, ...nodes.map(ofCluster), ...nats.flat()];
 }
 
 /** False on a coordinator's host, and in a cluster without certificates. */

@@ -1,8 +1,12 @@
 /** Whether everybody who uses the cluster has a certificate, and what is left to do. */
+
 import { AuthorityClient, type RotationProgress } from "../../../src/cluster/rpc/client/authority-client.ts";
 import { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
 import { CallFailed } from "../../../src/cluster/rpc/client/failover.ts";
+import { certificateAdvice } from "../../../src/core/status/dates.ts";
+import { hostSettings } from "../host-settings.ts";
 import { adviceFor, awaitedText } from "../render/rotation.ts";
+import { judgeHostDates } from "../status/host-dates.ts";
 import type { CheckResult } from "./check.ts";
 
 const name = "certificates";
@@ -13,6 +17,8 @@ export async function checkCertificates(endpoints: readonly string[], signal: Ab
   try {
     const { credentials, plainAccepted, natsOpen, natsAccountShared, natsOutdated, rotation } =
       await authority.credentials();
+    const invalid = certificateAdvice(credentials.filter(({ revoked }) => !revoked));
+    if (invalid !== undefined) return { name, state: "failed", found: invalid.text, next: invalid.next };
     if (natsOutdated.length > 0) return { name, state: "failed", ...outdatedNats(natsOutdated) };
     if (rotation !== undefined) return { name, state: "limited", ...unfinished(rotation) };
     if (natsOpen)
@@ -45,6 +51,13 @@ export async function checkCertificates(endpoints: readonly string[], signal: Ab
       next: "run  baton init  on a coordinator's host",
     };
   }
+}
+
+/** Has results only for faults. */
+export async function checkHostDates(directory: string, signal: AbortSignal): Promise<CheckResult[]> {
+  return (await judgeHostDates(hostSettings(directory), signal)).map(({ id, text, next = "" }) => {
+    return { name: id === "clocks-differ" ? "clock" : "own certificates", state: "failed", found: text, next };
+  });
 }
 
 function unfinished(rotation: RotationProgress): { readonly found: string; readonly next: string } {

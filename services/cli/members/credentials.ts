@@ -22,7 +22,7 @@ export function listCommand(group: Command, host: Host, noun: string, roles: rea
       withAuthority(shell, options, async (authority) => {
         const { credentials } = await authority.credentials();
         const found = credentials.filter(({ role }) => roles.includes(role));
-        if (options.json) shell.terminal.json(found.map((one) => ({ ...one })));
+        if (options.json) shell.terminal.json(found.map(({ fault, ...one }) => ({ ...one, ...(fault && { fault }) })));
         else shell.terminal.lines(credentialTable(found));
         return exitCodes.done;
       }),
@@ -51,14 +51,17 @@ export function revokeCommand(group: Command, host: Host, kind: "node" | "user")
     );
 }
 
+function stateText({ revoked, fault, expiresAtMs }: Credential): string {
+  const date = new Date(expiresAtMs).toISOString().slice(0, 10);
+  if (revoked) return "revoked";
+  if (fault === "not-yet-valid") return "not yet valid";
+  return fault === "expired" ? `expired on ${date}` : `valid until ${date}`;
+}
+
 function credentialTable(found: readonly Credential[]): Line[] {
   // A renewal leaves the earlier certificate in the list until it expires.
   const keyOf = ({ role, name, revoked }: Credential): string => `${role} ${name} ${revoked}`;
   const latest = new Map(found.toSorted((a, b) => a.expiresAtMs - b.expiresAtMs).map((one) => [keyOf(one), one]));
-  const rows = found
-    .filter((one) => one === latest.get(keyOf(one)))
-    .map(({ role, name, expiresAtMs, revoked }) => {
-      return [name, role, revoked ? "revoked" : `valid until ${new Date(expiresAtMs).toISOString().slice(0, 10)}`];
-    });
+  const rows = found.filter((one) => one === latest.get(keyOf(one))).map((one) => [one.name, one.role, stateText(one)]);
   return table(["NAME", "ROLE", "CERTIFICATE"], rows);
 }

@@ -16,7 +16,7 @@ export async function warnOfSameName(
   { role, name }: Subject,
 ): Promise<void> {
   const known = (await authority.credentials().catch(() => undefined))?.credentials ?? [];
-  if (!known.some((one) => one.role === role && one.name === name && !one.revoked)) return;
+  if (!known.some((one) => one.role === role && one.name === name && !one.revoked && one.fault !== "expired")) return;
   terminal.note(
     `warning: the ${role} ${name} has a certificate already, which stays valid when another host joins\n` +
       `next: to replace the host, run  baton nodes revoke ${name}  and then this command again`,

@@ -41,7 +41,14 @@ export async function gatherFacts({ signal, clock }: Shell, endpoints: readonly 
   // A leader was elected meanwhile.
   const status = first?.leader === "" && nodes !== undefined ? await askStatus(endpoints, signal) : first;
   const control = status ?? (await fromLists(nodes && leader, until));
-  return { nowMs: clock.nowMs(), control, isPartial: status === undefined, nodes, access, natsUpgradeAdvice };
+  return {
+    nowMs: control.time?.nowMs ?? clock.nowMs(),
+    control,
+    isPartial: status === undefined,
+    nodes,
+    access,
+    natsUpgradeAdvice,
+  };
 }
 
 /** The lease of a dead leader lasts for some seconds. */

@@ -1,4 +1,5 @@
 /** What a member knows by itself, from its files and its kernel. `baton status` shows it when no coordinator answers. */
+
 import { claimFileCodec, claimFileIn } from "../../../src/agent/claims/claim-file.ts";
 import { agentStateFile } from "../../../src/agent/config.ts";
 import { desiredStateCodec } from "../../../src/cluster/rpc/codec/desired-state.ts";
@@ -18,6 +19,7 @@ import { table } from "../render/table.ts";
 import type { Line } from "../render/text.ts";
 import type { Shell } from "../shell.ts";
 import { judgeFloating } from "./floating.ts";
+import { judgeHostDates } from "./host-dates.ts";
 
 export interface HostReport {
   readonly json: Json;
@@ -29,6 +31,8 @@ export interface HostReport {
 type Row = HostAddress & { readonly private?: string };
 
 const rowsMax = 12;
+/** Short, because the command has waited for the coordinators already. */
+const clockWaitMs = 300;
 
 const stateTexts: Readonly<Record<HostAddressState, string>> = {
   held: "this host holds it",
@@ -40,10 +44,13 @@ const stateTexts: Readonly<Record<HostAddressState, string>> = {
   mapped: "mapped to this host",
 };
 
-export async function reportHost({ env, terminal }: Shell): Promise<HostReport> {
+export async function reportHost({ env, terminal, clock, signal }: Shell): Promise<HostReport> {
   const settings = hostSettings(env["BATON_DIRECTORY"]);
   const services = Object.entries(settings).map(([role, { name = "" }]) => ({ role, name }));
-  const findings = await stoppedNode(settings);
+  const findings = [
+    ...(await judgeHostDates(settings, clock.timeout(clockWaitMs, signal))),
+    ...(await stoppedNode(settings)),
+  ];
   const unreadable = (error: unknown): undefined => {
     const text = `This host's state can't be read: ${error instanceof Error ? error.message : String(error)}.`;
     findings.push({ id: "host-unreadable", severity: "warning", text });

@@ -20,6 +20,7 @@ import { createKeyPair } from "./key-pair.ts";
 import type { Subject } from "./role.ts";
 import { subjectUri } from "./subject.ts";
 import { authorityName, certificateOfKey } from "./trusted-authorities.ts";
+import { lastingValidity, type Validity } from "./validity.ts";
 
 const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
 const serverUse = "1.3.6.1.5.5.7.3.1";
@@ -45,6 +46,8 @@ export interface CertificateRequest {
   readonly addresses?: readonly string[];
   readonly nowMs: number;
   readonly lifetimeMs: number;
+  /** The certificate is valid during this time too. */
+  readonly covers?: Validity;
 }
 
 export interface Issued {
@@ -56,10 +59,11 @@ export interface Issued {
 /** `generation`: 1 for a cluster's first authority. */
 export async function createAuthority(cluster: string, nowMs: number, generation = 1): Promise<Authority> {
   const { key } = createKeyPair();
+  const { validFromMs, expiresAtMs } = lastingValidity(nowMs, authorityLifetimeMs);
   const certificate = await selfSigned(key, {
     subject: `CN=${authorityName(cluster, generation)}`,
-    notBefore: new Date(nowMs - clockDifferenceMs),
-    notAfter: new Date(nowMs + authorityLifetimeMs),
+    notBefore: new Date(validFromMs),
+    notAfter: new Date(expiresAtMs),
   });
   return { cluster, certificate, key };
 }
@@ -96,9 +100,10 @@ async function keyIdentifiers(subjectKey: string, authorityKey: string) {
 
 /** Throws if the public key is not valid. */
 export async function issue({ cluster, certificate, key }: Authority, request: CertificateRequest): Promise<Issued> {
-  const { subject, publicKey, addresses = [], nowMs, lifetimeMs } = request;
+  const { subject, publicKey, addresses = [], nowMs, lifetimeMs, covers } = request;
   const serialNumber = newSerial();
-  const expiresAtMs = nowMs + lifetimeMs;
+  const validFromMs = Math.max(0, Math.min(nowMs, covers?.validFromMs ?? nowMs) - clockDifferenceMs);
+  const expiresAtMs = Math.max(nowMs + lifetimeMs, covers?.expiresAtMs ?? 0);
   const names = [
     { type: "url" as const, value: subjectUri(cluster, subject) },
     ...addresses.map((value) => ({ type: isIP(value) === 0 ? ("dns" as const) : ("ip" as const), value })),
@@ -108,7 +113,7 @@ export async function issue({ cluster, certificate, key }: Authority, request: C
     // Some clients take the common name for a host name, and a member's name can be one.
     subject: `OU=${subject.name}, CN=baton ${subject.role}`,
     issuer: new X509Certificate(certificateOfKey(certificate, key)).subject,
-    notBefore: new Date(nowMs - clockDifferenceMs),
+    notBefore: new Date(validFromMs),
     notAfter: new Date(expiresAtMs),
     signingAlgorithm: algorithm,
     signingKey: await signingKey(key),

@@ -13,8 +13,8 @@ import { readSubject } from "./subject.ts";
 import { parseAuthorities } from "./trusted-authorities.ts";
 
 const signersMax = 20_000;
-/** The clocks of an agent and of nats-server may differ by this much. */
-const clockDifferenceMaxMs = 3_600_000;
+/** The date of an event and the clock of nats-server may differ by this much. */
+export const clockDifferenceMaxMs = 3_600_000;
 /** Time, signature and certificate. */
 const form = /^(\d{1,15})\.([A-Za-z0-9+/=]{1,128})\.([A-Za-z0-9+/=]{1,4096})$/;
 

@@ -2,6 +2,7 @@
  * Who this process is: its certificate, its key for NATS, and what it must know to trust others. `baton join` writes the
  * file, and the running service replaces it when its certificate is renewed or the cluster's trust changes.
  */
+
 import { X509Certificate } from "node:crypto";
 import { closeSync, fstatSync, mkdirSync, openSync, readFileSync } from "node:fs";
 import { dirname } from "node:path";
@@ -11,6 +12,7 @@ import { writeDurableFile } from "../../runtime/durable-file.ts";
 import { ServiceError } from "../../runtime/service-error.ts";
 import { nodeRoles, type Subject, userRoles } from "./role.ts";
 import { issuerIn, parseAuthorities } from "./trusted-authorities.ts";
+import { type Validity, validityOf } from "./validity.ts";
 
 const trustSchema = z.strictObject({
   /** Connections without a certificate are accepted too, as while a running cluster becomes secure. */
@@ -108,7 +110,11 @@ export class Identity {
   }
 
   get expiresAtMs(): number {
-    return Date.parse(new X509Certificate(this.#content.certificate).validTo);
+    return this.validity.expiresAtMs;
+  }
+
+  get validity(): Validity {
+    return validityOf(this.#content.certificate);
   }
 
   /** Certificate, key and authority for connections that begin now. */
@@ -160,6 +166,13 @@ export class Identity {
     this.#content = next;
     this.#context = undefined;
     for (const listener of [...this.#listeners]) listener();
+  }
+
+  /** Takes a certificate that the coordinator of this host has written to the file. One of `baton join` needs a restart. */
+  takeRenewed(): void {
+    if (this.#file === undefined) return;
+    const { name, natsSeed } = readIdentity(this.#file);
+    if (name === this.#content.name && natsSeed === this.#content.natsSeed) this.reload();
   }
 
   onChange(listener: () => void): Disposable {

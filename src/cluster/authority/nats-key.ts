@@ -26,6 +26,11 @@ export function natsKeyOf(secret: Uint8Array): NatsKey {
   return { seed: encode([...seedPrefix, ...secret]), publicKey: publicKeyOf(privateKeyOf(secret)) };
 }
 
+/** Throws if the seed is invalid. */
+export function publicKeyOfSeed(seed: string): string {
+  return natsKeyOf(nkeys.fromSeed(Buffer.from(seed)).getRawSeed()).publicKey;
+}
+
 /** The result throws if the seed is invalid. */
 export function authenticatorOf(seed: string): Authenticator {
   return (nonce) => {

@@ -59,3 +59,5 @@ export function matchesSecret(secret: string, hash: string): boolean {
   const [given, stored] = [Buffer.from(hashSecret(secret)), Buffer.from(hash)];
   return given.length === stored.length && timingSafeEqual(given, stored);
 }
+
+export const tokenLifetimeMaxMs = 30 * 86_400_000;

@@ -34,11 +34,11 @@ interface NewMessage {
 export async function publishMessage(
   connection: NatsConnection,
   { subject, data, messageId }: NewMessage,
-  proof: FlowProof | undefined,
+  proof?: string,
 ): Promise<bigint> {
   const head = headers();
   head.set("Nats-Msg-Id", messageId);
-  if (proof !== undefined && isFlowSubject(subject)) head.set(proofHeader, proof.prove(data, Date.now()));
+  if (proof !== undefined) head.set(proofHeader, proof);
   const reply = await connection.request(subject, data, { timeout: requestTimeoutMs, headers: head });
   return readAcknowledgement(reply.data);
 }

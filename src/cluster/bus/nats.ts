@@ -1,6 +1,9 @@
 /** The bus on NATS and JetStream. Connects in the background, retries without limit, and drains on disposal. */
+import { StreamClock } from "./stream-clock.ts";
+import { flowStreamName } from "../../core/flow/events.ts";
 import { Events, type NatsConnection, type Subscription } from "nats";
 import { abortable } from "../../runtime/abortable.ts";
+import { systemClock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { FlowProof } from "../authority/flow-proof.ts";
 import type { Identity } from "../authority/identity.ts";
@@ -73,6 +76,7 @@ export class NatsBus implements Bus {
   readonly #closed = new AbortController();
   readonly #guard = new StreamGuard({ see: (stream) => this.#see(stream), intervalMs: guardIntervalMs });
   readonly #proof: FlowProof | undefined;
+  readonly #streamClock: StreamClock | undefined;
   readonly #pool: ServerPool;
   readonly #log: Logger | undefined;
   readonly #refusals: NatsRefusals;
@@ -83,6 +87,7 @@ export class NatsBus implements Bus {
   constructor(options: ConnectBusOptions) {
     const { identity = ownIdentity() } = options;
     this.#proof = identity && new FlowProof(identity);
+    this.#streamClock = identity && new StreamClock(systemClock, () => identity.expiresAtMs);
     this.#pool = new ServerPool(options.servers, options.learns === true ? identity : undefined);
     this.#log = options.log;
     this.#refusals = new NatsRefusals(options.log);
@@ -127,7 +132,7 @@ export class NatsBus implements Bus {
 
   /** Why there is no connection, or what the server has just refused; otherwise undefined. */
   get trouble(): string | undefined {
-    if (this.#connected) return this.#refusals.trouble;
+    if (this.#connected) return this.#refusals.trouble ?? this.#streamClock?.trouble;
     return `no connection to NATS at ${plainServers(this.#pool.names)}: ${this.#fault}`;
   }
 
@@ -181,9 +186,19 @@ export class NatsBus implements Bus {
     return await this.#ask(
       `publish on ${subject}`,
       options.signal,
-      (to) => publishMessage(to, { subject, data, messageId: options.messageId }, this.#proof),
+      (to) => this.#publish(to, subject, data, options.messageId),
       isFlowSubject(subject) ? streamMissing : "its stream is missing: a coordinator creates it when it starts",
     );
+  }
+
+  #publish(to: NatsConnection, subject: string, data: Uint8Array, messageId: string): Promise<bigint> {
+    if (this.#streamClock === undefined || !isFlowSubject(subject))
+      return publishMessage(to, { subject, data, messageId });
+    return this.#streamClock.publish({
+      messageId,
+      publish: (id, atMs) => publishMessage(to, { subject, data, messageId: id }, this.#proof?.prove(data, atMs)),
+      storedAtMs: async (sequence) => (await readMessage(to, flowStreamName, { seq: Number(sequence) }))?.storedAtMs,
+    });
   }
 
   async *consume(options: ConsumeOptions): AsyncGenerator<readonly BusMessage[], void, undefined> {

@@ -116,8 +116,9 @@ function partsOf(records: AccessRecords, nowMs: number): ReadonlyMap<string, rea
     ["all", all],
     ["nodes", nodes],
   ]);
+  const hasLapsed = records.lapseTest(nowMs);
   for (const [serial, record] of records.all("certificate")) {
-    if (record.expiresAtMs <= nowMs) continue;
+    if (hasLapsed(record)) continue;
     const [entry, revoked]: [Entry, object | undefined] = [
       [`certificate.${serial}`, record],
       records.get("revoked", serial),
@@ -142,9 +143,14 @@ function receiptsFor(member: Subject, { key, parts, sealed }: Edition): readonly
 
 /** `shown`: records that `known` lacks. Revocations come first, so that no revoked certificate is valid for a moment. */
 function missingOf(shown: AccessRecords, known: AccessRecords, nowMs: number): readonly Entry[] {
-  const certificateOf = (serial: string) => known.get("certificate", serial) ?? shown.get("certificate", serial);
-  const revoked = new Map(shown.all("revoked").filter(([serial]) => (certificateOf(serial)?.expiresAtMs ?? 0) > nowMs));
-  const [valid, adopted] = [known.valid(nowMs), shown.valid(nowMs)];
+  const hasLapsed = known.lapseTest(nowMs);
+  const isCurrent = (serial: string): boolean => {
+    const record = known.get("certificate", serial) ?? shown.get("certificate", serial);
+    return record !== undefined && !hasLapsed(record);
+  };
+  const revoked = new Map(shown.all("revoked").filter(([serial]) => isCurrent(serial)));
+  const valid = known.possiblyValid(nowMs);
+  const adopted = shown.unrevoked().filter(([serial]) => isCurrent(serial));
   // A member may have renewed a certificate while its revocation was lost.
   for (const [serial, revocation] of [...revoked])
     for (const [other, record] of valid)
@@ -159,7 +165,7 @@ function missingOf(shown: AccessRecords, known: AccessRecords, nowMs: number): r
     ...Array.from(revoked, ([serial, record]): Entry => [`revoked.${serial}`, record]),
     ...entriesOf(shown, "used").filter(([key]) => isOfOpenToken(key, known, nowMs)),
     ...[...wholeKinds, "gossip" as const].flatMap((kind) => entriesOf(shown, kind)),
-    ...entriesOf(shown, "certificate").filter(([key]) => (certificateOf(idOf(key))?.expiresAtMs ?? 0) > nowMs),
+    ...entriesOf(shown, "certificate").filter(([key]) => isCurrent(idOf(key))),
   ];
 }
 

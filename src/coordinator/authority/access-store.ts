@@ -32,9 +32,15 @@ const storeUnavailable = refuse("STORE_UNAVAILABLE", "NATS is not reachable; not
 export class AccessStore {
   readonly #options: AccessStoreOptions;
   #bucket = Promise.withResolvers<KvBucket>();
+  #isRead = false;
 
   constructor(options: AccessStoreOptions) {
     this.#options = options;
+  }
+
+  /** Whether the records include all that the store has. */
+  get isRead(): boolean {
+    return this.#isRead;
   }
 
   /** Follows the store until the signal aborts. */
@@ -91,6 +97,7 @@ export class AccessStore {
       if (records.all("gossip").length === 0) await this.#addKey("gossip.1", bucket, stop);
       if (!records.has("seal.1")) await this.#addKey("seal.1", bucket, stop);
       this.#bucket.resolve(bucket);
+      this.#isRead = true;
       await apply();
     };
     using _expiry = clock.every(expiryCheckMs, () => {
@@ -109,6 +116,7 @@ export class AccessStore {
         stop,
       );
     } finally {
+      this.#isRead = false;
       this.#bucket = Promise.withResolvers();
     }
   }

@@ -8,11 +8,9 @@
 
 import type { Authority } from "../../cluster/authority/certificate.ts";
 import type { Identity, Trust } from "../../cluster/authority/identity.ts";
-import { createKeyPair } from "../../cluster/authority/key-pair.ts";
 import type { NatsUser } from "../../cluster/authority/nats-permissions.ts";
 import { reloadCheckKey, withReloadCheck } from "../../cluster/authority/reload-check.ts";
 import { isNodeRole, type Role, type Subject } from "../../cluster/authority/role.ts";
-import { namesIn } from "../../cluster/authority/server-names.ts";
 import type { KvBucket } from "../../cluster/bus/kv.ts";
 import type {
   AdmissionRequest,
@@ -20,6 +18,7 @@ import type {
   ClusterSettings,
   CreatedToken,
   CredentialList,
+  CredentialView,
   Joined,
   OfferedAuthority,
   RenewalRequest,
@@ -27,11 +26,12 @@ import type {
   UserKeys,
 } from "../../cluster/rpc/server/authority-server.ts";
 import { accept, type Result, refuse } from "../../core/api/result.ts";
-import type { Clock } from "../../runtime/clock.ts";
+import { type Clock, stepDetector } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { AccessReceipts } from "./access-receipts.ts";
-import { AccessStore, expiryCheckMs } from "./access-store.ts";
+import { AccessStore } from "./access-store.ts";
 import { grantedNames, type Resolver } from "./granted-names.ts";
+import { HostCertificates } from "./host-certificates.ts";
 import { Issuer } from "./issuer.ts";
 import { AccessRecords } from "./records.ts";
 import { type RevocationParts, revoke, rotateGossipKey } from "./revocation.ts";
@@ -70,6 +70,10 @@ export interface ClusterAuthorityOptions {
   readonly settings: () => ClusterSettings;
   /** Whether this coordinator has left the cluster. Its records then no longer change. */
   readonly isRemoved?: () => boolean;
+  /** The identities of this coordinator and of the other services on its host. */
+  readonly hostIdentities?: () => readonly Identity[];
+  /** Serial numbers of the certificates that members have shown, and that are not yet valid. The records don't tell that. */
+  readonly notYetValid?: () => ReadonlySet<string>;
   /** Publishes to the audit. */
   readonly audit: (action: string, entry: Readonly<Record<string, string>>) => void;
   readonly clock: Clock;
@@ -79,6 +83,7 @@ export interface ClusterAuthorityOptions {
 /** NATS must learn of changed members soon after a full disk has room again. */
 const applyRetryMs = 5_000;
 const natsCheckTimeoutMs = 500;
+const hostCheckMs = 3_000;
 /** A server needs a moment to load changed users. */
 const reloadWaitsMs = [200, 400, 800];
 
@@ -93,6 +98,7 @@ export class ClusterAuthority implements AuthorityApi {
   readonly #parts: RevocationParts;
   readonly #issuer: Issuer;
   readonly #tokens: Tokens;
+  readonly host: HostCertificates;
   readonly rotation: Rotation;
   readonly receipts: AccessReceipts;
   /** The changes of the records that `onRecords` has seen. */
@@ -109,6 +115,7 @@ export class ClusterAuthority implements AuthorityApi {
     const parts = { ...options, keys: this.#keys, records: this.#records, store: this.#store, plans: this.plans };
     this.#parts = parts;
     this.#issuer = new Issuer(parts);
+    this.host = new HostCertificates({ ...parts, issuer: this.#issuer, apply: () => this.#apply() });
     this.#tokens = new Tokens(parts);
     this.rotation = new Rotation({
       natsOutside: async () => [],
@@ -125,33 +132,27 @@ export class ClusterAuthority implements AuthorityApi {
     return this.#records.revokedNodes(this.#nowMs());
   }
 
-  /**
-   * Replaces this coordinator's certificate if it expired while the host was off. The coordinator may be the only one, so
-   * that nobody could give it a token.
-   */
-  async renewExpired(identity: Identity): Promise<void> {
-    const { serial, expiresAtMs, subject } = identity;
-    if (expiresAtMs > this.#nowMs() + expiryCheckMs || this.#records.has(`revoked.${serial}`)) return;
-    const { key, publicKey } = createKeyPair();
-    const natsKey = this.#records.get("certificate", serial)?.natsKey;
-    const signed = await this.#issuer.sign({
-      subject,
-      publicKey,
-      natsKey,
-      names: namesIn(identity.content.certificate),
-    });
-    this.#records.add(signed.recordKey, JSON.stringify(signed.record));
-    await this.#apply();
-    identity.replace({ certificate: signed.certificate, key, authority: this.#trusted(subject.role) });
-    this.#options.log.warn("replaced the expired certificate of this coordinator");
-  }
-
   /** Follows the store until the signal aborts. */
   async run(signal: AbortSignal): Promise<void> {
     // nats-server does not start with a list of users that it can't read, as version 0.2.0 wrote for some names.
     if (this.users.length > 0) await this.#apply();
-    await Promise.all([this.#store.run(signal), this.rotation.run(signal)]);
+    await Promise.all([this.#store.run(signal), this.rotation.run(signal), this.#followClock(signal)]);
     this.#retry?.[Symbol.dispose]();
+  }
+
+  /** Keeps this host's certificates and the users of its NATS server right for the time that its clock shows. */
+  async #followClock(signal: AbortSignal): Promise<void> {
+    const { hostIdentities = () => [], clock, log } = this.#options;
+    const hasStepped = stepDetector(clock);
+    while (!signal.aborted) {
+      for (const identity of hostIdentities())
+        await this.host
+          .renewInvalid(identity)
+          .catch((error: unknown) => log.error({ error }, "could not replace a certificate of this host"));
+      if (hasStepped() && this.users.length > 0) await this.#apply();
+      await this.host.storeRecords();
+      await clock.sleep(hostCheckMs, signal).catch(() => undefined);
+    }
   }
 
   async #apply(): Promise<void> {
@@ -203,7 +204,13 @@ export class ClusterAuthority implements AuthorityApi {
     const [, held] = known.find(([id]) => id === serial) ?? known.toSorted(([, a], [, b]) => b.atMs - a.atMs)[0] ?? [];
     const names = await this.#granted(caller.role, request.names ?? [], peer);
     if (missing.length > 0 && !missing.some((name) => names.includes(name))) return accept("");
-    return await this.#issuer.issue({ subject: caller, publicKey, natsKey: held?.natsKey, names });
+    return await this.#issuer.issue({
+      subject: caller,
+      publicKey,
+      natsKey: held?.natsKey,
+      names,
+      replacedUntilMs: held?.expiresAtMs,
+    });
   }
 
   async offeredAuthority(role: Role): Promise<OfferedAuthority> {
@@ -245,11 +252,14 @@ export class ClusterAuthority implements AuthorityApi {
 
   async credentials(): Promise<Result<CredentialList>> {
     const nowMs = this.#nowMs();
+    const newest = new Set(this.#records.members(nowMs).map(([serial]) => serial));
+    const notYetValid = this.#options.notYetValid?.();
     const credentials = this.#records
       .all("certificate")
-      .filter(([, { expiresAtMs }]) => expiresAtMs > nowMs)
-      .map(([serial, { role, name, expiresAtMs }]) => {
-        return { role, name, serial, expiresAtMs, revoked: this.#records.has(`revoked.${serial}`) };
+      .flatMap(([serial, { role, name, expiresAtMs }]): CredentialView[] => {
+        const view = { role, name, serial, expiresAtMs, revoked: this.#records.has(`revoked.${serial}`) };
+        if (expiresAtMs <= nowMs) return newest.has(serial) ? [{ ...view, fault: "expired" }] : [];
+        return [notYetValid?.has(serial) ? { ...view, fault: "not-yet-valid" } : view];
       });
     return accept({
       credentials,

@@ -2,6 +2,7 @@
  * The first members of a new authority. They get their certificates before any coordinator runs, from the program that
  * creates the authority: `baton init`, or the lab.
  */
+
 import { type Authority, createAuthority, issue } from "../../cluster/authority/certificate.ts";
 import type { IdentityContent } from "../../cluster/authority/identity.ts";
 import { createKeyPair, type KeyPair } from "../../cluster/authority/key-pair.ts";
@@ -11,6 +12,7 @@ import { withReloadCheck } from "../../cluster/authority/reload-check.ts";
 import { isNodeRole, type Subject } from "../../cluster/authority/role.ts";
 import { serverNames } from "../../cluster/authority/server-names.ts";
 import { createToken, formatToken, hashSecret } from "../../cluster/authority/token.ts";
+import { lastingValidity } from "../../cluster/authority/validity.ts";
 import type { AuthorityKeys } from "./cluster-authority.ts";
 import { nodeLifetimeMs, userLifetimeMs } from "./issuer.ts";
 import { AccessRecords, newGossipKey } from "./records.ts";
@@ -111,6 +113,7 @@ export async function issueNatsKeys(
     publicKey,
     nowMs,
     lifetimeMs: natsLifetimeMs,
+    covers: lastingValidity(nowMs, natsLifetimeMs),
     addresses: serverNames([...addresses, ...loopbackNames]),
   };
   return { key, certificate: (await issue(authority, request)).certificate };

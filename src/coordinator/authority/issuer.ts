@@ -1,14 +1,18 @@
-/** Issues the certificates of members, each with its record. */
+/**
+ * Issues the certificates of members, each with its record. This clock may be wrong. So a certificate begins with the oldest
+ * known one of a node, and a renewal never shortens the validity.
+ */
 
 import { isNodeRole, type Subject } from "../../cluster/authority/role.ts";
 import { accept, type Result } from "../../core/api/result.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { AccessStore } from "./access-store.ts";
-import type { RecordOf } from "./records.ts";
+import type { AccessRecords, RecordOf } from "./records.ts";
 import type { SigningKeys } from "./signing-keys.ts";
 
 export interface IssuerOptions {
   readonly keys: SigningKeys;
+  readonly records: AccessRecords;
   readonly store: Pick<AccessStore, "create">;
   readonly clock: Clock;
 }
@@ -18,6 +22,8 @@ interface Signing {
   readonly publicKey: string;
   readonly natsKey: string | undefined;
   readonly names: readonly string[];
+  /** When the certificate expires that this one replaces. */
+  readonly replacedUntilMs?: number | undefined;
 }
 
 interface Signed {
@@ -46,11 +52,16 @@ export class Issuer {
   }
 
   /** The caller must keep the record. */
-  async sign({ subject: { role, name }, publicKey, natsKey, names }: Signing): Promise<Signed> {
+  async sign({ subject: { role, name }, publicKey, natsKey, names, replacedUntilMs = 0 }: Signing): Promise<Signed> {
     const { issue } = await import("../../cluster/authority/certificate.ts");
     const nowMs = this.#options.clock.nowMs();
     const lifetimeMs = isNodeRole(role) ? nodeLifetimeMs : userLifetimeMs;
-    const request = { subject: { role, name }, publicKey, addresses: names, nowMs, lifetimeMs };
+    const validFromMs = this.#options.records
+      .all("certificate")
+      .filter(([, record]) => isNodeRole(record.role))
+      .reduce((oldestMs, [, { atMs }]) => Math.min(oldestMs, atMs), nowMs);
+    const covers = { validFromMs, expiresAtMs: replacedUntilMs };
+    const request = { subject: { role, name }, publicKey, addresses: names, nowMs, lifetimeMs, covers };
     const { certificate, serial, expiresAtMs } = await issue(this.#options.keys.issuerFor(role), request);
     const record: RecordOf<"certificate"> = { role, name, atMs: nowMs, expiresAtMs, ...(natsKey && { natsKey }) };
     return { certificate, recordKey: `certificate.${serial}`, record };

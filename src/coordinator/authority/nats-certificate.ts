@@ -2,6 +2,7 @@
  * Keeps the certificate of this host's nats-server current: of the present authority, with key identifiers, and with all
  * configured names.
  */
+
 import { createPrivateKey, createPublicKey, X509Certificate } from "node:crypto";
 import { closeSync, constants, existsSync, fsyncSync, ftruncateSync, openSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -14,6 +15,7 @@ import {
   issuerIn,
   parseAuthorities,
 } from "../../cluster/authority/trusted-authorities.ts";
+import { faultAt, validityOf } from "../../cluster/authority/validity.ts";
 import { readOrNothing, replacePublicFile } from "./nats-users-file.ts";
 
 export interface NatsCertificateOptions {
@@ -45,7 +47,7 @@ export async function keepNatsCertificate(
   const isComplete =
     isOwn &&
     hasKeyIdentifiers(certificate) &&
-    Date.parse(new X509Certificate(certificate).validTo) > nowMs + renewBeforeMs &&
+    [nowMs, nowMs + renewBeforeMs].every((atMs) => faultAt(validityOf(certificate), atMs) === undefined) &&
     serverNames(places).every((name) => held.includes(name));
   if (isComplete) return isTrustChanged;
   // A new authority gets a new key. Otherwise one file changes, and nats-server never finds two that don't match.

@@ -2,12 +2,14 @@
  * What the coordinators store about tokens, certificates and keys, in a bucket that only they can read. Each record is
  * created once, never changes, and is removed some time after it has expired. Pure.
  */
+
 import { randomBytes } from "node:crypto";
 import { z } from "zod";
 import type { Trust } from "../../cluster/authority/identity.ts";
 import type { NatsUser } from "../../cluster/authority/nats-permissions.ts";
 import { gossipRoles, isNodeRole, nodeRoles, type Role, userRoles } from "../../cluster/authority/role.ts";
 import { planSchema } from "../control-hosts/plan.ts";
+import { runningTime } from "./running-time.ts";
 
 const when = z.int().min(0);
 const role = z.enum([...nodeRoles, ...userRoles]);
@@ -47,6 +49,7 @@ const schemas = {
 
 type Kind = keyof typeof schemas;
 export type RecordOf<K extends Kind> = z.infer<(typeof schemas)[K]>;
+type Certificates = readonly (readonly [serial: string, record: RecordOf<"certificate">])[];
 
 /** When the members use a new gossip key. Each asks for the trust every 10 s, so every step has reached all of them. */
 export const gossipSteps = { encryptMs: 60_000, forgetMs: 180_000 } as const;
@@ -114,22 +117,18 @@ export class AccessRecords {
   /**
    * The keys of tokens and certificates that have expired long ago, each after the record that refers to it. A coordinator keeps
    * its newest certificate, with which it can replace an expired one. Also the reports of a rotation that has ended.
-   *
-   * A clock that is far ahead must not remove valid records. So time counts only up to the newest certificate of another node
-   * than a coordinator: that node has checked the coordinator's certificate by its own clock.
    */
   obsolete(nowMs: number): readonly string[] {
     const certificates = this.all("certificate").toSorted(([, a], [, b]) => a.atMs - b.atMs);
-    const confirmed = certificates.findLast(([, { role }]) => isNodeRole(role) && role !== "coordinator")?.[1];
-    const limitMs = Math.min(nowMs, confirmed?.atMs ?? 0) - keptAfterExpiryMs;
+    const hasLapsed = this.lapseTest(nowMs, keptAfterExpiryMs);
     const ofCoordinators = certificates.filter(([, { role }]) => role === "coordinator");
     const kept = new Set(new Map(ofCoordinators.map(([serial, { name }]) => [name, serial])).values());
     return [
       ...this.all("token").flatMap(([id, { expiresAtMs }]) =>
-        expiresAtMs < limitMs ? [`used.${id}`, `token.${id}`] : [],
+        hasLapsed({ atMs: expiresAtMs, expiresAtMs }) ? [`used.${id}`, `token.${id}`] : [],
       ),
-      ...certificates.flatMap(([serial, { expiresAtMs }]) =>
-        expiresAtMs < limitMs && !kept.has(serial) ? [`revoked.${serial}`, `certificate.${serial}`] : [],
+      ...certificates.flatMap(([serial, record]) =>
+        hasLapsed(record) && !kept.has(serial) ? [`revoked.${serial}`, `certificate.${serial}`] : [],
       ),
       ...this.all("progress").flatMap(([id]) =>
         this.has(`rotation.${id.split(".")[0]}.ended`) ? [`progress.${id}`] : [],
@@ -137,20 +136,53 @@ export class AccessRecords {
     ].filter((key) => this.has(key));
   }
 
-  /** Certificates that are neither expired nor revoked. */
-  valid(nowMs: number): readonly (readonly [serial: string, record: RecordOf<"certificate">])[] {
-    return this.all("certificate").filter(
-      ([serial, { expiresAtMs }]) => expiresAtMs > nowMs && !this.has(`revoked.${serial}`),
+  /** Returns a test of whether a record expired at least `agoMs` ago, even if this clock is far ahead. */
+  lapseTest(nowMs: number, agoMs = 0): (record: Pick<RecordOf<"certificate">, "atMs" | "expiresAtMs">) => boolean {
+    const passedMs = runningTime(
+      this.all("certificate").map(([, { atMs }]) => atMs),
+      nowMs,
     );
+    return ({ atMs, expiresAtMs }) => expiresAtMs + agoMs <= nowMs && expiresAtMs + agoMs <= atMs + passedMs(atMs);
+  }
+
+  /** Expired certificates too: another clock may take them for valid. */
+  unrevoked(): Certificates {
+    return this.all("certificate").filter(([serial]) => !this.has(`revoked.${serial}`));
+  }
+
+  /** Certificates that are neither expired nor revoked. */
+  valid(nowMs: number): Certificates {
+    return this.unrevoked().filter(([, { expiresAtMs }]) => expiresAtMs > nowMs);
+  }
+
+  /** Also those that may only seem expired, because this clock is ahead. */
+  possiblyValid(nowMs: number): Certificates {
+    const hasLapsed = this.lapseTest(nowMs);
+    return this.unrevoked().filter(([, record]) => !hasLapsed(record));
+  }
+
+  /** Of each member that is not revoked, the certificate that expires last. It may have expired. */
+  members(nowMs: number): Certificates {
+    const memberOf = ({ role: of, name }: RecordOf<"certificate">): string => `${of} ${name}`;
+    const revokedAtMs = new Map<string, number>();
+    for (const [serial, { atMs }] of this.all("revoked").toSorted(([, a], [, b]) => a.atMs - b.atMs)) {
+      const record = this.get("certificate", serial);
+      if (record !== undefined) revokedAtMs.set(memberOf(record), Math.min(atMs, nowMs));
+    }
+    // Versions up to 0.4.0 don't revoke those certificates of a member that have expired.
+    const held = this.unrevoked()
+      .filter(([, record]) => record.expiresAtMs > (revokedAtMs.get(memberOf(record)) ?? 0))
+      .toSorted(([, a], [, b]) => a.expiresAtMs - b.expiresAtMs);
+    return [...new Map(held.map((entry) => [memberOf(entry[1]), entry])).values()];
   }
 
   /** The nodes that were revoked and have not joined again. */
   revokedNodes(nowMs: number): ReadonlySet<string> {
     const nodes = (records: readonly (RecordOf<"certificate"> | undefined)[]): Set<string> =>
       new Set(records.flatMap((record) => (record !== undefined && isNodeRole(record.role) ? [record.name] : [])));
-    const valid = nodes(this.valid(nowMs).map(([, record]) => record));
+    const joined = nodes(this.members(nowMs).map(([, record]) => record));
     const revoked = nodes(this.all("revoked").map(([serial]) => this.get("certificate", serial)));
-    return new Set([...revoked].filter((name) => !valid.has(name)));
+    return new Set([...revoked].filter((name) => !joined.has(name)));
   }
 
   /** Tokens that a host can still use. */
@@ -168,14 +200,14 @@ export class AccessRecords {
 
   /** `plainAccepted`: what the cluster began with. */
   trust(of: Role, plainAccepted: boolean, nowMs: number): Trust {
-    const revoked = this.all("revoked").filter(([serial]) => {
-      return (this.get("certificate", serial)?.expiresAtMs ?? Number.POSITIVE_INFINITY) > nowMs;
-    });
     const closed = this.get("closed", "1");
     const keys = gossipRoles.includes(of) ? this.#gossipKeys(nowMs) : [];
     return {
       plainAccepted: plainAccepted && closed === undefined,
-      revoked: revoked.map(([serial]) => serial).sort(),
+      // Expired ones too, because the clock of a member may be behind this one.
+      revoked: this.all("revoked")
+        .map(([serial]) => serial)
+        .sort(),
       ...(keys.length > 0 && { gossip: { mode: gossipMode(plainAccepted, closed?.atMs, nowMs), keys } }),
     };
   }
@@ -183,21 +215,26 @@ export class AccessRecords {
   /** A new key first only decrypts, then encrypts, and at last replaces the old one. */
   #gossipKeys(nowMs: number): string[] {
     const [newest, previous] = this.all("gossip")
-      .filter(([number, { atMs }]) => number === "1" || atMs <= nowMs)
+      .filter(([number, { atMs }]) => number === "1" || gossipAgeMs(atMs, nowMs) >= 0)
       .toSorted(([a], [b]) => Number(b) - Number(a))
       .map(([, record]) => record);
     if (newest === undefined) return [];
-    const ageMs = nowMs - newest.atMs;
+    const ageMs = gossipAgeMs(newest.atMs, nowMs);
     if (previous === undefined || ageMs >= gossipSteps.forgetMs) return [newest.key];
     return ageMs >= gossipSteps.encryptMs ? [newest.key, previous.key] : [previous.key, newest.key];
   }
+}
+
+/** A change of the gossip waits for at most one other. A much later date is that of a wrong clock, and counts as long past. */
+export function gossipAgeMs(atMs: number, nowMs: number): number {
+  return atMs - nowMs > 2 * gossipSteps.forgetMs ? Number.POSITIVE_INFINITY : nowMs - atMs;
 }
 
 /** All members have the keys before one encrypts, and all encrypt before one refuses plain messages. */
 function gossipMode(plainAtFirst: boolean, closedAtMs: number | undefined, nowMs: number) {
   if (!plainAtFirst) return "require";
   if (closedAtMs === undefined) return "accept";
-  return nowMs - closedAtMs < gossipSteps.encryptMs ? "send" : "require";
+  return gossipAgeMs(closedAtMs, nowMs) < gossipSteps.encryptMs ? "send" : "require";
 }
 
 const gossipKeyBytes = 32;

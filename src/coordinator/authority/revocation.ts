@@ -7,7 +7,7 @@ import type { Logger } from "../../runtime/log.ts";
 import { refusalToRevoke } from "../control-hosts/plan-changes.ts";
 import type { PlanLog } from "../control-hosts/plan-log.ts";
 import type { AccessStore } from "./access-store.ts";
-import { type AccessRecords, gossipSteps, newGossipKey } from "./records.ts";
+import { type AccessRecords, gossipAgeMs, gossipSteps, newGossipKey } from "./records.ts";
 
 export interface RevocationParts {
   readonly records: AccessRecords;
@@ -18,7 +18,7 @@ export interface RevocationParts {
   readonly log: Logger;
 }
 
-/** Also withdraws the tokens for the name. Returns the number of certificates. */
+/** Also withdraws the tokens for the name. What has expired is included, because this clock may be ahead. Returns the number of certificates. */
 export async function revoke(
   parts: RevocationParts,
   name: string,
@@ -29,14 +29,14 @@ export async function revoke(
   const nowMs = clock.nowMs();
   const isNode = kind === "node";
   const certificates = records
-    .valid(nowMs)
+    .unrevoked()
     .filter(([, record]) => record.name === name && isNodeRole(record.role) === isNode);
-  const open = isNode ? records.openTokens(nowMs).filter(([, token]) => token.name === name) : [];
+  const open = isNode ? records.openTokens(0).filter(([, token]) => token.name === name) : [];
   const ofControlHost = isNode ? refusalToRevoke(plans.plan, name, certificates.length > 0) : undefined;
   if (ofControlHost !== undefined) return ofControlHost;
   if (certificates.length + open.length === 0)
     return refuse("UNKNOWN_MEMBER", `no ${kind} ${name} has a valid certificate`);
-  const coordinators = records.valid(nowMs).filter(([, { role }]) => role === "coordinator");
+  const coordinators = records.possiblyValid(nowMs).filter(([, { role }]) => role === "coordinator");
   if (isNode && coordinators.length > 0 && coordinators.every(([, record]) => record.name === name))
     return refuse(
       "WRONG_PHASE",
@@ -65,7 +65,8 @@ export async function rotateGossipKey(
 ): Promise<Result<number>> {
   const [number = "0", newest] = records.all("gossip").toSorted(([a], [b]) => Number(b) - Number(a))[0] ?? [];
   const nowMs = clock.nowMs();
-  const previousMs = newest === undefined || number === "1" ? Number.NEGATIVE_INFINITY : newest.atMs;
+  const previousMs =
+    newest === undefined || number === "1" ? Number.NEGATIVE_INFINITY : nowMs - gossipAgeMs(newest.atMs, nowMs);
   if (previousMs > nowMs) return accept(previousMs + gossipSteps.forgetMs);
   const atMs = Math.max(nowMs, previousMs + gossipSteps.forgetMs);
   const created = await store.create(`gossip.${Number(number) + 1}`, newGossipKey(atMs));

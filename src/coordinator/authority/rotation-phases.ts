@@ -58,6 +58,6 @@ export function lateCertificates(
   const { of, progress } = demands[phase];
   const has = (done: Progress, member: Member): boolean => records.has(progressKey(generation, done, member));
   return records
-    .valid(nowMs)
+    .possiblyValid(nowMs)
     .filter(([, member]) => of(member.role) && !has(progress, member) && !has("holds", member));
 }

@@ -176,7 +176,7 @@ export class Rotation implements RotationApi {
     const tokens = phase === "renewing" ? records.openTokens(clock.nowMs()) : [];
     // A token may have been created since the last check.
     if (late.length + tokens.length > 0 && !this.#has(generation, "forced")) return refuse("WRONG_PHASE", "too early");
-    const coordinators = records.valid(clock.nowMs()).filter(([, { role }]) => role === "coordinator");
+    const coordinators = records.possiblyValid(clock.nowMs()).filter(([, { role }]) => role === "coordinator");
     if (phase === "switching" && late.length === coordinators.length) return refuse("WRONG_PHASE", "too early");
     for (const [id] of tokens) {
       const withdrawn = await this.#store(`used.${id}`, {});

@@ -1,7 +1,14 @@
 /** The tokens with which hosts join. Each can be used once. */
 
 import type { Subject } from "../../cluster/authority/role.ts";
-import { createToken, formatToken, hashSecret, matchesSecret, unusableName } from "../../cluster/authority/token.ts";
+import {
+  createToken,
+  formatToken,
+  hashSecret,
+  matchesSecret,
+  tokenLifetimeMaxMs,
+  unusableName,
+} from "../../cluster/authority/token.ts";
 import type { AdmissionRequest, CreatedToken } from "../../cluster/rpc/server/authority-server.ts";
 import { accept, type Failure, type Result, refuse } from "../../core/api/result.ts";
 import type { Clock } from "../../runtime/clock.ts";
@@ -60,11 +67,13 @@ export class Tokens {
     if (nameFault !== undefined) return refused(nameFault);
     const newToken = `create another one with  baton nodes add ${token.name} --role ${token.role}`;
     const nowMs = clock.nowMs();
-    if (token.expiresAtMs <= nowMs) return refused(`the token has expired: ${newToken}`);
-    if (records.has(`used.${request.token}`)) return refused(`the token was used already: ${newToken}`);
     const offMs = request.nowMs - nowMs;
     if (Math.abs(offMs) > clockDifferenceMaxMs)
       return refused(`the clock of the joining host is ${clockText(offMs)}: set it, and use the token again`);
+    if (token.expiresAtMs > nowMs + tokenLifetimeMaxMs + clockDifferenceMaxMs)
+      return refused(`the token was created by a clock that was ahead: ${newToken}`);
+    if (token.expiresAtMs <= nowMs) return refused(`the token has expired: ${newToken}`);
+    if (records.has(`used.${request.token}`)) return refused(`the token was used already: ${newToken}`);
     const used = await store.create(`used.${request.token}`, { atMs: nowMs });
     if (!used.ok) return used;
     if (used.value === "taken") return refused(`the token was used already: ${newToken}`);

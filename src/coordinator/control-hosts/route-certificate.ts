@@ -7,6 +7,7 @@ import {
   SubjectAlternativeNameExtension,
   X509CertificateGenerator,
 } from "@peculiar/x509";
+import { lastingValidity } from "../../cluster/authority/validity.ts";
 
 const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
 const dayMs = 86_400_000;
@@ -19,10 +20,11 @@ export async function createRouteCertificate(
   nowMs: number,
 ): Promise<{ readonly certificate: string; readonly key: string }> {
   const keys = await webcrypto.subtle.generateKey(algorithm, true, ["sign", "verify"]);
+  const { validFromMs, expiresAtMs } = lastingValidity(nowMs, lifetimeMs);
   const certificate = await X509CertificateGenerator.createSelfSigned({
     name: `CN=baton routes of ${address}`,
-    notBefore: new Date(nowMs - dayMs),
-    notAfter: new Date(nowMs + lifetimeMs),
+    notBefore: new Date(validFromMs),
+    notAfter: new Date(expiresAtMs),
     signingAlgorithm: algorithm,
     keys,
     extensions: [

@@ -8,6 +8,7 @@ import { surveyServers, surveyStreams } from "../../cluster/bus/nats-survey.ts";
 import type { ClusterMember, Membership } from "../../cluster/membership/membership.ts";
 import { checkHealth } from "../../cluster/rpc/client/health-client.ts";
 import { knownEndpoints } from "../../cluster/rpc/known-endpoints.ts";
+import type { ClockReadings } from "../../cluster/rpc/server/clock-readings.ts";
 import {
   type ControlStatus,
   groupShards,
@@ -39,6 +40,7 @@ export interface StatusSources {
   readonly ready: () => readonly string[];
   readonly authority: Pick<ClusterAuthority, "plans"> | undefined;
   readonly control: { readonly hosts: Pick<ControlHosts, "change"> } | undefined;
+  readonly clocks: Pick<ClockReadings, "differences">;
   readonly clock: Clock;
 }
 
@@ -80,6 +82,7 @@ export async function controlStatus(sources: StatusSources, signal: AbortSignal)
     natsServers: servers.map((one) => placed({ ...one, name: one.name || planned(one.endpoint) })),
     streams,
     controlChange: sources.control?.hosts.change,
+    time: { nowMs: clock.nowMs(), differences: sources.clocks.differences() },
     lastAdoption: coordinator.lastAdoption,
     authorityExpiresAtMs: identity === undefined ? 0 : authorityExpiry(identity.content.authority),
   };

@@ -57,6 +57,8 @@ export interface ClusterAccess {
     readonly serial: string;
     readonly expiresAtMs: number;
     readonly revoked: boolean;
+    /** "expired" or "not-yet-valid". */
+    readonly fault?: string | undefined;
   }[];
   /** NATS servers that have not loaded the present members. */
   readonly natsOutdated: readonly string[];

@@ -33,6 +33,22 @@ export interface StreamCopies {
   readonly behind: readonly string[];
 }
 
+export interface ClockDifference {
+  readonly name: string;
+  /** By how much the node's clock is ahead of the coordinator's. */
+  readonly aheadMs: number;
+}
+
+const clockToleranceMs = 60_000;
+
+export function clocksDiffer(aheadMs: number): boolean {
+  return Math.abs(aheadMs) >= clockToleranceMs;
+}
+
+/** With the words that follow "the certificate". */
+export const certificateFaults = { expired: "has expired", "not-yet-valid": "is not yet valid" } as const;
+export type CertificateFault = keyof typeof certificateFaults;
+
 export interface ControlStatus {
   readonly coordinator: string;
   readonly leader: string;
@@ -42,6 +58,8 @@ export interface ControlStatus {
   readonly natsServers: readonly NatsServerStatus[];
   readonly streams: readonly StreamCopies[];
   readonly authorityExpiresAtMs: number;
+  /** The coordinator's clock, and those that differ from it. */
+  readonly time?: { readonly nowMs: number; readonly differences: readonly ClockDifference[] } | undefined;
   readonly controlChange?: string | undefined;
   readonly lastAdoption?: { readonly atMs: number; readonly addresses: number } | undefined;
 }

@@ -15,6 +15,8 @@ export interface CertificateFact {
   readonly name: string;
   readonly expiresAtMs: number;
   readonly revoked: boolean;
+  /** "expired" or "not-yet-valid". */
+  readonly fault?: string | undefined;
 }
 
 export interface AccessFacts {

@@ -1,5 +1,7 @@
 /** What can be wrong with a cluster: one entry of {@link checks} for each kind. Pure. */
+
 import type { ShardCopies } from "../api/status.ts";
+import { certificatesFinding, clocksFinding, hasDateFault, nodeRoles } from "./dates.ts";
 import type { Facts, NodeFacts } from "./facts.ts";
 import { isRunning, type Layout, validCertificates } from "./layout.ts";
 import { serviceTroubles } from "./service-troubles.ts";
@@ -28,7 +30,6 @@ const nodeExpiryMs = 10 * dayMs;
 const personExpiryMs = 30 * dayMs;
 const authorityExpiryMs = 90 * dayMs;
 const remapWaitMs = 60_000;
-const nodeRoles = ["agent", "gateway", "tracker", "coordinator"];
 
 export const storeLostAdvice = 'follow "The store was lost" in docs/runbook.md';
 
@@ -45,6 +46,8 @@ const checks: readonly Check[] = [
   ["shards-without-copy", "failure", shardsWithoutCopy],
   ["remaps-stalled", "failure", remapsStalled],
   ["service-troubles", "warning", (_facts, layout) => serviceTroubles(layout)],
+  ["clocks-differ", "warning", clocksFinding],
+  ["certificates-invalid", "warning", certificatesFinding],
   ["control-hosts-change", "warning", controlHostsChange],
   ["store-empty", "warning", storeEmpty],
   ["services-down", "warning", servicesDown],
@@ -269,8 +272,8 @@ function gatewaysDown({ nodes }: Facts): Observation | undefined {
   };
 }
 
-function agentsDown({ nodes }: Facts): Observation | undefined {
-  const down = (nodes?.instances ?? []).filter(({ connected }) => !connected);
+function agentsDown(facts: Facts): Observation | undefined {
+  const down = (facts.nodes?.instances ?? []).filter(({ connected }) => !connected);
   if (down.length === 0) return undefined;
   const addresses = down.reduce((sum, one) => sum + one.addresses.length, 0);
   const names = down.toSorted((a, b) => b.addresses.length - a.addresses.length).map(({ name }) => name);
@@ -279,10 +282,9 @@ function agentsDown({ nodes }: Facts): Observation | undefined {
     addresses === 0
       ? `baton instances rm ${names[0]}`
       : `baton addresses list --instance ${names[0]}  shows what to move`;
-  return {
-    text: `${subject(names, "is", "are")} not connected${held}.`,
-    next: `start the agent. If its host is gone:  ${gone}`,
-  };
+  const text = `${subject(names, "is", "are")} not connected${held}.`;
+  if (names.every((name) => hasDateFault(facts, name))) return { text };
+  return { text, next: `start the agent. If its host is gone:  ${gone}` };
 }
 
 function floatingUnheld({ nodes }: Facts): Observation | undefined {

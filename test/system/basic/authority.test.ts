@@ -128,10 +128,10 @@ describe("the authority", () => {
 
   it("replaces the certificate of its own coordinator only when it has expired", async () => {
     const [{ serial }, { users }] = [own, authority];
-    await authority.renewExpired(own);
+    await authority.host.renewInvalid(own);
     expect(own.serial).toBe(serial);
     nowMs += 90 * dayMs;
-    await authority.renewExpired(own);
+    await authority.host.renewInvalid(own);
     expect(own.expiresAtMs).toBeGreaterThan(nowMs);
     expect(authority.users).toEqual(users);
   });

@@ -18,6 +18,8 @@ export interface Credential {
   readonly serial: string;
   readonly expiresAtMs: number;
   readonly revoked: boolean;
+  /** "expired" or "not-yet-valid". */
+  readonly fault?: string | undefined;
 }
 
 export interface Credentials {

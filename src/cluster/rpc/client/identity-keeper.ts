@@ -3,6 +3,7 @@
  * which certificates to trust and which servers the cluster has.
  */
 
+import { certificateFaults } from "../../../core/api/status.ts";
 import { systemClock } from "../../../runtime/clock.ts";
 import { isLoopback, parseEndpoint } from "../../../runtime/endpoint.ts";
 import type { Logger } from "../../../runtime/log.ts";
@@ -11,8 +12,10 @@ import { AccessReceiptFile } from "../../authority/access-receipt.ts";
 import { revokedReason } from "../../authority/call-access.ts";
 import { Identity, type Trust } from "../../authority/identity.ts";
 import { ownIdentity, useIdentity } from "../../authority/own-identity.ts";
+import { faultAt } from "../../authority/validity.ts";
 import { AuthorityServiceClient, type Trust as TrustMessage } from "../../gen/baton/v1/authority.ts";
 import { knownEndpoints } from "../known-endpoints.ts";
+import { ClockReporter } from "./clock-reporter.ts";
 import { EndpointLearner } from "./endpoint-learner.ts";
 import { CallFailed, Failover } from "./failover.ts";
 import { Renewal } from "./renewal.ts";
@@ -60,7 +63,10 @@ export function identityTroubles(): readonly string[] {
   const { name, role } = identity.subject;
   const next = `run  baton nodes add ${name} --role ${role}  on a control host, and the line that it prints here`;
   if (identity.isRevoked) return [`${revokedReason(name)}: to join again, ${next}`];
-  return identity.expiresAtMs <= Date.now() ? [`the certificate of ${name} has expired: to join again, ${next}`] : [];
+  const fault = faultAt(identity.validity, Date.now());
+  return fault
+    ? [`the certificate of ${name} ${certificateFaults[fault]}: if this host's clock is right, ${next}`]
+    : [];
 }
 
 export interface KeeperOptions {
@@ -93,16 +99,23 @@ export async function keepIdentity(
   // A command may have pointed this member at other servers.
   using _reloads = systemClock.every(reloadMs, () => saved.reload());
   const trust = new TrustCall(new AccessReceiptFile(identity.file), log);
+  using clockReporter = shared ? undefined : new ClockReporter(identity, endpoints);
   let failures = 0;
   try {
     for (;;) {
       try {
         if (shared) identity.reload();
-        else await renewal.follow(await refresh(identity, coordinators, trust, learner, signal), signal);
+        else {
+          if (faultAt(identity.validity, Date.now()) !== undefined) identity.takeRenewed();
+          const answer = await refresh(identity, coordinators, trust, learner, signal);
+          clockReporter?.noteAnswer(answer.nowMs);
+          await renewal.follow(answer, signal);
+        }
         if (isCutOff()) await learner.askAll(endpoints(), signal);
         failures = 0;
       } catch (error) {
         signal.throwIfAborted();
+        clockReporter?.noteFailure(error);
         if (failures++ === 0)
           log.warn({ error }, "could not ask the coordinators which certificates to trust; trying again");
       }

@@ -21,6 +21,8 @@ import { Failover } from "./failover.ts";
 
 /** A certificate is renewed when less than this part of 30 days is left. */
 const renewBeforeMs = 20 * 86_400_000;
+/** If clocks differ, a new certificate may be due at once. */
+const futileRenewalPauseMs = 3_600_000;
 /** A name that was refused is asked for again: DNS may know it later, or the coordinator of this host may start. */
 const namesRetryInitialMs = 5_000;
 const namesRetryMaxMs = 600_000;
@@ -39,8 +41,9 @@ export class Renewal {
   readonly #options: RenewalOptions;
   readonly #names: readonly string[];
   #refusals = 0;
-  /** By performance.now(). */
+  /** By performance.now(), like the next one. */
   #askAtMs = 0;
+  #renewAtMs = 0;
 
   constructor(options: RenewalOptions) {
     this.#options = options;
@@ -48,7 +51,10 @@ export class Renewal {
   }
 
   /** Acts on an answer to GetTrust. Throws if a call fails, or if the identity can't be stored. */
-  async follow({ authority, rotating }: Pick<Trust, "authority" | "rotating">, signal: AbortSignal): Promise<void> {
+  async follow(
+    { authority, rotating, nowMs }: Pick<Trust, "authority" | "rotating" | "nowMs">,
+    signal: AbortSignal,
+  ): Promise<void> {
     const { identity } = this.#options;
     const held = identity.content;
     // Coordinators before 0.3.0 send none. They also issue neither names nor key identifiers.
@@ -59,8 +65,13 @@ export class Renewal {
       await this.#report(signal);
     }
     if (!isNodeRole(held.role)) return;
-    if (identity.expiresAtMs - Date.now() <= renewBeforeMs) await this.#renew([], signal);
-    else if (isCapable && performance.now() >= this.#askAtMs) await this.#complete(signal);
+    // The coordinator's clock decides, because it dates the new certificate.
+    const isDue = (): boolean => identity.expiresAtMs - Number(nowMs ?? Date.now()) <= renewBeforeMs;
+    if (isDue() && performance.now() >= this.#renewAtMs) {
+      const { serial } = identity;
+      await this.#renew([], signal);
+      if (isDue() && identity.serial !== serial) this.#renewAtMs = performance.now() + futileRenewalPauseMs;
+    } else if (isCapable && performance.now() >= this.#askAtMs) await this.#complete(signal);
   }
 
   /** Returns whether the certificate must be renewed. */

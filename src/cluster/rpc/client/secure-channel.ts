@@ -2,6 +2,7 @@
  * Connections of gRPC clients: with TLS as soon as this process has an identity. While the cluster becomes secure, a
  * server that does not speak TLS yet is used without it. A server whose certificate does not count is never used.
  */
+
 import { connect as connectSocket, type Socket } from "node:net";
 import { connect as connectTls, type PeerCertificate } from "node:tls";
 import { type CallCredentials, ChannelCredentials, credentials } from "@grpc/grpc-js";
@@ -10,6 +11,7 @@ import { mayServe, needsTls } from "../../authority/call-access.ts";
 import type { Identity, Trust } from "../../authority/identity.ts";
 import { readSubject } from "../../authority/subject.ts";
 import { issuerIn } from "../../authority/trusted-authorities.ts";
+import { notValidNow } from "../../authority/validity.ts";
 
 type SecureConnector = ReturnType<ChannelCredentials["_createSecureConnector"]>;
 type SecureConnection = Awaited<ReturnType<SecureConnector["connect"]>>;
@@ -134,7 +136,7 @@ function serverFault(certificate: PeerCertificate, identity: Identity, service: 
 function explained(error: unknown, cause: string): string {
   const code = error instanceof Error && "code" in error ? String(error.code) : "";
   if (code.includes("EXPIRED") || code.includes("NOT_YET_VALID"))
-    return `the server's certificate is not valid now (${code}): check the clocks of both hosts`;
+    return `the server's certificate ${notValidNow} (${code}): check the clocks of both hosts`;
   if (code.includes("SELF_SIGNED") || code.includes("VERIFY") || code.includes("ISSUER"))
     return `the server's certificate was issued by another cluster's authority (${code}), or this identity has missed a rotation of the authority`;
   return cause;

@@ -10,6 +10,10 @@ export function controlStatusToProto(status: ControlStatus): GetStatusResponse {
     shards: status.shards.map((one) => ({ ...one, assigned: [...one.assigned], serving: [...one.serving] })),
     streams: status.streams.map((one) => ({ ...one, current: [...one.current], behind: [...one.behind] })),
     authorityExpiresAtMs: BigInt(status.authorityExpiresAtMs),
+    time: status.time && {
+      nowMs: BigInt(status.time.nowMs),
+      differences: status.time.differences.map(({ name, aheadMs }) => ({ name, aheadMs: BigInt(aheadMs) })),
+    },
     lastAdoption: status.lastAdoption && { ...status.lastAdoption, atMs: BigInt(Math.round(status.lastAdoption.atMs)) },
   };
 }
@@ -22,5 +26,9 @@ export function controlStatusFromProto(message: GetStatusResponse): ControlStatu
     return role === undefined ? [] : [{ ...one, role, state }];
   });
   const lastAdoption = message.lastAdoption && { ...message.lastAdoption, atMs: Number(message.lastAdoption.atMs) };
-  return { ...message, services, lastAdoption, authorityExpiresAtMs: Number(message.authorityExpiresAtMs) };
+  const time = message.time && {
+    nowMs: Number(message.time.nowMs),
+    differences: message.time.differences.map(({ name, aheadMs }) => ({ name, aheadMs: Number(aheadMs) })),
+  };
+  return { ...message, services, time, lastAdoption, authorityExpiresAtMs: Number(message.authorityExpiresAtMs) };
 }

@@ -1,10 +1,12 @@
 /** AuthorityService: validates requests, calls the coordinator's authority and encodes its answers. */
 
 import { accept, type Result } from "../../../core/api/result.ts";
+import type { CertificateFault } from "../../../core/api/status.ts";
 import type { HeldReceipts, ReceiptAnswer } from "../../authority/access-receipt.ts";
 import type { Trust } from "../../authority/identity.ts";
 import { nodeRoles, type Role, type Subject, userRoles } from "../../authority/role.ts";
 import { serverNamesMax } from "../../authority/server-names.ts";
+import { tokenLifetimeMaxMs } from "../../authority/token.ts";
 import {
   type AddUserRequest,
   AuthorityServiceService,
@@ -71,6 +73,7 @@ export interface CredentialView extends Subject {
   readonly serial: string;
   readonly expiresAtMs: number;
   readonly revoked: boolean;
+  readonly fault?: CertificateFault;
 }
 
 export interface CredentialList {
@@ -118,7 +121,6 @@ export interface AuthorityApi {
   requireCertificates(by: string): Promise<Result<void>>;
 }
 
-const lifetimeMsMax = 30 * 86_400_000;
 /** A public key in PEM is a fraction of this. */
 const pemCharactersMax = 2_000;
 const pemForm = /^-----BEGIN PUBLIC KEY-----\n[A-Za-z0-9+/=\n]+-----END PUBLIC KEY-----\n?$/;
@@ -143,7 +145,7 @@ export function authorityService(api: AuthorityApi, onBug: OnBug): Service {
         (request: GetTrustRequest) => request.held,
         async (held, { caller }) =>
           caller === undefined ? noCertificate : await trustAfterReceipts(api, caller, held),
-        (trust) => ({ ...trust, endpoints: endpoints.current }),
+        (trust) => ({ ...trust, endpoints: endpoints.current, nowMs: BigInt(Date.now()) }),
       ),
       watchEndpoints: streamHandler((_, { signal }) => endpoints.watch(signal), onBug),
       createToken: answer(
@@ -252,8 +254,8 @@ function readPublicKey(text: string): string {
 
 export function readLifetime(value: bigint): number {
   const lifetimeMs = readCount("lifetime_ms", value);
-  if (lifetimeMs === 0 || lifetimeMs > lifetimeMsMax)
-    throw new FieldFault("lifetime_ms", `1 to ${lifetimeMsMax}`, lifetimeMs);
+  if (lifetimeMs === 0 || lifetimeMs > tokenLifetimeMaxMs)
+    throw new FieldFault("lifetime_ms", `1 to ${tokenLifetimeMaxMs}`, lifetimeMs);
   return lifetimeMs;
 }
 

@@ -2,6 +2,7 @@
  * A TCP port for gRPC with and without TLS. The first byte of a connection tells which: TLS begins with 0x16, HTTP/2 with
  * a letter. So clients of a running cluster can change to TLS one after another.
  */
+
 import { createServer, type Server as NetServer, type Socket } from "node:net";
 import { createServer as createTlsServer, type TLSSocket } from "node:tls";
 import { type Server, ServerCredentials } from "@grpc/grpc-js";
@@ -9,6 +10,9 @@ import { type Caller, revokedReason } from "../../authority/call-access.ts";
 import type { Identity } from "../../authority/identity.ts";
 import { readSubject } from "../../authority/subject.ts";
 import { generationsIn } from "../../authority/trusted-authorities.ts";
+import { notValidNow } from "../../authority/validity.ts";
+import { clockProtocol, exchangeTime } from "../clock-exchange.ts";
+import type { ClockReadings } from "./clock-readings.ts";
 
 /** Addresses and ports of a connection, as grpc-js gives them to interceptors. */
 export interface ConnectionEnds {
@@ -28,7 +32,8 @@ const tlsFirstByte = 0x16;
 /** A client that sends nothing, or does not finish its handshake, is disconnected. */
 const handshakeTimeoutMs = 10_000;
 /** Interval at which connections with an expired certificate are ended. */
-const sweepMs = 10_000;
+const sweepMs = 5_000;
+const refusedGraceMs = 10_000;
 /** How long calls may go on after the authority of their connection has ended. grpc-js ends them at its next ping. */
 const retiredGraceMs = 30_000;
 
@@ -41,13 +46,17 @@ export class SecurePort implements AsyncDisposable {
   readonly #server: NetServer;
   readonly #resources = new DisposableStack();
 
-  constructor(server: Server, identity: Identity) {
+  constructor(server: Server, identity: Identity, clocks?: ClockReadings) {
     this.#identity = identity;
     const newInjector = () => server.createConnectionInjector(ServerCredentials.createInsecure());
     let [injector, { oldest }] = [newInjector(), generationsIn(identity.content.authority)];
-    const options = { requestCert: true, rejectUnauthorized: false, ALPNProtocols: ["h2"] };
+    const options = { requestCert: true, rejectUnauthorized: false, ALPNProtocols: ["h2", clockProtocol] };
     const tls = createTlsServer({ ...identity.pem, ...options, handshakeTimeout: handshakeTimeoutMs });
     tls.on("secureConnection", (socket) => {
+      if (socket.alpnProtocol === clockProtocol) {
+        void exchangeTime(socket, identity).then((reading) => reading && clocks?.note(reading));
+        return;
+      }
       this.#admit(socket, this.#identify(socket));
       injector.injectConnection(socket);
     });
@@ -129,16 +138,18 @@ export class SecurePort implements AsyncDisposable {
     const { revoked, plainAccepted } = this.#identity.trust;
     for (const { socket, serial, expiresAtMs } of this.#certified)
       if (revoked.includes(serial) || expiresAtMs <= Date.now()) socket.destroy();
-    if (plainAccepted) return;
-    // A new client gets time to read why it is refused.
-    for (const [socket, sinceMs] of this.#sockets)
-      if (performance.now() - sinceMs > sweepMs && this.#callers.get(keyOf(socket))?.kind === "plain") socket.destroy();
+    // A refused client gets time to read the reason. Its next connection may have a new certificate, or meet a corrected clock.
+    for (const [socket, sinceMs] of this.#sockets) {
+      const kind = this.#callers.get(keyOf(socket))?.kind;
+      const isRefused = kind === "invalid" || (kind === "plain" && !plainAccepted);
+      if (isRefused && performance.now() - sinceMs > refusedGraceMs) socket.destroy();
+    }
   }
 }
 
 function whyUnauthorized(code: string): string {
   if (code.includes("EXPIRED") || code.includes("NOT_YET_VALID"))
-    return `the certificate is not valid now (${code}): check the clocks of both hosts; if they are right, join again with a new token`;
+    return `the certificate ${notValidNow} (${code}): check the clocks of both hosts; if they are right, join again with a new token`;
   return `the certificate was issued by another cluster's authority, or by one that was replaced (${code}): join this cluster with a token of its own`;
 }
 

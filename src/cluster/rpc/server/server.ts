@@ -4,6 +4,7 @@
  * Owns its socket files: removes a file that a dead process left behind, fails if another process uses the file, and
  * deletes its files when the server ends.
  */
+
 import { chmod, lstat, mkdir, unlink } from "node:fs/promises";
 import { connect } from "node:net";
 import { dirname } from "node:path";
@@ -22,6 +23,7 @@ import type { Identity } from "../../authority/identity.ts";
 import { ownIdentity } from "../../authority/own-identity.ts";
 import { keepaliveTimeMs, keepaliveTimeoutMs, messageBytesMax } from "../limits.ts";
 import { accessControl, type RefusedCall } from "./access.ts";
+import type { ClockReadings } from "./clock-readings.ts";
 import { healthService } from "./health.ts";
 import { lenient, malformedRequests } from "./malformed.ts";
 import { type ConnectionEnds, SecurePort } from "./secure-port.ts";
@@ -40,6 +42,8 @@ export interface GrpcServerOptions {
   readonly identity?: Identity | undefined;
   /** Called for each call that the caller's role does not allow. */
   readonly onRefused?: (refused: RefusedCall) => void;
+  /** Gets the times that members tell. */
+  readonly clocks?: ClockReadings;
 }
 
 export interface GrpcServer extends AsyncDisposable {
@@ -74,7 +78,7 @@ export async function serveGrpc(options: GrpcServerOptions): Promise<GrpcServer>
       const endpoint = parseEndpoint(text);
       if (endpoint === undefined) throw new Error(`${text}: not an endpoint; expected ${endpointForms}`);
       if (endpoint.kind === "tcp" && identity !== undefined && remote !== undefined) {
-        const port = new SecurePort(remote, identity);
+        const port = new SecurePort(remote, identity, options.clocks);
         ports.push(port);
         bound.push(withPort(text, await listenSecurely(port, endpoint)));
       } else if (local !== undefined) {

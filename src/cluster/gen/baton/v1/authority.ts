@@ -118,7 +118,11 @@ export interface Trust {
   authority: string;
   /** The authority is being replaced. */
   rotating: boolean;
-  receipts?: ReceiptAnswer | undefined;
+  receipts?:
+    | ReceiptAnswer
+    | undefined;
+  /** The coordinator's clock, milliseconds since the Unix epoch. Only in answers to GetTrust, and not up to 0.4.0. */
+  nowMs?: bigint | undefined;
 }
 
 export interface WatchEndpointsRequest {
@@ -190,6 +194,8 @@ export interface Credential {
   serial: string;
   expiresAtMs: bigint;
   revoked: boolean;
+  /** expired or not-yet-valid, by the coordinator's clock. An expired certificate is listed only if its member has no later one. */
+  fault?: string | undefined;
 }
 
 export interface RevokeRequest {
@@ -1013,6 +1019,7 @@ function createBaseTrust(): Trust {
     authority: "",
     rotating: false,
     receipts: undefined,
+    nowMs: undefined,
   };
 }
 
@@ -1041,6 +1048,12 @@ export const Trust: MessageFns<Trust> = {
     }
     if (message.receipts !== undefined) {
       ReceiptAnswer.encode(message.receipts, writer.uint32(322).fork()).join();
+    }
+    if (message.nowMs !== undefined) {
+      if (BigInt.asIntN(64, message.nowMs) !== message.nowMs) {
+        throw new globalThis.Error("value provided for field message.nowMs of type int64 too large");
+      }
+      writer.uint32(400).int64(message.nowMs);
     }
     return writer;
   },
@@ -1122,6 +1135,14 @@ export const Trust: MessageFns<Trust> = {
             message.receipts = ReceiptAnswer.decode(reader, reader.uint32());
             continue;
           }
+          case 50: {
+            if (tag !== 400) {
+              break;
+            }
+
+            message.nowMs = reader.int64() as bigint;
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1151,6 +1172,7 @@ export const Trust: MessageFns<Trust> = {
     message.receipts = (object.receipts !== undefined && object.receipts !== null)
       ? ReceiptAnswer.fromPartial(object.receipts)
       : undefined;
+    message.nowMs = (object.nowMs !== undefined && object.nowMs !== null) ? BigInt(object.nowMs) : undefined;
     return message;
   },
 };
@@ -1819,7 +1841,7 @@ export const ListCredentialsResponse: MessageFns<ListCredentialsResponse> = {
 };
 
 function createBaseCredential(): Credential {
-  return { role: "", name: "", serial: "", expiresAtMs: 0n, revoked: false };
+  return { role: "", name: "", serial: "", expiresAtMs: 0n, revoked: false, fault: undefined };
 }
 
 export const Credential: MessageFns<Credential> = {
@@ -1841,6 +1863,9 @@ export const Credential: MessageFns<Credential> = {
     }
     if (message.revoked !== false) {
       writer.uint32(40).bool(message.revoked);
+    }
+    if (message.fault !== undefined) {
+      writer.uint32(402).string(message.fault);
     }
     return writer;
   },
@@ -1898,6 +1923,14 @@ export const Credential: MessageFns<Credential> = {
             message.revoked = reader.bool();
             continue;
           }
+          case 50: {
+            if (tag !== 402) {
+              break;
+            }
+
+            message.fault = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1922,6 +1955,7 @@ export const Credential: MessageFns<Credential> = {
       ? BigInt(object.expiresAtMs)
       : 0n;
     message.revoked = object.revoked ?? false;
+    message.fault = object.fault ?? undefined;
     return message;
   },
 };

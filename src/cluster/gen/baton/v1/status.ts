@@ -44,7 +44,24 @@ export interface GetStatusResponse {
     | string
     | undefined;
   /** The last time that the store had lost writes, and a leader took them from the nodes. Absent: never. */
-  lastAdoption?: Adoption | undefined;
+  lastAdoption?:
+    | Adoption
+    | undefined;
+  /** Absent up to 0.4.0. */
+  time?: CoordinatorTime | undefined;
+}
+
+export interface CoordinatorTime {
+  /** Milliseconds since the Unix epoch. */
+  nowMs: bigint;
+  /** The nodes whose clocks differ from it by a minute or more. Only in a cluster with certificates. */
+  differences: ClockDifference[];
+}
+
+export interface ClockDifference {
+  name: string;
+  /** Negative: the node's clock is behind. */
+  aheadMs: bigint;
 }
 
 export interface Adoption {
@@ -155,6 +172,7 @@ function createBaseGetStatusResponse(): GetStatusResponse {
     authorityExpiresAtMs: 0n,
     controlChange: undefined,
     lastAdoption: undefined,
+    time: undefined,
   };
 }
 
@@ -192,6 +210,9 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
     }
     if (message.lastAdoption !== undefined) {
       Adoption.encode(message.lastAdoption, writer.uint32(322).fork()).join();
+    }
+    if (message.time !== undefined) {
+      CoordinatorTime.encode(message.time, writer.uint32(402).fork()).join();
     }
     return writer;
   },
@@ -289,6 +310,14 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
             message.lastAdoption = Adoption.decode(reader, reader.uint32());
             continue;
           }
+          case 50: {
+            if (tag !== 402) {
+              break;
+            }
+
+            message.time = CoordinatorTime.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -320,6 +349,149 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
     message.lastAdoption = (object.lastAdoption !== undefined && object.lastAdoption !== null)
       ? Adoption.fromPartial(object.lastAdoption)
       : undefined;
+    message.time = (object.time !== undefined && object.time !== null)
+      ? CoordinatorTime.fromPartial(object.time)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseCoordinatorTime(): CoordinatorTime {
+  return { nowMs: 0n, differences: [] };
+}
+
+export const CoordinatorTime: MessageFns<CoordinatorTime> = {
+  encode(message: CoordinatorTime, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.nowMs !== 0n) {
+      if (BigInt.asIntN(64, message.nowMs) !== message.nowMs) {
+        throw new globalThis.Error("value provided for field message.nowMs of type int64 too large");
+      }
+      writer.uint32(8).int64(message.nowMs);
+    }
+    for (const v of message.differences) {
+      ClockDifference.encode(v!, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CoordinatorTime {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCoordinatorTime();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.nowMs = reader.int64() as bigint;
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.differences.push(ClockDifference.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<CoordinatorTime>, I>>(base?: I): CoordinatorTime {
+    return CoordinatorTime.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<CoordinatorTime>, I>>(object: I): CoordinatorTime {
+    const message = createBaseCoordinatorTime();
+    message.nowMs = (object.nowMs !== undefined && object.nowMs !== null) ? BigInt(object.nowMs) : 0n;
+    message.differences = object.differences?.map((e) => ClockDifference.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseClockDifference(): ClockDifference {
+  return { name: "", aheadMs: 0n };
+}
+
+export const ClockDifference: MessageFns<ClockDifference> = {
+  encode(message: ClockDifference, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.aheadMs !== 0n) {
+      if (BigInt.asIntN(64, message.aheadMs) !== message.aheadMs) {
+        throw new globalThis.Error("value provided for field message.aheadMs of type int64 too large");
+      }
+      writer.uint32(16).int64(message.aheadMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ClockDifference {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseClockDifference();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.aheadMs = reader.int64() as bigint;
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<ClockDifference>, I>>(base?: I): ClockDifference {
+    return ClockDifference.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<ClockDifference>, I>>(object: I): ClockDifference {
+    const message = createBaseClockDifference();
+    message.name = object.name ?? "";
+    message.aheadMs = (object.aheadMs !== undefined && object.aheadMs !== null) ? BigInt(object.aheadMs) : 0n;
     return message;
   },
 };
