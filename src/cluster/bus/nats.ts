@@ -1,7 +1,7 @@
 /** The bus on NATS and JetStream. Connects in the background, retries without limit, and drains on disposal. */
-import { StreamClock } from "./stream-clock.ts";
-import { flowStreamName } from "../../core/flow/events.ts";
+
 import { Events, type NatsConnection, type Subscription } from "nats";
+import { flowStreamName } from "../../core/flow/events.ts";
 import { abortable } from "../../runtime/abortable.ts";
 import { systemClock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
@@ -35,6 +35,7 @@ import {
   type StoredMessage,
 } from "./nats-streams.ts";
 import { ServerPool } from "./server-pool.ts";
+import { StreamClock } from "./stream-clock.ts";
 import { StreamGuard, type StreamSighting } from "./stream-guard.ts";
 
 export interface BusTls {

@@ -38,8 +38,9 @@ export function sealReceipt(cluster: ClusterState, address: IpAddress, kind: Nod
   const { entry = { kind: "address-removed", address, generation: 0n }, remaps: all } = recordsOf(cluster, address);
   const kept = remapsToKeep(all, generationOf(entry), kind);
   // Earlier versions refuse a record with these fields.
-  const remaps = kept.map(({ warnings: _warnings, returned: _returned, takenOverAtMs: _takenOver, drainedMs: _drained, ...record }) =>
-    withRetirementAsStage(hasEnded(record) ? withEarlierPolicy(record) : record),
+  const remaps = kept.map(
+    ({ warnings: _warnings, returned: _returned, takenOverAtMs: _takenOver, drainedMs: _drained, ...record }) =>
+      withRetirementAsStage(hasEnded(record) ? withEarlierPolicy(record) : record),
   );
   const byId = (field: keyof RemapRecord): object | undefined => {
     const values = kept.flatMap((record) => (record[field] === undefined ? [] : [[record.id, record[field]]]));

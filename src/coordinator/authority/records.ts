@@ -8,6 +8,7 @@ import { z } from "zod";
 import type { Trust } from "../../cluster/authority/identity.ts";
 import type { NatsUser } from "../../cluster/authority/nats-permissions.ts";
 import { gossipRoles, isNodeRole, nodeRoles, type Role, userRoles } from "../../cluster/authority/role.ts";
+import { hostNameOf } from "../../core/api/control-host.ts";
 import { planSchema } from "../control-hosts/plan.ts";
 import { runningTime } from "./running-time.ts";
 
@@ -60,6 +61,10 @@ const keptAfterExpiryMs = 30 * 86_400_000;
 function partsOf(key: string): readonly [kind: string, id: string] {
   const dot = key.indexOf(".");
   return [key.slice(0, Math.max(0, dot)), key.slice(dot + 1)];
+}
+
+function memberOf(record: RecordOf<"certificate">): string {
+  return `${record.role} ${record.name}`;
 }
 
 export class AccessRecords {
@@ -115,14 +120,18 @@ export class AccessRecords {
   }
 
   /**
-   * The keys of tokens and certificates that have expired long ago, each after the record that refers to it. A coordinator keeps
-   * its newest certificate, with which it can replace an expired one. Also the reports of a rotation that has ended.
+   * The keys of tokens and certificates that have expired long ago, each after the record that refers to it. The services of a control
+   * host keep their newest certificates, which its coordinator replaces. Also the reports of a rotation that has ended.
    */
   obsolete(nowMs: number): readonly string[] {
     const certificates = this.all("certificate").toSorted(([, a], [, b]) => a.atMs - b.atMs);
     const hasLapsed = this.lapseTest(nowMs, keptAfterExpiryMs);
     const ofCoordinators = certificates.filter(([, { role }]) => role === "coordinator");
-    const kept = new Set(new Map(ofCoordinators.map(([serial, { name }]) => [name, serial])).values());
+    const controlHosts = new Set(ofCoordinators.map(([, { name }]) => hostNameOf(name)));
+    const renewable = certificates.filter(
+      ([, { role: of, name }]) => isNodeRole(of) && controlHosts.has(hostNameOf(name)),
+    );
+    const kept = new Set(new Map(renewable.map(([serial, record]) => [memberOf(record), serial])).values());
     return [
       ...this.all("token").flatMap(([id, { expiresAtMs }]) =>
         hasLapsed({ atMs: expiresAtMs, expiresAtMs }) ? [`used.${id}`, `token.${id}`] : [],
@@ -163,7 +172,6 @@ export class AccessRecords {
 
   /** Of each member that is not revoked, the certificate that expires last. It may have expired. */
   members(nowMs: number): Certificates {
-    const memberOf = ({ role: of, name }: RecordOf<"certificate">): string => `${of} ${name}`;
     const revokedAtMs = new Map<string, number>();
     for (const [serial, { atMs }] of this.all("revoked").toSorted(([, a], [, b]) => a.atMs - b.atMs)) {
       const record = this.get("certificate", serial);

@@ -42,7 +42,7 @@ export const faults = {
   },
   "emptied-store": { about: "the store of a secure cluster restarts without any key", cause: emptyStore },
   "clock-drift": { about: "a clock runs up to a tenth too fast or too slowly", cause: drift },
-  "clock-jump": { about: "the wall clock of a coordinator's host is wrong by seconds or up to years", cause: jump },
+  "clock-jump": { about: "the wall clock of one or all coordinators' hosts is wrong by seconds or up to years", cause: jump },
   "late-flip": { about: "the provider flips up to 30 s late", cause: misbehaving("late") },
   "double-flip": { about: "the provider flips, flips back, and flips again", cause: misbehaving("twice") },
   "no-flip": { about: "the provider does not flip, whatever it answers", cause: misbehaving("never") },
@@ -213,12 +213,16 @@ function drift(world: World): string | undefined {
 }
 
 function jump(world: World, forMs: number): string | undefined {
-  const host = coordinatorHost(world);
+  const leader = coordinatorHost(world);
   const ms = world.random.pick([-1, 1]) * world.random.pick([5_000, 300_000, dayMs, 2_000 * dayMs]);
-  if (host === undefined) return undefined;
-  world.stepClock(host, ms);
-  world.clock.after(forMs, () => world.stepClock(host, -ms));
-  return `${host} by ${ms / 1_000} s`;
+  if (leader === undefined) return undefined;
+  // All hosts may follow one wrong time server.
+  const hosts = world.random.chance(0.5) ? [leader] : world.layout.coordinators;
+  for (const host of hosts) {
+    world.stepClock(host, ms);
+    world.clock.after(forMs, () => world.stepClock(host, -ms));
+  }
+  return `${hosts.join(", ")} by ${ms / 1_000} s`;
 }
 
 function misbehaving(conduct: keyof typeof conducts): Fault["cause"] {

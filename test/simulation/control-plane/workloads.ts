@@ -21,7 +21,7 @@ export type Workload = (world: World, key: string) => Call | undefined;
 
 const by = "operator";
 /** No run lasts as long. */
-export const distantDeadlineMs = 7_200_000;
+export const distantDeadlineMs = 280_000;
 
 /** A remap has each of these options with the same probability. */
 const options: readonly Partial<RemapPolicy>[] = [
@@ -33,7 +33,6 @@ const options: readonly Partial<RemapPolicy>[] = [
   { unknown: "reset" },
   { channel: "vxlan" },
   { deadlineMs: 500, onDeadline: "cut" },
-  { deadlineMs: distantDeadlineMs, onDeadline: "cut" },
   { deadlineMs: 300, onDeadline: "keep" },
   { clientAffinityMs: 0 },
   { checks: ["tcp:443"] },
@@ -78,7 +77,8 @@ export type WorkloadName = keyof typeof workloads;
 
 function policyOf(random: Random): RemapPolicy {
   const chosen = options.filter(() => random.chance(optionChance));
-  return Object.assign({ ...defaultPolicy, lingerMs: random.pick([100, 500, 2_000]) }, ...chosen);
+  const deadline = random.chance(0.5) && { deadlineMs: distantDeadlineMs, onDeadline: "cut" };
+  return Object.assign({ ...defaultPolicy, ...deadline, lingerMs: random.pick([100, 500, 2_000]) }, ...chosen);
 }
 
 function requestFor(world: World, address: IpAddress | undefined, idempotencyKey: string): RemapRequest | undefined {

@@ -1,4 +1,5 @@
 /** The authority with a real store and a clock that the test sets: tokens, renewals, revocations and gossip keys. */
+
 import { randomUUID } from "node:crypto";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { Identity } from "../../../src/cluster/authority/identity.ts";
@@ -6,6 +7,7 @@ import { createKeyPair } from "../../../src/cluster/authority/key-pair.ts";
 import { createNatsKey } from "../../../src/cluster/authority/nats-key.ts";
 import { gossipRoles, nodeRoles, type Role, userRoles } from "../../../src/cluster/authority/role.ts";
 import { parseToken, type Token } from "../../../src/cluster/authority/token.ts";
+import { faultAt, validityOf } from "../../../src/cluster/authority/validity.ts";
 import type { KvBucket } from "../../../src/cluster/bus/kv.ts";
 import { connectBus, type NatsBus } from "../../../src/cluster/bus/nats.ts";
 import { NatsKvBucket } from "../../../src/cluster/bus/nats-kv.ts";
@@ -134,6 +136,44 @@ describe("the authority", () => {
     await authority.host.renewInvalid(own);
     expect(own.expiresAtMs).toBeGreaterThan(nowMs);
     expect(authority.users).toEqual(users);
+  });
+
+  it.each([25, -25])("renews for the right time too, if its clock is wrong by %i days (A12)", async (days) => {
+    const first = validityOf(accepted(await join(await invite())).certificate);
+    nowMs += days * dayMs;
+    const renewed = validityOf(accepted(await authority.renew(vmA, publicKey)));
+    for (const atMs of [Date.now(), nowMs, first.expiresAtMs - 1]) expect(faultAt(renewed, atMs)).toBeUndefined();
+  });
+
+  it.each([1_000, -1_000])("renews a service of its host after %i days, unless it is revoked (A12)", async (days) => {
+    const { id, secret } = await invite();
+    const nats = createNatsKey();
+    const { certificate } = accepted(
+      await authority.join({ token: id, secret, publicKey, natsKey: nats.publicKey, nowMs }),
+    );
+    const content = { ...own.content, ...vmA, certificate, natsSeed: nats.seed };
+    const agent = new Identity(content);
+    nowMs += days * dayMs;
+    await authority.host.renewInvalid(agent);
+    for (const atMs of [Date.now(), nowMs]) expect(faultAt(agent.validity, atMs)).toBeUndefined();
+    expect(accepted(await authority.revoke("vm-a", "node", "root"))).toBe(2);
+    const revoked = new Identity(content);
+    await authority.host.renewInvalid(revoked);
+    expect(revoked.content).toEqual(content);
+  });
+
+  it("lists an expired node until it is revoked, which lasts when the clock is set back (A12)", async () => {
+    accepted(await join(await invite()));
+    const listed = async () =>
+      accepted(await authority.credentials()).credentials.filter(({ name }) => name === "vm-a");
+    nowMs += 90 * dayMs;
+    expect(await listed()).toMatchObject([{ fault: "expired" }]);
+    accepted(await authority.revoke("vm-a", "node", "root"));
+    expect(await listed()).toEqual([]);
+    const token = await invite();
+    nowMs -= 90 * dayMs;
+    expect(await listed()).toMatchObject([{ revoked: true }]);
+    expect(refusal(await join(token))).toContain("a clock that was ahead");
   });
 
   it("gives a revoked node no new certificate, by renewal or by an older token (A4)", async () => {

@@ -12,6 +12,10 @@ export class HostClock {
     this.step(0);
   }
 
+  get nowMs(): number {
+    return Date.now() + this.#offsetSeconds * 1_000;
+  }
+
   /** For the programs of the host. */
   get variables(): Readonly<Record<string, string>> {
     return {

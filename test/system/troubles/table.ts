@@ -2,6 +2,8 @@
 
 import { bootWithFullDisk, fullDisk, unseenFullDisk } from "./kinds/full-disk.ts";
 import { bootWithReadOnlyDisk, readOnlyDisk } from "./kinds/read-only-disk.ts";
+import { offForAMonth } from "./kinds/off-for-a-month.ts";
+import { clockAhead, clockBehind } from "./kinds/wrong-clock.ts";
 import type { Trouble } from "./trouble.ts";
 
 export const troubles: readonly Trouble[] = [
@@ -10,4 +12,8 @@ export const troubles: readonly Trouble[] = [
   unseenFullDisk,
   readOnlyDisk,
   bootWithReadOnlyDisk,
+  // Before "clock ahead", after which the certificates of a control host last for years.
+  offForAMonth,
+  clockAhead,
+  clockBehind,
 ];

@@ -27,7 +27,7 @@ describe("the access records", () => {
     records.add("revoked.AA", JSON.stringify({ atMs: nowMs, by: "alice" }));
     expect(records.natsUsers(nowMs)).toEqual([]);
     expect(records.trust("tracker", false, nowMs).revoked).toEqual(["AA"]);
-    expect(records.trust("tracker", false, nowMs + dayMs).revoked).toEqual([]);
+    expect(records.trust("tracker", false, nowMs + dayMs).revoked).toEqual(["AA"]);
   });
 
   it("name a revoked node until it joins again", () => {
@@ -50,6 +50,11 @@ describe("the access records", () => {
     expect(keysAfter(0)).toEqual(["old", "new"]);
     expect(keysAfter(gossipSteps.encryptMs)).toEqual(["new", "old"]);
     expect(keysAfter(gossipSteps.forgetMs)).toEqual(["new"]);
+  });
+
+  it("keep a new gossip key when the clock that dated it is set back (A12)", () => {
+    const records = recordsOf({ "gossip.1": { key: "old", atMs: 0 }, "gossip.2": { key: "new", atMs: nowMs + dayMs } });
+    expect(records.trust("tracker", false, nowMs).gossip?.keys).toEqual(["new"]);
   });
 
   it("refuse plain gossip only after all members of a former plain cluster encrypt", () => {
@@ -84,7 +89,10 @@ describe("expired access records", () => {
     "used.t": { atMs: 0 },
     "certificate.OLD": aged(atMs, 90),
     "revoked.OLD": { atMs: 0, by: "alice" },
+    "certificate.PERSON": aged(atMs, 55, { role: "view", expiresAtMs: atMs + 310 * dayMs }),
     "certificate.LATELY": aged(atMs, 40),
+    "certificate.RENEWED1": aged(atMs, 28),
+    "certificate.RENEWED2": aged(atMs, 14),
     "certificate.NEW": aged(atMs, 1),
     "certificate.C1": aged(atMs, 200, { role: "coordinator" }),
     "certificate.C2": aged(atMs, 100, { role: "coordinator" }),
@@ -95,6 +103,14 @@ describe("expired access records", () => {
   it("are obsolete after 30 days, except a coordinator's newest, also if the clock is years ahead", () => {
     for (const aheadMs of [0, 3_650 * dayMs])
       expect(recordsOf(history(nowMs)).obsolete(nowMs + aheadMs)).toEqual(obsolete);
+  });
+
+  it("don't include current ones after a clock that is years ahead has issued certificates (A12)", () => {
+    const wrongMs = nowMs + 1_000 * dayMs;
+    const records = recordsOf({ ...history(nowMs), "certificate.WRONG": aged(wrongMs, 0, { name: "c1" }) });
+    expect(records.obsolete(wrongMs + dayMs)).toEqual(obsolete);
+    expect(records.possiblyValid(wrongMs).map(([serial]) => serial)).toContain("NEW");
+    expect([...records.revokedNodes(wrongMs)]).toEqual([]);
   });
 
   it("leave the store, and a coordinator that still has them does not store them again", async () => {

@@ -198,10 +198,10 @@ describe("a node under one leader", () => {
     node.connect(hello(), older, systemClock);
     node.connect(hello(), session, systemClock);
     expect(ended).toEqual(["older"]);
-    expect(node.disconnect(older, 7_000)).toBe(false);
+    expect(node.disconnect(older, systemClock)).toBe(false);
     node.report(older, { ...emptyStatus, retired: [ip("10.0.0.9")] }, systemClock);
     expect(node.facts().status.retired).toEqual([]);
-    expect(node.disconnect(session, 9_000)).toBe(true);
+    expect(node.disconnect(session, { ...systemClock, nowMs: () => 9_000 })).toBe(true);
     expect(node.lastSeenMs).toBe(9_000);
   });
 
@@ -215,7 +215,7 @@ describe("a node under one leader", () => {
     node.report(
       session,
       { ...emptyStatus, faults: [{ ...fault, fence: old }, { ...fault, fence: lastFence() }, fault] },
-      0,
+      systemClock,
     );
     expect(node.facts().faults.length).toBe(2);
   });

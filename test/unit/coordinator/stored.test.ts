@@ -93,7 +93,7 @@ describe("the coordinators' store", () => {
     const records = await everyRecord("channel");
     expect(records.at(-1)?.phase.kind).toBe("completed");
     // test/unit/core/remap/retirement.test.ts shows what earlier versions read while the source retires.
-    for (const plain of records.filter(({ sourceRetiring }) => !sourceRetiring)) {
+    for (const { drainedMs: _inEnvelope, ...plain } of records.filter(({ sourceRetiring }) => !sourceRetiring)) {
       const record = { ...plain, policy: { ...plain.policy, udp, clientAffinityMs: 1_000 } };
       const owners = plain.owners.map((owner) => ({ ...owner, kind: "ssh" as const, ownerKey: "key" }));
       const tunnelled = encodeRemap({ ...record, owners }, "w");
@@ -232,7 +232,8 @@ describe("a setting of a later version (F15)", () => {
 
   it("stops a leader until its remap has ended, and while its relay exists", async () => {
     const records = await everyRecord("channel");
-    const [open, ended] = [records[0] ?? expect.fail(), records.at(-1) ?? expect.fail()];
+    const open = records[0] ?? expect.fail();
+    const { drainedMs: _inEnvelope, ...ended } = records.at(-1) ?? expect.fail();
     const recoverWith = (record: RemapRecord, more: object = {}) => {
       const data = encodeEntry({ ...record, shade: 1, policy: { ...record.policy, ...later, ...more } }, "w");
       return recover(

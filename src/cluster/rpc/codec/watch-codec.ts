@@ -61,7 +61,9 @@ export type FactName = Exclude<keyof ClusterChange, ClusterTable>;
 /** The fields of a change that are not tables. */
 export function* factFragments({ counting, status, access }: ClusterChange): Generator<[FactName, Uint8Array]> {
   if (counting !== undefined) yield ["counting", fragment({ counting })];
-  if (status !== undefined) yield ["status", fragment({ status: controlStatusToProto(status) })];
+  // With the coordinator's time, the status would differ at every reading.
+  const time = status?.time && { ...status.time, nowMs: 0 };
+  if (status !== undefined) yield ["status", fragment({ status: controlStatusToProto({ ...status, time }) })];
   if (access === undefined) return;
   const credentials = access.credentials.map((one) => ({ ...one, expiresAtMs: BigInt(one.expiresAtMs) }));
   yield ["access", fragment({ access: { credentials, natsOutdated: [...access.natsOutdated] } })];

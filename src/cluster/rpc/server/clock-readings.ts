@@ -21,9 +21,10 @@ export class ClockReadings {
     if (isNodeRole(role)) this.#readings.set(`${role} ${name}`, { ...reading, atMs: this.#clock.monotonicMs() });
   }
 
+  /** In whole seconds. */
   differences(): readonly ClockDifference[] {
     return this.#recent()
-      .map(({ name, nowMs }) => ({ name, aheadMs: Math.round(nowMs - this.#clock.nowMs()) }))
+      .map(({ name, nowMs }) => ({ name, aheadMs: Math.round((nowMs - this.#clock.nowMs()) / 1_000) * 1_000 }))
       .filter(({ aheadMs }) => clocksDiffer(aheadMs));
   }
 
