@@ -7,6 +7,7 @@ import { Registry } from "prom-client";
 import type { Agent } from "../../src/agent/agent.ts";
 import { removeSshTunnels } from "../../src/agent/channels/ssh-tunnels.ts";
 import { claimDirectoryIn } from "../../src/agent/claims/claim-file.ts";
+import { removeKernelClaims } from "../../src/agent/claims/kernel-claims.ts";
 import { type AgentConfig, agentConfigSchema, agentStateFile } from "../../src/agent/config.ts";
 import { runFileIn } from "../../src/agent/connections/run-file.ts";
 import { flowEventMetrics } from "../../src/agent/flows/flow-events.ts";
@@ -100,6 +101,7 @@ async function cleanUp(config: AgentConfig, kernel: KernelState, log: Logger): P
   removeSshTunnels(join(config.stateDirectory, "ssh"));
   removeFloating(config, (message) => log.error(message));
   kernel.cleanup();
+  removeKernelClaims();
   const files = [
     agentStateFile(config),
     receiptFileIn(config.stateDirectory),

@@ -12,6 +12,7 @@ import type { FlowObserver } from "../../src/agent/flows/flow-observer.ts";
 import type { HostListings } from "../../src/agent/flows/host-listings.ts";
 import { Orphans } from "../../src/agent/follow/orphans.ts";
 import type { KernelState } from "../../src/agent/kernel/kernel-state.ts";
+import { ownIdentity } from "../../src/cluster/authority/own-identity.ts";
 import type { TrackerClient } from "../../src/cluster/rpc/client/tracker-client.ts";
 import { EchoSocket } from "../../src/host/kernel/sockets/echo-socket.ts";
 import { RawIpSocket } from "../../src/host/kernel/sockets/raw-socket.ts";
@@ -65,6 +66,9 @@ export function serviceParts(
   });
   const keeper = new ClaimKeeper({
     config,
+    instance: config.name,
+    identity: ownIdentity(),
+    restorations: () => kernel.restorations,
     devices: () => kernel.devices(),
     checks: () => checks.reports(),
     clock,

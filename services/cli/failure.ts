@@ -42,6 +42,10 @@ function explainCall({ received, unreachable }: CallFailed): Failure {
 const noAnswer = "check that a coordinator runs there, or set other endpoints with --endpoint or BATON_ENDPOINT";
 const leaderless = "check that the coordinators can reach NATS (see /readyz of each), then try again";
 
+export function isRefusal(error: unknown, code: CallFailed["code"]): boolean {
+  return isCallFailed(error) && error.code === code;
+}
+
 /** Checks the shape instead of the class: importing the class would load gRPC for commands that make no calls. */
 function isCallFailed(error: unknown): error is CallFailed {
   return error instanceof Error && "received" in error && "unreachable" in error;

@@ -8,8 +8,12 @@ import type { Shell } from "./shell.ts";
 
 /** The instance has no part in any address. */
 export async function expectFree(coordinators: BatonClient, instance: string): Promise<void> {
+  expectNone(await readUses(coordinators, instance));
+}
+
+export async function readUses(coordinators: BatonClient, instance: string): Promise<readonly Use[]> {
   const [facts, floating] = await Promise.all([readFacts(coordinators), coordinators.listFloatingAddresses()]);
-  expectNone(usesOf(instance, { ...facts, floating }));
+  return usesOf(instance, { ...facts, floating });
 }
 
 /** The sources serve nothing of what these remaps have moved. */

@@ -31,11 +31,11 @@ export interface CommonOptions {
 }
 
 /** Loads gRPC on demand, because `--help` and completion do not need it. */
-export async function withCoordinators(
+export async function withCoordinators<T = ExitCode>(
   shell: Shell,
   options: CommonOptions,
-  body: (coordinators: BatonClient) => Promise<ExitCode>,
-): Promise<ExitCode> {
+  body: (coordinators: BatonClient) => Promise<T>,
+): Promise<T> {
   const { BatonClient } = await import("../../src/cluster/rpc/client/baton-client.ts");
   const endpoints = await usableEndpoints(shell, options);
   await using _learning = await learnEndpoints(endpoints, shell.terminal);

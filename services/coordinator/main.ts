@@ -21,8 +21,9 @@ import { nodeService } from "../../src/cluster/rpc/server/node-stream.ts";
 import { serveGrpc } from "../../src/cluster/rpc/server/server.ts";
 import { statusService } from "../../src/cluster/rpc/server/status-server.ts";
 import { watchService } from "../../src/cluster/rpc/server/watch-server.ts";
+import type { ClusterAuthority } from "../../src/coordinator/authority/cluster-authority.ts";
 import { type CoordinatorConfig, coordinatorConfigSchema } from "../../src/coordinator/config.ts";
-import { Coordinator, type CoordinatorOptions } from "../../src/coordinator/coordinator.ts";
+import { Coordinator } from "../../src/coordinator/coordinator.ts";
 import { driverSettings } from "../../src/coordinator/edges/config.ts";
 import { driverProgram } from "../../src/coordinator/edges/driver-program.ts";
 import { renewShare, stopShare } from "../../src/coordinator/election/election.ts";
@@ -95,7 +96,7 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
   const publishing = new Publishing({ config, bus, layout, processId, metrics, clock, random, log });
   const store = new Store(config, bus, log);
   const parts = { config, bus, store, renewal, trackers, processId, endpoint, publishing, metrics, clock, log };
-  const coordinator: Coordinator = assemble(parts, async (stop) => await authority?.receipts.secret(stop));
+  const coordinator: Coordinator = assemble(parts, () => authority);
   const onBug = (error: unknown): void => log.error({ error }, "a call failed");
   const offer = { roles: ["coordinator"] as const, services: { grpc: endpoint } };
   await using membership = await ClusterMembership.open({ ...offer, name: config.name, section: config.gossip, log });
@@ -218,11 +219,12 @@ interface CoreParts {
   readonly log: Logger;
 }
 
-function assemble(parts: CoreParts, sealKey: CoordinatorOptions["sealKey"]): Coordinator {
+function assemble(parts: CoreParts, authority: () => ClusterAuthority | undefined): Coordinator {
   const { config, bus, store, renewal, trackers, processId, endpoint, publishing, metrics, log } = parts;
   return new Coordinator({
     renewal,
-    sealKey,
+    sealKey: async (stop) => await authority()?.receipts.secret(stop),
+    revokedNodes: () => authority()?.revokedNodes,
     name: config.name,
     process: processId,
     shards: config.shards,

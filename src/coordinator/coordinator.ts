@@ -288,7 +288,12 @@ export class Coordinator {
   }
 
   cordonInstance(name: string, cordoned: boolean, by: string): Promise<Result<InstanceView>> {
-    return this.#led((leader) => leader.inventory.cordonInstance(name, cordoned, by));
+    return this.#led(async (leader) => {
+      const result = await leader.inventory.cordonInstance(name, cordoned, by);
+      // The caller may revoke the instance next, and then no order would end its turn as a standby.
+      if (result.ok && this.leader === leader) leader.failovers.refresh();
+      return result;
+    });
   }
 
   listGateways(): Promise<Result<readonly GatewayView[]>> {

@@ -66,6 +66,8 @@ export interface LeaderOptions {
   readonly onNodeTerm: (term: bigint) => void;
   /** Waits for the secret that seals receipts. Undefined: the cluster has no authority, and the store's id seals them. */
   readonly sealKey?: ((signal: AbortSignal) => Promise<string | undefined>) | undefined;
+  /** Nodes whose certificates are all revoked. Undefined: the cluster has no authority. */
+  readonly revokedNodes?: () => ReadonlySet<string> | undefined;
   readonly onWrite: (ms: number) => void;
   readonly log: Logger;
 }
@@ -136,7 +138,10 @@ export async function takeOver(term: Term, options: LeaderOptions): Promise<Lead
   const reconciler = new Reconciler(cluster, dependencies, options.bounds, log);
   followLayouts(mirror, options.shards, signal, (layouts) => reconciler.applyLayouts(layouts));
   const turns = new SerialQueue();
-  const nodes = new WatchedNodes(cluster);
+  const nodes = new WatchedNodes(cluster, () => ({
+    removed: recovered.removedNodes,
+    revoked: options.revokedNodes?.(),
+  }));
   const requests = {
     remaps: new RemapRequests(cluster, reconciler, dependencies, turns),
     inventory: new InventoryRequests({ cluster, reconciler, turns, calls, nodes, clock, signal }),

@@ -2,6 +2,7 @@
 import type { Sighting } from "../../src/core/failover/claim.ts";
 import { Claims, type StateOrigin } from "../../src/core/failover/claims.ts";
 import { LinkWatch } from "../../src/core/failover/link-watch.ts";
+import { claimantOf } from "../../src/core/failover/retired.ts";
 import type { IpAddress } from "../../src/core/flow/address.ts";
 import { type AgentState, noWatch, type WatchOrder } from "../../src/core/node/state.ts";
 
@@ -48,7 +49,9 @@ export class LanHost {
     if (what === "host") this.has.clear();
     this.#inbox = [];
     this.#link = new LinkWatch();
-    this.claims = new Claims(() => this.has, this.#order, this.claims.saved);
+    const { saved, isRevoked } = this.claims;
+    this.claims = new Claims(() => this.has, this.#order, saved);
+    this.claims.isRevoked = isRevoked;
     this.take({}, what === "host" ? "disk" : "kernel");
   }
 
@@ -70,7 +73,8 @@ export class LanHost {
     const reached = lan.filter((other) => other !== this && other.cable === "plugged" && this.cable === "plugged");
     for (const { address, to, claim } of questions)
       for (const other of reached.filter(({ name }) => to === undefined || to === name)) {
-        if (claim !== undefined) other.#inbox.push({ address, from: this.name, ...claim });
+        if (claim !== undefined)
+          other.#inbox.push({ address, from: this.name, claimant: claimantOf(this.name), ...claim });
         if (other.has.has(address)) this.#inbox.push({ address, from: other.name, holds: true });
       }
     this.#apply();

@@ -7,11 +7,12 @@ import type { CreatedToken } from "../../../src/cluster/rpc/client/authority-cli
 import { catalogue } from "../catalogue.ts";
 import { action, addCommand, addGroup, durationArgument, type Host } from "../command.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
-import { inviteControlHost, registerRemove, registerRetry } from "../members/control-hosts.ts";
+import { inviteControlHost, registerRetry } from "../members/control-hosts.ts";
 import { listCommand, revokeCommand } from "../members/credentials.ts";
 import { warnOfSameName } from "../members/warnings.ts";
 import { tokenLifetimeMs } from "../setup/command-parts.ts";
 import { type CommonOptions, type Shell, withAuthority } from "../shell.ts";
+import { registerRemove } from "./nodes-remove.ts";
 import { registerRotateAuthority } from "./nodes-rotate-authority.ts";
 
 interface AddOptions extends CommonOptions {
@@ -29,6 +30,7 @@ export function registerNodes(program: Command, host: Host): void {
       { command: "baton nodes", what: "list them" },
       { command: "baton nodes add vm-c --role agent", what: "print the command with which vm-c joins" },
       { command: "baton nodes add c2 --role control", what: "the same for a host with coordinator, tracker and NATS" },
+      { command: "baton nodes remove vm-c", what: "retire vm-c, if it has no connections" },
       { command: "baton nodes revoke vm-c", what: "revoke the certificates of vm-c" },
     ],
   });

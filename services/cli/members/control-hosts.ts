@@ -1,8 +1,9 @@
-/** `baton nodes remove`, and the part of `baton nodes add` and `baton join` that concerns control hosts. */
+/** The part of `baton nodes` and `baton join` that concerns control hosts. */
 import type { Command } from "commander";
 import type { CreatedToken } from "../../../src/cluster/rpc/client/authority-client.ts";
 import type { ControlClient } from "../../../src/cluster/rpc/client/control-client.ts";
 import type { ControlHostList } from "../../../src/core/api/control-host.ts";
+import type { Json } from "../../../src/core/api/json.ts";
 import { action, addCommand, type Host } from "../command.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
@@ -12,7 +13,7 @@ import { type CommonOptions, learnEndpoints, type Shell, usableEndpoints } from 
 const changeTimeoutMs = 300_000;
 const pollMs = 500;
 
-async function withControl<T>(
+export async function withControl<T>(
   shell: Shell,
   options: CommonOptions,
   body: (control: ControlClient) => Promise<T>,
@@ -33,42 +34,28 @@ export function inviteControlHost(
   return withControl(shell, options, (control) => control.invite(name, lifetimeMs));
 }
 
-export function registerRemove(group: Command, host: Host): void {
-  addCommand(group, {
-    usage: "remove",
-    summary: "take a control host out of the cluster, also a dead one",
-    examples: [{ command: "baton nodes remove c1", what: "the other control hosts take over its work" }],
-  })
-    .aliases(["rm", "delete"])
-    .argument("<name>", "name of the control host")
-    .action(action(host, (name: string, options: CommonOptions) => remove(host.shell, name, options)));
+/** What a removal prints. */
+export interface Removal {
+  readonly json: Readonly<Record<string, Json>>;
+  readonly lines: readonly string[];
 }
 
-function remove(shell: Shell, name: string, options: CommonOptions): Promise<ExitCode> {
-  return withControl(shell, options, async (control) => {
-    await control.remove(name);
-    const { hosts, ownHostRemoved } = await settled(shell, control, (list) => {
-      const found = list.hosts.find((host) => host.name === name);
-      if (found?.leaving === false)
-        throw new CommandFailed(
-          exitCodes.failed,
-          `${name} stays, because the store could not leave it`,
-          "baton status",
-        );
-      return list.ownHostRemoved || (found === undefined && !list.moving);
-    });
-    const others = hosts.flatMap((host) => (host.name === name ? [] : [host.name]));
-    if (options.json) shell.terminal.json({ removed: name, controlHosts: others });
-    else
-      shell.terminal.lines([
-        [`${name} is removed, and its coordinator and tracker are revoked.`],
-        ...(ownHostRemoved ? [] : [[storeText(hosts)]]),
-        [
-          `If ${name} still runs, stop its services: systemctl disable --now baton-coordinator baton-tracker baton-nats`,
-        ],
-      ]);
-    return exitCodes.done;
+export async function removeControlHost(shell: Shell, control: ControlClient, name: string): Promise<Removal> {
+  await control.remove(name);
+  const { hosts, ownHostRemoved } = await settled(shell, control, (list) => {
+    const found = list.hosts.find((host) => host.name === name);
+    if (found?.leaving === false)
+      throw new CommandFailed(exitCodes.failed, `${name} stays, because the store could not leave it`, "baton status");
+    return list.ownHostRemoved || (found === undefined && !list.moving);
   });
+  return {
+    json: { controlHosts: hosts.flatMap((host) => (host.name === name ? [] : [host.name])) },
+    lines: [
+      `${name} is removed, and its coordinator and tracker are revoked.`,
+      ...(ownHostRemoved ? [] : [storeText(hosts)]),
+      `If ${name} still runs, stop its services: systemctl disable --now baton-coordinator baton-tracker baton-nats`,
+    ],
+  };
 }
 
 export function registerRetry(group: Command, host: Host): void {

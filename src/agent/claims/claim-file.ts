@@ -10,6 +10,8 @@ import type { DatedClaim } from "./takeover-times.ts";
 export interface SavedClaims {
   readonly order: WatchOrder;
   readonly claims: readonly DatedClaim[];
+  /** Serial number of this host's certificate, if a coordinator has called it revoked. */
+  readonly revokedSerial?: string;
 }
 
 /** It also has the requests of `baton addresses take`. */
@@ -24,18 +26,22 @@ const claim = {
   taken: z.exactOptional(rank),
   takenAtMs: z.exactOptional(z.number()),
 };
-const content = z.object({ order: z.base64(), claims: z.array(z.object(claim)) });
+const content = z.object({
+  order: z.base64(),
+  revokedSerial: z.exactOptional(z.string()),
+  claims: z.array(z.object(claim)),
+});
 
 export const claimFileCodec: FileCodec<SavedClaims> = {
-  encode({ order, claims }) {
-    const value = { order: Buffer.from(watchToBytes(order)).toString("base64"), claims };
+  encode({ order, ...rest }) {
+    const value = { order: Buffer.from(watchToBytes(order)).toString("base64"), ...rest };
     return Buffer.from(JSON.stringify(value, (_, part: unknown) => (typeof part === "bigint" ? String(part) : part)));
   },
   decode(bytes) {
     try {
       const saved = content.parse(JSON.parse(Buffer.from(bytes).toString()));
       const order = watchFromBytes(Buffer.from(saved.order, "base64"));
-      return order.ok ? { ok: true, value: { order: order.value, claims: saved.claims } } : order;
+      return order.ok ? { ok: true, value: { ...saved, order: order.value } } : order;
     } catch {
       return { ok: false, error: "its content is invalid" };
     }

@@ -1,7 +1,9 @@
 /** Connects this host's claims (src/core/failover/claims.ts) with its LANs, its disk and its operator. */
 
 import { isDeepStrictEqual } from "node:util";
+import type { Identity } from "../../cluster/authority/identity.ts";
 import { Claims } from "../../core/failover/claims.ts";
+import { claimantOf } from "../../core/failover/retired.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { ClaimReport, PeerEnd } from "../../core/node/claim.ts";
 import { type AgentState, noWatch, type WatchOrder } from "../../core/node/state.ts";
@@ -14,12 +16,17 @@ import { KeptState } from "../../runtime/kept-state.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { readStateFile, writeStateFile } from "../../runtime/state-file.ts";
 import { claimFileCodec, claimFileIn, type SavedClaims } from "./claim-file.ts";
+import { outrankedAddresses, writeKernelClaims } from "./kernel-claims.ts";
 import { ManualTakeovers, type ManualTakeoversParts } from "./manual-takeovers.ts";
 import { Segments } from "./segments.ts";
 import { TakeoverTimes } from "./takeover-times.ts";
 
 export interface ClaimKeeperParts extends ManualTakeoversParts {
   readonly checks: () => readonly CheckReport[];
+  readonly instance: string;
+  readonly identity: Pick<Identity, "isRevoked" | "serial"> | undefined;
+  /** How often the agent has restored rules that another program had removed. */
+  readonly restorations: () => number;
   readonly log: Logger;
 }
 
@@ -34,6 +41,10 @@ export class ClaimKeeper implements AsyncDisposable {
   #saved: SavedClaims = { order: noWatch, claims: [] };
   #reported: readonly ClaimReport[] = [];
   #logged: ReadonlySet<string> = new Set();
+  #revokedSerial: string | undefined;
+  #hasRun = false;
+  /** What the kernel's tables were written for. */
+  #inKernel: unknown;
 
   constructor(parts: ClaimKeeperParts) {
     this.#parts = parts;
@@ -66,19 +77,31 @@ export class ClaimKeeper implements AsyncDisposable {
     this.#order = this.#saved.order;
     this.#claims = new Claims(addressesOnDevices, this.#order, this.#saved.claims);
     this.#times = new TakeoverTimes(systemClock, this.#saved.claims);
+    this.#revokedSerial = this.#saved.revokedSerial;
+    this.#followRevocation();
     return this.#order;
   }
 
   watch(order: WatchOrder): void {
-    const { hosts, checks, heartbeat, claims, peers } = order;
+    const { hosts, checks, heartbeat, claims, peers, retired } = order;
     const lasting = claims?.map(({ veto: _veto, ...rest }) => rest);
-    this.#order = { hosts, checks, heartbeat, ...(lasting && { claims: lasting }), ...(peers && { peers }) };
+    this.#order = {
+      hosts,
+      checks,
+      heartbeat,
+      ...(lasting && { claims: lasting }),
+      ...(peers && { peers }),
+      ...(retired && { retired }),
+    };
     this.#claims.watch(order);
   }
 
   /** `state`: the one that the kernel has. Returns the addresses to announce, and whether the agent must report. */
   round(state: AgentState, ticks: number): { readonly announced: readonly IpAddress[]; readonly hasNews: boolean } {
     const [claims, segments, before] = [this.#claims, this.#segments, this.#reported];
+    this.#tellKernel();
+    this.#hasRun = true;
+    this.#followRevocation();
     const byHand = this.#takeByHand(state);
     segments.read(claims.places, this.#order.claims?.some(({ turn }) => turn !== undefined) === true);
     const keyOf = ({ address, check }: Pick<CheckReport, "address" | "check">): string => `${address} ${check}`;
@@ -89,7 +112,9 @@ export class ClaimKeeper implements AsyncDisposable {
       passesChecks: (address) => !sick.has(address),
       ticks,
     });
-    for (const question of questions) segments.ask(question);
+    const claimant = claimantOf(this.#parts.instance);
+    for (const { claim, ...question } of questions)
+      segments.ask({ ...question, ...(claim && { claim: { ...claim, claimant } }) });
     this.#save();
     this.#reported = this.reports();
     const hasNews = !isDeepStrictEqual(before, this.#reported);
@@ -109,8 +134,39 @@ export class ClaimKeeper implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
+    this.#tellKernel();
     this.#segments[Symbol.dispose]();
     await this.#kept[Symbol.asyncDispose]();
+  }
+
+  /** A host that joins again gets another certificate. */
+  #followRevocation(): void {
+    const { identity } = this.#parts;
+    if (identity?.isRevoked) this.#revokedSerial ??= identity.serial;
+    else if (this.#revokedSerial !== undefined && identity !== undefined && identity.serial !== this.#revokedSerial)
+      this.#revokedSerial = undefined;
+    this.#claims.isRevoked = this.#revokedSerial !== undefined;
+  }
+
+  /** Writes the result of the previous round. By now an address that the host has given up has left its device. */
+  #tellKernel(): void {
+    if (!this.#hasRun) return;
+    const held = this.#claims.held.flatMap((claim) => {
+      const device = this.#segments.deviceOf(claim.address);
+      // A rival's packets change the kernel's sets, so the tables are written again when it comes or goes.
+      const hasRival = this.#segments.of(claim.address).sightings.some(({ holds }) => holds);
+      return device === undefined ? [] : { ...claim, device, hasRival };
+    });
+    const retired = [...this.#claims.retiredClaimants];
+    const wanted = { held, retired, restorations: this.#parts.restorations() };
+    if (isDeepStrictEqual(wanted, this.#inKernel)) return;
+    this.#inKernel = wanted;
+    const message = writeKernelClaims(held, retired);
+    if (message !== undefined)
+      this.#parts.log.warn(
+        { message },
+        "the kernel refused the table of claims: this host gives way to a standby only while its agent runs",
+      );
   }
 
   /** A full disk must not end the agent. */
@@ -125,8 +181,9 @@ export class ClaimKeeper implements AsyncDisposable {
 
   #save(): void {
     const saved = {
-      order: this.#order.claims === undefined ? noWatch : this.#order,
       claims: this.#times.update(this.#claims.saved),
+      order: (this.#order.claims ?? this.#order.retired) === undefined ? noWatch : this.#order,
+      ...(this.#revokedSerial !== undefined && { revokedSerial: this.#revokedSerial }),
     };
     if (isDeepStrictEqual(saved, this.#saved)) return;
     this.#saved = saved;
@@ -141,8 +198,11 @@ export class ClaimKeeper implements AsyncDisposable {
   }
 }
 
+/** Without those for which the kernel has given way. */
 function addressesOnDevices(): ReadonlySet<IpAddress> {
   using routes = openRouteSocket();
   const devices = listDevices(routes).filter(({ name }) => name !== copiesDevice);
-  return new Set(devices.flatMap(({ addresses }) => addresses.map(({ address }) => address)));
+  const outranked = outrankedAddresses();
+  const all = devices.flatMap(({ addresses }) => addresses.map(({ address }) => address));
+  return new Set(all.filter((address) => !outranked.has(address)));
 }

@@ -54,6 +54,7 @@ export class ManualTakeovers {
   }
 
   #begin({ address, isForced }: TakeRequest, claims: Claims): string | undefined {
+    if (claims.isRevoked) return "this host is revoked, so it takes no address: let it join again first";
     if (claims.confirm(address)) return undefined;
     const { config, devices } = this.#parts;
     if (config.privateAddresses.includes(address)) return `${address} is a private address of this host`;

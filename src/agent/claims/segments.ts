@@ -72,6 +72,10 @@ export class Segments implements Disposable {
     return { link, linkAddress: device?.linkAddress ?? "", sightings: seen?.get(address) ?? [] };
   }
 
+  deviceOf(address: IpAddress): string | undefined {
+    return this.#ofAddress.get(address)?.device.name;
+  }
+
   /** Whether another machine has spoken for the address since the last round. The next round still gets that. */
   hasNews(address: IpAddress): boolean {
     const listening = this.#ofAddress.get(address);

@@ -94,6 +94,12 @@ export class Failovers {
     }
   }
 
+  /** Sends the nodes their orders now, and not within the next second. */
+  refresh(): void {
+    const { cluster, clock } = this.#parts;
+    if (cluster.rollCall === undefined) this.#update(this.#facts(), clock.monotonicMs());
+  }
+
   #facts(): FailoverFacts {
     const { cluster, reconciler, clock } = this.#parts;
     const silentMs = (name: string): number => {

@@ -2,6 +2,7 @@
 
 import { fallbackOf } from "../../core/failover/fallback.ts";
 import { type FedSource, type Guarded, peerEnds, watchOrders } from "../../core/failover/guarded.ts";
+import { type Departures, retiredInstances } from "../../core/failover/retired.ts";
 import { type AddressRecord, choosePrivate, type Place } from "../../core/inventory/inventory.ts";
 import type { ClaimOrder, LanAddress } from "../../core/node/claim.ts";
 import { type BarrierRequest, noWatch, type WatchOrder } from "../../core/node/state.ts";
@@ -33,6 +34,7 @@ export function guardedAddresses(cluster: ClusterState): Guarded[] {
       // Only named standbys allow a change at the gateways of a relayed address.
       hasGateways: edge === undefined && !(isImplicit && relay !== undefined),
       isRouted: edge?.name === "routed",
+      isOnLan: edge?.name === "lan",
       relay: isImplicit ? undefined : relay,
     };
   });
@@ -73,14 +75,18 @@ export class WatchedNodes {
   readonly #inquiries = new Map<LanAddress, string>();
   #claims: ReadonlyMap<string, readonly ClaimOrder[]> = new Map();
   #peers: ReturnType<typeof peerEnds> = new Map();
+  readonly #departures: (() => Departures) | undefined;
+  #retired: readonly string[] = [];
 
-  constructor(cluster: ClusterState) {
+  constructor(cluster: ClusterState, departures?: () => Departures) {
+    this.#departures = departures;
     this.#cluster = cluster;
   }
 
   order(guarded: readonly Guarded[]): void {
     this.#orders = watchOrders(guarded, this.#cluster.world, fedSources(this.#cluster));
     this.#peers = peerEnds(guarded, this.#cluster.world);
+    if (this.#departures !== undefined) this.#retired = retiredInstances(this.#departures(), this.#cluster.world);
     for (const name of this.#cluster.nodes.keys()) this.#send(name);
   }
 
@@ -124,7 +130,7 @@ export class WatchedNodes {
     session.watch?.(order);
   }
 
-  #claimsOf(name: string): Pick<WatchOrder, "claims" | "peers" | "inquiries" | "dismissed"> {
+  #claimsOf(name: string): Pick<WatchOrder, "claims" | "peers" | "inquiries" | "dismissed" | "retired"> {
     const { world, inventory } = this.#cluster;
     const [claims, peers] = [this.#claims.get(name), this.#peers.get(name)];
     const inquiries = [...this.#inquiries].flatMap(([inquiry, asked]) => (asked === name ? inquiry : []));
@@ -138,6 +144,12 @@ export class WatchedNodes {
       ...(peers && { peers: [...peers.values()] }),
       ...(inquiries.length > 0 && { inquiries }),
       ...(dismissed.length > 0 && { dismissed }),
+      ...(this.#retired.length > 0 && (claims !== undefined || this.#holdsOnLan(name)) && { retired: this.#retired }),
     };
+  }
+
+  #holdsOnLan(name: string): boolean {
+    const { addresses } = this.#cluster.inventory;
+    return [...this.#cluster.heldBy(name)].some((address) => addresses.get(address)?.edge?.name === "lan");
   }
 }

@@ -6,7 +6,7 @@ import type { AddressView, GatewayView, InstanceView } from "../../core/api/view
 import { standbyRefusals, standbyWarnings } from "../../core/failover/guarded.ts";
 import { type IpAddress, sortedIpAddresses } from "../../core/flow/address.ts";
 import { type NodeRecord, unknownInstance } from "../../core/inventory/inventory.ts";
-import { planSettings } from "../../core/inventory/settings.ts";
+import { planSettings, withoutStandby } from "../../core/inventory/settings.ts";
 import { holderOf } from "../../core/remap/address-remaps.ts";
 import { hasEnded, isPending } from "../../core/remap/phase.ts";
 import { addressViewOf } from "../../core/remap/view.ts";
@@ -60,10 +60,7 @@ export class InventoryRequests {
       const [refusal] =
         view && (update.standbys ?? update.checks) ? standbyRefusals({ ...view, ...update }, world) : [];
       if (refusal !== undefined) return reject(refusal);
-      const { group = null, standbys, checks, onFailover } = settings;
-      const entry = { by, address, group, standbys: standbys?.join() ?? null, checks: checks?.join(" ") ?? null };
-      const audit = { action: "address-update", entry: { ...entry, ...(onFailover && { onFailover }) } };
-      const changed = await this.#reconciler.change({ kind: "address-settings", address, settings }, audit);
+      const changed = await this.#storeSettings(address, settings, by);
       if (!changed.ok) return changed;
       const updated = this.address(address) as AddressView;
       const warnings = standbyWarnings(updated, world);
@@ -155,6 +152,8 @@ export class InventoryRequests {
         return refuse("ADDRESS_BUSY", `${name} is the target of remap ${target.record.id}: abort it first`);
       if (this.#cluster.nodes.get(name)?.connected === true)
         return refuse("WRONG_PHASE", `the agent of ${name} is connected: stop it first, or it registers again at once`);
+      const withdrawn = await this.#withdrawStandby(name, by);
+      if (!withdrawn.ok) return withdrawn;
       if (this.#cluster.inventory.cordoned.has(name)) {
         const cleared = await this.#reconciler.change({ kind: "cordon", name, cordoned: false });
         if (!cleared.ok) return cleared;
@@ -190,6 +189,26 @@ export class InventoryRequests {
       const entry = { by, nodes: nodes.length, first: nodes[0]?.name ?? "" };
       return await this.#reconciler.beginAnew({ action: "begin-anew", entry });
     });
+  }
+
+  #storeSettings(address: IpAddress, settings: AddressUpdate, by: string): Promise<Result<unknown>> {
+    const { group = null, standbys, checks, onFailover } = settings;
+    const entry = { by, address, group, standbys: standbys?.join() ?? null, checks: checks?.join(" ") ?? null };
+    const audit = { action: "address-update", entry: { ...entry, ...(onFailover && { onFailover }) } };
+    return this.#reconciler.change({ kind: "address-settings", address, settings }, audit);
+  }
+
+  async #withdrawStandby(name: string, by: string): Promise<Result<void>> {
+    for (const [address, settings] of [...this.#cluster.inventory.settings]) {
+      if (!settings.standbys?.includes(name)) continue;
+      const changed = await this.#storeSettings(
+        address,
+        withoutStandby(settings, name, this.address(address)?.instance),
+        by,
+      );
+      if (!changed.ok) return changed;
+    }
+    return accept(undefined);
   }
 
   async #removeNode(name: string, action: string, by: string): Promise<Result<void>> {

@@ -20,12 +20,14 @@ export interface Sighting extends Pick<LanAddress, "address"> {
   /** False: the sender has given way, and still has connections. */
   readonly holds: boolean;
   readonly rank?: Rank;
+  /** Names the sender of a rank (retired.ts). Versions up to 0.4.0 send none. */
+  readonly claimant?: number;
 }
 
 export interface Question extends LanAddress {
   /** Link-layer address. Absent: all machines. */
   readonly to?: string;
-  readonly claim?: { readonly rank: Rank; readonly holds: boolean };
+  readonly claim?: { readonly rank: Rank; readonly holds: boolean; readonly claimant?: number };
 }
 
 /** `doubtful`: the device has a carrier, but this host may be cut off. */
@@ -37,6 +39,8 @@ export interface RoundFacts {
   readonly linkAddress: string;
   /** The checks of the address pass here. */
   readonly isHealthy: boolean;
+  readonly isRevoked: boolean;
+  readonly retiredClaimants: ReadonlySet<number>;
   /** Quarters of a second since the last round. */
   readonly ticks: number;
   /** Between two questions of a holder. */
@@ -67,7 +71,9 @@ const contestedTicks = 40;
 const waitingTicks = 240;
 /** After its cable is back, a host needs this time to be heard by the one that has taken its address. */
 const mutedTicks = 6;
-const noWaits = { muted: 0, pause: 0, overlap: 0, conflict: 0, veto: 0, quiet: 0, contested: 0, waiting: 0 };
+/** A retired host's answers don't count for this time after its claim. Later a member may have its link-layer address. */
+const intrusionTicks = 40;
+const noWaits = { muted: 0, intrusion: 0, pause: 0, overlap: 0, conflict: 0, veto: 0, quiet: 0, contested: 0, waiting: 0 };
 
 export class Claim {
   place: LanAddress;
@@ -83,6 +89,8 @@ export class Claim {
   #unanswered = 0;
   #rival: string | undefined;
   #heard: Rank | undefined;
+  /** The last claim of a retired host that has the address without a leader's order. */
+  #intruder: Sighting | undefined;
   #holderKernel: string | undefined;
   #link: LinkHealth = "works";
   #downRounds = 0;
@@ -167,6 +175,7 @@ export class Claim {
     // A machine that answers all the time and has no claim must not hold back resets forever.
     if (held && facts.sightings.some(({ rank }) => rank !== undefined || !hadRival))
       this.#left.contested = contestedTicks;
+    this.#noteIntruder(facts);
     this.#listen(facts);
     const hasWon = held && this.#defend(facts);
     if (!held) this.#await(facts);
@@ -176,8 +185,26 @@ export class Claim {
     return { ...(question && { question }), announces: this.#holds && (!held || hasWon || isAloneAgain) };
   }
 
-  get #rank(): Rank {
-    return this.taken ?? { generation: this.ordered ?? 0n, takeovers: 0 };
+  /** It is above that of a retired host, so that host gives way by the usual rule. */
+  get rank(): Rank {
+    const own = this.taken ?? { generation: this.ordered ?? 0n, takeovers: 0 };
+    const other = this.#intruder?.rank;
+    if (other?.generation !== own.generation) return own;
+    return { ...own, takeovers: Math.max(own.takeovers, other.takeovers + 1) };
+  }
+
+  #noteIntruder({ sightings, retiredClaimants }: RoundFacts): void {
+    const known = this.ordered ?? this.order?.generation ?? 0n;
+    // A revoked host may still be the recorded holder. A later generation shows that the host has joined again.
+    const intrudes = ({ rank, claimant }: Sighting): boolean =>
+      rank !== undefined &&
+      claimant !== undefined &&
+      retiredClaimants.has(claimant) &&
+      (rank.generation < known || (rank.generation === known && rank.takeovers > 0));
+    const ranked = sightings.filter(({ holds, rank }) => holds && rank !== undefined);
+    if (ranked.some(intrudes)) this.#left.intrusion = intrusionTicks;
+    const last = ranked.findLast((one) => intrudes(one) || one.from === this.#intruder?.from) ?? this.#intruder;
+    this.#intruder = last !== undefined && intrudes(last) ? last : undefined;
   }
 
   #rankAfter(known: bigint): Rank {
@@ -186,7 +213,8 @@ export class Claim {
   }
 
   #listen({ sightings, link }: RoundFacts): void {
-    const holders = sightings.filter(({ holds }) => holds);
+    const ignored = this.#holds || this.#left.intrusion === 0 ? undefined : this.#intruder?.from;
+    const holders = sightings.filter(({ holds, from }) => holds && from !== ignored);
     const from = holders.at(-1)?.from;
     this.#link = link;
     this.#downRounds = link === "down" ? this.#downRounds + 1 : 0;
@@ -206,7 +234,7 @@ export class Claim {
   /** Returns whether an older holder has appeared. */
   #defend({ sightings, linkAddress }: RoundFacts): boolean {
     const ranked = this.#left.overlap > 0 ? [] : sightings.filter(({ rank }) => rank !== undefined);
-    const isOutranked = ranked.some((other) => other.holds && outranks(other, this.#rank, linkAddress));
+    const isOutranked = ranked.some((other) => other.holds && outranks(other, this.rank, linkAddress));
     // When the cable is back, this host must not answer before it has asked.
     if (isOutranked || (this.order !== undefined && this.#downRounds >= unpluggedRounds)) {
       this.release();
@@ -216,7 +244,8 @@ export class Claim {
     return ranked.some(({ holds }) => holds);
   }
 
-  #await({ isHealthy }: RoundFacts): void {
+  #await({ isHealthy, isRevoked }: RoundFacts): void {
+    if (isRevoked) return;
     if (this.#rival !== undefined) this.taken = undefined;
     if (this.wants) {
       if (this.isFree) this.#begin();
@@ -242,7 +271,7 @@ export class Claim {
     this.#left.pause = pauseTicks;
     const to = holds || this.#unanswered > 0 ? undefined : this.#rival;
     const isRanked = holds || (this.ordered !== undefined && this.#left.waiting > 0);
-    return { ...this.place, ...(to && { to }), ...(isRanked && { claim: { rank: this.#rank, holds } }) };
+    return { ...this.place, ...(to && { to }), ...(isRanked && { claim: { rank: this.rank, holds } }) };
   }
 }
 

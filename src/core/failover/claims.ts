@@ -7,11 +7,18 @@ import type { ClaimOrder, ClaimReport, LanAddress } from "../node/claim.ts";
 import { type AgentAddress, type AgentState, hasSwitched, noWatch, type WatchOrder } from "../node/state.ts";
 import { byHandGeneration, Claim, type Question, type Rank, type RoundFacts } from "./claim.ts";
 import type { LanFacts } from "./former-holders.ts";
+import { claimantOf } from "./retired.ts";
 
 /** What must survive a restart of the agent, besides the watch order. */
 export interface SavedClaim extends LanAddress {
   readonly wasAnswered: boolean;
   readonly taken?: Rank;
+}
+
+/** An address that this host holds, and that a standby could take. */
+export interface HeldClaim {
+  readonly address: IpAddress;
+  readonly rank: Rank;
 }
 
 /** `kernel`: the saved state after a restart of the agent. `disk`: after a reboot. */
@@ -32,10 +39,13 @@ const pauseTicksMin = 4;
 const questionsPerTickMax = 16;
 
 export class Claims {
+  /** A revoked host keeps what a leader has given it, so no connection breaks. It takes no address. */
+  isRevoked = false;
   readonly #onDevices: () => ReadonlySet<IpAddress>;
   readonly #claims = new Map<IpAddress, Claim>();
   #order: WatchOrder = noWatch;
   #orders: ReadonlyMap<IpAddress, ClaimOrder> = new Map();
+  #retiredClaimants: ReadonlySet<number> = new Set();
   /** The entries of the last state, unless that came from the disk. */
   #entries: ReadonlyMap<IpAddress, AgentAddress> = new Map();
   /** Routed addresses with standbys that only the disk assigns to this host, with their generations. */
@@ -60,6 +70,14 @@ export class Claims {
 
   get places(): readonly LanAddress[] {
     return Array.from(this.#claims.values(), ({ place }) => place);
+  }
+
+  get held(): readonly HeldClaim[] {
+    return [...this.#claims].flatMap(([address, { holds, order, rank }]) => (holds && order ? { address, rank } : []));
+  }
+
+  get retiredClaimants(): ReadonlySet<number> {
+    return this.#retiredClaimants;
   }
 
   get claimed(): LanFacts["claimed"] {
@@ -89,7 +107,7 @@ export class Claims {
     this.#unconfirmed.clear();
     for (const entry of addresses) {
       const { address, generation, onHost } = entry;
-      const isDoubtful = origin !== "leader" && this.#orders.has(address);
+      const isDoubtful = origin !== "leader" && (this.isRevoked || this.#orders.has(address));
       if (onHost?.announce === "routed" && isDoubtful && !isOnDevice(address))
         this.#unconfirmed.set(address, generation);
       if (onHost?.announce !== "lan") continue;
@@ -110,6 +128,7 @@ export class Claims {
   watch(order: WatchOrder): void {
     const { claims = [], inquiries = [], dismissed = [] } = order;
     this.#order = order;
+    this.#retiredClaimants = new Set(order.retired?.map(claimantOf));
     this.#orders = new Map(claims.map((one) => [one.address, one]));
     for (const place of [...claims.filter(({ turn }) => turn !== undefined), ...inquiries])
       if (!this.#claims.get(place.address)?.wants) this.#claimAt(place);
@@ -119,9 +138,7 @@ export class Claims {
       claim.order = next;
       // A holder gets a turn only if the network brings its standbys answers.
       claim.wasAnswered ||= next?.turn !== undefined && next.generation === claim.ordered;
-      if (!dismissed.includes(address) || claim.ordered !== undefined) continue;
-      claim.taken = undefined;
-      claim.release();
+      if (dismissed.includes(address)) endTakeover(claim);
     }
     // A leader does not send a state again that the agent has, so its watch order confirms that state.
     for (const [address, generation] of this.#unconfirmed)
@@ -155,9 +172,11 @@ export class Claims {
     const inquired = new Set(this.#order.inquiries?.map(({ address }) => address));
     for (const [address, claim] of this.#claims)
       if (!claim.wants && claim.order?.turn === undefined && !inquired.has(address)) this.#claims.delete(address);
+    const common = { ticks, pauseTicks, isRevoked: this.isRevoked, retiredClaimants: this.#retiredClaimants };
     for (const [address, claim] of this.#claims) {
+      if (this.isRevoked) endTakeover(claim);
       const isHealthy = passesChecks(claim.order?.checked ?? address);
-      const { question, announces } = claim.round({ ...segmentOf(address), isHealthy, ticks, pauseTicks });
+      const { question, announces } = claim.round({ ...segmentOf(address), ...common, isHealthy });
       if (question !== undefined) questions.push(question);
       if (announces) announced.push(address);
     }
@@ -190,6 +209,7 @@ export class Claims {
   }
 
   troubles(): readonly string[] {
+    if (this.isRevoked) return ["it takes no address, because it is revoked"];
     const ofLan = [...this.#claims.values()].flatMap(({ wants, report: { address, holds, rival, cutOff } }) => {
       const remedy = "remove the address from that machine, or run baton addresses take there";
       if (!wants) return [];
@@ -232,6 +252,13 @@ export class Claims {
     this.#claims.set(address, Object.assign(claim, { place }));
     return claim;
   }
+}
+
+/** For a takeover that no leader will adopt. */
+function endTakeover(claim: Claim): void {
+  if (claim.ordered !== undefined) return;
+  claim.taken = undefined;
+  claim.release();
 }
 
 /** The host keeps its connections, and serves the packets that still reach it. */

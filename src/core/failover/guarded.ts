@@ -24,6 +24,7 @@ export interface Guarded {
   readonly checks: readonly Check[];
   readonly hasGateways: boolean;
   readonly isRouted?: boolean;
+  readonly isOnLan?: boolean;
   /** It is among `standbys`. */
   readonly fallback?: Fallback | undefined;
   /** Nobody has named a standby. */

@@ -84,7 +84,7 @@ export function troubleOf(guarded: Guarded, facts: FailoverFacts): string | unde
     const why =
       obstacles.join("; ") ||
       `name one besides its holder, with a ${guarded.hasGateways ? "free " : ""}private address of its family`;
-    return `${address} ${noStandbyText}: ${why}`;
+    return `${address} ${noStandbyText}: ${why}${splitRisk(guarded, facts)}`;
   }
   const heard = witnessesOf(guarded, facts.world).filter((name) => isHeard(name, facts));
   const blind = heard.find((name) => answers(name, holder.private, facts) !== true);
@@ -92,6 +92,13 @@ export function troubleOf(guarded: Guarded, facts: FailoverFacts): string | unde
     blind &&
     `${holder.private} does not answer echo requests of ${blind}, so baton can't tell whether ${address} must fail over: check the network, and allow ICMP between them`
   );
+}
+
+/** A standby on a LAN that hears neither the holder nor a leader takes the address. */
+function splitRisk({ isOnLan, holder, standbys }: Guarded, facts: FailoverFacts): string {
+  const unheard = standbys.find(({ instance }) => !facts.cordoned.has(instance) && !isHeard(instance, facts));
+  if (!isOnLan || unheard === undefined) return "";
+  return `. If that agent runs, check the network between ${unheard.instance} and ${holder.instance}, because both may hold the address`;
 }
 
 function isHeard(name: string, { world, silentMs }: FailoverFacts): boolean {

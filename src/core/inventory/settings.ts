@@ -23,6 +23,16 @@ export function planSettings(inventory: Inventory, address: IpAddress, update: A
   });
 }
 
+/** The settings after an instance is removed. A holder that would be its own only standby gets none. */
+export function withoutStandby(
+  { standbys = [], ...rest }: AddressUpdate,
+  removed: string,
+  holder?: string,
+): AddressUpdate {
+  const left = standbys.filter((name) => name !== removed);
+  return left.every((name) => name === holder) ? rest : { ...rest, standbys: left };
+}
+
 function membersOf({ settings, addresses }: Inventory, group: string): IpAddress[] {
   const members: IpAddress[] = [];
   for (const [address, own] of settings) if (own.group === group && addresses.has(address)) members.push(address);

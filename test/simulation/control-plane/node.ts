@@ -125,6 +125,7 @@ export class SimulatedNode extends FakeNode {
 
   #connect({ endpoint, waitMs }: EndpointTry): void {
     this.clock.after(waitMs, () => {
+      if (this.#world.revoked.has(this.name)) return;
       const to = this.#world.coordinators.get(endpoint.replace(":1", ""));
       if (to === undefined) throw new Error(`${this.name} was told the unknown endpoint ${endpoint}`);
       this.stream = new Stream(this.#world, this, to);

@@ -30,7 +30,8 @@ export function unrestOf(world: World): string | undefined {
   const [evacuation] = leader.evacuations.list(true);
   if (evacuation !== undefined) return `evacuation ${evacuation.id} is ${evacuation.phase}`;
   if (provider.flipsDue > 0) return "the provider has not carried out all requests";
-  return nodes.map((node) => unrestAt(node, leader)).find(Boolean) ?? misplaced(world, leader);
+  const members = nodes.filter(({ name }) => !world.revoked.has(name));
+  return members.map((node) => unrestAt(node, leader)).find(Boolean) ?? misplaced(world, leader);
 }
 
 function unrestAt(node: SimulatedNode, { cluster, term }: Leader): string | undefined {

@@ -39,6 +39,7 @@ export type WorldEvent =
 
 export interface Surroundings {
   readonly clock: SimulatedClock;
+  readonly revoked: ReadonlySet<string>;
   readonly layout: Layout;
   readonly random: Random;
   readonly network: Network;

@@ -38,6 +38,8 @@ export class World implements Surroundings, Disposable {
   readonly coordinators = new Map<string, SimulatedCoordinator>();
   /** All processes of coordinators that have ever run. */
   readonly processes: SimulatedCoordinator[] = [];
+  /** Nodes that no coordinator admits. */
+  readonly revoked = new Set<string>();
   readonly listeners = new Set<(event: WorldEvent) => void>();
   /** The trackers answer nothing before this time. */
   trackersBackMs = 0;
@@ -97,6 +99,7 @@ export class World implements Surroundings, Disposable {
       storePath: () => this.network.storePath(name, clock),
       settings: {
         bounds: this.layout.bounds ?? bounds,
+        revokedNodes: () => this.revoked,
         drivers: new Map([[drivenEdge, this.provider.driver(name, clock)]]),
       },
     });

@@ -10,6 +10,8 @@ import type { Host } from "./host.ts";
 /** Begins, and returns what ends it after `forMs`. Returns undefined if it can't happen to this host. */
 type Incident = (world: World, host: Host, forMs: number) => (() => void) | undefined;
 
+const removalRetryMs = 1_000;
+
 const hasOnlyStore = ({ layout }: World, { name }: Host): boolean => layout.coordinators.join() === name;
 
 export const incidents = {
@@ -22,7 +24,8 @@ export const incidents = {
   },
   restore(world, host, forMs) {
     const { store, random, setUpRevision } = world;
-    if (!hasOnlyStore(world, host)) return undefined;
+    // A backup from before a removal would list the removed host again.
+    if (!hasOnlyStore(world, host) || world.revoked.size > 0) return undefined;
     const boot = reboot(world, host, forMs);
     return () => {
       store.returnTo(random.pick([setUpRevision, setUpRevision + random.below(store.revision - setUpRevision + 1)]));
@@ -32,7 +35,26 @@ export const incidents = {
       void markRestored(store.connect(), restore, new AbortController().signal).then(boot);
     };
   },
+  retire,
 } as const satisfies Record<string, Incident>;
+
+/** An operator revokes a free standby at once, and then removes it. Its agent learns of that in the end, or never. */
+function retire(world: World, host: Host): (() => void) | undefined {
+  const { name, lan } = host;
+  const cluster = world.leaders[0]?.coordinator.leader?.cluster;
+  if (cluster === undefined || world.coordinators.has(name) || host.stream === undefined) return undefined;
+  if (lan.has.size + [...cluster.heldBy(name)].length + cluster.openRemapsAt(name).length > 0) return undefined;
+  world.revoked.add(name);
+  host.stream.reset();
+  world.clock.every(removalRetryMs, () => {
+    for (const { coordinator, clock } of world.leaders)
+      if (coordinator.leader?.cluster.inventory.nodes.has(name))
+        clock.defer(() => void coordinator.removeInstance(name, "operator"));
+  });
+  return () => {
+    lan.claims.isRevoked = world.random.chance(0.5);
+  };
+}
 
 function reboot(world: World, host: Host, forMs: number): () => void {
   const coordinator = world.coordinators.get(host.name);

@@ -30,8 +30,13 @@ export class Host extends SimulatedNode {
     return this.hasPower && this.lan.cable === "plugged";
   }
 
+  /** Its server is stopped, but no check shows that, and its agent still runs. */
+  get isRetired(): boolean {
+    return this.#world.revoked.has(this.name);
+  }
+
   get serves(): boolean {
-    return this.isReachable && !this.failsChecks;
+    return this.isReachable && !this.isRetired && !this.failsChecks;
   }
 
   answersFor(address: IpAddress): boolean {

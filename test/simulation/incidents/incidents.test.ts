@@ -7,7 +7,7 @@ import { lanIncidents } from "./scenario.ts";
 
 const seeds = 150;
 
-it(`keeps one working holder and true reports with seeds 1 to ${seeds} (V8, W6, W8, W9, X8, X9)`, {
+it(`keeps one working holder and true reports with seeds 1 to ${seeds} (V8, W6, W8, W9, W13, X8, X9)`, {
   timeout: 900_000,
 }, async () => {
   const results: RunResult[] = [];

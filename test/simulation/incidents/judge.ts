@@ -79,12 +79,18 @@ export class Judge {
     if (this.#persists(`two ${address}`, holders.length > 1, limitsMs.twoHolders))
       this.#fail("X9", `${holders.map(({ name }) => name).join(" and ")} keep answering for ${address}`);
     const [established] = hosts.filter(
-      (host) => this.#durationMs(`${host.name} ${address}`, holders.includes(host)) > establishedMs,
+      (host) => this.#durationMs(`${host.name} ${address}`, holders.includes(host) && !host.isRetired) > establishedMs,
     );
     const targets = this.#world.ledger
       .remapsOf(address)
       .flatMap((one) => (isFlipped(one) && !hasEnded(one) ? one.target : []));
     const taker = holders.find((host) => this.#had.get(host)?.has(address) === false && !targets.includes(host.name));
+    if (taker?.lan.claims.isRevoked)
+      this.#fail("W13", `${taker.name} takes ${address}, although it knows that it is revoked`);
+    const intruder = holders.find(({ isRetired }) => isRetired);
+    const areAllWell = hosts.every(({ isRetired, serves }) => isRetired || serves);
+    if (this.#persists(`retired ${address}`, intruder !== undefined && areAllWell, limitsMs.outage))
+      this.#fail("W13", `the retired host ${intruder?.name} keeps ${address}`);
     if (taker && established) this.#fail("X8", `${taker.name} takes ${address}, for which ${established.name} answers`);
   }
 

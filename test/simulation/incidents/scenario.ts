@@ -45,6 +45,8 @@ class Incidents implements Troubles {
     this.#judge = new Judge(world, fail);
     const duration = (): number => random.pick([random.between(300, 4_000), 15_000, 25_000]);
     let endMs = 0;
+    if (random.chance(0.9))
+      clock.after(random.between(recoveryMs / 4, recoveryMs), () => this.#cause("retire", duration()));
     for (let count = 1 + random.below(3); count > 0; count--) {
       const [atMs, forMs] = [endMs + recoveryMs, duration()];
       const name = random.pick<keyof typeof incidents>([

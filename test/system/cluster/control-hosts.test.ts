@@ -35,9 +35,9 @@ describe.skipIf(!newNatsServer)("a cluster that grows to three control hosts", {
       code: 3,
       stderr: expect.stringContaining("c1 is the only control host"),
     });
-    expect(await cluster.run("c1", ["nodes", "remove", "vm-a"])).toMatchObject({
+    expect(await cluster.run("c1", ["nodes", "remove", "gw1"])).toMatchObject({
       code: 3,
-      stderr: expect.stringContaining("baton nodes revoke vm-a"),
+      stderr: expect.stringContaining("baton nodes revoke gw1"),
     });
   });
 

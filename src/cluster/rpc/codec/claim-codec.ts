@@ -3,7 +3,7 @@ import type { ChannelKind } from "../../../core/api/policy.ts";
 import type { ClaimOrder, ClaimReport, LanAddress, PeerEnd } from "../../../core/node/claim.ts";
 import type { WatchOrder } from "../../../core/node/state.ts";
 import type * as proto from "../../gen/baton/v1/node.ts";
-import { addressesMax, requestsMax } from "../limits.ts";
+import { addressesMax, nodesMax, requestsMax } from "../limits.ts";
 import { channelKinds } from "./enums.ts";
 import {
   linkAddressToBytes,
@@ -17,10 +17,10 @@ import {
   readName,
 } from "./fields.ts";
 
-type Field = "claims" | "inquiries" | "dismissed" | "peers";
+type Field = "claims" | "inquiries" | "dismissed" | "peers" | "retired";
 
 export function claimOrdersToProto(order: WatchOrder): Pick<proto.WatchOrder, Field> {
-  const { claims = [], inquiries = [], dismissed = [], peers } = order;
+  const { claims = [], inquiries = [], dismissed = [], retired = [], peers } = order;
   return {
     claims: claims.map((one) => ({
       ...one,
@@ -31,6 +31,7 @@ export function claimOrdersToProto(order: WatchOrder): Pick<proto.WatchOrder, Fi
     })),
     inquiries: [...inquiries],
     dismissed: [...dismissed],
+    retired: [...retired],
     peers: peersToProto(peers),
   };
 }
@@ -39,10 +40,12 @@ export function readClaimOrders(message: proto.WatchOrder): Pick<WatchOrder, Fie
   const claims = readList("claims", message.claims, addressesMax, readClaimOrder);
   const inquiries = readList("inquiries", message.inquiries, requestsMax, readLanAddress);
   const dismissed = readList("dismissed", message.dismissed, addressesMax, (text, field) => readAddress(field, text));
+  const retired = readList("retired", message.retired, nodesMax, (text, field) => readName(field, text));
   return {
     ...(claims.length > 0 && { claims }),
     ...(inquiries.length > 0 && { inquiries }),
     ...(dismissed.length > 0 && { dismissed }),
+    ...(retired.length > 0 && { retired }),
     ...readPeers(message.peers),
   };
 }

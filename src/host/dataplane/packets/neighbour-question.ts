@@ -14,12 +14,19 @@ export const discovery = { protocol: 58, solicitation: 135, advertisement: 136 }
 export const frameOffsets = { source: 6, type: 12, payload: 14, nextHeader: 20, hopLimit: 21, icmp: 54 } as const;
 
 const arpHeader = [0, 1, 8, 0, 6, 4];
-const arpBytes = 28;
+export const arpBytes = 28;
 const messageBytes = 24;
 const option = { sourceLink: 1, targetLink: 2 } as const;
 /** Type and length of the option, and "btn". One byte for `holds`, two for the takeovers and eight for the generation follow. */
-const claimHeader = [253, 2, 0x62, 0x74, 0x6e];
+export const claimHeader = [253, 2, 0x62, 0x74, 0x6e];
 const claimBytes = 16;
+/** A second option, with "bn". Four bytes for the claimant follow. */
+const claimantHeader = [253, 1, 0x62, 0x6e];
+const claimantBytes = 8;
+export const claimOffsets = { holds: 5, takeovers: 6, generation: 8, claimant: 20 } as const;
+/** Where a claim begins in a solicitation. */
+export const solicitationBytes = messageBytes + 8;
+export const takeoversMax = 0xffff;
 
 const bytesOf = (linkAddress: string): number[] => linkAddress.split(":").map((byte) => Number.parseInt(byte, 16));
 const linkAddressAt = (bytes: Uint8Array, at: number): string =>
@@ -76,17 +83,25 @@ function readDiscovery(frame: Uint8Array): Sighting | undefined {
   return claim && { address, from, ...claim };
 }
 
-function encodeClaim({ holds, rank }: NonNullable<Question["claim"]>): Uint8Array {
-  const bytes = new Uint8Array(claimBytes);
+function encodeClaim({ holds, rank, claimant }: NonNullable<Question["claim"]>): Uint8Array {
+  const bytes = new Uint8Array(claimBytes + claimantBytes);
   const view = new DataView(bytes.buffer);
   bytes.set([...claimHeader, Number(holds)]);
-  view.setUint16(6, Math.min(rank.takeovers, 0xffff));
-  view.setBigUint64(8, rank.generation);
+  view.setUint16(claimOffsets.takeovers, Math.min(rank.takeovers, takeoversMax));
+  view.setBigUint64(claimOffsets.generation, rank.generation);
+  if (claimant === undefined) return bytes.subarray(0, claimBytes);
+  bytes.set(claimantHeader, claimBytes);
+  view.setUint32(claimOffsets.claimant, claimant);
   return bytes;
 }
 
 function readClaim(bytes: Uint8Array): Question["claim"] {
   if (bytes.length < claimBytes || !startsWith(bytes, claimHeader)) return undefined;
   const view = new DataView(bytes.buffer, bytes.byteOffset);
-  return { holds: bytes[5] === 1, rank: { takeovers: view.getUint16(6), generation: view.getBigUint64(8) } };
+  const isNamed = bytes.length >= claimBytes + claimantBytes && startsWith(bytes.subarray(claimBytes), claimantHeader);
+  return {
+    holds: bytes[claimOffsets.holds] === 1,
+    rank: { takeovers: view.getUint16(claimOffsets.takeovers), generation: view.getBigUint64(claimOffsets.generation) },
+    ...(isNamed && { claimant: view.getUint32(claimOffsets.claimant) }),
+  };
 }

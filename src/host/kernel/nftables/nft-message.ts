@@ -25,7 +25,7 @@ export const nftHeaderBytes = 4;
 /** In all messages about the content of a table, the first attribute is its name. */
 export const tableField = 1;
 
-const familyNumbers: Readonly<Record<string, number>> = { inet: 1, ip: 2, netdev: 5, ip6: 10 };
+const familyNumbers: Readonly<Record<string, number>> = { inet: 1, ip: 2, arp: 3, netdev: 5, ip6: 10 };
 
 /**
  * The start of a message about the content of a table.

@@ -194,3 +194,50 @@ describe("two holders (X9)", () => {
     fc.assert(property, { numRuns: 300, seed: 1 });
   });
 });
+
+describe("a retired host (W13)", () => {
+  it("takes no address once it knows of its revocation, and gives up one that it has taken", () => {
+    const { a, b, c, run } = lan();
+    b.claims.isRevoked = true;
+    a.cable = "unplugged";
+    expect(run(20)).toEqual(["", "c"]);
+    c.claims.isRevoked = true;
+    expect(run(40)).toEqual(["c", ""]);
+  });
+
+  it("keeps what a leader has given it, until it reboots", () => {
+    const { a, b, run } = lan();
+    a.claims.isRevoked = true;
+    b.watch({ claims: [{ ...order, turn: 0 }], retired: ["a"] });
+    a.restart("agent");
+    expect(run(40)).toEqual(["a"]);
+    a.restart("host");
+    expect(run(40)).toEqual(["", "b"]);
+  });
+
+  it.each(["isolated", "unplugged"] as const)("loses the address to a holder that was %s", (cable) => {
+    const { a, run } = lan();
+    a.watch({ retired: ["b"], ...(cable === "unplugged" && { claims: [order] }) });
+    a.cable = cable;
+    expect(run(20)).toEqual(["", "b"]);
+    a.cable = "plugged";
+    expect(run(60).slice(-2)).toEqual(["ab", "a"]);
+  });
+
+  it("loses the address to a standby", () => {
+    const { a, c, run } = lan();
+    c.watch({ claims: [{ ...order, turn: 1 }], retired: ["b"] });
+    a.cable = "unplugged";
+    expect(run(60)).toEqual(["", "b", "bc", "c"]);
+  });
+
+  it("keeps an address that it has got after joining again, while the former holder was away", () => {
+    const { a, b, run } = lan();
+    a.watch({ claims: [order], retired: ["b"] });
+    a.cable = "unplugged";
+    b.take(entry(2n, "lan"));
+    run(20);
+    a.cable = "plugged";
+    expect(run(60)).toEqual(["b"]);
+  });
+});

@@ -18,6 +18,13 @@ describe.each([
     for (const length of frame.keys()) expect(readSighting(frame.subarray(0, length))?.address).not.toBe(address);
   });
 
+  it("name the claimant after the claim, where version 0.4.0 reads nothing", () => {
+    const named = { ...claim, claimant: 0xfedc_0001 };
+    const frame = onWire(questionFrame({ address, hostAddress, claim: named }, from));
+    expect(readSighting(frame)).toEqual({ address, from, ...named });
+    expect(readSighting(frame.subarray(0, -1))).toEqual({ address, from, ...claim });
+  });
+
   it("show a holder if they announce, and not if they only ask", () => {
     for (const frame of announcements(address, from))
       expect(readSighting(onWire(frame))).toEqual({ address, from, holds: true });

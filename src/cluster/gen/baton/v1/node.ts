@@ -125,6 +125,8 @@ export interface WatchOrder {
   dismissed: string[];
   /** The holders of the addresses for which this agent is a standby. It repeats them in its next hello. */
   peers: PeerEnd[];
+  /** Names of instances that were removed or revoked. The agent leaves them no LAN address that they take. */
+  retired: string[];
 }
 
 export interface LanAddress {
@@ -1121,6 +1123,7 @@ function createBaseWatchOrder(): WatchOrder {
     inquiries: [],
     dismissed: [],
     peers: [],
+    retired: [],
   };
 }
 
@@ -1149,6 +1152,9 @@ export const WatchOrder: MessageFns<WatchOrder> = {
     }
     for (const v of message.peers) {
       PeerEnd.encode(v!, writer.uint32(106).fork()).join();
+    }
+    for (const v of message.retired) {
+      writer.uint32(114).string(v!);
     }
     return writer;
   },
@@ -1230,6 +1236,14 @@ export const WatchOrder: MessageFns<WatchOrder> = {
             message.peers.push(PeerEnd.decode(reader, reader.uint32()));
             continue;
           }
+          case 14: {
+            if (tag !== 114) {
+              break;
+            }
+
+            message.retired.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1255,6 +1269,7 @@ export const WatchOrder: MessageFns<WatchOrder> = {
     message.inquiries = object.inquiries?.map((e) => LanAddress.fromPartial(e)) || [];
     message.dismissed = object.dismissed?.map((e) => e) || [];
     message.peers = object.peers?.map((e) => PeerEnd.fromPartial(e)) || [];
+    message.retired = object.retired?.map((e) => e) || [];
     return message;
   },
 };

@@ -1,0 +1,60 @@
+/** `baton nodes remove`: retires an instance, a control host, or a host that is both. */
+import type { Command } from "commander";
+import type { ControlClient } from "../../../src/cluster/rpc/client/control-client.ts";
+import { action, addCommand, type Host } from "../command.ts";
+import { type ExitCode, exitCodes } from "../exit-code.ts";
+import { isRefusal } from "../failure.ts";
+import { type Removal, removeControlHost, withControl } from "../members/control-hosts.ts";
+import { retireInstance } from "../members/retirement.ts";
+import type { CommonOptions, Shell } from "../shell.ts";
+
+interface RemoveOptions extends CommonOptions {
+  readonly withAgent?: true;
+}
+
+export function registerRemove(group: Command, host: Host): void {
+  addCommand(group, {
+    usage: "remove",
+    summary: "take an instance or a control host out of the cluster, also a dead one",
+    details:
+      "The command refuses an instance that has an address or connections. " +
+      "Otherwise it withdraws the instance's standby orders and shards, revokes it, and removes it.",
+    examples: [
+      { command: "baton nodes remove vm-c", what: "retire an instance" },
+      { command: "baton nodes remove c1", what: "the other control hosts take over its work" },
+    ],
+  })
+    .aliases(["rm", "delete"])
+    .argument("<name>", "name of the instance or control host")
+    .option("--with-agent", "also retire the instance that has the control host's name")
+    .action(action(host, (name: string, options: RemoveOptions) => remove(host.shell, name, options)));
+}
+
+async function remove(shell: Shell, name: string, options: RemoveOptions): Promise<ExitCode> {
+  const done = await withControl(shell, options, (control) => removeParts(shell, control, name, options));
+  if (options.json) shell.terminal.json(Object.assign({ removed: name }, ...done.map(({ json }) => json)));
+  else shell.terminal.lines(done.flatMap(({ lines }) => lines.map((line) => [line])));
+  return exitCodes.done;
+}
+
+async function removeParts(
+  shell: Shell,
+  control: ControlClient,
+  name: string,
+  options: RemoveOptions,
+): Promise<readonly Removal[]> {
+  const hosts = options.withAgent ? (await control.list()).hosts : [];
+  if (hosts.length > 1 && hosts.some((host) => host.name === name)) {
+    // The instance comes first, because this command may be talking to the coordinator that leaves.
+    const retired = await retireInstance(shell, options, name);
+    return [...retired, await removeControlHost(shell, control, name)];
+  }
+  try {
+    const removed = await removeControlHost(shell, control, name);
+    return [removed, ...(options.withAgent ? await retireInstance(shell, options, name) : [])];
+  } catch (error) {
+    const retired = isRefusal(error, "UNKNOWN_MEMBER") ? await retireInstance(shell, options, name) : [];
+    if (retired.length === 0) throw error;
+    return retired;
+  }
+}
