@@ -73,7 +73,17 @@ const waitingTicks = 240;
 const mutedTicks = 6;
 /** A retired host's answers don't count for this time after its claim. Later a member may have its link-layer address. */
 const intrusionTicks = 40;
-const noWaits = { muted: 0, intrusion: 0, pause: 0, overlap: 0, conflict: 0, veto: 0, quiet: 0, contested: 0, waiting: 0 };
+const noWaits = {
+  muted: 0,
+  intrusion: 0,
+  pause: 0,
+  overlap: 0,
+  conflict: 0,
+  veto: 0,
+  quiet: 0,
+  contested: 0,
+  waiting: 0,
+};
 
 export class Claim {
   place: LanAddress;

@@ -51,4 +51,51 @@ describe("two machines on a LAN", { timeout: 300_000 }, () => {
     await cluster.expectAlive("meanwhile", "vm-b");
     expect(await pair.has("vm-a")).toBe(false);
   });
+
+  it("break nothing when the holder's agent stops, or when that holder returns after a takeover (W12)", async () => {
+    await pair.settled("vm-b");
+    await cluster.stop("vm-b", "agent");
+    using _questions = pair.provoke();
+    await cluster.expectAlive("meanwhile", "vm-b");
+    await cluster.client.close("meanwhile");
+    await pair.fail("vm-b", "unplugged");
+    await pair.adopted("vm-a");
+    await pair.mend("vm-b", "unplugged");
+    await expect
+      .poll(() => pair.exec("vm-b", "nft", "list set arp baton_claims outranked"), patiently)
+      .toContain(address);
+    const group = await pair.connect();
+    await cluster.expectAlive(group, "vm-a");
+    await cluster.restart("vm-b", "agent");
+    await expect.poll(() => pair.has("vm-b"), patiently).toBe(false);
+    await cluster.expectAlive(group, "vm-a");
+    await cluster.client.close(group);
+  });
+
+  it("retire an instance with one command, but not while it has connections (W13, W14)", async () => {
+    const remap = (to: string) =>
+      cluster.eventually("vm-a", ["remap", address, "--to", to, "--linger", "200ms", "--yes"]);
+    await remap("vm-b");
+    const old = await pair.connect();
+    await remap("vm-a");
+    const refused = { code: 3, stderr: expect.stringMatching(/still drains its connections.*baton evacuate vm-b/s) };
+    expect(await cluster.run("vm-a", ["nodes", "remove", "vm-b"])).toMatchObject(refused);
+    await cluster.expectAlive(old, "vm-b");
+    await cluster.client.close(old);
+    await pair.settled("vm-a");
+
+    expect(await cluster.done("vm-a", ["nodes", "remove", "vm-b"])).toEqual({
+      removed: "vm-b",
+      withoutStandby: [address],
+    });
+    expect(await cluster.done("vm-a", ["instances"])).toMatchObject([{ name: "vm-a" }]);
+    await expect.poll(() => pair.status(), patiently).toContain("is healthy");
+    const take = async () =>
+      (await cluster.run("vm-b", ["addresses", "take", address, "--directory", cluster.at("vm-b")])).stderr;
+    await expect.poll(take, { ...patiently, interval: 2_000 }).toContain("this host is revoked");
+    await pair.fail("vm-a", "killed");
+    await cluster.restart("vm-b", "agent");
+    await expect.poll(take, patiently).toContain("this host is revoked");
+    expect(await pair.has("vm-b")).toBe(false);
+  });
 });

@@ -274,6 +274,11 @@ export class TypedCluster implements AsyncDisposable {
     await exited;
   }
 
+  /** Signals all services of the host. */
+  signal(host: string, signal: NodeJS.Signals): void {
+    for (const [key, { child }] of this.#services) if (key.startsWith(`${host}-`)) child.kill(signal);
+  }
+
   async kill(host: string, service: string): Promise<void> {
     await killed(this.#service(host, service).child);
   }

@@ -1,8 +1,10 @@
 /** The troubles from which a cluster must recover. Each runs at every role. */
 
 import { bootWithFullDisk, fullDisk, unseenFullDisk } from "./kinds/full-disk.ts";
-import { bootWithReadOnlyDisk, readOnlyDisk } from "./kinds/read-only-disk.ts";
 import { offForAMonth } from "./kinds/off-for-a-month.ts";
+import { partition } from "./kinds/partition.ts";
+import { pause } from "./kinds/pause.ts";
+import { bootWithReadOnlyDisk, readOnlyDisk } from "./kinds/read-only-disk.ts";
 import { clockAhead, clockBehind } from "./kinds/wrong-clock.ts";
 import type { Trouble } from "./trouble.ts";
 
@@ -16,4 +18,6 @@ export const troubles: readonly Trouble[] = [
   offForAMonth,
   clockAhead,
   clockBehind,
+  pause,
+  partition,
 ];
