@@ -190,6 +190,16 @@ export class BalancedNode implements Disposable {
     const families = addressFamilies.filter(
       (family) => family === 4 || [local, ...this.addresses].some((each) => familyOf(each) === family),
     );
+    // A kernel that refuses the rules gets no tunnel, not even for a moment.
+    if (this.tables.families.length === 0)
+      this.tables.tryRules(families, {
+        local,
+        tunnelPort,
+        deviceIndex: uplink.index,
+        uplinks: [],
+        roomBytes: mtu,
+        isKeeping: true,
+      });
     const uplinks = outside.map(({ name, index }) => ({ name, index }));
     const tunnel = { local, port: tunnelPort, mtu, families, uplinks, peers: this.#peerAddresses() };
     const wanted = JSON.stringify(tunnel);

@@ -23,6 +23,12 @@ import { type SetElement, streamSetElements } from "../host/kernel/nftables/set-
 import { TableWatch } from "../host/kernel/nftables/table-watch.ts";
 import { addressFromRaw } from "../host/kernel/routing/rtnetlink.ts";
 
+/** A kernel that lacks an expression answers ENOENT, and nft then quotes the rule. */
+export function explainRefusal(family: AddressFamily, message: string): string {
+  const lacksDup = /^.*No such file or directory\n.*\bdup to /.test(message);
+  return lacksDup ? `the kernel lacks the module nft_dup_ipv${family}\n${message}` : `nftables refused: ${message}`;
+}
+
 export class BalancedTables implements Disposable {
   readonly #resources = new DisposableStack();
   readonly #netfilter = this.#resources.use(new NetlinkSocket(netlinkFamily.netfilter));
@@ -48,12 +54,27 @@ export class BalancedTables implements Disposable {
       if (!outcome.ok && before === undefined) outcome = this.#watch.run(removeTable(table) + render(noObjects));
       if (!outcome.ok) {
         this.families = this.#listFamilies();
-        throw new Error(`nftables refused: ${outcome.message}`);
+        throw new Error(explainRefusal(family, outcome.message));
       }
       this.#written.set(family, { objects: objectsOf(content), sets });
     }
     this.#watch.accept();
     returnFreeMemory();
+  }
+
+  /** Adds the rules and deletes them in one transaction, so no packet meets them. Call it only without tables. @throws Error */
+  tryRules(families: readonly AddressFamily[], layout: RuleLayout): void {
+    const none = new Set<IpAddress>();
+    const empty = { ports: [], uplinks: [], peers: [], claimants: new Map(), dead: none, skipped: none, claimed: none };
+    for (const family of families) {
+      const table = balancedTable(family);
+      const words = familyWords[family];
+      const content = balancedContent(words, layout, writtenSets(words, empty));
+      const outcome = this.#watch.run(
+        removeTable(table) + renderUpdate(table, content, noObjects) + removeTable(table),
+      );
+      if (!outcome.ok) throw new Error(explainRefusal(family, outcome.message));
+    }
   }
 
   /** Opens the tunnel to the peers, for the families that have a table. @throws Error */

@@ -13,6 +13,7 @@ import { get } from "../runtime/http.ts";
 
 export const proxyFaults = {
   ipvs: "kube-proxy runs in the mode ipvs. baton needs the mode iptables or nftables",
+  cilium: "Cilium replaces kube-proxy there. baton does not work with an eBPF proxy",
   none: "it has no rules of kube-proxy. baton does not work with an eBPF proxy",
 } as const;
 export type ProxyKind = keyof typeof proxyFaults | "supported";

@@ -1,4 +1,5 @@
 /** The agent on a node: brings Services and Leases to the kernel, and the kernel's claims and counts to the API. */
+
 import { readFileSync } from "node:fs";
 import { isDeepStrictEqual } from "node:util";
 import type { BalancedNode } from "../balanced/balanced-node.ts";
@@ -8,6 +9,7 @@ import type { Logger } from "../runtime/log.ts";
 import { BoundedQueue } from "../runtime/queue.ts";
 import { retry, sleep } from "../runtime/retry.ts";
 import type { Api } from "./api.ts";
+import { Cilium } from "./cilium.ts";
 import type { Settings } from "./config.ts";
 import { Events, eventsOfTallies } from "./events.ts";
 import { findProxy, type ProxyKind, proxyFaults } from "./kube-proxy.ts";
@@ -31,7 +33,7 @@ import { warningsOf } from "./warnings.ts";
 /** A node's first connection of an address is safe once its claim is published. */
 const tickMs = 200;
 const periodsMs = { beat: 1_000, tally: 2_000, proxy: 1_000, review: 60_000 } as const;
-/** The pause grows, because each attempt of a node without rules creates and deletes the tunnel. */
+/** The pause grows, because a kernel that lacks a feature refuses every attempt. */
 const faultPausesMs = { step: 1_000, max: 10_000 } as const;
 /** After a boot, kube-proxy may start later than this agent. */
 const proxyWaitMs = 10_000;
@@ -53,6 +55,7 @@ export class NodeAgent {
   readonly #events: Events;
   readonly #services: Mirror<ServiceObject, Service>;
   readonly #leases: Mirror<LeaseObject, Lease>;
+  readonly #cilium: Cilium;
   /** Each has an item while its loop has work. */
   readonly #ticks = new BoundedQueue<true>(1);
   readonly #reports = new BoundedQueue<true>(1);
@@ -76,6 +79,7 @@ export class NodeAgent {
     };
     this.#services = new Mirror(api, serviceCollection(settings), onChange);
     this.#leases = new Mirror(api, leaseCollection(settings), onChange);
+    this.#cilium = new Cilium(api, onChange);
     this.#events = new Events(api, settings.node, log);
     this.tallies = new Tallies(kernel.tables);
     this.#proxy = kernel.tables.families.length > 0 ? "supported" : "none";
@@ -88,6 +92,7 @@ export class NodeAgent {
   /** Why the agent is not ready. */
   troubles(): string[] {
     if (this.#fault !== undefined) return [this.#fault];
+    if (this.#cilium.replacesProxy === undefined) return ["the ConfigMap cilium-config is not listed yet"];
     if (this.state === undefined) return ["the Services and Leases are not listed yet"];
     if (this.state === "removed")
       return [
@@ -102,6 +107,7 @@ export class NodeAgent {
     await Promise.all([
       this.#services.run(this.#log, signal),
       this.#leases.run(this.#log, signal),
+      this.#cilium.run(this.#log, signal),
       this.#events.run(signal),
       this.#keepLease(signal),
       this.#keepKernel(signal),
@@ -156,6 +162,7 @@ export class NodeAgent {
   }
 
   async #findProxy(signal: AbortSignal): Promise<void> {
+    this.#cilium.findDevice();
     const found = await findProxy(signal);
     if (found !== "none") this.#proxySeenMs = performance.now();
     const isCertain = found !== "none" || performance.now() - this.#proxySeenMs > proxyAbsenceMs;
@@ -166,11 +173,12 @@ export class NodeAgent {
   #takeNews(): void {
     const [services, leases, { node, local, addresses }] = [this.#services.items, this.#leases.items, this.#settings];
     if (services === undefined || leases === undefined) return;
+    if (this.state === undefined && this.#cilium.replacesProxy === undefined) return;
     this.#hasNews = false;
     this.#installation = installationOf(leases, Date.now());
     const { nodes, isInstalled } = this.#installation;
     this.#choice = chooseServices(services, new Set([...addresses, ...nodes.flatMap((each) => each.addresses)]));
-    const ifInstalled = this.#proxy === "supported" ? "active" : "unsupported";
+    const ifInstalled = this.#servingProxy === "supported" ? "active" : "unsupported";
     const state = isInstalled ? ifInstalled : "removed";
     // After a boot the kernel has neither tables nor connections.
     if (this.state === undefined && this.kernel.tables.families.length > 0)
@@ -181,21 +189,32 @@ export class NodeAgent {
         peersOf(this.#installation, node, local),
       );
     else this.kernel.remove();
-    if (state !== this.state) this.#log.info({ state, proxy: this.#proxy }, "the node's state has changed");
+    if (state !== this.state) this.#log.info({ state, proxy: this.#servingProxy }, "the node's state has changed");
     this.state = state;
     if (state !== "active") this.#report();
   }
 
   #report(): void {
     this.#reports.push(true);
-    if (this.state === "removed" || (this.#proxy === "none" && performance.now() - this.#proxySeenMs < proxyWaitMs))
-      return;
+    const proxy = this.#servingProxy;
+    if (this.state === "removed" || (proxy === "none" && performance.now() - this.#proxySeenMs < proxyWaitMs)) return;
     const { claimants, claimed, heartbeats } = this.kernel;
-    const proxyFault = this.#proxy === "supported" ? undefined : proxyFaults[this.#proxy];
+    const proxyFault = proxy === "supported" ? undefined : proxyFaults[proxy];
     const known = { ...this.#settings, ...this.#installation, ...this.#choice, ...claimants };
     this.#events.setStanding(
-      warningsOf({ ...known, claimed, dead: heartbeats.dead, proxyFault, kernelFault: this.#fault }),
+      warningsOf({
+        ...known,
+        claimed,
+        dead: heartbeats.dead,
+        proxyFault,
+        kernelFault: this.#fault,
+        hasRules: this.kernel.tables.families.length > 0,
+      }),
     );
+  }
+
+  get #servingProxy(): ProxyKind {
+    return this.#cilium.replacesProxy === true ? "cilium" : this.#proxy;
   }
 
   #ownLease(): NodeLease | undefined {

@@ -13,6 +13,7 @@ export interface Situation extends Choice, Claimants {
   readonly proxyFault: string | undefined;
   /** Why the last change of the kernel has failed. */
   readonly kernelFault?: string | undefined;
+  readonly hasRules?: boolean;
   readonly nodes: readonly NodeLease[];
   readonly dead: ReadonlySet<IpAddress>;
   readonly claimed: ReadonlySet<IpAddress>;
@@ -31,7 +32,8 @@ export function warningsOf(situation: Situation): ServiceEvent[] {
     return speaks ? taken.map((service) => ({ service, reason: "UnsupportedProxy", message })) : [];
   }
   if (kernelFault !== undefined) {
-    const message = `baton can't write its rules on node ${node}, so a move may break connections: ${kernelFault}. The agent's log has the details`;
+    const effect = situation.hasRules ? "can't write its rules" : "changes nothing";
+    const message = `baton ${effect} on node ${node}, so a move may break connections: ${kernelFault}. The agent's log has the details`;
     return speaks ? taken.map((service) => ({ service, reason: "RulesRefused", message })) : [];
   }
   const events: ServiceEvent[] = [];

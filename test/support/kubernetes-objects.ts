@@ -2,6 +2,9 @@
 export const paths = {
   services: "/api/v1/services",
   nodes: "/api/v1/nodes",
+  pods: "/api/v1/pods",
+  daemonSets: "/apis/apps/v1/daemonsets",
+  configMaps: "/api/v1/configmaps",
   events: "/api/v1/namespaces/default/events",
   leases: "/apis/coordination.k8s.io/v1/namespaces/baton/leases",
 } as const;

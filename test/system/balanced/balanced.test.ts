@@ -1,5 +1,7 @@
 /** The life of an installation on three nodes, of which the third is behind a router. Each test builds on the one before. */
+
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { explainRefusal } from "../../../src/balanced/tables.ts";
 import { Nftables } from "../../../src/host/kernel/nftables/nftables.ts";
 import { within } from "../../bench/cost/system-calls.ts";
 import { paths, serviceObject } from "../../support/kubernetes-objects.ts";
@@ -33,6 +35,10 @@ describe("the addresses of Services", () => {
   it("get no tunnel on a node that refuses the rules, and an event says so (Q8)", async () => {
     using owner = within(n2.host.name, () => new Nftables());
     owner.apply("add table ip baton_services { flags owner; }");
+    // The kernel numbers the devices of a namespace, so a gap shows one that has existed for a moment.
+    const nextIndex = (): number =>
+      Number.parseInt(sh(n2.host, "ip link add probe type bridge; ip -o link show probe; ip link delete probe"), 10);
+    const index = nextIndex();
     n2.agent.start();
     await expect
       .poll(() => site.events("RulesRefused"), { timeout: 30_000 })
@@ -41,13 +47,38 @@ describe("the addresses of Services", () => {
       JSON.stringify(await site.api.call("list", paths.leases)).includes("unsupported"),
     );
     await until("the tunnel's removal", () => !n2.host.exec("ip", "-br", "link").includes("baton-services"));
+    expect(nextIndex()).toBe(index + 1);
+    expect(kernelOf(n2).replace(/table ip baton_services \{[^}]*\}\n/, "")).toBe(pristine[1]);
     owner.apply("delete table ip baton_services");
     await until("the rules", async () => (await site.admin(n2, "readyz")) === "ready\n");
   });
 
+  it("name the module if the kernel does not find a part of a rule that copies packets", () => {
+    using nftables = within(n1.host.name, () => new Nftables());
+    // This kernel has the module, so a missing chain causes the same error.
+    const outcome = nftables.run("add table ip trial\nadd rule ip trial absent dup to 10.0.1.1\n");
+    expect(outcome.ok || explainRefusal(4, outcome.message)).toMatch(/^the kernel lacks the module nft_dup_ipv4\n/);
+  });
+
+  it("get no rules where Cilium replaces kube-proxy, although its rules exist, and an event says so", async () => {
+    const configure = (value: string) =>
+      site.api.call("put", `${paths.configMaps}/cilium-config`, { data: { "kube-proxy-replacement": value } });
+    await configure("true");
+    n3.host.ip("link add cilium_host type bridge");
+    const before = kernelOf(n3);
+    await site.startAgents([n3]);
+    await expect
+      .poll(() => site.events("UnsupportedProxy"), { timeout: 30_000 })
+      .toEqual([expect.stringContaining("changes nothing on node n3, because Cilium replaces kube-proxy")]);
+    expect(kernelOf(n3)).toBe(before);
+    await configure("false");
+    await until("the rules", () => kernelOf(n3).includes("baton_services"));
+    n3.host.ip("link delete cilium_host");
+  });
+
   it("keep them with baton, also those from before its start, and an event counts them (Q1)", async () => {
     expect(await site.client.call("open", "first", balanced, 3)).toEqual(all(3));
-    await site.startAgents([n1, n3]);
+    await site.startAgents([n1]);
     await site.knows(n2, 1);
     site.announce(n2);
     expect(await site.client.call("echo", "first")).toEqual(all(3));

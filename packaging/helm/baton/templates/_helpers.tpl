@@ -35,7 +35,7 @@ log:
 {{- end }}
 
 {{/*
-A role's account. `cluster` has its verbs for each core resource, and `leases` those for the Leases of the namespace.
+A role's account. `cluster` has its verbs for each RESOURCE[.GROUP][/NAME], and `leases` those for the Leases of the namespace.
 `releaseLease` has further verbs for the Lease of the release.
 */}}
 {{- define "baton.account" -}}
@@ -50,9 +50,14 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: {{ $kind }}
 metadata: {{- $metadata | nindent 2 }}
 rules:
-  {{- range $resource, $verbs := ternary $.cluster (dict "leases" $.leases) $clusterWide }}
-  - apiGroups: [{{ ternary "" "coordination.k8s.io" $clusterWide | quote }}]
-    resources: [{{ $resource }}]
+  {{- range $resource, $verbs := ternary $.cluster (dict "leases.coordination.k8s.io" $.leases) $clusterWide }}
+  {{- $path := splitList "/" $resource }}
+  {{- $type := splitList "." (first $path) }}
+  - apiGroups: [{{ rest $type | join "." | quote }}]
+    resources: [{{ first $type }}]
+    {{- with rest $path }}
+    resourceNames: {{ toJson . }}
+    {{- end }}
     verbs: [{{ $verbs }}]
   {{- end }}
   {{- if and $.releaseLease (not $clusterWide) }}

@@ -1,10 +1,10 @@
 {{ include "baton.account" (dict "root" $ "role" "agent"
-  "cluster" (dict "services" "list, watch" "events" "create")
+  "cluster" (dict "services" "list, watch" "configmaps/cilium-config" "list, watch" "events" "create")
   "leases" "list, watch, create, patch") }}
 {{- if .Values.guard.replicas }}
 ---
 {{ include "baton.account" (dict "root" $ "role" "guard"
-  "cluster" (dict "nodes" "get, list, patch" "services" "list" "events" "create")
+  "cluster" (dict "nodes" "get, list, patch" "services" "list" "pods" "list" "daemonsets.apps" "list" "events" "create")
   "leases" "list") }}
 {{- end }}
 ---
