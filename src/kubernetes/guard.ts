@@ -2,12 +2,14 @@
  * The guard: a pod that `kubectl drain` evicts and waits for. It then makes its node stop announcing, and ends with the node's
  * last connection. After `kubectl uncordon`, any guard lets the node announce again.
  */
+
 import type { Logger } from "../runtime/log.ts";
+import { type Announcer, listAnnouncers } from "./announcers.ts";
 import type { Settings } from "./config.ts";
 import { Events } from "./events.ts";
-import { Exclusion, type ExclusionParts } from "./exclusion.ts";
-import { readInstallation } from "./leases.ts";
-import { exclusionLabel, listExcluded, readNode, setExcluded } from "./nodes.ts";
+import { Exclusion, type ExclusionParts, eventsOf, unmoved } from "./exclusion.ts";
+import { type NodeLease, readInstallation } from "./leases.ts";
+import { hasGuardLabel, listExcluded, type NodeObject, readNode, setExcluded } from "./nodes.ts";
 import { chooseServices, type Service, serviceCollection } from "./services.ts";
 
 export interface GuardParts extends ExclusionParts {
@@ -18,6 +20,8 @@ export interface GuardParts extends ExclusionParts {
 const idleLookMs = 30_000;
 const excludedLookMs = 3_000;
 const servicesLookMs = 30_000;
+/** The age of the list of announcers that a guard accepts: for its own drain, and for that of another node. */
+const announcersAgeMs = { own: 3_000, other: 30_000 } as const;
 const drainLookMs = 1_000;
 /** Looks in a row without a connection. The announcers need a moment to follow the label. */
 const quietLooks = 3;
@@ -34,6 +38,7 @@ export class Guard {
   #uncordonedMs = new Map<string, number>();
   #isDraining = false;
   #listed: { readonly services: readonly Service[]; readonly atMs: number } | undefined;
+  #found: { readonly announcers: readonly Announcer[]; readonly atMs: number } | undefined;
 
   constructor(parts: GuardParts) {
     this.#parts = parts;
@@ -89,20 +94,32 @@ export class Guard {
         sinceMs !== undefined &&
         ((lease?.state === "active" && lease.bootId === node.status?.nodeInfo?.bootID) ||
           nowMs - sinceMs > agentWaitMs);
-      // Only its ready pods count now, because a claim may outlast them.
-      const isNeeded = async (): Promise<boolean> =>
-        lease !== undefined &&
-        (
-          await new Exclusion(this.#parts).silenced(
-            await this.#services(signal),
-            { ...lease, claims: [] },
-            nodes,
-            signal,
-          )
-        ).length > 0;
-      if (isBack || (await isNeeded())) await setExcluded(api, node, false, signal);
+      if (isBack || (await this.#isNeeded(node, nodes, signal))) await setExcluded(api, node, false, signal);
     }
     return excludedLookMs;
+  }
+
+  /** Whether a drained node has become the only one that can announce something. */
+  async #isNeeded(node: NodeObject, nodes: readonly NodeLease[], signal: AbortSignal): Promise<boolean> {
+    const lease = nodes.find((each) => each.node === node.metadata.name);
+    if (lease === undefined) return false;
+    // Only the node's ready pods count now, because a claim may outlast them.
+    const drain = { node, own: { ...lease, claims: [] }, nodes, services: await this.#services(signal) };
+    // A current list must confirm what an older one suggests.
+    for (const ageMs of [announcersAgeMs.other, 0]) {
+      const announcers = await this.#announcers(ageMs, signal);
+      const obstacles = await new Exclusion(this.#parts).silenced({ ...drain, announcers }, signal);
+      if (obstacles.length === 0) return false;
+    }
+    return true;
+  }
+
+  async #announcers(ageMaxMs: number, signal: AbortSignal): Promise<readonly Announcer[]> {
+    const { api } = this.#parts;
+    const atMs = api.clock.monotonicMs();
+    if (this.#found === undefined || atMs - this.#found.atMs >= ageMaxMs)
+      this.#found = { atMs, announcers: await listAnnouncers(api, signal) };
+    return this.#found.announcers;
   }
 
   async #services(signal: AbortSignal): Promise<readonly Service[]> {
@@ -127,13 +144,15 @@ export class Guard {
     this.#isDraining = true;
     const services = await this.#services(signal);
     const { taken } = chooseServices(services, new Set(own.addresses));
-    const hasLabel = node.metadata.labels?.[exclusionLabel] !== undefined;
-    const objections = [
-      ...(await exclusion.silenced(services, own, nodes, signal)),
-      ...(hasLabel ? [] : await exclusion.broken(services, taken, own, nodes, signal)),
+    const drain = { node, own, nodes, services, announcers: await this.#announcers(announcersAgeMs.own, signal) };
+    const obstacles = [
+      ...(await exclusion.silenced(drain, signal)),
+      ...(hasGuardLabel(node) ? [] : await exclusion.broken(drain, taken, signal)),
     ];
-    this.#events.setStanding(objections);
-    const isExcluded = objections.length === 0;
+    this.#events.setStanding([...obstacles, ...unmoved(drain)].flatMap((obstacle) => eventsOf(own.node, obstacle)));
+    for (const { cause } of obstacles.filter((obstacle) => obstacle.services.length === 0))
+      log.warn(`the node goes on announcing, because ${cause}`);
+    const isExcluded = obstacles.length === 0;
     if (await setExcluded(api, node, isExcluded, signal)) {
       log.info({ isExcluded }, "changed the node's label");
       return "busy";

@@ -16,28 +16,20 @@ function daemonSet(name: string, spec: object): object {
 }
 
 /** speakers.ts acts for such pods. */
-const idlePod = {
-  hostNetwork: true,
-  terminationGracePeriodSeconds: 1,
-  containers: [{ name: "speaker", image: "pause", imagePullPolicy: "Never" }],
-};
+function idlePod(container: object): object {
+  return {
+    hostNetwork: true,
+    terminationGracePeriodSeconds: 1,
+    containers: [{ ...container, image: "pause", imagePullPolicy: "Never" }],
+  };
+}
 
 export const kubeVip: object = daemonSet("kube-vip", {
   ...parse(documented("nodeAffinity")),
-  ...idlePod,
+  ...idlePod({ name: "kube-vip", env: [{ name: "svc_enable", value: "true" }] }),
 });
 
-/** The pod of a speaker on n1, which waits for the agent. */
-export const waitingSpeaker: object = {
-  apiVersion: "v1",
-  kind: "Pod",
-  metadata: { name: "speaker", labels: { app: "speaker" } },
-  spec: {
-    ...parse(documented("initContainers").replace("IMAGE", "baton\n    imagePullPolicy: Never")),
-    ...idlePod,
-    nodeName: "n1",
-  },
-};
+export const metalLb: object = daemonSet("speaker", idlePod({ name: "speaker" }));
 
 /** A node with this label gets no pod of the ingress. */
 export const noIngressLabel = "no-ingress";

@@ -1,6 +1,6 @@
 /** Tests of what the API server lets the chart's accounts do. They need a cluster without the chart. */
 import { expect, it } from "vitest";
-import { exclusionLabel } from "../../src/kubernetes/nodes.ts";
+import { drainingLabel, exclusionLabel } from "../../src/kubernetes/nodes.ts";
 import { type Cluster, eventually } from "./cluster.ts";
 
 const namespace = "rights";
@@ -15,6 +15,7 @@ const otherChanges: readonly object[] = [
   labelled({ "node-restriction.kubernetes.io/other": "baton" }),
   labelled({ "kubernetes.io/os": null }),
   labelled({ [exclusionLabel]: "other" }),
+  labelled({ [drainingLabel]: "other" }),
   { metadata: { labels: null } },
   { metadata: { annotations: { other: "" } } },
   { metadata: { finalizers: ["example.org/other"] } },
@@ -56,6 +57,8 @@ export function testRights(cluster: () => Cluster): void {
       for (const change of otherChanges) expect(await patch(who, "n1", change)).toContain("only its label");
     expect(await patch(guard, "n1", add)).toContain("patched");
     expect(await patch(guard, "n2", add)).toContain("only by the guard of that Node");
+    expect(await patch(guard, "n1", labelled({ [drainingLabel]: "true" }))).toContain("patched");
+    expect(await patch(guard, "n2", labelled({ [drainingLabel]: "true" }))).toContain("only by the guard of that Node");
 
     await cluster().sh(`kubectl label node n2 ${exclusionLabel}=baton; kubectl label node n3 ${exclusionLabel}=other`);
     await using _labels = cluster().later(`kubectl label node n2 n3 ${exclusionLabel}-`);
@@ -71,6 +74,15 @@ export function testRights(cluster: () => Cluster): void {
     await eventually("the roles apply", async () => (await may("patch lease/rights")) === "yes");
     for (const action of ["patch lease/other", "get node/n1", "patch node/n1"])
       expect(await may(action)).toMatch(/^no$/m);
+  });
+
+  it("lets agents list no ConfigMap but Cilium's", async () => {
+    await using _accounts = await apply(cluster(), "rights.yaml", 0);
+    const list = (query: string): Promise<string> => answer(`${as("agent")} get --raw '/api/v1/configmaps?${query}'`);
+    await eventually("the roles apply", async () =>
+      /ConfigMapList/.test(await list("fieldSelector=metadata.name%3Dcilium-config")),
+    );
+    expect(await list("")).toContain("Forbidden");
   });
 
   it("warns of a namespace that other programs use", async () => {

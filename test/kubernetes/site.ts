@@ -3,7 +3,7 @@ import { writeFileSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
 import { Cluster, eventually, type NodeName, nodeNames, type ProxyMode } from "./cluster.ts";
 import { isReady, type Pod } from "./mirror.ts";
-import { documented, ingress, kubeVip, noIngressLabel } from "./recipes.ts";
+import { documented, ingress, kubeVip, metalLb, noIngressLabel } from "./recipes.ts";
 import { createServices, type Service, services } from "./services.ts";
 import { Speakers } from "./speakers.ts";
 import { View } from "./view.ts";
@@ -48,7 +48,7 @@ export class Site implements AsyncDisposable {
       await eventually("the nodes have joined", () =>
         nodeNames.every((node) => view.label(node, "kubernetes.io/hostname") === node),
       );
-      await cluster.apply([ingress, kubeVip]);
+      await cluster.apply([ingress, kubeVip, metalLb]);
       const speakers = resources.use(await Speakers.start(cluster, view));
       return new Site(mode, cluster, view, speakers, resources.move());
     } catch (error) {
@@ -72,7 +72,7 @@ export class Site implements AsyncDisposable {
       return (
         view.pods.labelled("app", "ingress").length === nodes.length &&
         nodes.every((node) => view.readyPod("ingress", node)) &&
-        nodeNames.every((node) => view.readyPod("kube-vip", node))
+        nodeNames.every((node) => view.readyPod("kube-vip", node) && view.readyPod("speaker", node))
       );
     });
     await this.untilProxied(nodes.length);

@@ -74,7 +74,10 @@ export class Speakers implements AsyncDisposable {
       const candidates = able.filter((node) => this.#view.readyPod("kube-vip", node) !== undefined);
       return [...this.announcing(service).filter((node) => candidates.includes(node)), ...candidates].slice(0, 1);
     }
-    const included = able.filter((node) => this.#view.label(node, excludeLabel) === undefined);
+    const included = able.filter(
+      (node) =>
+        this.#view.readyPod("speaker", node) !== undefined && this.#view.label(node, excludeLabel) === undefined,
+    );
     return service.announcer === "ecmp" ? included : included.slice(0, 1);
   }
 

@@ -5,12 +5,12 @@ import { expect, it } from "vitest";
 import { Client } from "../../../services/lab/traffic/driver.ts";
 import { repositoryRoot } from "../../check/files.ts";
 import { eventually } from "../../kubernetes/cluster.ts";
-import { documented, waitingSpeaker } from "../../kubernetes/recipes.ts";
-import { named, type Service, services, withPolicy } from "../../kubernetes/services.ts";
+import { documented } from "../../kubernetes/recipes.ts";
+import { named, type Service, withPolicy } from "../../kubernetes/services.ts";
 import type { Site } from "../../kubernetes/site.ts";
 import { excludeLabel } from "../../kubernetes/speakers.ts";
 import { failures, isBroken, Traffic } from "../../kubernetes/traffic.ts";
-import { drain, killAgents } from "./events.ts";
+import { drain } from "./events.ts";
 
 const drainTimeoutSeconds = 8;
 const [service, other] = [named("layer2-local"), named("kube-vip-local")];
@@ -42,27 +42,6 @@ export function testOperations(site: () => Site, kernelsBefore: () => readonly s
       (await client.report()).kinds.every(({ bytes }, index) => bytes > (before[index]?.bytes ?? 0) + 400_000),
     );
     for (const group of service.addresses) expect(await client.close(group)).toMatchObject([{ states: { closed: 1 } }]);
-  });
-
-  it("a node that starts without rules breaks nothing if its speaker waits by the recipe", async () => {
-    const { cluster, speakers, view } = site();
-    await site().settle();
-    await speakers.runOn("n2");
-    await using traffic = new Traffic(cluster.networkOf("client"), services);
-    await traffic.open(2);
-    await site().untilClaimed(services);
-    await using _speaker = cluster.later("kubectl delete pod speaker --ignore-not-found");
-    await using stopped = new AsyncDisposableStack();
-    stopped.use(await killAgents(site()));
-    await cluster.on(
-      "n1",
-      "for ip in ip ip6; do nft delete table $ip baton_services; done; ip link delete baton-services",
-    );
-    await cluster.apply([waitingSpeaker]);
-    const started = eventually("the speaker runs", () => view.readyPod("speaker", "n1") !== undefined);
-    await Promise.all([stopped.disposeAsync(), started.then(() => speakers.runOn("n1"))]);
-    await traffic.flow();
-    expect(failures(await traffic.finish())).toEqual([]);
   });
 
   it("an annotation leaves a Service out", async () => {

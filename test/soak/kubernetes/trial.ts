@@ -1,10 +1,12 @@
 /** Runs each event on one cluster: first without the chart, then with it. */
+
 import { beforeAll, describe, expect, it } from "vitest";
 import type { ProxyMode } from "../../kubernetes/cluster.ts";
 import { useSite } from "../../kubernetes/fixture.ts";
 import type { Service } from "../../kubernetes/services.ts";
 import type { Site } from "../../kubernetes/site.ts";
 import { failures, isBroken, isUdp } from "../../kubernetes/traffic.ts";
+import { testAnnouncers } from "./announcers.ts";
 import * as events from "./events.ts";
 import { brokenNeedlessly, figures, worseThan } from "./judgement.ts";
 import { testOperations } from "./operations.ts";
@@ -117,6 +119,8 @@ export function testTrial(mode: ProxyMode): void {
       const { flows } = await measure("a guarded drain", (own) => events.drainAndReboot(own, policy));
       expect(failures(flows)).toEqual([]);
     });
+
+    describe("the announcers", () => testAnnouncers(site));
 
     testOperations(site, () => kernels);
   });

@@ -6,7 +6,7 @@ import { idOf } from "../../../../src/host/dataplane/balanced/layout.ts";
 import { Api } from "../../../../src/kubernetes/api.ts";
 import { kubernetesConfigSchema } from "../../../../src/kubernetes/config.ts";
 import { Guard } from "../../../../src/kubernetes/guard.ts";
-import { exclusionLabel } from "../../../../src/kubernetes/nodes.ts";
+import { drainingLabel, exclusionLabel } from "../../../../src/kubernetes/nodes.ts";
 import { uninstall } from "../../../../src/kubernetes/uninstall.ts";
 import { type Clock, systemClock } from "../../../../src/runtime/clock.ts";
 import { FakeApi } from "../../../support/kubernetes-api.ts";
@@ -154,6 +154,92 @@ describe("a guard", () => {
     await until(() => labels()[0] === undefined);
     stop.abort();
     await running;
+  });
+});
+
+describe("a guard that knows the announcers", () => {
+  const avoiding = (expression: object) => ({
+    nodeAffinity: {
+      requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms: [{ matchExpressions: [expression] }] },
+    },
+  });
+  const containers = [
+    { name: "vip", image: "ghcr.io/kube-vip/kube-vip:v1", env: [{ name: "svc_enable", value: "True" }] },
+  ];
+  const kubeVip = { containers, affinity: avoiding({ key: drainingLabel, operator: "DoesNotExist" }) };
+  const earlierRecipe = {
+    containers,
+    affinity: avoiding({ key: exclusionLabel, operator: "NotIn", values: ["baton"] }),
+  };
+  const speaker = (...args: string[]) => ({ containers: [{ name: "speaker", args }] });
+  const isDraining = (): boolean => server.list(paths.nodes)[0]?.metadata.labels?.[drainingLabel] === "true";
+
+  function run(template: object, ...nodes: string[]): void {
+    const uid = `${paths.daemonSets}/announcer`;
+    const spec = { ...template, hostNetwork: true };
+    server.put(uid, { metadata: { namespace: "lb" }, spec: { template: { spec } } });
+    for (const nodeName of nodes)
+      server.put(`${paths.pods}/${nodeName}`, {
+        metadata: { namespace: "lb", ownerReferences: [{ uid }] },
+        spec: { ...spec, nodeName },
+        status: { conditions: [{ type: "Ready", status: "True" }] },
+      });
+  }
+
+  beforeEach(() => {
+    world.hasConnections = false;
+    server.put(`${paths.leases}/n1`, nodeLease("n1", "192.0.2.1", ["203.0.113.1"]));
+  });
+
+  it.each([
+    ["kube-vip", kubeVip],
+    ["kube-vip with the affinity of version 0.4.0", earlierRecipe],
+    ["speaker", speaker()],
+  ])("does not stop the only %s, also without a Service (Q6)", async (_, template) => {
+    run(template, "n1");
+    await guard();
+    expect(server.list(paths.events)).toMatchObject([{ reason: "OnlyNode" }]);
+    server.put(`${paths.services}/web`);
+    await guard();
+    expect(isDraining()).toBe(false);
+    run(template, "n2");
+    await guard();
+    expect(isDraining()).toBe(true);
+  });
+
+  it("works beside kubeadm's label, and brings kube-vip back when its last other pod is gone (Q6)", async () => {
+    for (const node of ["n1", "n2"]) label(node, "");
+    run(kubeVip, "n1", "n2");
+    await guard();
+    expect(isDraining()).toBe(true);
+    expect(server.list(paths.events)).toEqual([]);
+    for (const node of ["n1", "n2"]) server.put(`${paths.pods}/${node}`);
+    const stop = new AbortController();
+    const other = guard(stop.signal);
+    await until(() => !isDraining());
+    stop.abort();
+    await other;
+    expect(labels()).toEqual(["", ""]);
+  });
+
+  it.each([
+    ["kube-vip with the affinity of version 0.4.0", () => run(earlierRecipe, "n1", "n2")],
+    ["a speaker that ignores the label", () => run(speaker("--ignore-exclude-lb"), "n1", "n2")],
+    [
+      "a static pod",
+      () => {
+        run(kubeVip, "n1", "n2");
+        server.put(`${paths.daemonSets}/announcer`);
+      },
+    ],
+    ["an unknown program", () => undefined],
+  ])("says that it can't stop %s on a node with kubeadm's label", async (_, prepare) => {
+    label("n1", "");
+    prepare();
+    await guard();
+    expect(server.list(paths.events)).toMatchObject([
+      { reason: "DrainUnguarded", message: expect.stringContaining(drainingLabel) },
+    ]);
   });
 });
 
