@@ -1,4 +1,5 @@
 /** The processes of the Helm chart's pods. When an agent exits, its rules stay in the kernel. */
+
 import { BalancedNode } from "../../src/balanced/balanced-node.ts";
 import { addressesInUse } from "../../src/balanced/outside.ts";
 import { BalancedTables } from "../../src/balanced/tables.ts";
@@ -7,12 +8,13 @@ import { claimHost, explainKernelError } from "../../src/host/kernel/host-claim.
 import { openOptionalPort } from "../../src/host/kernel/sockets/optional-port.ts";
 import { Api, serverOf } from "../../src/kubernetes/api.ts";
 import { type KubernetesConfig, kubernetesConfigSchema, type Settings } from "../../src/kubernetes/config.ts";
-import { Guard, type GuardParts } from "../../src/kubernetes/guard.ts";
+import { DrainGuard, type DrainGuardParts } from "../../src/kubernetes/drain-guard.ts";
 import { hasReadyPod } from "../../src/kubernetes/kube-proxy.ts";
 import { tunnelEndOf } from "../../src/kubernetes/leases.ts";
 import { NodeAgent } from "../../src/kubernetes/node-agent.ts";
 import { uninstall } from "../../src/kubernetes/uninstall.ts";
 import { serveAdmin } from "../../src/runtime/admin.ts";
+import { systemClock } from "../../src/runtime/clock.ts";
 import { loadConfig, printConfig } from "../../src/runtime/config.ts";
 import { extendGrace } from "../../src/runtime/lifetime.ts";
 import { createLog, type Logger } from "../../src/runtime/log.ts";
@@ -22,7 +24,7 @@ import type { RunOptions } from "./run-options.ts";
 type Role = (config: KubernetesConfig, log: Logger, options: RunOptions) => Promise<void>;
 
 const apiOf = ({ server, accountDirectory }: Settings): Api =>
-  new Api(server ?? serverOf(process.env), accountDirectory);
+  new Api(server ?? serverOf(process.env), accountDirectory, systemClock);
 
 const roles: Readonly<Record<Settings["role"], Role>> = {
   async agent({ kubernetes, admin }, log, { cleanup, signal }) {
@@ -30,7 +32,7 @@ const roles: Readonly<Record<Settings["role"], Role>> = {
     if (local === undefined) throw new RangeError("the node has no address");
     const settings = { ...kubernetes, local };
     await using _claim = await claimHost(`agent ${settings.node}`, "CAP_NET_RAW");
-    using kernel = new BalancedNode(settings);
+    using kernel = new BalancedNode(settings, systemClock);
     if (cleanup) {
       kernel.remove();
       return log.info("removed everything that baton had added to the kernel");
@@ -46,11 +48,11 @@ const roles: Readonly<Record<Settings["role"], Role>> = {
     requireNetworkCapabilities("CAP_NET_RAW");
     extendGrace(settings.drainTimeoutMs);
     using api = apiOf(settings);
-    const hasConnections: GuardParts["hasConnections"] = async (ports, until) =>
-      (await addressesInUse(settings, ports, until, 1)).size > 0;
+    const hasConnections: DrainGuardParts["hasConnections"] = async (ports, until) =>
+      (await addressesInUse(settings, ports, systemClock, until, 1)).size > 0;
     using tables = new BalancedTables();
     const deadIds = (): Set<number> => tables.peerIds("dead");
-    await new Guard({ deadIds, settings, api, log, hasReadyPod, hasConnections }).run(signal);
+    await new DrainGuard({ deadIds, settings, api, log, hasReadyPod, hasConnections }).run(signal);
   },
   async uninstall({ kubernetes: settings }, log, { signal }) {
     using api = apiOf(settings);

@@ -1,4 +1,5 @@
 /** Keeps a node's kernel in step with the balanced addresses and the peers' claims, and decides the node's own claims. */
+
 import { addressFamilies, familyOf, type IpAddress } from "../core/flow/address.ts";
 import { overheadBytes } from "../core/remap/channel.ts";
 import { type BalancedPort, hopOf, idOf, tunnelDevice } from "../host/dataplane/balanced/layout.ts";
@@ -8,6 +9,7 @@ import { deleteDevice, listDevices } from "../host/kernel/devices/device.ts";
 import { addressFamily, KernelSocket, socketType } from "../host/kernel/libc.ts";
 import { openRouteSocket } from "../host/kernel/routing/rtnetlink.ts";
 import { socketAddress } from "../host/kernel/sockets/raw-socket.ts";
+import type { Clock } from "../runtime/clock.ts";
 import { type Claimants, type ClaimingNode, chooseClaimants } from "./claimants.ts";
 import { Heartbeats } from "./heartbeats.ts";
 import { addressesInUse, isOnLink, type NodeSettings, outsideDevices } from "./outside.ts";
@@ -20,7 +22,7 @@ export interface BalancedSettings extends NodeSettings {
   readonly tunnelPort: number;
 }
 
-/** Takes the place of the usual lingering while an address has too many claimants. */
+/** While an address has too many claimants, a claim outlasts its last new connection only by this time. */
 const crowdedLingerMs = 30_000;
 /** The kernel's clock is coarser than this process's. */
 const clockSlackMs = 50;
@@ -35,11 +37,12 @@ export class BalancedNode implements Disposable {
   readonly heartbeats: Heartbeats = new Heartbeats();
   readonly claimed = new Set<IpAddress>();
   readonly #settings: BalancedSettings;
+  readonly #clock: Clock;
   addresses: ReadonlySet<IpAddress> = new Set();
   claimants: Claimants = { asked: new Map(), crowded: new Map() };
   #ports: readonly BalancedPort[] = [];
   #peers: readonly ClaimingNode[] = [];
-  /** The addresses whose connections from before the rules were looked for. */
+  /** The addresses for which {@link survey} has searched the connection table. */
   #surveyed: ReadonlySet<IpAddress> = new Set();
   /** When a listing has last found a connection of the address. Listings are costly. */
   readonly #inUseMs = new Map<IpAddress, number>();
@@ -49,12 +52,15 @@ export class BalancedNode implements Disposable {
   #isKeeping = false;
   #isStale = false;
 
-  constructor(settings: BalancedSettings) {
+  constructor(settings: BalancedSettings, clock: Clock) {
+    this.#clock = clock;
     this.#settings = settings;
   }
 
   set(ports: readonly BalancedPort[], peers: readonly ClaimingNode[]): void {
-    [this.#ports, this.#peers, this.#isStale] = [ports, peers, true];
+    this.#ports = ports;
+    this.#peers = peers;
+    this.#isStale = true;
     this.addresses = new Set(ports.map(({ address }) => address));
     for (const address of this.claimed) if (!this.addresses.has(address)) this.claimed.delete(address);
     const dead = this.tables.peerIds("dead");
@@ -76,23 +82,24 @@ export class BalancedNode implements Disposable {
 
   /** Tests some peers and this node's rules. Returns the peers that have just died. */
   beat(): readonly IpAddress[] {
-    const answered = this.tables.peerIds("beating", performance.now() - this.#beatMs + clockSlackMs);
+    const answered = this.tables.peerIds("beating", this.#clock.monotonicMs() - this.#beatMs + clockSlackMs);
     const { skipped } = this.heartbeats;
     const { died, back, next } = this.heartbeats.round((peer) => answered.has(idOf(peer)));
-    // The kernel would otherwise skip the peer for the first packet of the next move. One may also have returned while no
-    // agent ran.
+    // Clears the kernel's record of lost probes, which would make it skip a peer that has returned. The first round does
+    // that too, because a peer may have returned while no agent ran.
     if (back.length > 0 || this.#beatMs === 0) this.tables.flush("unanswered", "missed");
     const isKeeping = this.tables.elements("keeping").length > 0;
     const hasVerdict = died.length + back.length > 0 || skipped.size !== this.heartbeats.skipped.size;
     if (hasVerdict || isKeeping !== this.#isKeeping || this.tables.isDamaged()) this.#isStale = true;
     if (!this.#isStale) this.#restrictTunnel();
-    [this.#beatMs, this.#isKeeping] = [performance.now(), isKeeping];
+    this.#beatMs = this.#clock.monotonicMs();
+    this.#isKeeping = isKeeping;
     for (const number of next.flatMap((peer) => this.#tunnel?.numbers.get(peer) ?? [])) {
       const to = socketAddress(hopOf(4, number, "probe"));
       to.set([0, reportPort], 2);
       this.#socket.send(this.#heartbeat, to);
     }
-    // This node's own end may be the cause.
+    // This node's end of the tunnel may be broken, so the next write sets it up again.
     if (died.length > 0) this.#tunnel = undefined;
     return died;
   }
@@ -100,20 +107,21 @@ export class BalancedNode implements Disposable {
   /** Claims the addresses that had connections before the rules knew them. Call it after {@link update}. */
   async survey(signal: AbortSignal): Promise<void> {
     const unknown = this.#ports.filter(({ address }) => !this.#surveyed.has(address) && !this.claimed.has(address));
-    this.#claim(await addressesInUse(this.#settings, unknown, signal));
+    this.#claim(await addressesInUse(this.#settings, unknown, this.#clock, signal));
     this.#surveyed = this.addresses;
   }
 
   /**
-   * Ends the claims without connections. A claim that no living peer shares costs nothing and stays, so an address with rare
-   * clients does not come and go. Also has the next update look at the devices again.
+   * Ends the claims without connections. A claim that no living peer shares costs nothing and stays, so rare clients
+   * cause no writes of the Lease. The next update then checks the devices again.
    */
   async review(signal: AbortSignal): Promise<void> {
     const { asked, crowded } = this.claimants;
     const { dead } = this.heartbeats;
     const isShared = (address: IpAddress): boolean => asked.get(address)?.some((peer) => !dead.has(peer)) === true;
     const quiet = (): Set<IpAddress> => {
-      const [used, justUsed] = [this.tables.addresses("used"), this.tables.addresses("used", crowdedLingerMs)];
+      const used = this.tables.addresses("used");
+      const justUsed = this.tables.addresses("used", crowdedLingerMs);
       this.#claim(justUsed);
       return new Set(
         [...this.claimed].filter((each) =>
@@ -121,19 +129,21 @@ export class BalancedNode implements Disposable {
         ),
       );
     };
-    const nowMs = performance.now();
+    const nowMs = this.#clock.monotonicMs();
     for (const [address, atMs] of this.#inUseMs)
       if (nowMs - atMs > lingerMs || crowded.has(address)) this.#inUseMs.delete(address);
     const candidates = new Set([...quiet()].filter((address) => !this.#inUseMs.has(address)));
     const inUse = await addressesInUse(
       this.#settings,
       this.#ports.filter(({ address }) => candidates.has(address)),
+      this.#clock,
       signal,
     );
     for (const address of inUse) this.#inUseMs.set(address, nowMs);
     // A connection may have begun during the listing.
     for (const address of candidates.intersection(quiet())) if (!inUse.has(address)) this.claimed.delete(address);
-    [this.#tunnel, this.#isStale] = [undefined, true];
+    this.#tunnel = undefined;
+    this.#isStale = true;
   }
 
   /** Removes everything that baton has added to the kernel. */
@@ -141,7 +151,8 @@ export class BalancedNode implements Disposable {
     this.tables.keepOnly([]);
     this.#restrictTunnel();
     this.set([], []);
-    [this.#surveyed, this.claimants] = [new Set(), { asked: new Map(), crowded: new Map() }];
+    this.#surveyed = new Set();
+    this.claimants = { asked: new Map(), crowded: new Map() };
   }
 
   [Symbol.dispose](): void {
@@ -171,12 +182,10 @@ export class BalancedNode implements Disposable {
   }
 
   #write(): void {
-    const [{ local, tunnelPort }, ports, { claimed }, { dead, skipped }] = [
-      this.#settings,
-      this.#ports,
-      this,
-      this.heartbeats,
-    ];
+    const { local, tunnelPort } = this.#settings;
+    const ports = this.#ports;
+    const { claimed } = this;
+    const { dead, skipped } = this.heartbeats;
     const all = listDevices(this.#routes);
     const outside = outsideDevices(this.#routes, all, this.#settings, ports);
     const uplink = all.find((device) => device.name !== "lo" && isOnLink(device, [local])) ?? outside[0];
@@ -204,7 +213,7 @@ export class BalancedNode implements Disposable {
     const tunnel = { local, port: tunnelPort, mtu, families, uplinks, peers: this.#peerAddresses() };
     const wanted = JSON.stringify(tunnel);
     if (this.#tunnel?.wanted !== wanted) this.#tunnel = { ...keepTunnel(this.#routes, tunnel), wanted };
-    // A network that loses the largest packets would stall connections.
+    // Heartbeats have the full size, so a peer counts as dead if the network loses large packets.
     this.#heartbeat = new Uint8Array(mtu - udpHeadersBytes);
     const { deviceIndex, numbers } = this.#tunnel;
     const peers = this.#peers.flatMap(({ address, addresses }) => {

@@ -15,7 +15,7 @@ export interface Claimants {
   readonly crowded: ReadonlyMap<IpAddress, readonly IpAddress[]>;
 }
 
-/** Dead peers come last and don't count. The kernel skips them, and counts their lost connections. */
+/** Dead peers come last, and don't count towards the limit. The kernel skips them, and counts their lost connections. */
 export function chooseClaimants(
   addresses: Iterable<IpAddress>,
   peers: readonly ClaimingNode[],
@@ -24,7 +24,8 @@ export function chooseClaimants(
 ): Claimants {
   const all = new Map(Array.from(addresses, (address): [IpAddress, IpAddress[]] => [address, []]));
   for (const peer of peers) for (const address of new Set(peer.claims)) all.get(address)?.push(peer.address);
-  const [asked, crowded] = [new Map<IpAddress, IpAddress[]>(), new Map<IpAddress, IpAddress[]>()];
+  const asked = new Map<IpAddress, IpAddress[]>();
+  const crowded = new Map<IpAddress, IpAddress[]>();
   for (const [address, nodes] of all) {
     const living = nodes.sort().filter((node) => !dead.has(node));
     if (living.length + Number(claimed.has(address)) > claimantsMax) crowded.set(address, living);

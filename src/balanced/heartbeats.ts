@@ -5,13 +5,13 @@
 import type { IpAddress } from "../core/flow/address.ts";
 
 const missesMax = 3;
-/** For each round, of the peers that answer and of those that don't. More peers take turns. */
+/** A round tests at most this many answering peers, and as many silent ones. Further peers take turns. */
 const beatsMax = 10;
 
 export class Heartbeats {
   /** Lost heartbeats in a row. The peer whose turn is next comes first. */
   readonly #misses = new Map<IpAddress, number>();
-  /** For each peer that has ever answered: those of its misses during which another peer did answer. */
+  /** For each peer that has ever answered: its lost heartbeats in rounds in which another peer answered. */
   readonly #provenMisses = new Map<IpAddress, number>();
   #sent: readonly IpAddress[] = [];
 
@@ -19,7 +19,7 @@ export class Heartbeats {
     return new Set([...this.#misses].flatMap(([peer, misses]) => (misses >= missesMax ? peer : [])));
   }
 
-  /** Dead peers whose silence is not due to this node's link. A node that was cut off must ask the others as soon as it returns. */
+  /** The dead peers that the rules don't ask. If all peers fell silent together, this node's own link may be down, so none is skipped. */
   get skipped(): Set<IpAddress> {
     return new Set([...this.dead].filter((peer) => (this.#provenMisses.get(peer) ?? missesMax) >= missesMax));
   }
@@ -32,7 +32,8 @@ export class Heartbeats {
 
   /** Judges the last round. `back`: peers that answer after a miss. `next`: those to send to now. */
   round(hasAnswered: (peer: IpAddress) => boolean): Record<"died" | "back" | "next", readonly IpAddress[]> {
-    const [died, back, steady, silent]: [IpAddress[], IpAddress[], IpAddress[], IpAddress[]] = [[], [], [], []];
+    const died: IpAddress[] = [];
+    const back: IpAddress[] = [];
     const isConnected = this.#sent.some(hasAnswered);
     for (const peer of this.#sent) {
       const before = this.#misses.get(peer);
@@ -46,7 +47,9 @@ export class Heartbeats {
       this.#misses.delete(peer);
       this.#misses.set(peer, misses);
     }
-    for (const [peer, misses] of this.#misses) (misses === 0 ? steady : silent).push(peer);
+    const peers = [...this.#misses.keys()];
+    const steady = peers.filter((peer) => this.#misses.get(peer) === 0);
+    const silent = peers.filter((peer) => this.#misses.get(peer) !== 0);
     this.#sent = [...steady.slice(0, beatsMax), ...silent.slice(0, beatsMax)];
     return { died, back, next: this.#sent };
   }

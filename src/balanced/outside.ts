@@ -9,12 +9,12 @@ import type { NetlinkSocket } from "../host/kernel/netlink/netlink.ts";
 import { mainRoutes } from "../host/kernel/routing/egress-route.ts";
 import { pathTowards } from "../host/kernel/routing/route.ts";
 import { openRouteSocket } from "../host/kernel/routing/rtnetlink.ts";
-import { nextTurn, systemClock } from "../runtime/clock.ts";
+import { type Clock, nextTurn } from "../runtime/clock.ts";
 
 export interface NodeSettings {
-  /** The node's own. */
+  /** The node's own addresses. */
   readonly addresses: readonly IpAddress[];
-  /** Where outside clients arrive. If it is empty, baton finds them. */
+  /** The devices at which outside clients arrive. If the list is empty, baton finds them. */
   readonly devices: readonly string[];
 }
 
@@ -27,7 +27,7 @@ export function isOnLink(device: NetworkDevice, addresses: readonly IpAddress[])
   });
 }
 
-/** Those with a default route, or with the network of the node or of a balanced address. */
+/** The configured devices. By default, those with a default route, or with the network of the node or of a balanced address. */
 export function outsideDevices(
   routes: NetlinkSocket,
   all: readonly NetworkDevice[],
@@ -47,6 +47,7 @@ export function outsideDevices(
 export async function addressesInUse(
   node: NodeSettings,
   ports: readonly BalancedPort[],
+  clock: Clock,
   signal: AbortSignal,
   enough: number = new Set(ports.map(({ address }) => address)).size,
 ): Promise<Set<IpAddress>> {
@@ -70,7 +71,7 @@ export async function addressesInUse(
   for (const records of streamConntrack(conntrack)) {
     take(records);
     if (found.size >= enough) break;
-    await nextTurn(systemClock);
+    await nextTurn(clock);
     signal.throwIfAborted();
   }
   return found;

@@ -43,7 +43,9 @@ export class BalancedTables implements Disposable {
     this.isDamaged();
     this.keepOnly(families);
     for (const family of families) {
-      const [table, words, before] = [balancedTable(family), familyWords[family], this.#written.get(family)];
+      const table = balancedTable(family);
+      const words = familyWords[family];
+      const before = this.#written.get(family);
       const sets = writtenSets(words, layout);
       const content = balancedContent(words, layout, sets);
       const render = (objects: TableObjects): string =>
@@ -104,7 +106,7 @@ export class BalancedTables implements Disposable {
       this.#watch.run(sets.map((set) => `flush set ${balancedTable(family)} ${set}\n`).join(""));
   }
 
-  /** A missing set has none. */
+  /** Returns no elements for a set that does not exist. */
   elements(set: string, families: readonly AddressFamily[] = this.families): SetElement[] {
     return families.flatMap((family) => {
       try {

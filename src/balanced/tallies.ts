@@ -12,7 +12,7 @@ export interface Tally extends BalancedPort {
   readonly count: number;
 }
 
-/** Counts that still grow are reported after so many looks. */
+/** After this many calls of `look`, counts are reported even if they still grow. */
 const looksMax = 10;
 
 export class Tallies {
@@ -20,7 +20,7 @@ export class Tallies {
   #counts = new Map<string, number>();
   #unreported: Tally[] = [];
   #looks = 0;
-  /** Since this process began. */
+  /** The flows of each fate and address since this process began. */
   readonly totals: Readonly<Record<Fate, Map<IpAddress, number>>> = {
     kept: new Map(),
     "peer-dead": new Map(),
@@ -50,7 +50,8 @@ export class Tallies {
     return fates.flatMap((fate) =>
       this.#tables.elements(tallyOf(fate)).flatMap(({ key, packets }) => {
         // Each field of a key takes a multiple of four bytes.
-        const [address, rest] = [addressFromRaw(key.subarray(0, -8)), viewOf(key.subarray(-8))];
+        const address = addressFromRaw(key.subarray(0, -8));
+        const rest = viewOf(key.subarray(-8));
         if (address === undefined) return [];
         const protocol = rest.getUint8(0) === protocolNumber.udp ? "udp" : "tcp";
         const port: BalancedPort = { address, protocol, port: rest.getUint16(4) };

@@ -1,5 +1,5 @@
 /**
- * Keeps the way by which a packet that all claimants have refused arrives at its uplink again. Each uplink has a next hop on the
+ * Maintains the path on which a packet that all claimants have refused arrives at its uplink again. Each uplink has a next hop on the
  * tunnel's device, and a tc filter redirects the frames for that hop.
  */
 import type { AddressFamily, IpAddress } from "../core/flow/address.ts";

@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import type { IncomingMessage } from "node:http";
 import { join } from "node:path";
-import { type Clock, systemClock } from "../runtime/clock.ts";
+import type { Clock } from "../runtime/clock.ts";
 import { ServiceError } from "../runtime/service-error.ts";
 
 const https = process.getBuiltinModule("node:https");
@@ -78,8 +78,10 @@ export class Api implements Disposable {
   #pausedUntilMs = 0;
   writes = 0;
 
-  constructor(server: string, accountDirectory: string, clock: Clock = systemClock) {
-    [this.#server, this.#directory, this.clock] = [server, accountDirectory, clock];
+  constructor(server: string, accountDirectory: string, clock: Clock) {
+    this.#server = server;
+    this.#directory = accountDirectory;
+    this.clock = clock;
   }
 
   async get<T>(path: string, signal: AbortSignal): Promise<T> {
@@ -92,7 +94,7 @@ export class Api implements Disposable {
     await textOf(await this.#request(path + query, signal, { ...writes[kind], body: JSON.stringify(object) }));
   }
 
-  /** All pages, by the objects' uid. */
+  /** Reads all pages of the list. The keys of `items` are the objects' uids. */
   async list<Raw extends ApiObject, Kept>(
     { path, query, read }: Collection<Raw, Kept>,
     signal: AbortSignal,

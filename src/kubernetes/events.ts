@@ -5,7 +5,7 @@ import { portKey, tunnelDevice } from "../host/dataplane/balanced/layout.ts";
 import type { Fate } from "../host/dataplane/balanced/sets.ts";
 import type { Logger } from "../runtime/log.ts";
 import { BoundedQueue } from "../runtime/queue.ts";
-import { retry, sleep } from "../runtime/retry.ts";
+import { retry } from "../runtime/retry.ts";
 import type { Api } from "./api.ts";
 import { retryMs } from "./mirror.ts";
 import type { Service } from "./services.ts";
@@ -64,7 +64,9 @@ export class Events {
   #repeatedMs = 0;
 
   constructor(api: Api, node: string, log: Logger) {
-    [this.#api, this.#node, this.#log] = [api, node, log];
+    this.#api = api;
+    this.#node = node;
+    this.#log = log;
   }
 
   /** The log has every event, also one that the API does not take. */
@@ -79,7 +81,8 @@ export class Events {
 
   /** For conditions that last: adds the events that the last call did not have, and now and then repeats an old one. */
   setStanding(events: readonly ServiceEvent[]): void {
-    const [before, nowMs] = [this.#standing, this.#api.clock.monotonicMs()];
+    const before = this.#standing;
+    const nowMs = this.#api.clock.monotonicMs();
     this.#standing = new Map();
     for (const [key, event] of new Map(events.map((each) => [`${each.service.uid} ${each.message}`, each]))) {
       const atMs = before.get(key);
@@ -99,15 +102,19 @@ export class Events {
 
   async run(signal: AbortSignal): Promise<void> {
     for await (const event of this.#queue.items(signal)) {
-      await retry(() => this.#write(event, signal), { ...retryMs, attempts, signal, onError: () => undefined }).catch(
-        (error: unknown) => this.#log.warn({ error: String(error) }, "could not write an event"),
-      );
-      await sleep(pauseMs, signal);
+      await retry(() => this.#write(event, signal), {
+        ...retryMs,
+        attempts,
+        clock: this.#api.clock,
+        signal,
+        onError: () => undefined,
+      }).catch((error: unknown) => this.#log.warn({ error: String(error) }, "could not write an event"));
+      await this.#api.clock.sleep(pauseMs, signal);
     }
   }
 
   #write({ service: { name, namespace, uid }, reason, message }: ServiceEvent, signal: AbortSignal): Promise<void> {
-    const now = new Date().toISOString();
+    const now = new Date(this.#api.clock.nowMs()).toISOString();
     const event = {
       metadata: { generateName: `${name}-` },
       involvedObject: { apiVersion: "v1", kind: "Service", name, namespace, uid },

@@ -14,7 +14,7 @@ export interface ExclusionParts {
   readonly api: Api;
   readonly hasReadyPod: typeof hasReadyPod;
   hasConnections(ports: readonly BalancedPort[], signal: AbortSignal): Promise<boolean>;
-  /** Of the nodes that don't answer this one through the tunnel. */
+  /** The ids of the nodes that don't answer this one through the tunnel. */
   deadIds(): ReadonlySet<number>;
 }
 
@@ -31,7 +31,7 @@ export interface Drain {
 export interface Obstacle {
   readonly reason: "OnlyNode" | "DrainUnguarded";
   readonly cause: string;
-  /** Those that get an event. */
+  /** The Services that get an event about it. */
   readonly services: readonly Service[];
 }
 
@@ -142,7 +142,8 @@ export class Exclusion {
   async #servedAt({ address }: NodeLease, services: readonly Service[], signal: AbortSignal): Promise<Set<Service>> {
     const answers = await Promise.all(
       services.map(
-        ({ healthPort }) => healthPort === undefined || this.#parts.hasReadyPod(address, healthPort, signal),
+        ({ healthPort }) =>
+          healthPort === undefined || this.#parts.hasReadyPod(address, healthPort, this.#parts.api.clock, signal),
       ),
     );
     return new Set(services.filter((_, index) => answers[index]));

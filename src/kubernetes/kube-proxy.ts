@@ -8,7 +8,7 @@ import { aboutTable, nftMessage } from "../host/kernel/nftables/nft-message.ts";
 import { chainField, dumpTable, listObjects } from "../host/kernel/nftables/nft-objects.ts";
 import { elementField, streamSetKeys } from "../host/kernel/nftables/set-elements.ts";
 import { openRouteSocket, rawAddress } from "../host/kernel/routing/rtnetlink.ts";
-import { systemClock } from "../runtime/clock.ts";
+import type { Clock } from "../runtime/clock.ts";
 import { get } from "../runtime/http.ts";
 
 export const proxyFaults = {
@@ -18,19 +18,19 @@ export const proxyFaults = {
 } as const;
 export type ProxyKind = keyof typeof proxyFaults | "supported";
 
-/** A table and a chain of the modes nftables and iptables. */
+/** A table and a chain that kube-proxy creates: in the mode nftables, and in the mode iptables. */
 const chains = [
   ["kube-proxy", "services"],
   ["nat", "KUBE-SERVICES"],
 ] as const;
-/** For Services with endpoints, and for those without. */
+/** kube-proxy's maps of the Services with endpoints, and of those without. */
 const serviceMaps = ["service-ips", "no-endpoint-services"];
 const serviceChains = ["KUBE-SERVICES", "KUBE-EXTERNAL-SERVICES"];
 const ruleField = { chain: 2, expressions: 4 } as const;
 const metricsPort = 10_249;
 const answerMs = 2_000;
 
-export async function findProxy(signal: AbortSignal): Promise<ProxyKind> {
+export async function findProxy(clock: Clock, signal: AbortSignal): Promise<ProxyKind> {
   using routes = openRouteSocket();
   using netfilter = new NetlinkSocket(netlinkFamily.netfilter);
   if (ipvsAddresses(listDevices(routes)).length > 0) return "ipvs";
@@ -43,12 +43,15 @@ export async function findProxy(signal: AbortSignal): Promise<ProxyKind> {
       if (netfilter.tryRequest(nftMessage.getChain, 0, about, `find the chain ${chain}`).ok) return "supported";
     }
   // nftables does not show the rules of the legacy iptables.
-  return (await ask("127.0.0.1", metricsPort, "/proxyMode", signal))?.trim() === "iptables" ? "supported" : "none";
+  return (await ask("127.0.0.1", metricsPort, "/proxyMode", clock, signal))?.trim() === "iptables"
+    ? "supported"
+    : "none";
 }
 
 /** Whether the kernel shows a Service with this address, in any mode of kube-proxy except the legacy iptables. */
 export function isProxied(netfilter: NetlinkSocket, devices: readonly NetworkDevice[], address: IpAddress): boolean {
-  const [{ ip }, raw] = [wordsOf(address), Buffer.from(rawAddress(address))];
+  const { ip } = wordsOf(address);
+  const raw = Buffer.from(rawAddress(address));
   const isInMap = (): boolean =>
     listObjects(netfilter, `${ip} kube-proxy`)
       .sets.filter((name) => serviceMaps.includes(name))
@@ -71,19 +74,24 @@ export function isProxied(netfilter: NetlinkSocket, devices: readonly NetworkDev
 const ipvsAddresses = (devices: readonly NetworkDevice[]): IpAddress[] =>
   devices.find(({ name }) => name === "kube-ipvs0")?.addresses.map(({ address }) => address) ?? [];
 
-export async function hasReadyPod(node: IpAddress, healthPort: number, signal: AbortSignal): Promise<boolean> {
-  return (await ask(node, healthPort, "/healthz", signal)) !== undefined;
+export async function hasReadyPod(
+  node: IpAddress,
+  healthPort: number,
+  clock: Clock,
+  signal: AbortSignal,
+): Promise<boolean> {
+  return (await ask(node, healthPort, "/healthz", clock, signal)) !== undefined;
 }
 
-/** The beginning of an answer with the status 200. */
-function ask(host: string, port: number, path: string, signal: AbortSignal): Promise<string | undefined> {
+/** Sends an HTTP GET. Returns the beginning of the body, or undefined unless the status is 200. */
+function ask(host: string, port: number, path: string, clock: Clock, signal: AbortSignal): Promise<string | undefined> {
   return new Promise((resolve) => {
-    const request = get({ host, port, path, agent: false, signal: systemClock.timeout(answerMs, signal) }, (response) =>
+    const request = get({ host, port, path, agent: false, signal: clock.timeout(answerMs, signal) }, (response) =>
       response.once("readable", () => {
         resolve(response.statusCode === 200 ? String(response.read() ?? "") : undefined);
         response.destroy();
       }),
     );
-    request.on("error", () => undefined).on("close", () => setImmediate(resolve, undefined));
+    request.on("error", () => undefined).on("close", () => clock.defer(() => resolve(undefined)));
   });
 }

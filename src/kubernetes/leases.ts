@@ -11,7 +11,7 @@ import type { Settings } from "./config.ts";
 const installationLabel = "baton/installation";
 export const uninstallingAnnotation = "baton/uninstalling";
 const kind = { apiVersion: "coordination.k8s.io/v1", kind: "Lease" } as const;
-/** Renewals only show which nodes are gone for good. */
+/** An agent renews its Lease once a day. That serves only to ignore the Leases of deleted nodes. */
 export const renewalMs = 86_400_000;
 const missedRenewalsMax = 3;
 const states = ["active", "unsupported", "removed"] as const;
@@ -24,7 +24,7 @@ export interface NodeReport {
   readonly state: (typeof states)[number];
   readonly addresses: readonly IpAddress[];
   readonly claims: readonly IpAddress[];
-  /** Of the kernel that has this state. */
+  /** The boot id of the node's kernel. A report from an earlier boot says nothing about the present rules. */
   readonly bootId: string;
 }
 
@@ -36,7 +36,7 @@ export interface NodeLease extends NodeReport, ClaimingNode {
 export type Lease = NodeLease | { readonly uid: string; readonly isUninstalling: boolean };
 
 export interface Installation {
-  /** Of the chart's Lease. */
+  /** The uid of the chart's Lease. */
   readonly uid: string | undefined;
   readonly isInstalled: boolean;
   /** The newest comes first. */
@@ -48,7 +48,7 @@ type Place = Pick<Settings, "namespace" | "installation">;
 
 export const leasesPath = ({ namespace }: Place): string => `/apis/${kind.apiVersion}/namespaces/${namespace}/leases`;
 
-/** Only in IPv4 can the tunnel send packets of full size, as fragments. */
+/** Prefers IPv4, because only there can the tunnel send packets of full size, as fragments. */
 export const tunnelEndOf = (addresses: readonly IpAddress[]): IpAddress | undefined =>
   addresses.find((address) => familyOf(address) === 4) ?? addresses[0];
 
@@ -57,8 +57,10 @@ export function leaseCollection(place: Place): Collection<LeaseObject, Lease> {
     if (name === place.installation) return { uid, isUninstalling: annotations[uninstallingAnnotation] === "true" };
     const list = (key: string): IpAddress[] =>
       (annotations[key] ?? "").split(/\s+/).flatMap((text) => parseIpAddress(text) ?? []);
-    const [addresses, node] = [list("baton/addresses"), spec?.holderIdentity];
-    const [address, state] = [tunnelEndOf(addresses), states.find((each) => each === annotations["baton/state"])];
+    const addresses = list("baton/addresses");
+    const node = spec?.holderIdentity;
+    const address = tunnelEndOf(addresses);
+    const state = states.find((each) => each === annotations["baton/state"]);
     if (!node || address === undefined || state === undefined) return undefined;
     return {
       node,
@@ -89,7 +91,7 @@ export async function readInstallation(api: Api, place: Place, signal: AbortSign
   return installationOf([...(await api.list(leaseCollection(place), signal)).items.values()], api.clock.nowMs());
 }
 
-/** The Lease of a deleted node stays. A newer one with its address takes its place. */
+/** The Lease of a deleted node stays. Of several Leases with the same address, only the newest counts. */
 export function peersOf({ nodes }: Installation, name: string, local: IpAddress): NodeLease[] {
   return [...Map.groupBy(nodes, ({ address }) => address).values()]
     .flatMap(([newest]) => newest ?? [])
@@ -124,6 +126,6 @@ export function writeLease(
     ownerReferences: [{ ...kind, name: installation, uid: owner }],
   };
   // The API wants microseconds.
-  const spec = { holderIdentity: node, renewTime: new Date().toISOString().replace("Z", "000Z") };
+  const spec = { holderIdentity: node, renewTime: new Date(api.clock.nowMs()).toISOString().replace("Z", "000Z") };
   return api.write("apply", `${leasesPath(settings)}/${metadata.name}`, { ...kind, metadata, spec }, signal);
 }

@@ -16,7 +16,9 @@ export class Mirror<Raw extends ApiObject, Kept> {
   isConnected = false;
 
   constructor(api: Api, collection: Collection<Raw, Kept>, onChange: () => void) {
-    [this.#api, this.#collection, this.#onChange] = [api, collection, onChange];
+    this.#api = api;
+    this.#collection = collection;
+    this.#onChange = onChange;
   }
 
   /** Undefined until the first list is complete. */
@@ -31,7 +33,7 @@ export class Mirror<Raw extends ApiObject, Kept> {
       const beganMs = clock.monotonicMs();
       try {
         if (await this.#follow(signal)) attempt = 1;
-        // A server that is behind the version may send nothing, not even a bookmark.
+        // A server whose data is older than this version may send nothing, not even a bookmark. So list again.
         else if (clock.monotonicMs() - beganMs > bookmarkWaitMs) this.#version = undefined;
       } catch (error) {
         signal.throwIfAborted();
@@ -51,14 +53,16 @@ export class Mirror<Raw extends ApiObject, Kept> {
       ({ items: this.#items, version: this.#version } = await this.#api.list(this.#collection, signal));
       this.#onChange();
     }
-    const [items, from] = [this.#items, this.#version];
+    const items = this.#items;
+    const from = this.#version;
     let hasEvents = false;
     const onOpen = (): void => {
       this.isConnected = true;
     };
     for await (const { type, object } of this.#api.watch(this.#collection, from, onOpen, signal)) {
       const { uid, resourceVersion } = object.metadata;
-      [this.#version, hasEvents] = [resourceVersion, true];
+      this.#version = resourceVersion;
+      hasEvents = true;
       if (type === "BOOKMARK") continue;
       const kept = type === "DELETED" ? undefined : this.#collection.read(object);
       if (isDeepStrictEqual(kept, items.get(uid))) continue;

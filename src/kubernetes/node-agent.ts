@@ -7,7 +7,7 @@ import { Tallies } from "../balanced/tallies.ts";
 import type { IpAddress } from "../core/flow/address.ts";
 import type { Logger } from "../runtime/log.ts";
 import { BoundedQueue } from "../runtime/queue.ts";
-import { retry, sleep } from "../runtime/retry.ts";
+import { retry } from "../runtime/retry.ts";
 import type { Api } from "./api.ts";
 import { Cilium } from "./cilium.ts";
 import type { Settings } from "./config.ts";
@@ -30,14 +30,14 @@ import { Mirror, retryMs } from "./mirror.ts";
 import { type Choice, chooseServices, type Service, type ServiceObject, serviceCollection } from "./services.ts";
 import { warningsOf } from "./warnings.ts";
 
-/** A node's first connection of an address is safe once its claim is published. */
+/** How often the agent looks for new claims. A move breaks a node's first connection of an address until the claim is published. */
 const tickMs = 200;
 const periodsMs = { beat: 1_000, tally: 2_000, proxy: 1_000, review: 60_000 } as const;
 /** The pause grows, because a kernel that lacks a feature refuses every attempt. */
 const faultPausesMs = { step: 1_000, max: 10_000 } as const;
 /** After a boot, kube-proxy may start later than this agent. */
 const proxyWaitMs = 10_000;
-/** Connections outlast a restart of kube-proxy, and a reload of the firewall. */
+/** baton keeps its rules for this long while kube-proxy's are missing, as after a reload of the firewall. */
 const proxyAbsenceMs = 300_000;
 
 /** Leaves out the rule that nft quotes, and its position. They change with each attempt. */
@@ -56,11 +56,11 @@ export class NodeAgent {
   readonly #services: Mirror<ServiceObject, Service>;
   readonly #leases: Mirror<LeaseObject, Lease>;
   readonly #cilium: Cilium;
-  /** Each has an item while its loop has work. */
+  /** An item in one of these queues wakes the loop that keeps the kernel, or the one that keeps the Lease. */
   readonly #ticks = new BoundedQueue<true>(1);
   readonly #reports = new BoundedQueue<true>(1);
   readonly #bootId = readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim();
-  #proxySeenMs = performance.now();
+  #proxySeenMs: number;
   readonly #doneMs = new Map<keyof typeof periodsMs, number>();
   #installation = installationOf([], 0);
   #choice: Choice = { taken: [], refused: new Map() };
@@ -72,7 +72,11 @@ export class NodeAgent {
   state: NodeReport["state"] | undefined;
 
   constructor(settings: Settings & { readonly local: IpAddress }, api: Api, kernel: BalancedNode, log: Logger) {
-    [this.#settings, this.api, this.kernel, this.#log] = [settings, api, kernel, log];
+    this.#settings = settings;
+    this.api = api;
+    this.kernel = kernel;
+    this.#log = log;
+    this.#proxySeenMs = api.clock.monotonicMs();
     const onChange = (): void => {
       this.#hasNews = true;
       this.#ticks.push(true);
@@ -120,16 +124,18 @@ export class NodeAgent {
       try {
         await this.#tick(signal);
         if (this.#fault === undefined) continue;
-        [this.#fault, pauseMs] = [undefined, 0];
+        this.#fault = undefined;
+        pauseMs = 0;
         this.#report();
       } catch (error) {
         signal.throwIfAborted();
         const fault = summaryOf(error);
         if (fault !== this.#fault) this.#log.error({ error }, "could not change the kernel");
-        [this.#fault, this.#hasNews] = [fault, true];
+        this.#fault = fault;
+        this.#hasNews = true;
         this.#report();
         pauseMs = Math.min(pauseMs + faultPausesMs.step, faultPausesMs.max);
-        await sleep(pauseMs, signal);
+        await this.api.clock.sleep(pauseMs, signal);
       }
   }
 
@@ -143,7 +149,7 @@ export class NodeAgent {
     const { crowded } = kernel.claimants;
     if (kernel.update()) {
       await kernel.survey(signal);
-      // A former announcer makes room at once.
+      // An address has got too many claimants, so this node gives up its unused claims at once.
       if (kernel.claimants.crowded.size > crowded.size) await kernel.review(signal);
       this.#report();
     }
@@ -155,7 +161,7 @@ export class NodeAgent {
   }
 
   #isDue(job: keyof typeof periodsMs): boolean {
-    const nowMs = performance.now();
+    const nowMs = this.api.clock.monotonicMs();
     if (nowMs - (this.#doneMs.get(job) ?? Number.NEGATIVE_INFINITY) < periodsMs[job]) return false;
     this.#doneMs.set(job, nowMs);
     return true;
@@ -163,24 +169,28 @@ export class NodeAgent {
 
   async #findProxy(signal: AbortSignal): Promise<void> {
     this.#cilium.findDevice();
-    const found = await findProxy(signal);
-    if (found !== "none") this.#proxySeenMs = performance.now();
-    const isCertain = found !== "none" || performance.now() - this.#proxySeenMs > proxyAbsenceMs;
-    if (found !== this.#proxy && isCertain) [this.#proxy, this.#hasNews] = [found, true];
-    else if (this.state === "unsupported") this.#report();
+    const found = await findProxy(this.api.clock, signal);
+    if (found !== "none") this.#proxySeenMs = this.api.clock.monotonicMs();
+    const isCertain = found !== "none" || this.api.clock.monotonicMs() - this.#proxySeenMs > proxyAbsenceMs;
+    if (found !== this.#proxy && isCertain) {
+      this.#proxy = found;
+      this.#hasNews = true;
+    } else if (this.state === "unsupported") this.#report();
   }
 
   #takeNews(): void {
-    const [services, leases, { node, local, addresses }] = [this.#services.items, this.#leases.items, this.#settings];
+    const services = this.#services.items;
+    const leases = this.#leases.items;
+    const { node, local, addresses } = this.#settings;
     if (services === undefined || leases === undefined) return;
     if (this.state === undefined && this.#cilium.replacesProxy === undefined) return;
     this.#hasNews = false;
-    this.#installation = installationOf(leases, Date.now());
+    this.#installation = installationOf(leases, this.api.clock.nowMs());
     const { nodes, isInstalled } = this.#installation;
     this.#choice = chooseServices(services, new Set([...addresses, ...nodes.flatMap((each) => each.addresses)]));
     const ifInstalled = this.#servingProxy === "supported" ? "active" : "unsupported";
     const state = isInstalled ? ifInstalled : "removed";
-    // After a boot the kernel has neither tables nor connections.
+    // A restarted agent takes its claims from its Lease. After a boot there are no tables, and those claims are void.
     if (this.state === undefined && this.kernel.tables.families.length > 0)
       for (const address of this.#ownLease()?.claims ?? []) this.kernel.claimed.add(address);
     if (state === "active")
@@ -197,7 +207,11 @@ export class NodeAgent {
   #report(): void {
     this.#reports.push(true);
     const proxy = this.#servingProxy;
-    if (this.state === "removed" || (proxy === "none" && performance.now() - this.#proxySeenMs < proxyWaitMs)) return;
+    if (
+      this.state === "removed" ||
+      (proxy === "none" && this.api.clock.monotonicMs() - this.#proxySeenMs < proxyWaitMs)
+    )
+      return;
     const { claimants, claimed, heartbeats } = this.kernel;
     const proxyFault = proxy === "supported" ? undefined : proxyFaults[proxy];
     const known = { ...this.#settings, ...this.#installation, ...this.#choice, ...claimants };
@@ -224,7 +238,9 @@ export class NodeAgent {
   /** Writes the Lease whenever it differs from this node's state. */
   async #keepLease(signal: AbortSignal): Promise<void> {
     const write = async (): Promise<void> => {
-      const [{ state }, { uid }, own] = [this, this.#installation, this.#ownLease()];
+      const { state } = this;
+      const { uid } = this.#installation;
+      const own = this.#ownLease();
       if (state === undefined || uid === undefined) return;
       const report = {
         // A node without rules does not keep its pods from the tunnel's port, so the others must not trust it.
@@ -234,14 +250,15 @@ export class NodeAgent {
         claims: [...this.kernel.claimed],
       };
       const isSame = own !== undefined && isDeepStrictEqual(annotationsOf(own), annotationsOf(report));
-      if (!isSame || Date.now() - own.renewedMs > renewalMs) {
+      if (!isSame || this.api.clock.nowMs() - own.renewedMs > renewalMs) {
         await writeLease(this.api, this.#settings, uid, report, signal);
-        // Lets the watch bring the write back.
-        await sleep(tickMs, signal);
+        // Waits for the watch to deliver the new Lease, so that the next comparison does not write it again.
+        await this.api.clock.sleep(tickMs, signal);
       }
       this.#isPublished = true;
     };
     const onError = (error: unknown): void => this.#log.warn({ error: String(error) }, "could not write the Lease");
-    for await (const _ of this.#reports.items(signal)) await retry(write, { ...retryMs, signal, onError });
+    for await (const _ of this.#reports.items(signal))
+      await retry(write, { ...retryMs, clock: this.api.clock, signal, onError });
   }
 }

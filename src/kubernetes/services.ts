@@ -52,15 +52,15 @@ function readService({ metadata, spec, status }: ServiceObject, isDefault: boole
     }),
   );
   const word = metadata.annotations?.[keepAnnotation]?.trim().toLowerCase();
-  const wish = word ? truthWords.get(word) : isDefault;
+  const isAskedFor = word ? truthWords.get(word) : isDefault;
   const fault = firstThatHolds([
-    [wish === undefined, `its annotation ${keepAnnotation} is neither "true" nor "false"`],
+    [isAskedFor === undefined, `its annotation ${keepAnnotation} is neither "true" nor "false"`],
     [metadata.labels?.[otherProxyLabel] !== undefined, "another proxy than kube-proxy serves it"],
     [addresses.length === 0, "its load balancer does not bring an IP address to the nodes"],
     [ports.length === 0, "it has no TCP or UDP port"],
   ]);
   const { name, namespace = "", uid } = metadata;
-  return { name, namespace, uid, ports, isWanted: wish !== false, fault, healthPort: spec.healthCheckNodePort };
+  return { name, namespace, uid, ports, isWanted: isAskedFor !== false, fault, healthPort: spec.healthCheckNodePort };
 }
 
 const firstThatHolds = (faults: readonly [boolean, string][]): string | undefined =>
@@ -71,9 +71,11 @@ export interface Choice {
   readonly refused: ReadonlyMap<Service, string>;
 }
 
-/** All nodes make the same choice, also at the limits. */
+/** Sorts by uid, so that all nodes leave out the same Services when a limit is reached. */
 export function chooseServices(services: readonly Service[], nodeAddresses: ReadonlySet<IpAddress>): Choice {
-  const [taken, refused, addresses]: [Service[], Map<Service, string>, Set<IpAddress>] = [[], new Map(), new Set()];
+  const taken: Service[] = [];
+  const refused = new Map<Service, string>();
+  const addresses = new Set<IpAddress>();
   let ports = 0;
   for (const service of services.filter(({ isWanted }) => isWanted).sort((a, b) => (a.uid < b.uid ? -1 : 1))) {
     const added = new Set(service.ports.map(({ address }) => address).filter((address) => !addresses.has(address)));

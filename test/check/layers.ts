@@ -297,6 +297,9 @@ function startsServices(from: string): boolean {
 }
 
 function takesClock(path: string): boolean {
+  if (folderOf(path) === "src/balanced") return true;
+  // The API's client sets the idle timeout of its sockets.
+  if (folderOf(path) === "src/kubernetes") return path !== "src/kubernetes/api.ts";
   if (folderOf(path) === "src/floating") return !sharedFiles.test(path);
   return folderOf(path) === "src/coordinator" && !leaseThread.test(path);
 }

@@ -12,7 +12,7 @@ export const addressesMax = 4_096;
 export const portsMax = 65_536;
 /** Each peer has four next hops in {@link hopNetworks}. */
 export const nodesMax = 1_023;
-/** Each has a next hop in {@link uplinkHopNetworks}. */
+/** Each uplink has a next hop in {@link uplinkHopNetworks}. */
 export const uplinksMax = 255;
 
 export const tunnelDevice = "baton-services";
@@ -61,8 +61,9 @@ export interface SetLayout {
   readonly peers: readonly Peer[];
   /** The peers to ask about each address, in their order. */
   readonly claimants: ReadonlyMap<IpAddress, readonly IpAddress[]>;
-  /** The peers that return no heartbeats, for the guard and the next agent; those of them that the rules don't ask. */
+  /** The peers that return no heartbeats. Only the guard and the next agent read this set. */
   readonly dead: ReadonlySet<IpAddress>;
+  /** The dead peers that the rules don't ask. */
   readonly skipped: ReadonlySet<IpAddress>;
   /** The addresses that this node claims. */
   readonly claimed: ReadonlySet<IpAddress>;
@@ -80,7 +81,8 @@ export const classOf = (name: string): string => `"${hexOf(name).replace(/^..../
 export const portsOf = (node: IpAddress): [number, number] => [idOf(node) >>> 16, idOf(node) & 0xffff];
 
 /**
- * Of a node's device, or the destination of a message to it. So a client can't forge a message, and its packet needs no mark.
+ * The link-layer address of a node's tunnel device, or with `message` the destination of that message to the node.
+ * The frame carries the meaning, so a client can't forge a message, and its packet needs no mark.
  * Destinations are multicast addresses, because a node that has lost its rules does not forward such frames.
  */
 export function linkAddressOf(node: IpAddress, message?: Message): string {
@@ -89,7 +91,7 @@ export function linkAddressOf(node: IpAddress, message?: Message): string {
 
 export const hopNetworks: Readonly<Record<AddressFamily, string>> = { 4: "169.254.80.0/20", 6: "fe80::ba:5000/116" };
 
-/** The neighbour on the tunnel's device that stands for a message to a peer. */
+/** The next hop on the tunnel's device to which the rules send a packet, so that it reaches this peer as this message. */
 export function hopOf(family: AddressFamily, number: number, message: Message): IpAddress {
   return linkLocal(family, 0x5000 + number * messages.length + messages.indexOf(message));
 }
@@ -99,7 +101,7 @@ export const uplinkHopNetworks: Readonly<Record<AddressFamily, string>> = {
   6: "fe80::ba:6000/120",
 };
 
-/** The neighbour on the tunnel's device whose packets arrive at an uplink of this node. */
+/** The next hop on the tunnel's device to which the rules send a packet, so that it arrives at this uplink again. */
 export const uplinkHopOf = (family: AddressFamily, number: number): IpAddress => linkLocal(family, 0x6000 + number);
 export const uplinkLinkAddress = (name: string): string => `02:63${hexOf(name).replace(/../g, ":$&")}`;
 

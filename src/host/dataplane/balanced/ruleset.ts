@@ -49,7 +49,7 @@ const refusedByAll = '"ba70:1"';
 const isKnown = "ct status confirmed";
 const isFlow = "meta l4proto { tcp, udp }";
 const stay = `${peer} set none accept`;
-/** Enough for the way to a peer and back to the uplink, and from there to a server on another node. */
+/** The time to live that a packet needs to reach a peer, the uplink again, and then a server on another node. */
 const hopsMin = 7;
 /** A longer TCP packet has data. */
 const headersMaxBytes = 120;
@@ -122,7 +122,7 @@ function arriving({ words, local, tunnelPort, port, sets }: Scope): Chain[] {
 function searching(scope: Scope): Chain[] {
   const { words, sets, roomBytes } = scope;
   const { unanswered, undelivered, delivering } = sets;
-  // Such a datagram may begin a flow, which would work without baton.
+  // A datagram of no kept flow may begin a new one. That would work without baton, so it skips a peer that might lose it.
   const mayBeNew = `meta l4proto udp ${flowSets(words, "udp").kept.lacks}`;
   const ask = [
     ...forFlows(scope, ({ refused }) => `${refused.has} ${refused.note} return`),
@@ -251,11 +251,12 @@ function probing(scope: Scope): Chain[] {
   ];
 }
 
-/** Only the first packet of a flow passes a NAT chain, so these cost the others nothing. */
+/** Only the first packet of a flow passes a NAT chain, so these rules cost later packets nothing. */
 function beginning({ words, port, local, tunnelPort }: Scope): Chain[] {
   // While the NAT's rules change, a first packet can pass untranslated. Its tracking entry would spoil every retry.
   const untranslated = `${port} @ports iifname @uplinks drop`;
-  // A Service can name the tunnel as its endpoint. A pod's packet to its node port has the address of the pod's node.
+  // A Service can name the tunnel's port as its endpoint. A pod could then reach the tunnel through a node port, with the
+  // trusted source address of its node.
   const redirected = when(familyOf(local) === words.family, `udp dport ${tunnelPort} ct status dnat drop`);
   return [
     { name: "first_forwarded", hook: "type nat hook postrouting priority 90", rules: [untranslated] },
@@ -273,7 +274,8 @@ function lettingGo(scope: Scope): Chain[] {
     name: `${tallyOf(fate)}_and_refuse`,
     rules: [...forFlows(scope, ({ taken }) => `${taken.has} ${taken.forget} ${count(scope, fate)}`), "goto refuse"],
   });
-  const [filtered, stalled] = [letGo("peer-filter"), letGo("replies-lost")];
+  const filtered = letGo("peer-filter");
+  const stalled = letGo("replies-lost");
   const strike = [
     `${check_3.has} goto ${filtered.name}`,
     `${check_2.has} ${check_3.note}`,
@@ -287,7 +289,7 @@ function lettingGo(scope: Scope): Chain[] {
     `${seen.has} ${young.lacks} goto ${stalled.name}`,
     `${seen.lacks} ${young.note} ${seen.note}`,
   ];
-  // Before the NAT replaces the client's address.
+  // These chains run before the source NAT replaces the client's address.
   const delivered = ["postrouting", "input"].map((hook) => ({
     name: `delivered_${hook}`,
     hook: `type filter hook ${hook} priority 90`,

@@ -10,16 +10,17 @@ import { classOf, hopOf, linkAddressOf, messages, type Peer, portKey, portsOf, t
 /** While the rules handle a packet, its traffic class has the id of a peer. So all peers share the rules and sets. */
 export const peer = "meta priority";
 
-/** A claim outlasts the last new connection by this time, so that it stands before the next move. */
+/** A claim outlasts the last new connection by this time, so that the peers already know it at the next move. */
 export const lingerMs = 600_000;
 const hourMs = 3_600_000;
 /** Longer than a packet needs to visit all claimants. */
 const visitMs = 2_000;
 
-/** Key and timeout of each set. Those with a timeout of floating addresses have their meaning, too. */
+/** Key and timeout of each set. A set with a timeout from `peerTimeoutsMs` means the same as for floating addresses. */
 const noted = {
-  /** A connection from outside has begun here; this node does not claim its address yet. */
+  /** A connection from outside has begun at this address. */
   used: ["address", lingerMs],
+  /** The same, for an address that this node does not claim yet. */
   unclaimed: ["address", 2_000],
   /** The peer has returned a heartbeat of the agent. */
   beating: ["peer", 60_000],
@@ -36,13 +37,14 @@ const noted = {
 
   /** A peer has lately handed on a packet of one of this node's flows. */
   keeping: ["protocol", 60_000],
-  /** Such packets in a row that this node has not delivered. */
+  /** One, two or three checked packets of this client in a row came from a peer, and this node did not deliver them. */
   check_1: ["client", peerTimeoutsMs.check_1],
   check_2: ["client", peerTimeoutsMs.check_2],
   check_3: ["client", peerTimeoutsMs.check_3],
   check_pause: ["client", peerTimeoutsMs.check_pause],
-  /** A TCP segment with data has arrived from a peer; its client may still repeat it. */
+  /** A TCP segment with data has arrived from a peer. */
   segment_seen: ["segment", 10_000],
+  /** The segment first arrived so recently that a repetition is no sign of lost replies. */
   segment_young: ["segment", 2_500],
 } as const;
 
@@ -66,19 +68,21 @@ export function notedSets(words: FamilyWords): NotedSets {
 
 /** Timeouts of the sets whose key is a flow and a peer. */
 const ofFlows = {
-  /** The peer has got a packet of the flow; it was alive afterwards, and has not returned it; it has returned one. */
+  /** This node has handed a packet of the flow to the peer. */
   handed: peerTimeoutsMs.kept,
+  /** The peer was alive afterwards, and has not returned the packet. */
   kept: peerTimeoutsMs.kept,
+  /** The peer has returned a packet of the flow. */
   refused: 2_000,
   /** The flow is this node's, and the peer hands its packets on. */
   taken: hourMs,
-  /** A packet has come from outside, and visits the claimants. Its uplink takes the place of the peer. */
+  /** A packet has come from outside, and visits the claimants. The key has the id of its uplink instead of a peer's. */
   arrived: visitMs,
 } as const;
 
 export type FlowSets = Readonly<Record<keyof typeof ofFlows, KernelSet>>;
 
-/** Each protocol has its own, because nft allows a key only five fields. */
+/** Each protocol has its own sets, because nft allows a key only five fields. */
 export function flowSets({ addressType: ip, saddr, daddr }: FamilyWords, protocol: Protocol): FlowSets {
   const type = `type ${ip} . ${ip} . inet_service . inet_service . classid; size ${flowsMax}`;
   const fields = `${daddr} . ${saddr} . ${protocol} sport . ${protocol} dport . ${peer}`;
@@ -176,7 +180,7 @@ export function writtenSets({ family, addressType: ip }: FamilyWords, layout: Se
   ]);
 }
 
-/** Without `present`, it replaces all elements. */
+/** The commands that change the elements from `present` to `wanted`. Without `present`, they replace all elements. */
 export function renderElements(table: string, wanted: WrittenSets, present?: WrittenSets): string {
   const lines = [...wanted].flatMap(([name, { definition, elements }]) => {
     const before = present?.get(name)?.elements;

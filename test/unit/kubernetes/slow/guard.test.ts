@@ -5,7 +5,7 @@ import type { IpAddress } from "../../../../src/core/flow/address.ts";
 import { idOf } from "../../../../src/host/dataplane/balanced/layout.ts";
 import { Api } from "../../../../src/kubernetes/api.ts";
 import { kubernetesConfigSchema } from "../../../../src/kubernetes/config.ts";
-import { Guard } from "../../../../src/kubernetes/guard.ts";
+import { DrainGuard } from "../../../../src/kubernetes/drain-guard.ts";
 import { drainingLabel, exclusionLabel } from "../../../../src/kubernetes/nodes.ts";
 import { uninstall } from "../../../../src/kubernetes/uninstall.ts";
 import { type Clock, systemClock } from "../../../../src/runtime/clock.ts";
@@ -31,7 +31,7 @@ const label = (node: string, value: string): void =>
   server.put(`${paths.nodes}/${node}`, { metadata: { labels: { [exclusionLabel]: value } } });
 const cordon = (unschedulable: boolean): void => server.put(`${paths.nodes}/n1`, { spec: { unschedulable } });
 const guard = (evicted = AbortSignal.abort(), drainTimeoutMs = 300_000): Promise<void> =>
-  new Guard({
+  new DrainGuard({
     ...{ settings: { ...settings, drainTimeoutMs }, api, log },
     deadIds: () => new Set(world.dead.map((node) => idOf(node as IpAddress))),
     hasReadyPod: async (node) => world.podsAt.includes(node),

@@ -1,10 +1,12 @@
 /** The client's side of the API's contract, against a server on the loopback device. */
+
 import { copyFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { Api, serverOf } from "../../../../src/kubernetes/api.ts";
 import { Mirror } from "../../../../src/kubernetes/mirror.ts";
 import { serviceCollection } from "../../../../src/kubernetes/services.ts";
+import { systemClock } from "../../../../src/runtime/clock.ts";
 import { FakeApi } from "../../../support/kubernetes-api.ts";
 import { paths, serviceObject } from "../../../support/kubernetes-objects.ts";
 
@@ -31,7 +33,7 @@ describe("a mirror of the Services", () => {
     server = resources.use(await FakeApi.start());
     for (let name = 0; name < 250; name++) put(name);
     const mirror = new Mirror(
-      resources.use(new Api(server.server, server.accountDirectory)),
+      resources.use(new Api(server.server, server.accountDirectory, systemClock)),
       collection,
       (): void => void sizes.push(mirror.items?.length),
     );
@@ -105,7 +107,7 @@ describe("a mirror of the Services", () => {
   it("sends no token to a server with another authority's certificate", async () => {
     using other = await FakeApi.start();
     copyFileSync(join(server.accountDirectory, "ca.crt"), join(other.accountDirectory, "ca.crt"));
-    using api = new Api(other.server, other.accountDirectory);
+    using api = new Api(other.server, other.accountDirectory, systemClock);
     await expect(api.list(collection, new AbortController().signal)).rejects.toThrow(/certificate/);
     expect(other.requests).toEqual([]);
   });

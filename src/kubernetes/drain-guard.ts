@@ -12,7 +12,7 @@ import { type NodeLease, readInstallation } from "./leases.ts";
 import { hasGuardLabel, listExcluded, type NodeObject, readNode, setExcluded } from "./nodes.ts";
 import { chooseServices, type Service, serviceCollection } from "./services.ts";
 
-export interface GuardParts extends ExclusionParts {
+export interface DrainGuardParts extends ExclusionParts {
   readonly settings: Settings;
   readonly log: Logger;
 }
@@ -23,16 +23,16 @@ const servicesLookMs = 30_000;
 /** The age of the list of announcers that a guard accepts: for its own drain, and for that of another node. */
 const announcersAgeMs = { own: 3_000, other: 30_000 } as const;
 const drainLookMs = 1_000;
-/** Looks in a row without a connection. The announcers need a moment to follow the label. */
+/** The guard ends after this many checks in a row without a connection. The announcers need a moment to obey the labels. */
 const quietLooks = 3;
-/** Failed looks after which a guard ends that has never seen its node cordoned. */
+/** A guard that can't find out whether its node is cordoned ends after this many attempts. */
 const blindLooksMax = 3;
-/** For the agent of a node that has booted. Without its rules the node would break the connections that it attracts. */
+/** How long an uncordoned node keeps its labels while its agent is not back. A node that announces without rules breaks connections. */
 const agentWaitMs = 60_000;
 const eventsWaitMs = 3_000;
 
-export class Guard {
-  readonly #parts: GuardParts;
+export class DrainGuard {
+  readonly #parts: DrainGuardParts;
   readonly #events: Events;
   /** When each node with the label was first seen uncordoned. */
   #uncordonedMs = new Map<string, number>();
@@ -40,7 +40,7 @@ export class Guard {
   #listed: { readonly services: readonly Service[]; readonly atMs: number } | undefined;
   #found: { readonly announcers: readonly Announcer[]; readonly atMs: number } | undefined;
 
-  constructor(parts: GuardParts) {
+  constructor(parts: DrainGuardParts) {
     this.#parts = parts;
     this.#events = new Events(parts.api, parts.settings.node, parts.log);
   }
@@ -51,9 +51,11 @@ export class Guard {
     log.info("guard started");
     await this.#repeat(evicted, () => this.#readmit(evicted));
     const exclusion = new Exclusion(this.#parts);
-    const [deadline, ended] = [api.clock.timeout(settings.drainTimeoutMs), new AbortController()];
+    const deadline = api.clock.timeout(settings.drainTimeoutMs);
+    const ended = new AbortController();
     const writing = this.#events.run(ended.signal).catch(() => undefined);
-    let [looks, quiet] = [0, 0];
+    let looks = 0;
+    let quiet = 0;
     await this.#repeat(deadline, async () => {
       if (!this.#isDraining && ++looks > blindLooksMax) return undefined;
       const found = await this.#look(exclusion, deadline);
@@ -82,7 +84,9 @@ export class Guard {
   /** Removes the label from nodes that are uncordoned, or that a Service has come to need. Returns the time until the next look. */
   async #readmit(signal: AbortSignal): Promise<number> {
     const { api, settings } = this.#parts;
-    const [excluded, before, nowMs] = [await listExcluded(api, signal), this.#uncordonedMs, api.clock.monotonicMs()];
+    const excluded = await listExcluded(api, signal);
+    const before = this.#uncordonedMs;
+    const nowMs = api.clock.monotonicMs();
     const uncordoned = excluded.flatMap(({ spec, metadata }) => (spec?.unschedulable ? [] : metadata.name));
     this.#uncordonedMs = new Map(uncordoned.map((name) => [name, before.get(name) ?? nowMs]));
     if (excluded.length === 0) return idleLookMs;
