@@ -79,8 +79,8 @@ export class FlowPublisher implements AsyncDisposable {
   readonly #window: FlushWindow;
   /** Timers of the shards whose changes are being collected. */
   readonly #timers = new Map<number, NodeJS.Timeout>();
-  /** Shards whose window has ended while one of their messages is in flight. */
-  readonly #due = new Set<number>();
+  /** Shards whose window has ended while one of their messages is in flight, and since when their changes are merged. */
+  readonly #due = new Map<number, number>();
   readonly #ticking: NodeJS.Timeout;
   #activeShards: ReadonlySet<number> = new Set();
   /** Shards for which a message was stored since the last tick. */
@@ -158,6 +158,7 @@ export class FlowPublisher implements AsyncDisposable {
   /** Never waits. Returns "overflow" if the change was dropped; `onSnapshotNeeded` follows once the bus is back. */
   change(change: FlowChange): ChangeOutcome {
     const shard = this.#layouts.shardOf(change.key);
+    this.#limitWindow(shard);
     const outcome = this.#sequencer.change(shard, change);
     if (outcome === "overflow") this.#dropped++;
     if (outcome === "full") this.#pump(shard);
@@ -260,11 +261,22 @@ export class FlowPublisher implements AsyncDisposable {
     }
   }
 
+  /** A message stays in flight while the bus is down. A flow that outlasts the longest window must be published all the same. */
+  #limitWindow(shard: number): void {
+    const beganMs = this.#due.get(shard);
+    if (beganMs === undefined) return;
+    const nowMs = performance.now();
+    if (nowMs - beganMs < (this.#options.flush ?? defaultFlushLimits).windowMaxMs) return;
+    this.#sequencer.keepChanges(shard);
+    this.#due.set(shard, nowMs);
+  }
+
   #flushLater(shard: number): void {
     if (this.#timers.has(shard) || this.#due.has(shard)) return;
+    const beganMs = performance.now();
     const flush = (): void => {
       this.#timers.delete(shard);
-      this.#due.add(shard);
+      this.#due.set(shard, beganMs);
       this.#pump(shard);
     };
     this.#timers.set(shard, setTimeout(flush, this.#window.windowMs));

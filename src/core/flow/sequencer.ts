@@ -133,6 +133,11 @@ export class FlowSequencer {
     this.#seal(this.#shard(index));
   }
 
+  /** Later changes no longer replace or cancel those collected so far. They may still share a message with them. */
+  keepChanges(index: number): void {
+    this.#shard(index).latest.clear();
+  }
+
   /** Returns the shards that have changes to seal or messages to take. */
   busyShards(): number[] {
     return [...this.#shards].filter(([, it]) => it.drafts.length > 0 || hasWindow(it)).map(([index]) => index);

@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { FlowPublisher, type FlowPublisherOptions } from "../../../../../src/cluster/bus/flow-publisher.ts";
 import { encodeResyncRequest } from "../../../../../src/cluster/bus/resync-request.ts";
 import { decodeFlowEventBatch } from "../../../../../src/cluster/rpc/codec/flow-event-codec.ts";
@@ -96,6 +96,26 @@ describe("the flow publisher", () => {
         body: { kind: "changes", rows: [rowOf(1), rowOf(2)], coalesced: [] },
       },
     ]);
+  });
+
+  test("publishes a flow that outlasts the longest window while a message is in flight, and counts a brief one (E8)", async () => {
+    const outage = Promise.withResolvers<void>();
+    start({ hold: () => outage.promise });
+    const barrier = publisher.barrier("mark", publicAddress);
+    const closed = { ...rowOf(1), state: "closed" } as const;
+    vi.useFakeTimers({ toFake: ["setTimeout", "performance"] });
+    publisher.change({ ...rowOf(1), opens: true });
+    vi.advanceTimersByTime(defaultFlushLimits.windowMaxMs);
+    publisher.change(closed);
+    publisher.change({ ...rowOf(2), opens: true });
+    publisher.change({ ...rowOf(2), state: "closed" });
+    vi.useRealTimers();
+    outage.resolve();
+    await barrier;
+    expect((await read(2))[1]?.body).toMatchObject({
+      rows: [rowOf(1), closed],
+      coalesced: [{ address: publicAddress }],
+    });
   });
 
   test("returns the position of a barrier, which follows all earlier changes (E4)", async () => {
