@@ -83,7 +83,7 @@ export function openAgentParts(config: FloatingSettings, { sysctls, log, clock }
     pace: resources.use(new Pace(events, clock)),
     kernel: resources.use(new FloatingKernel(config, { census, roles, sysctls, log, clock })),
     introductions: resources.use(new Introductions({ clock, log })),
-    reporter: resources.use(new Reporter(census, roles, plans)),
+    reporter: resources.use(new Reporter(census, roles, plans, clock)),
     lostFlows: new LostFlows(census),
     takeover: new IpvsTakeover(census, roles, clock),
     databases: new DatabaseWarnings(census, log, clock),

@@ -6,7 +6,7 @@ import { type FloatingAddress, familiesOf, floatingTable } from "../host/datapla
 import { type HostSet, type PeerSet, peerSet, restingSet, sharedDevicesSet } from "../host/dataplane/floating/sets.ts";
 import { openConntrack } from "../host/kernel/conntrack/conntrack.ts";
 import { viewOf } from "../host/kernel/netlink/attributes.ts";
-import { streamSetKeys } from "../host/kernel/nftables/set-elements.ts";
+import { streamSetElements, streamSetKeys } from "../host/kernel/nftables/set-elements.ts";
 import { isLocal } from "../host/kernel/routing/route.ts";
 import { addressFromRaw, openRouteSocket } from "../host/kernel/routing/rtnetlink.ts";
 import { openSockDiag } from "../host/kernel/sockets/sock-diag.ts";
@@ -82,6 +82,17 @@ export class Census implements Disposable {
 
   ofPeer(kind: PeerSet, peer: IpAddress): ReadonlySet<IpAddress> | undefined {
     return this.addressesIn(familyOf(peer), peerSet(kind, peer));
+  }
+
+  /** Only the addresses that a rule has noted within this time. */
+  recentOfPeer(kind: PeerSet, peer: IpAddress, withinMs: number): ReadonlySet<IpAddress> | undefined {
+    try {
+      const elements = [...streamSetElements(this.netfilter, floatingTable(familyOf(peer)), peerSet(kind, peer))];
+      return new Set(elements.filter(({ ageMs }) => ageMs <= withinMs).flatMap(({ key }) => addressFromRaw(key) ?? []));
+    } catch (error) {
+      if (isMissing(error)) return undefined;
+      throw error;
+    }
   }
 
   /** The elements of a set of acknowledgement numbers. */

@@ -1,15 +1,16 @@
 /** Keeps the kernel's rules, routes, tunnels and sysctls in step with the floating addresses and this host's roles. */
 import { existsSync } from "node:fs";
-import { addressFamilies, type IpAddress } from "../core/flow/address.ts";
+import { addressFamilies, familyOf, type IpAddress } from "../core/flow/address.ts";
 import { canTakeFastPath } from "../host/dataplane/floating/fast-path.ts";
 import { type FloatingLayout, type Peer, partOf } from "../host/dataplane/floating/layout.ts";
 import { restingSet } from "../host/dataplane/floating/sets.ts";
 import { defaultMarks, markLayout } from "../host/dataplane/nft/mark.ts";
-import { findDevice, listDevices } from "../host/kernel/devices/device.ts";
+import { findDevice, listDevices, type NetworkDevice } from "../host/kernel/devices/device.ts";
 import { readForeignTracking } from "../host/kernel/nftables/tracking-rules.ts";
 import type { SavedSysctls } from "../host/kernel/sysctl.ts";
 import type { Clock } from "../runtime/clock.ts";
 import type { Logger } from "../runtime/log.ts";
+import { ArpSenders } from "./arp-senders.ts";
 import { type BusyPeer, busyPeers } from "./busy-peers.ts";
 import type { Census } from "./census.ts";
 import type { FloatingConfig } from "./config.ts";
@@ -56,6 +57,7 @@ export class FloatingKernel implements Disposable {
   readonly #config: KernelSettings;
   readonly #parts: Parts;
   readonly #replyPaths: ReplyPaths;
+  readonly #arpSenders: ArpSenders;
   /** What the rules in the kernel were rendered from. */
   layout: FloatingLayout | undefined;
   /** As of the last call of {@link set}. */
@@ -67,6 +69,7 @@ export class FloatingKernel implements Disposable {
     this.#config = config;
     this.#parts = parts;
     this.#replyPaths = new ReplyPaths(parts.census);
+    this.#arpSenders = new ArpSenders(parts.census.netfilter);
     this.tables = new FloatingTables(parts.census.netfilter, config.leavesGate !== true);
   }
 
@@ -79,7 +82,8 @@ export class FloatingKernel implements Disposable {
     // Damaged sets say nothing about the peers.
     if (!isDamaged || this.layout === undefined) this.busy = busyPeers(census, { ...wanted, peers }, roles);
     if (this.busy.length > 0) this.#followsUntilMs = this.#parts.clock.monotonicMs() + lingerMs;
-    const plain = this.#layoutOf(wanted, peers);
+    const devices = listDevices(census.routes);
+    const plain = this.#layoutOf(wanted, peers, devices);
     const isInUse = ({ address }: Peer): boolean =>
       this.busy.some(({ peer }) => peer.address === address) || plain.served.some((each) => roles.isDraining(each));
     const followed = partOf(plain, "followed");
@@ -88,7 +92,10 @@ export class FloatingKernel implements Disposable {
     // The kernel's checks of source addresses are off only while the rules that replace them exist.
     const relaxing = relaxingSysctls(relaxed);
     const inForce = relaxing.filter(({ path }) => sysctls.foundValue(path) !== undefined);
-    sysctls.apply([...floatingSysctls(followed), ...inForce]);
+    const withArp = followed.served.filter((address) => familyOf(address) === 4);
+    const held = withArp.filter((address) => census.holds(address));
+    const left = withArp.filter((address) => !held.includes(address));
+    sysctls.apply([...floatingSysctls(followed, left), ...inForce]);
     applyRouting(census.routes, followed, this.#replyPaths.choose(followed, roles, wanted.doubtedReplies));
     const isStale = isDamaged || JSON.stringify(layout) !== JSON.stringify(this.layout);
     if (isStale) {
@@ -107,6 +114,11 @@ export class FloatingKernel implements Disposable {
       this.layout = layout;
     }
     if (inForce.length < relaxing.length) sysctls.add(relaxing);
+    this.#arpSenders.set(
+      held,
+      wanted.addresses.map(({ address }) => address),
+      devices,
+    );
     openTunnels(census, layout);
     this.#setFastPath(followed);
     return isStale;
@@ -124,10 +136,13 @@ export class FloatingKernel implements Disposable {
     this.tables[Symbol.dispose]();
   }
 
-  #layoutOf({ addresses, hasOwnerSets, resting, isPlanned }: WantedKernel, peers: readonly Peer[]): FloatingLayout {
+  #layoutOf(
+    { addresses, hasOwnerSets, resting, isPlanned }: WantedKernel,
+    peers: readonly Peer[],
+    devices: readonly NetworkDevice[],
+  ): FloatingLayout {
     const [{ census, roles }, { udpIdleMs, peerTimeoutMs, markMask }] = [this.#parts, this.#config];
     const floating = addresses.map(({ address }) => address);
-    const devices = listDevices(census.routes);
     // A device stays shared when its floating address has left.
     const earlier = this.layout?.sharedDevices ?? addressFamilies.flatMap((family) => census.sharedDevices(family));
     const shared = [...earlier, ...sharedDevicesOf(devices, floating)];

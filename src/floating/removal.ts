@@ -3,6 +3,7 @@
 import { join } from "node:path";
 import { addressFamilies } from "../core/flow/address.ts";
 import { removeLeftKeepAlives } from "../host/connections/keep-alives.ts";
+import { removeArpTable } from "../host/dataplane/floating/arp-rules.ts";
 import { fastTable } from "../host/dataplane/floating/fast-path.ts";
 import { removeVrrpTable } from "../host/dataplane/floating/vrrp-rules.ts";
 import { removeGate } from "../host/dataplane/nft/boot-gate.ts";
@@ -37,8 +38,9 @@ export function removeFloating(
 ): void {
   using nftables = new Nftables();
   using routes = openRouteSocket();
-  // This fails if the kernel has no such table.
+  // These fail if the kernel has no such table or family.
   nftables.run(`delete table ${fastTable}\n`);
+  nftables.run(removeArpTable);
   nftables.apply(addressFamilies.map(removeTable).join("") + (leavesGate ? "" : removeGate));
   new HandoverFile(config).remove();
   nftables.apply(removeVrrpTable);

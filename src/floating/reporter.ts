@@ -5,16 +5,20 @@ import { type FloatingLayout, type Peer, sharedWith } from "../host/dataplane/fl
 import { buildReport, buildSourceTest, type Report } from "../host/dataplane/floating/reports.ts";
 import { detourMark, relayedReplyMark } from "../host/dataplane/nft/mark.ts";
 import { RawIpSocket } from "../host/kernel/sockets/raw-socket.ts";
+import type { Clock } from "../runtime/clock.ts";
 import type { BusyPeer } from "./busy-peers.ts";
 import type { Census } from "./census.ts";
 import type { Plans } from "./planned/plans.ts";
 import { type Letter, lettersOf } from "./planned/questions.ts";
+import { ReportSources } from "./report-sources.ts";
 import type { Roles } from "./roles.ts";
 
 /** Reports for each call of {@link Reporter.sendToBusy}. With more busy peers and addresses, these take turns. */
 const busyReportsMax = 16;
 /** For each peer and call of {@link Reporter.sendLetters}. */
 const lettersMax = 128;
+/** One and a half times the pause between two reports. */
+const heardMs = 750;
 
 interface Built {
   readonly text: string;
@@ -28,10 +32,13 @@ export class Reporter implements Disposable {
   readonly #roles: Roles;
   /** The last reports to each peer. Building one takes longer than sending it, and they rarely change. */
   readonly #built = new WeakMap<Peer, Map<string, Built>>();
+  readonly #clock: Clock;
+  #sources: ReadonlyMap<IpAddress, ReportSources> = new Map();
   #turn = 0;
   #letters: Letter[] = [];
 
-  constructor(census: Census, roles: Roles, plans: Plans) {
+  constructor(census: Census, roles: Roles, plans: Plans, clock: Clock) {
+    this.#clock = clock;
     this.#plans = plans;
     this.#census = census;
     this.#roles = roles;
@@ -40,7 +47,11 @@ export class Reporter implements Disposable {
   /** Each peer also gets one report of full size. */
   send(layout: FloatingLayout, addresses: readonly IpAddress[]): void {
     const wanted = new Set(addresses);
+    // A firewall sees only the outer packets of a tunnel.
+    const direct = layout.peers.filter(({ tunnel }) => tunnel === undefined);
+    this.#sources = new Map(direct.map(({ address }) => [address, this.#sources.get(address) ?? new ReportSources()]));
     for (const peer of layout.peers) {
+      this.#chooseSources(layout, peer);
       const shared = sharedWith(peer.address, layout.addresses).filter((address) => wanted.has(address));
       for (const address of shared) this.sendOne(layout, { peer, address });
       for (const address of shared.slice(0, 1)) this.sendOne(layout, { peer, address }, { isFullSize: true });
@@ -70,7 +81,7 @@ export class Reporter implements Disposable {
   sendOne(
     layout: FloatingLayout,
     { peer, address }: BusyPeer,
-    more: Pick<Report, "isFullSize" | "message"> = {},
+    more: Pick<Report, "isAnonymous" | "isFullSize" | "message"> = {},
   ): void {
     const [roles, plans] = [this.#roles, this.#plans];
     const rests = layout.resting?.includes(address) === true;
@@ -88,7 +99,8 @@ export class Reporter implements Disposable {
       prepared: plans.isPrepared(address) && layout.isFollowing && !rests,
       rests,
     };
-    const report = this.#build({ address, role, flags, ticket: plans.ticket, ...more }, peer);
+    const isAnonymous = this.#sources.get(peer.address)?.isAnonymous(address) ?? false;
+    const report = this.#build({ address, role, flags, isAnonymous, ticket: plans.ticket, ...more }, peer);
     // At rest no routing rule leads a mark into the tunnel.
     if (peer.tunnel === undefined || rests) this.#socket.send(report, peer.tunnel?.nextHop ?? peer.address);
     else this.#socket.send(report, peer.address, detourMark(layout.marks, peer.index));
@@ -96,6 +108,24 @@ export class Reporter implements Disposable {
 
   [Symbol.dispose](): void {
     this.#socket[Symbol.dispose]();
+  }
+
+  #chooseSources(layout: FloatingLayout, peer: Peer): void {
+    const sources = this.#sources.get(peer.address);
+    if (sources === undefined) return;
+    const shared = sharedWith(peer.address, layout.addresses);
+    // A drain must not depend on anonymous packets.
+    const known = new Set(shared.filter((address) => this.#roles.left(address) > 0));
+    for (const kind of ["answering", "holding", "released", "survived"] as const) {
+      if (known.size === shared.length) break;
+      const found =
+        kind === "survived"
+          ? this.#census.ofPeer(kind, peer.address)
+          : this.#census.recentOfPeer(kind, peer.address, heardMs);
+      for (const address of shared) if (found?.has(address)) known.add(address);
+    }
+    const address = sources.update(shared, known, this.#clock.monotonicMs());
+    if (address !== undefined) this.sendOne(layout, { peer, address }, { isAnonymous: false });
   }
 
   #build(report: Report, peer: Peer): Uint8Array {

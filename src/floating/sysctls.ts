@@ -1,5 +1,5 @@
 /** The sysctls with which a host serves a floating address that it does not hold. */
-import { familyOf } from "../core/flow/address.ts";
+import { familyOf, type IpAddress } from "../core/flow/address.ts";
 import { type FloatingLayout, familiesOf, type Peer, type RelaxedDevices } from "../host/dataplane/floating/layout.ts";
 import { sourceRouteSysctls } from "../host/kernel/routing/source-routes.ts";
 import { deviceSysctlPath, readSysctl, type SavedSysctls, type Sysctl } from "../host/kernel/sysctl.ts";
@@ -9,8 +9,13 @@ const exists = ({ path }: Sysctl): boolean => readSysctl(path) !== undefined;
 /**
  * - early demultiplexing: the rules learn from it whether a packet has a socket
  * - `ip_nonlocal_bind`: a UDP server may name the address as its source after the move
+ * - `arp_announce`: only while the host serves an IPv4 address that has `left`. A gateway may answer no other sender than a
+ *   holder's floating address.
  */
-export function floatingSysctls({ addresses }: Pick<FloatingLayout, "addresses">): Sysctl[] {
+export function floatingSysctls(
+  { addresses }: Pick<FloatingLayout, "addresses">,
+  left: readonly IpAddress[],
+): Sysctl[] {
   if (addresses.length === 0) return [];
   const on = [
     "net/ipv4/ip_early_demux",
@@ -19,7 +24,7 @@ export function floatingSysctls({ addresses }: Pick<FloatingLayout, "addresses">
   ];
   return [
     ...on.map((path) => ({ path, value: "1" })),
-    ...(familiesOf(addresses).includes(4) ? sourceRouteSysctls : []),
+    ...(left.some((address) => familyOf(address) === 4) ? sourceRouteSysctls : []),
   ].filter(exists);
 }
 

@@ -9,7 +9,7 @@
 import { isFin, when } from "../nft/matches.ts";
 import type { Chain } from "../nft/table-update.ts";
 import { handedCounter } from "./layout.ts";
-import { isSteady, noteLoss } from "./liveness-rules.ts";
+import { isSteady, noteLoss, ownSources } from "./liveness-rules.ts";
 import { hops } from "./reports.ts";
 import {
   chainOf,
@@ -52,7 +52,7 @@ export function deliveryRules(scope: Scope): FeatureRules {
     leaving: peers.flatMap((peer) =>
       ifFailing(peer, peer.sets.probe_left.note).map(
         (note) =>
-          `${ttl} ${hops.probe} ${daddr} ${floating} ${saddr} != ${peer.local} oifname "${peer.device}" ${note}`,
+          `${ttl} ${hops.probe} ${daddr} ${floating} ${saddr} != ${ownSources(scope, peer)} oifname "${peer.device}" ${note}`,
       ),
     ),
     chains: [

@@ -8,7 +8,7 @@
 import type { KernelSet } from "../nft/kernel-set.ts";
 import { isFin, withinConnection } from "../nft/matches.ts";
 import { reportPort, tunnelAnswerMs } from "../nft/peer-protocol.ts";
-import { hops, type ReportFlag, reportFlags, roleNumbers, sourcePortOf, windows } from "./reports.ts";
+import { anonymousSources, hops, type ReportFlag, reportFlags, roleNumbers, sourcePortOf, windows } from "./reports.ts";
 import { chainOf, copyTo, type FeatureRules, type RuledPeer, type Scope } from "./scope.ts";
 
 const messageWindows = `${windows.notice}-${windows.answer}`;
@@ -67,8 +67,12 @@ export function skipDead({ words }: Scope, peer: RuledPeer): string[] {
   ];
 }
 
-export const isOwnReport = ({ words }: Scope, { local }: RuledPeer): string =>
-  `${words.saddr} ${local} tcp dport ${reportPort}`;
+/** The sources of this host's test packets, as the right side of a match. */
+export const ownSources = ({ words }: Scope, { local, tunnel }: RuledPeer): string =>
+  tunnel === undefined ? `{ ${local}, ${anonymousSources[words.family]} }` : local;
+
+export const isOwnReport = (scope: Scope, peer: RuledPeer): string =>
+  `tcp dport ${reportPort} ${scope.words.saddr} ${ownSources(scope, peer)}`;
 
 export function livenessRules(scope: Scope): FeatureRules {
   const { words, peers, sets: host } = scope;
@@ -80,8 +84,10 @@ export function livenessRules(scope: Scope): FeatureRules {
       `${isOwnReport(scope, peer)} ${answered(peer)} drop`,
     ],
     probeReturned: (peer) => [answered(peer), `${host.away.lacks} ${peer.sets.holding.lacks} ${survived(scope, peer)}`],
+    // The anonymous reports that this host returns have the same source as its own.
     handed: peers.map(
-      (peer) => `${isOwnReport(scope, peer)} tcp sport ${sourcePortOf(peer.index)} goto ${chainOf("report_to", peer)}`,
+      (peer) =>
+        `${isOwnReport(scope, peer)} ${words.ttl} != ${hops.returned} tcp sport ${sourcePortOf(peer.index)} goto ${chainOf("report_to", peer)}`,
     ),
     chains: peers.flatMap((peer) => {
       const { unanswered, reported, lossy, asking, probed } = peer.sets;

@@ -9,7 +9,7 @@
 import type { KernelSet } from "../nft/kernel-set.ts";
 import { isFin, when, withinConnection } from "../nft/matches.ts";
 import { reportPort } from "../nft/peer-protocol.ts";
-import { isOwnReport, isSteady } from "./liveness-rules.ts";
+import { isOwnReport, isSteady, ownSources } from "./liveness-rules.ts";
 import { hops, windows } from "./reports.ts";
 import {
   chainOf,
@@ -54,7 +54,9 @@ export function pathTestRules(scope: Scope): FeatureRules {
     returned: (peer) => [
       `${isOwnReport(scope, peer)} tcp window ${windows.fullSize} jump ${chainOf("test_any_port", peer)}`,
     ],
-    probeReturned: ({ local, sets }) => [`${saddr} ${local} tcp dport ${otherPort} ${sets.any_port.note} drop`],
+    probeReturned: (peer) => [
+      `${saddr} ${ownSources(scope, peer)} tcp dport ${otherPort} ${peer.sets.any_port.note} drop`,
+    ],
     chains: [
       { name: "sample", rules: sample(scope) },
       ...peers.flatMap((peer) => [

@@ -27,6 +27,7 @@ import {
   type Scope,
 } from "./scope.ts";
 import { udpSet } from "./sets.ts";
+import { dropForeignError } from "./stateful-rules.ts";
 
 /** The source does not count, because a peer may have several addresses on the segment. */
 export const isReport: string = `tcp dport ${reportPort} tcp sequence <= ${roleNumbers.idle}`;
@@ -159,6 +160,7 @@ function answering(scope: Scope, places: Places, peer: RuledPeer): Chain[] {
     ...places.of(peer, "asked"),
     `${carries(words, "tcp")} ${withinConnection} accept`,
     `${isKnownFlow(words)} jump keep_flow`,
+    ...when(scope.layout.isTracking, `${isIcmpError(family)} ${dropForeignError}`),
     `${isIcmpError(family)} accept`,
     refuse(peer),
   ];

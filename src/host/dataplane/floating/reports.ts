@@ -5,7 +5,7 @@
  * agent. So no host opens a port for them.
  */
 
-import { familyOf, type IpAddress } from "../../../core/flow/address.ts";
+import { type AddressFamily, familyOf, type IpAddress } from "../../../core/flow/address.ts";
 import type { Tuple } from "../../../core/flow/observe.ts";
 import { reportPort } from "../nft/peer-protocol.ts";
 import { buildTcpPacket, tcpFlags, tcpPacketHeaderBytes } from "../packets/packet.ts";
@@ -90,22 +90,32 @@ export const hops = {
 /** The source port of the reports for a peer. */
 export const sourcePortOf = (peerIndex: number): number => peerIndex + 1;
 
+/**
+ * The sources of anonymous reports. No host has them, so a ban harms nobody. Linux drops the multicast source before its input and
+ * forward hooks. The other one is of the prefix for discarded traffic (RFC 6666).
+ */
+export const anonymousSources = { 4: "233.252.0.9", 6: "100::9" } as Readonly<Record<AddressFamily, IpAddress>>;
+
 export interface Report {
   readonly address: IpAddress;
   readonly role: Role;
   readonly flags: Readonly<Record<ReportFlag, boolean>>;
+  readonly isAnonymous?: boolean;
   readonly isFullSize?: boolean;
   readonly ticket?: number | undefined;
   readonly message?: Message;
 }
 
-export function buildReport({ address, role, flags, isFullSize, ticket = 0, message }: Report, peer: Peer): Uint8Array {
+export function buildReport(
+  { address, role, flags, isAnonymous, isFullSize, ticket = 0, message }: Report,
+  peer: Peer,
+): Uint8Array {
   const room = Math.min(peer.mtu, 65_535) - tcpPacketHeaderBytes(familyOf(address));
   const bits = Object.entries(reportFlags).reduce((sum, [name, bit]) => sum + (flags[name as ReportFlag] ? bit : 0), 0);
   const window = isFullSize ? windows.fullSize : message && windows[message.kind];
   return buildTcpPacket(
     {
-      source: peer.local,
+      source: isAnonymous ? anonymousSources[familyOf(address)] : peer.local,
       destination: address,
       sourcePort: sourcePortOf(peer.index),
       destinationPort: reportPort,

@@ -4,7 +4,7 @@
  */
 import type { Chain } from "../nft/table-update.ts";
 import { restingIpvsChains } from "./ipvs-rules.ts";
-import { answered, isOwnReport, noteEcho, noteReport } from "./liveness-rules.ts";
+import { answered, isOwnReport, noteEcho, noteReport, ownSources } from "./liveness-rules.ts";
 import { otherPort, testAnyPort } from "./path-test-rules.ts";
 import { isReport } from "./peer-rules.ts";
 import { hops, windows } from "./reports.ts";
@@ -46,7 +46,7 @@ function answer(scope: Scope, peer: RuledPeer): string[] {
     `${isBack} tcp window ${windows.fullSize} ${testAnyPort(scope, peer)} drop`,
     `${isBack} drop`,
     `${ttl} ${hops.probe} tcp dport ${otherPort} ${giveBack(hops.probeReturned)}`,
-    `${ttl} ${hops.probeReturned} ${saddr} ${peer.local} tcp dport ${otherPort} ${peer.sets.any_port.note} drop`,
+    `${ttl} ${hops.probeReturned} ${saddr} ${ownSources(scope, peer)} tcp dport ${otherPort} ${peer.sets.any_port.note} drop`,
     "fib daddr type local accept",
     // A holder that follows moves asks about its packets while this host's agent does not report.
     `${ttl} ${hops.checked}-${hops.askedByHolder} ${giveBack(hops.returned)}`,

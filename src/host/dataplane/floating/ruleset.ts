@@ -39,6 +39,7 @@ import {
   isKnownFlow,
   mark,
   type Places,
+  type RuledPeer,
   restoreMark,
   type Scope,
   unmark,
@@ -46,6 +47,7 @@ import {
 import { screeningRules } from "./screening-rules.ts";
 import { agentSets, setsOfHost, setsOfIpvs, setsOfPeer, udpSet } from "./sets.ts";
 import { sourceRules } from "./source-rules.ts";
+import { dropForeignError, statefulRules } from "./stateful-rules.ts";
 import { disguise, tunnelRules, viaRules } from "./tunnel-rules.ts";
 
 /** At each place in the chains, the features' rules stand in this order. */
@@ -67,6 +69,7 @@ const features: readonly ((scope: Scope) => FeatureRules)[] = [
   tunnelRules,
   livenessRules,
   nextHopRules,
+  statefulRules,
 ];
 
 const errorLimit = "limit rate 1000/second burst 1000 packets";
@@ -153,10 +156,16 @@ function incoming(scope: Scope, places: Places): Chain[] {
     "goto screen",
   ];
   // Every host that may have the connection gets the error. Kernels ignore errors about connections that they don't have.
-  const errors = peers.map(
-    (peer) =>
-      `${daddr} ${peer.shared} ${peer.sets.idle.lacks} ${errorLimit} ${copyTo(scope, peer, hops.askedByHolder)}`,
-  );
+  const mayOwn = (peer: RuledPeer): string => `${daddr} ${peer.shared} ${peer.sets.idle.lacks}`;
+  const errors = [
+    ...peers.map((peer) => `${mayOwn(peer)} jump ${chainOf("error_to", peer)}`),
+    ...when(layout.isTracking, ...peers).map((peer) => `${mayOwn(peer)} ${peer.sets.known.has} ${dropForeignError}`),
+  ];
+  // A peer that returns none of the agent's reports may lack baton's rules, so its firewall would get the copy.
+  const errorTo = (peer: RuledPeer): string[] => [
+    `${peer.sets.asking.has} ${peer.sets.answering.lacks} return`,
+    `${errorLimit} ${copyTo(scope, peer, hops.askedByHolder)}`,
+  ];
   return [
     layout.isTracking
       ? { name: "prerouting", hook: "type filter hook prerouting priority mangle", rules }
@@ -166,6 +175,7 @@ function incoming(scope: Scope, places: Places): Chain[] {
     { name: "outside", rules: outside },
     { name: "unclaimed", rules: unclaimed },
     { name: "errors", rules: [...errors, `${restoreMark(scope)}accept`] },
+    ...peers.map((peer) => ({ name: chainOf("error_to", peer), rules: errorTo(peer) })),
   ];
 }
 

@@ -62,6 +62,14 @@ export function isIcmpError(family: AddressFamily): string {
   return formats[family].isError;
 }
 
+export function isTooBig(family: AddressFamily): string {
+  return family === 4 ? "icmp type destination-unreachable icmp code frag-needed" : "icmpv6 type packet-too-big";
+}
+
+export function quotesProtocol(family: AddressFamily, protocol: keyof typeof protocolNumbers): string {
+  return `${formats[family].quoted.protocol} ${protocolNumbers[protocol]}`;
+}
+
 /** Matches the error with which a host says that nothing listens at a port. */
 export function isPortUnreachable(family: AddressFamily): string {
   const { icmp } = familyWords[family];
@@ -77,7 +85,7 @@ export function portUnreachable(own: IpAddress) {
   const isAboutOwn = `${quoted.hasPlainHeader} ${quoted.destination} ${rawAddress(own)} ${quoted.ports} != 0`;
   return {
     matches: `${isPortUnreachable(familyOf(own))} ${icmpUnused} 0 ${isAboutOwn}`,
-    quotes: (protocol: keyof typeof protocolNumbers) => `${quoted.protocol} ${protocolNumbers[protocol]}`,
+    quotes: (protocol: keyof typeof protocolNumbers) => quotesProtocol(familyOf(own), protocol),
     exposePorts: `${icmpUnused} set ${icmpStart} ${icmpStart} set ${quoted.ports}`,
     restoreHeader: `${icmpStart} set ${icmpUnused} ${icmpUnused} set 0`,
   };
