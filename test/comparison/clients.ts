@@ -6,6 +6,9 @@ import { askOnce, askOnceByUdp, Connection, openUdp, patienceMs, type Target } f
 export const askEveryMs = 200;
 /** Without keepalives, a client would wait forever if a host acknowledges its request just before it fails. */
 const keepAliveMs = 1_000;
+/** More than HAProxy reads of a queued connection, and less than a socket's window. */
+const uploadBytes = 40_000;
+const queuedMs = 1_500;
 
 export abstract class Client implements Disposable {
   protected readonly target: Target;
@@ -29,6 +32,11 @@ export abstract class Client implements Disposable {
 
   get waitMs(): number {
     return this.#waitingSinceMs === undefined ? 0 : performance.now() - this.#waitingSinceMs;
+  }
+
+  /** Called before each event. Returns the time that must pass before the event. */
+  prepare(): number {
+    return 0;
   }
 
   /** Begins the figures of an event. */
@@ -151,6 +159,49 @@ class NewFlows extends Client {
   }
 }
 
+/** Waits silently in a proxy's queue during one event. Only a reset harms it. */
+class QueuedUpload extends Client {
+  #connection: Connection | undefined;
+
+  override prepare(): number {
+    this[Symbol.dispose]();
+    this.#connection = new Connection(this.target, {});
+    void this.#connection.ask("x".repeat(uploadBytes), "\0");
+    return queuedMs;
+  }
+
+  protected ask(): void {
+    this.answered("the queue");
+    if (!this.#connection?.isClosed) return;
+    this.breaks++;
+    this.#connection = undefined;
+  }
+
+  [Symbol.dispose](): void {
+    this.#connection?.[Symbol.dispose]();
+    this.#connection = undefined;
+  }
+}
+
+/** Also opens a flow that it closes before the answer, so its kernel sends an ICMP error. */
+function askHastily(target: Target): Promise<string | undefined> {
+  const socket = openUdp(target);
+  socket.send("late", target.port, target.address, () => socket.close());
+  return askOnceByUdp(target);
+}
+
+const streaming = new WeakSet<Connection>();
+const readStream: Talk = (connection) => {
+  const request = streaming.has(connection) ? "" : "stream\n";
+  streaming.add(connection);
+  return connection.ask(request);
+};
+
+const askPage: Talk = async (connection) => {
+  const head = await connection.ask("GET / HTTP/1.1\r\nHost: pair\r\n\r\n", "\r\n\r\n");
+  return head?.match(/served-by: (\w+)/)?.[1];
+};
+
 const askName: Talk = (connection) => connection.ask("name\n");
 
 export const clientKinds: Readonly<Record<ClientKind, (target: Target, holder: () => string) => Client>> = {
@@ -159,6 +210,13 @@ export const clientKinds: Readonly<Record<ClientKind, (target: Target, holder: (
   udp: (target) => new UdpClient(target),
   "new-tcp": (target) => new NewFlows(target, askOnce),
   "new-udp": (target) => new NewFlows(target, askOnceByUdp),
+  "new-hasty": (target) => new NewFlows(target, askHastily),
+  http: (target) => new TcpClient(target, askPage),
+  stream: (target) => new TcpClient(target, readStream),
+  queued: (target) => new QueuedUpload(target),
+  // Only the holder's server gets the new messages.
+  subscriber: (target, holder) =>
+    new TcpClient(target, async (connection) => ((await askName(connection)) === holder() ? holder() : undefined)),
   session: (target) =>
     new TcpClient(target, async (connection) => {
       const port = await connection.ask("port\n");

@@ -16,6 +16,7 @@ export const thisBaton = join(repositoryRoot, "bin/baton");
 const watchMs = 5_000;
 /** Clients that wait in both pairs are watched for so much longer. */
 const hangMs = 10_000;
+const banAfterPackets = 10;
 
 interface Side {
   readonly pair: Pair;
@@ -46,9 +47,17 @@ function figuresOf(control: Side, { pair, traffic }: Side): readonly GroupFigure
   }));
 }
 
+async function findBans(control: Pair, subject: Pair): Promise<Finding[]> {
+  const inControl = await control.takeLogged();
+  const inSubject = await subject.takeLogged();
+  const text = `logged ${inSubject} packets, and ${inControl} in the control`;
+  return inSubject >= inControl + banAfterPackets ? [{ rule: "banned", about: "firewall", text }] : [];
+}
+
 async function runEvent(name: EventName, control: Side, subject: Side, hasMoved: boolean): Promise<Step> {
   const event = events[name];
-  const unprepared = await onBoth(control, subject, ({ traffic }) => traffic.prepare());
+  const unprepared = await onBoth(control, subject, ({ traffic }) => traffic.prepare(event.isPlanned === true));
+  const wasDrained = subject.pair.drained !== undefined;
   const step = { name, startedAt: new Date().toISOString(), groups: [] };
   if (unprepared.length > 0) return { ...step, name: `before ${name}`, findings: unprepared };
   const failures = await onBoth(control, subject, async ({ pair, traffic }) => {
@@ -58,10 +67,13 @@ async function runEvent(name: EventName, control: Side, subject: Side, hasMoved:
     traffic.isPoolIdle = false;
   });
   if (event.isLast) return { ...step, findings: failures };
+  const { scenario, baton, drained } = subject.pair;
+  const mustKeep = scenario.keep === undefined || wasDrained || drained !== undefined;
   const terms = {
     ...event,
-    isResting: subject.pair.scenario.keep === "planned",
-    lagMs: event.moves ? subject.pair.movedAtMs - control.pair.movedAtMs : 0,
+    keeps: mustKeep ? event.keeps : undefined,
+    isResting: scenario.keep === "planned" && !baton?.hasPlanned,
+    lagMs: event.moves && !event.isPlanned ? subject.pair.movedAtMs - control.pair.movedAtMs : 0,
   };
   const watchedMs = performance.now() + watchMs;
   const endMs = watchedMs + hangMs + retransmissionAfterMs(terms.isResting ? 0 : (event.silenceMs ?? 0));
@@ -72,12 +84,19 @@ async function runEvent(name: EventName, control: Side, subject: Side, hasMoved:
   if (failures.length === 0)
     await subject.pair.machines.until("the clients", () => performance.now() > watchedMs && isDecided());
   const groups = figuresOf(control, subject);
-  return { ...step, groups, findings: [...failures, ...judge(groups, terms)] };
+  const bans = await findBans(control.pair, subject.pair);
+  return { ...step, groups, findings: [...failures, ...(event.removesRules ? [] : bans), ...judge(groups, terms)] };
 }
 
 async function* stepsOf(scenario: Scenario, control: Pair, subject: Pair): AsyncGenerator<Step> {
   const startedAt = new Date().toISOString();
-  yield { name: "start", startedAt, groups: [], findings: await onBoth(control, subject, (pair) => pair.start()) };
+  const failures = await onBoth(control, subject, (pair) => pair.start());
+  yield {
+    name: "start",
+    startedAt,
+    groups: [],
+    findings: failures.length > 0 ? failures : await findBans(control, subject),
+  };
   using inControl = new Traffic(control);
   using inSubject = new Traffic(subject);
   let hasMoved = false;

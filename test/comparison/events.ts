@@ -1,15 +1,21 @@
 /** The table of events. Each happens to both pairs at the same time. */
+import { drain, drainHung, drainUnready, move, preempt, resume } from "./drains.ts";
 import type { Terms } from "./judgement.ts";
 import { hosts } from "./layout.ts";
 import type { Pair } from "./pair.ts";
 
 /** The state of the host that does not hold the address. */
-export type Standby = "healthy" | "faulty" | "off";
+export type Standby = "healthy" | "drained" | "faulty" | "off";
 
 export interface PairEvent extends Terms {
-  /** Default: a healthy standby, which stays as it is. */
+  /** Default: a healthy or drained standby, which stays as it is. */
   readonly needs?: readonly Standby[];
   readonly leaves?: Standby;
+  /** The operator uses one of baton's commands. Afterwards the hosts need not rest. */
+  readonly isPlanned?: true;
+  readonly needsTrait?: string;
+  /** The hosts lack baton's rules for a moment, so its packets reach their firewalls. */
+  readonly removesRules?: true;
   /** The clients leave, so no event can follow, and no seed draws this one. */
   readonly isLast?: true;
   happen(pair: Pair): Promise<unknown>;
@@ -19,6 +25,7 @@ const pauseMs = 3_000;
 /** Long enough for the other host to take the address, and for every client to notice that. */
 const holderPauseMs = 5_000;
 const deadAfterMs = 15_000;
+const operatorMs = 15_000;
 /** From the end of the services to the end of the power. */
 const shutdownMs = 2_000;
 
@@ -32,21 +39,20 @@ const failedCheck = (signal: NodeJS.Signals): PairEvent => ({
 });
 
 const table = {
-  move: {
-    moves: true,
-    keeps: "all",
-    async happen(pair) {
-      await Promise.all([pair.machines.stop(pair.holder, "keepalived"), pair.untilHeldBy(pair.standby)]);
-      await pair.startKeepalived(pair.standby, "lower");
-    },
-  },
+  move: { needs: ["healthy"], moves: true, keeps: "all", happen: move },
   /** The standby takes the address with a higher priority. After a move, this is the move back. */
-  preempt: {
+  preempt: { needs: ["healthy"], moves: true, keeps: "all", happen: preempt },
+  drain: { needs: ["healthy"], leaves: "drained", isPlanned: true, moves: true, keeps: "all", happen: drain },
+  resume: { needs: ["drained"], leaves: "healthy", isPlanned: true, moves: true, keeps: "all", happen: resume },
+  "drain-hung": { needs: ["healthy"], leaves: "faulty", isPlanned: true, moves: true, operatorMs, happen: drainHung },
+  /** The standby's servers have ended unnoticed, and baton must refuse the drain. */
+  "drain-unready": { needs: ["healthy"], leaves: "faulty", isPlanned: true, happen: drainUnready },
+  "backend-fails": {
+    needsTrait: "error-pages",
     moves: true,
-    keeps: "all",
+    leaves: "faulty",
     async happen(pair) {
-      await pair.machines.stop(pair.standby, "keepalived");
-      await pair.startKeepalived(pair.standby, "higher");
+      await pair.machines.sh("switch", `ip link set ${pair.holder}-inner down`);
       await pair.untilHeldBy(pair.standby);
     },
   },
@@ -58,7 +64,7 @@ const table = {
     happen: (pair) => Promise.all([pair.machines.powerOff(pair.holder), pair.untilHeldBy(pair.standby)]),
   },
   "crash-standby": {
-    needs: ["healthy", "faulty"],
+    needs: ["healthy", "drained", "faulty"],
     leaves: "off",
     silenceMs: deadAfterMs,
     happen: (pair) => pair.machines.powerOff(pair.standby),
@@ -79,7 +85,7 @@ const table = {
     },
   },
   "reboot-standby": {
-    needs: ["healthy", "faulty", "off"],
+    needs: ["healthy", "drained", "faulty", "off"],
     leaves: "healthy",
     async happen(pair) {
       for (const role of ["keepalived", "server", "agent"] as const) await pair.machines.stop(pair.standby, role);
@@ -89,10 +95,15 @@ const table = {
       await pair.bootAgain(pair.standby);
     },
   },
-  "flush-rules": { keeps: "tcp", happen: (pair) => Promise.all(hosts.map((host) => pair.loadRules(host))) },
+  "flush-rules": {
+    keeps: "tcp",
+    removesRules: true,
+    happen: (pair) => Promise.all(hosts.map((host) => pair.loadRules(host))),
+  },
   /** Later reloads and boots use the saved file too. */
   "reload-saved": {
     keeps: "tcp",
+    removesRules: true,
     async happen(pair) {
       for (const host of hosts) {
         await pair.machines.sh(

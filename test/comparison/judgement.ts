@@ -1,7 +1,19 @@
 /** Decides whether clients were worse off in an event with baton than in the control, which has no baton. Pure. */
 
 /** A pooled connection is idle during an event, and in use afterwards. */
-export type ClientKind = "tcp" | "pooled" | "udp" | "new-tcp" | "new-udp" | "session" | "writer";
+export type ClientKind =
+  | "tcp"
+  | "pooled"
+  | "udp"
+  | "new-tcp"
+  | "new-udp"
+  | "session"
+  | "writer"
+  | "subscriber"
+  | "http"
+  | "stream"
+  | "queued"
+  | "new-hasty";
 
 /** What happened to one client in one event. */
 export interface Figures {
@@ -28,9 +40,11 @@ export interface GroupFigures {
 export interface Terms {
   readonly moves?: true;
   /** The connections that must survive. */
-  readonly keeps?: "all" | "tcp";
+  readonly keeps?: "all" | "tcp" | undefined;
   /** For how long baton may wait for the old holder. */
   readonly silenceMs?: number;
+  /** The time in which an operator reads a warning and acts on it. */
+  readonly operatorMs?: number;
   /** How much later keepalived moved the address in the subject than in the control. */
   readonly lagMs?: number;
   /** baton must make no difference: it may neither keep a connection nor wait for a host. */
@@ -38,7 +52,7 @@ export interface Terms {
 }
 
 export interface Finding {
-  readonly rule: "waited" | "broke" | "not-kept" | "new-flows" | "event-failed";
+  readonly rule: "waited" | "broke" | "not-kept" | "new-flows" | "banned" | "event-failed";
   readonly about: string;
   readonly text: string;
 }
@@ -64,11 +78,13 @@ const allBreaks = ({ breaks, earlierBreaks }: Figures): number => breaks + earli
 /** Returns what is wrong for this client, or false. Chance decides which client of a group fares worst, so that one is the measure. */
 type Rule = (client: Figures, group: GroupFigures, terms: Terms) => string | false;
 
-const waited: Rule = (client, { control, kind }, { silenceMs = 0, lagMs = 0 }) => {
+const waited: Rule = (client, { control, kind }, { silenceMs = 0, lagMs = 0, operatorMs = 0 }) => {
   const controlMs = most(control, ({ waitMs }) => waitMs);
   const forOldHolderMs = kind === "udp" ? silenceMs : retransmissionAfterMs(silenceMs);
   const byChanceMs = kind === "pooled" ? 0 : Math.min(Math.max(lagMs, 0), lagMsMax);
-  const limitMs = Math.max(controlMs + byChanceMs, client.isKept ? forOldHolderMs : 0) + laterMsMax;
+  const limitMs =
+    Math.max(controlMs + byChanceMs, client.isKept ? forOldHolderMs : 0, kind.startsWith("new-") ? 0 : operatorMs) +
+    laterMsMax;
   return client.waitMs > limitMs && `waited at least ${client.waitMs} ms, and ${controlMs} ms in the control`;
 };
 

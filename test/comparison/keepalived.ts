@@ -5,9 +5,9 @@ import { type PairPlan, traitsOf } from "./traits.ts";
 
 export const has = (scenario: PairPlan, property: keyof Trait): boolean =>
   traitsOf(scenario).some((trait) => trait[property] !== undefined);
-export const textOf = (scenario: PairPlan, part: keyof Texts, place: Place): string =>
+export const textOf = (scenario: PairPlan, part: keyof Texts, place: Place, priority = 0): string =>
   traitsOf(scenario)
-    .flatMap((trait) => trait[part]?.(place) ?? [])
+    .flatMap((trait) => trait[part]?.(place, priority) ?? [])
     .join("\n");
 
 export function keepalivedFiles(scenario: PairPlan, place: Place, priority: number): Readonly<Record<string, string>> {
@@ -15,7 +15,7 @@ export function keepalivedFiles(scenario: PairPlan, place: Place, priority: numb
   const isInner = has(scenario, "innerPeers");
   const addresses = [
     // VRRP version 3 needs an address, so a routed pair gets one that no client uses.
-    `${has(scenario, "routed") ? at("outer", "floating") : address}/${prefixLength}${isInner ? " dev eth0" : ""}`,
+    `${has(scenario, "routed") ? at("outer", "floating") : address}/${has(scenario, "otherNetwork") ? 32 : prefixLength}${isInner ? " dev eth0" : ""}`,
     ...(has(scenario, "innerGateway") ? [`${at("inner", "floating")}/${prefixLength} dev eth1`] : []),
   ];
   // A master that resumes does not announce the address again by itself.
@@ -43,7 +43,9 @@ vrrp_script check {
   timeout 1
   fall 3
   rise 1
+  ${textOf(scenario, "script", place)}
 }
+${textOf(scenario, "blocks", place, priority)}
 vrrp_instance pair {
   interface ${isInner ? "eth1" : "eth0"}
   virtual_router_id 51

@@ -12,12 +12,15 @@ export const networks = { outer: 1, far: 2, inner: 3, provider: 7, container: 9 
 /** The last part of an address. */
 export const numbers = { router: 1, a: 11, b: 12, neighbour: 50, floating: 100 } as const;
 export const ports = {
+  dns: 53,
+  postgres: 5432,
   redis: 6379,
   server: 7000,
   masterOnly: 7001,
   proxy: 7002,
   published: 7003,
   behind: 7004,
+  stateful: 7005,
 } as const;
 /** Each host has its own half, so a session never reaches the listener of another one. */
 export const dataPorts = { a: 20_000, b: 25_000, count: 5_000 } as const;

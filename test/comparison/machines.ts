@@ -15,7 +15,7 @@ import { sleep, waitFor } from "../../src/runtime/retry.ts";
 import { type Host, type Layout, networks, numbers } from "./layout.ts";
 import type { Machine } from "./trait.ts";
 
-type Role = "server" | "keepalived" | "agent";
+type Role = "server" | "keepalived" | "agent" | "drain";
 type Network = keyof typeof networks;
 const withinMs = 90_000;
 const never = new AbortController().signal;
@@ -146,8 +146,8 @@ export class Machines implements AsyncDisposable {
     for (const identity of this.running(host, role)) signalGroup(identity, signal);
   }
 
-  async stop(host: Host, role: Role): Promise<void> {
-    for (const identity of this.running(host, role)) signalProcess(identity, "SIGTERM");
+  async stop(host: Host, role: Role, signal: NodeJS.Signals = "SIGTERM"): Promise<void> {
+    for (const identity of this.running(host, role)) signalProcess(identity, signal);
     this.signal(host, role, "SIGCONT");
     await this.until(`the end of ${role} at ${host}`, () => this.running(host, role).length === 0);
   }

@@ -39,7 +39,12 @@ const command = new Command("npm run compare --")
   .addOption(namesOption("--traits", traitNames).default([]))
   .addOption(namesOption("--events", eventNames).default(["move"]))
   .addOption(new Option("--family <number>", "default: both").choices(["4", "6"]))
-  .addOption(new Option("--keep <moves>", "clients must then be neither worse nor better off").choices(["planned"]))
+  .addOption(
+    new Option("--keep <moves>", "until a drain, clients must then be neither worse nor better off").choices([
+      "planned",
+    ]),
+  )
+  .addOption(new Option("--init", "set the pair up with baton floating init").implies({ keep: "planned" }))
   .option("--jobs <count>", "scenarios that run at once", positive, Math.min(16, 4 * availableParallelism()))
   .option("--baton <path>", 'bin/baton of another version, or "none" to compare two controls', thisBaton)
   .option("--figures", "print the clients' figures also for scenarios that pass")
@@ -51,22 +56,25 @@ const options = command.opts<{
   events: EventName[];
   family?: string;
   keep?: "planned";
+  init?: true;
   jobs: number;
   baton: string;
   figures?: true;
   list?: true;
 }>();
 
+const setUp = { keep: options.keep, init: options.init };
+
 function named(): readonly Scenario[] {
   const wanted = ([4, 6] as const)
     .filter((family) => Number(options.family ?? family) === family)
-    .map((family) => ({ family, traits: options.traits, events: options.events, keep: options.keep }));
+    .map((family) => ({ family, traits: options.traits, events: options.events, ...setUp }));
   const possible = wanted.filter((scenario) => objectionTo(scenario) === undefined);
   return possible.length > 0 ? possible : command.error(`error: ${wanted.map(objectionTo)[0]}`);
 }
 
 const runs =
-  options.seeds?.map((seed) => ({ label: `seed ${seed} `, scenario: { ...draw(seed), keep: options.keep } })) ??
+  options.seeds?.map((seed) => ({ label: `seed ${seed} `, scenario: draw(seed, setUp) })) ??
   named().map((scenario) => ({ label: "", scenario }));
 const print = (line: string): void => void process.stdout.write(`${line}\n`);
 

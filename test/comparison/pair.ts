@@ -12,6 +12,8 @@ import { type PairPlan, traitsOf } from "./traits.ts";
 
 const serverScript = join(import.meta.dirname, "server.script.ts");
 const stateWithinMs = 20_000;
+/** An agent sends 20 test packets in this time. */
+const staggerMs = 5_000;
 
 /** Like Promise.all, but no work continues after a failure, when the namespaces are removed. */
 export async function together(work: readonly Promise<unknown>[]): Promise<void> {
@@ -24,6 +26,8 @@ export class Pair implements AsyncDisposable {
   readonly baton: Baton | undefined;
   readonly scenario: PairPlan;
   holder: Host = "a";
+  /** The host that `baton floating drain` has drained. */
+  drained: Host | undefined;
   movedAtMs = 0;
   readonly #priorities = { a: 200, b: 200 };
 
@@ -42,7 +46,10 @@ export class Pair implements AsyncDisposable {
     return {
       ...layout,
       host,
-      address: layout.at(has(this.scenario, "routed") ? "provider" : "outer", "floating"),
+      address: layout.at(
+        has(this.scenario, "routed") || has(this.scenario, "otherNetwork") ? "provider" : "outer",
+        "floating",
+      ),
       file: (name) => this.machines.file(host, name),
       namespace: (machine) => this.machines.namespace(machine),
       server: (name, address, port) => `'${process.execPath}' '${serverScript}' ${name} ${address} ${port}`,
@@ -54,22 +61,47 @@ export class Pair implements AsyncDisposable {
     const { scenario, machines } = this;
     await machines.build();
     if (has(scenario, "atFar")) await machines.sh("far", textOf(scenario, "atFar", this.place("a")));
+    if (has(scenario, "atRouter")) await machines.sh("router", textOf(scenario, "atRouter", this.place("a")));
     await together([
       this.#serve(traitsOf(scenario).flatMap((trait) => trait.otherServers?.(this.place("a")) ?? [])),
       ...hosts.map((host) => this.#boot(host, true)),
     ]);
+    // `init` takes an address that keepalived does not list only while keepalived does not run.
+    const isEarly = scenario.init && has(scenario, "routed");
+    if (isEarly) await together(hosts.map((host) => this.#configure(host)));
     await this.startKeepalived("a", "higher");
     await this.startKeepalived("b", "lower");
     await this.untilHeldBy("a");
-    await together(hosts.map((host) => this.#install(host)));
+    if (!isEarly) await together(hosts.map((host) => this.#configure(host)));
+    const standby = this.baton?.start(this.place("b")) ?? Promise.resolve();
+    if (has(scenario, "staggered")) await standby.then(() => machines.pass(staggerMs));
+    await together([standby, this.baton?.start(this.place("a")) ?? Promise.resolve()]);
     await this.#untilAgentsReady();
   }
 
   async bootAgain(host: Host): Promise<void> {
+    this.baton?.noteBoot(host);
     await this.#boot(host, false);
     await this.baton?.start(this.place(host));
+    // A reboot ends a drain, unless it was the other host's or a mover's commands have made it.
+    if (this.drained === host && !has(this.scenario, "routed")) this.drained = undefined;
+    await this.resume();
     await this.#untilAgentsReady();
     await this.startKeepalived(host, "lower");
+  }
+
+  async resume(): Promise<void> {
+    if (this.drained !== undefined) await this.baton?.floating(this.place(this.drained), "resume");
+    this.drained = undefined;
+  }
+
+  /** The most packets that one firewall has logged since the last call. */
+  async takeLogged(): Promise<number> {
+    if (!has(this.scenario, "logged")) return 0;
+    const counts = await Promise.all(
+      hosts.map((host) => this.machines.sh(host, textOf(this.scenario, "logged", this.place(host)))),
+    );
+    return Math.max(...counts.map(Number));
   }
 
   async loadRules(host: Host): Promise<void> {
@@ -146,7 +178,7 @@ export class Pair implements AsyncDisposable {
     );
     await this.loadRules(host);
     if (!isFirst) await this.baton?.loadGate(place);
-    if (scenario.keep && (await machines.sh(host, "nft list tables")).includes("baton_gate"))
+    if (scenario.keep && !this.baton?.hasPlanned && (await machines.sh(host, "nft list tables")).includes("baton_gate"))
       throw new Error("the boot gate was loaded without a drain");
     await machines.connect(host, true);
     await this.#serve([
@@ -167,15 +199,20 @@ export class Pair implements AsyncDisposable {
     }
   }
 
-  async #install(host: Host): Promise<void> {
+  async #configure(host: Host): Promise<void> {
+    const { baton, scenario } = this;
+    if (baton === undefined) return;
     const place = this.place(host);
     const entries = [
       { address: place.address, peer: place.at(has(this.scenario, "innerPeers") ? "inner" : "outer", other(host)) },
     ];
     if (has(this.scenario, "innerGateway"))
       entries.push({ address: place.at("inner", "floating"), peer: place.at("inner", other(host)) });
-    await this.baton?.add(place, entries, this.scenario.events.includes("wait"), this.scenario.keep);
-    await this.baton?.start(place);
+    if (scenario.init) await baton.init(place, entries, entries.length > 1 || has(scenario, "routed"));
+    else await baton.add(place, entries, scenario.keep);
+    // With the default, `floating wait` would take two minutes.
+    const udpIdle = scenario.events.includes("wait") ? "udpIdleMs: 5000\n" : "";
+    appendFileSync(place.file("baton/agent.yaml"), `${udpIdle}${textOf(scenario, "agent", place)}\n`);
   }
 
   async #untilAgentsReady(): Promise<void> {

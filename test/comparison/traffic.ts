@@ -47,16 +47,21 @@ export class Traffic implements Disposable {
       .map(({ name }) => name);
   }
 
-  /** Every event begins with clients that work. A client that still hung in the control would excuse any wait. */
-  async prepare(): Promise<void> {
+  /**
+   * Every event begins with clients that work. A client that still hung in the control would excuse any wait.
+   * @param renews one client of each group connects again, so that the holder has connections after an earlier move
+   */
+  async prepare(renews: boolean): Promise<void> {
     const { machines } = this.#pair;
     const sinceMs = performance.now();
     for (const client of this.#clients) if (client.waitMs > patienceMs) client[Symbol.dispose]();
+    if (renews) for (const { clients } of this.groups) clients[0]?.[Symbol.dispose]();
     await machines
       .until("answers", () => this.unanswered(sinceMs).length === 0, 20_000)
       .catch((cause: unknown) => {
         throw new Error(`these clients get no answer: ${this.unanswered(sinceMs).join(", ")}`, { cause });
       });
+    await machines.pass(Math.max(...this.#clients.map((client) => client.prepare())));
     this.isPoolIdle = true;
     const pool = this.groups.flatMap(({ kind, clients }) => (kind === "pooled" ? clients : []));
     await machines.until("an idle pool", () => pool.every(({ isWaiting }) => !isWaiting));

@@ -34,15 +34,24 @@ export interface ClientGroup {
 }
 
 export interface Texts {
-  /** Shell commands: when a host boots, once at the clients' machine, in the track script, and in the notify script. */
+  /** Shell commands: when a host boots, once at the clients' machine and the router, in the track script, and in the notify script. */
   readonly boot?: (place: Place) => string;
   readonly atFar?: (place: Place) => string;
+  readonly atRouter?: (place: Place) => string;
   readonly check?: (place: Place) => string;
   readonly notify?: (place: Place) => string;
   /** A part of the host's nftables.conf. */
   readonly rules?: (place: Place) => string;
   /** Lines for keepalived's vrrp_instance. */
   readonly vrrp?: (place: Place) => string;
+  /** Lines for its vrrp_script, and further blocks of its configuration. */
+  readonly script?: (place: Place) => string;
+  readonly blocks?: (place: Place, priority: number) => string;
+  /** Lines for baton's agent.yaml, and options of `baton floating drain`. */
+  readonly agent?: (place: Place) => string;
+  readonly drainOptions?: (place: Place) => string;
+  /** A shell command that prints how many suspicious packets the host's firewall has seen since the last call. */
+  readonly logged?: (place: Place) => string;
 }
 
 export interface Trait extends Texts {
@@ -53,12 +62,23 @@ export interface Trait extends Texts {
   readonly family?: Family;
   /** baton need not keep any connection of such a pair. */
   readonly mayLetGo?: true;
+  /** baton may refuse a drain, because a firewall drops what it would hand on. */
+  readonly mayRefuse?: true;
+  /** Keeping its connections harms the clients, and `baton floating add` keeps them. */
+  readonly needsInit?: true;
+  /** baton can't see that this event has broken the server. So the event may happen only while baton rests. */
+  readonly hides?: string;
+  readonly noPreempt?: true;
+  /** The standby gets baton some seconds before the holder. */
+  readonly staggered?: true;
   /** VRRP and baton's peers use the inner network. */
   readonly innerPeers?: true;
   /** A second floating address is the gateway of the inner network. */
   readonly innerGateway?: true;
   /** The router has a route for the address, and keepalived adds it to no device. */
   readonly routed?: true;
+  /** The address is a /32 of the provider's network. */
+  readonly otherNetwork?: true;
   readonly container?: true;
   readonly servers?: (place: Place) => readonly Server[];
   /** Servers on other machines, which no event affects. */

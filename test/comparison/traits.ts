@@ -1,6 +1,7 @@
 /** The table of traits: ways in which real pairs differ. Pure. */
 import { dataPorts, type Family, other, ports } from "./layout.ts";
-import type { ClientGroup, Machine, Place, Server, Trait } from "./trait.ts";
+import { backServer, haproxy, serverAt, serverTraits } from "./server-traits.ts";
+import type { ClientGroup, Place, Trait } from "./trait.ts";
 
 function chain(table: string, hook: string, priority: number, rules: readonly string[], type = "filter"): string {
   return `table inet ${table} {\nchain ${type}_${hook} {\ntype ${type} hook ${hook} priority ${priority}\n${rules.join("\n")}\n}\n}\n`;
@@ -30,11 +31,6 @@ const published = ({ ip, address, family }: Place, to: string): string =>
     ],
     "nat",
   );
-
-function serverAt(place: Place, machine: Machine, address: string, name: string = machine): Server {
-  return { machine, port: ports.behind, command: place.server(name, address, ports.behind) };
-}
-export const backServer = (place: Place): Server => serverAt(place, "back", place.at("inner", "neighbour"));
 
 const tcpAndUdp = (name: string, more: Partial<ClientGroup>): ClientGroup[] =>
   (["tcp", "udp"] as const).map((kind) => ({ name: `${name} ${kind}`, kind, ...more }));
@@ -68,20 +64,41 @@ const table = {
     // A master that resumes runs no notify script, so the route would stay at the other host.
     excludes: ["pause-holder"],
     routed: true,
+    blocks: ({ file }) => `track_file drained {\nfile ${file("run/drained")}\nweight -20\ninit_file 0\n}`,
+    vrrp: () => "track_file {\ndrained\n}",
+    agent: ({ file }) => `mover: { drain: echo 1 >${file("run/drained")}, resume: echo 0 >${file("run/drained")} }`,
     boot: ({ address }) => `ip address add ${address} dev eth0 preferred_lft 0`,
     notify: ({ namespace, address, at, host }) =>
       `[ $3 != MASTER ] || ip -n ${namespace("router")} route replace ${address} via ${at("outer", host)}`,
+  },
+  // The gateway answers ARP only for senders of its own network, and the hosts' entries age within an event.
+  "other-network": {
+    group: "routes",
+    family: 4,
+    excludes: ["vmac"],
+    mayLetGo: true,
+    otherNetwork: true,
+    atRouter: ({ at }) => `ip address add ${at("provider", "router")}/24 dev eth0
+      sysctl -qw net.ipv4.conf.eth0.arp_ignore=2 net.ipv4.neigh.eth0.base_reachable_time_ms=1200000`,
+    boot: () => `ip route del default; cd /proc/sys/net/ipv4/neigh/eth0
+      echo 1000 >base_reachable_time_ms; echo 1 >delay_first_probe_time; echo 200 >retrans_time_ms`,
+    vrrp: ({ at, address }) => {
+      const gateway = at("provider", "router");
+      return `virtual_routes {\n${gateway}/32 dev eth0 scope link\n0.0.0.0/0 via ${gateway} dev eth0 src ${address}\n}`;
+    },
   },
   "rp-filter": { group: "reverse path", family: 4, boot: () => "sysctl -qw net.ipv4.conf.all.rp_filter=1" },
   "fib-filter": {
     group: "reverse path",
     mayLetGo: true,
+    mayRefuse: true,
     rules: () => chain("reverse", "prerouting", 10, ["meta l4proto icmpv6 accept", "fib saddr . iif oif missing drop"]),
   },
   "drop-invalid": { group: "firewall", rules: () => firewall },
   "deny-output": {
     group: "firewall",
     mayLetGo: true,
+    mayRefuse: true,
     rules: () =>
       firewall +
       chain("firewall", "output", 0, [
@@ -89,6 +106,17 @@ const table = {
         "oif lo accept",
         `tcp dport { 9, ${ports.redis}, ${ports.behind} } accept`,
       ]),
+  },
+  "logging-firewall": {
+    group: "firewall",
+    staggered: true,
+    rules: ({ ip, at, address, host }) =>
+      `table inet firewall {\ncounter logged {\n}\n}\n${chain("firewall", "input", 0, [
+        `${ip} saddr { ${at("outer", other(host))}, ${at("inner", other(host))} } ${ip} daddr ${address} meta l4proto tcp counter name logged`,
+        "meta l4proto { icmp, icmpv6 } ct state invalid counter name logged",
+      ])}${firewall}`,
+    logged: () => "nft reset counter inet firewall logged | grep -oP 'packets \\K\\d+'",
+    clients: () => [{ name: "hasty", kind: "new-hasty" }],
   },
   "unmasked-restore": { group: "marks", rules: () => chain("uplinks", "prerouting", -150, ["meta mark set ct mark"]) },
   // The rules of wg-quick for a default route. The route leads to the router instead of a tunnel.
@@ -159,29 +187,14 @@ const table = {
     ],
   },
   "transparent-proxy": {
-    group: "forwarding",
+    ...haproxy(
+      ({ family }) => `source ${family === 4 ? "0.0.0.0" : ":::0"} usesrc clientip`,
+      (place) =>
+        `${forwarding}\n${ipLines(place, "rule add fwmark 1 table 100", "route add local default dev lo table 100")}`,
+    ),
     mayLetGo: true,
     innerGateway: true,
-    boot: (place) => `${forwarding}
-${ipLines(place, "rule add fwmark 1 table 100", "route add local default dev lo table 100")}
-cat >${place.file("haproxy.cfg")} <<END
-global
-  maxconn 100
-  nbthread 1
-listen application
-  timeout connect 1s
-  timeout client 1h
-  timeout server 1h
-  bind :::${ports.proxy} v6only
-  bind 0.0.0.0:${ports.proxy}
-  source ${place.family === 4 ? "0.0.0.0" : ":::0"} usesrc clientip
-  server back ${place.at("inner", "neighbour")}:${ports.behind}
-END`,
     rules: () => chain("proxy", "prerouting", -149, ["meta l4proto tcp socket transparent 1 meta mark set 1"]),
-    servers: ({ host, file }) => [
-      { machine: host, port: ports.proxy, command: `haproxy -db -f ${file("haproxy.cfg")}` },
-    ],
-    otherServers: (place) => [backServer(place)],
     clients: () => [{ name: "proxied", kind: "tcp", port: ports.proxy }],
   },
   "redis-demoted": {
@@ -198,9 +211,14 @@ END`,
     notify: ({ file, server, host, address }) => `if [ $3 = MASTER ]; then
         setsid ${server(host, address, ports.masterOnly)} 9>&- & echo $! >${file("run/udp.pid")}
       elif [ -e ${file("run/udp.pid")} ]; then kill $(cat ${file("run/udp.pid")}); rm ${file("run/udp.pid")}; fi`,
+    drainOptions: () => `--ignore-ports ${ports.masterOnly}`,
     clients: () => [{ name: "vpn", kind: "udp", port: ports.masterOnly, mayLetGo: true }],
   },
-  "second-port": { group: "server", clients: () => [{ name: "sessions", kind: "session" }] },
+  "second-port": {
+    group: "server",
+    drainOptions: () => `--ignore-ports ${dataPorts.a}-${dataPorts.b + dataPorts.count}`,
+    clients: () => [{ name: "sessions", kind: "session" }],
+  },
   "check-searches-address": {
     group: "track script",
     check: ({ address }) => `if ip address | grep -qwF ${address}; then ask ${address}; fi`,
@@ -223,6 +241,17 @@ END`,
     excludes: ["address-on-both"],
     clients: () => tcpAndUdp("near", { from: "near" }),
   },
+  "weighted-check": { group: "election", script: () => "weight -50" },
+  "sync-group": {
+    group: "election",
+    excludes: ["preempt", "pause-holder", "address-on-both"],
+    noPreempt: true,
+    vrrp: () => "nopreempt",
+    blocks: ({ at, family, prefixLength }, priority) => `vrrp_sync_group both {\ngroup {\npair\nsecond\n}\n}
+      vrrp_instance second {\ninterface eth1\nvirtual_router_id 52\npriority ${priority}\nadvert_int 0.5\nnopreempt
+      virtual_ipaddress {\n${at("inner", 101)}/${prefixLength}${family === 6 ? " preferred_lft 0" : ""}\n}\n}`,
+  },
+  ...serverTraits,
 } satisfies Record<string, Trait>;
 
 export type TraitName = keyof typeof table;
@@ -230,8 +259,10 @@ export const traits: Readonly<Record<TraitName, Trait>> = table;
 
 /** What a pair must know of its scenario. */
 export interface PairPlan {
-  /** With `planned` no event is a drain, so the subject must fare like the control. */
+  /** With `planned` the subject must fare like the control until the first drain. */
   readonly keep?: "planned" | undefined;
+  /** `baton floating init` sets the pair up. `keep` must be `planned`. */
+  readonly init?: true | undefined;
   readonly family: Family;
   readonly traits: readonly TraitName[];
   /** Traits that are not in the table, so that no seed draws them. */

@@ -2,9 +2,10 @@
 import { events } from "../../comparison/events.ts";
 import { hosts, ports } from "../../comparison/layout.ts";
 import { type Pair, together } from "../../comparison/pair.ts";
+import { backServer } from "../../comparison/server-traits.ts";
 import { askOnce } from "../../comparison/sockets.ts";
 import type { Machine, Place, Trait } from "../../comparison/trait.ts";
-import { backServer, type PairPlan } from "../../comparison/traits.ts";
+import type { PairPlan } from "../../comparison/traits.ts";
 import { conntrackdFiles, conntrackdTexts } from "./conntrackd.ts";
 
 export interface SetUp {

@@ -9,6 +9,7 @@ export const programs: readonly string[] = [
   "services/tracker/hosted-main.ts",
   "src/coordinator/election/lease-worker.ts",
   "src/host/kernel/conntrack/listing-main.ts",
+  "test/comparison/server.script.ts",
   "test/system/gossip-member.ts",
   "test/system/secure/store.script.ts",
   "test/system/tracker.process.ts",

@@ -10,6 +10,14 @@ const cases = [
     name: "nor better off with --keep planned and no drain (Z11)",
     scenario: { family: 4, traits: [], events: ["move", "reboot-standby", "crash-holder"], keep: "planned" } as const,
   },
+  {
+    name: "in a drain and on the way back after baton floating init",
+    scenario: { family: 6, traits: ["logging-firewall", "streams", "broker"], events: ["drain", "resume"], keep: "planned", init: true } as const,
+  },
+  {
+    name: "with a queue, a logging firewall, and a gateway that answers only the floating address (Z16)",
+    scenario: { family: 4, traits: ["queue", "logging-firewall", "other-network"], events: ["move"] } as const,
+  },
   ...[1, 2, 3].map((seed) => ({ name: `with seed ${seed}`, scenario: draw(seed) })),
   ...Object.entries(kinds)
     .flatMap(([kind, rest]) =>

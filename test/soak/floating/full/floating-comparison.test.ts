@@ -13,20 +13,72 @@ beforeAll(async () => {
 });
 afterAll(() => released?.[Symbol.dispose]());
 
-/** The seed, the fault, and the finding that shows it: event, clients and rule. */
+/** The fault, a scenario that a seed has drawn, and the finding that shows it: event, clients and rule. */
 const faults = [
-  [17, "new flows that wait for a dead peer", "reboot-standby new-udp new-flows"],
-  [1, "a UDP flow that outlives its socket", "move vpn waited"],
-  [3, "an old holder without a route", "move tcp waited"],
-  [7, "writes that an old primary confirms", "move writers waited"],
-  [14, "sessions that miss their second port", "move sessions waited"],
-  [18, "connections that hang at a NAT router", "move inward tcp waited"],
-  [21, "a client that is lost for its time to live", "preempt distant not-kept"],
-  [29, "a saved ruleset that does not load", "reload-saved pair event-failed"],
+  [
+    "new flows that wait for a dead peer",
+    { family: 4, traits: [], events: ["move", "server-hangs", "reboot-standby"] },
+    "reboot-standby new-udp new-flows",
+  ],
+  [
+    "a UDP flow that outlives its socket",
+    {
+      family: 6,
+      traits: ["address-on-both", "udp-at-master", "unmasked-restore", "ttl-255", "drop-invalid"],
+      events: ["move", "reload-saved", "server-stops"],
+    },
+    "move vpn waited",
+  ],
+  [
+    "an old holder without a route",
+    {
+      family: 4,
+      traits: ["udp-at-master", "ttl-255", "check-searches-address", "route-leaves", "container"],
+      events: ["move", "crash-holder", "reboot-standby"],
+    },
+    "move tcp waited",
+  ],
+  [
+    "writes that an old primary confirms",
+    { family: 6, traits: ["redis-not-demoted"], events: ["move", "reload-saved", "reload-saved"] },
+    "move writers waited",
+  ],
+  [
+    "sessions that miss their second port",
+    {
+      family: 4,
+      traits: ["drop-invalid", "peer-on-other-device", "near-clients", "second-port"],
+      events: ["move", "move", "crash-holder"],
+    },
+    "move sessions waited",
+  ],
+  [
+    "connections that hang at a NAT router",
+    { family: 4, traits: ["near-clients", "redis-demoted", "nat-router"], events: ["move", "move", "server-stops"] },
+    "move inward tcp waited",
+  ],
+  [
+    "a client that is lost for its time to live",
+    {
+      family: 6,
+      traits: ["peer-on-other-device", "drop-invalid", "ttl-255"],
+      events: ["preempt", "preempt", "server-stops"],
+    },
+    "preempt distant not-kept",
+  ],
+  [
+    "a saved ruleset that does not load",
+    {
+      family: 6,
+      traits: ["udp-at-master", "tailscale", "address-on-both"],
+      events: ["reload-saved", "pause-standby", "move"],
+    },
+    "reload-saved pair event-failed",
+  ],
 ] as const;
 
-test.concurrent.for(faults)("seed %i finds %s in 0.3.0", async ([seed, , expected], { expect, signal }) => {
-  const outcome = await compare(draw(seed), join(released.root, "bin/baton"), signal);
+test.concurrent.for(faults)("finds %s in 0.3.0", async ([, scenario, expected], { expect, signal }) => {
+  const outcome = await compare(scenario, join(released.root, "bin/baton"), signal);
   const found = outcome.steps.flatMap(({ name, findings }) =>
     findings.map(({ about, rule }) => `${name} ${about} ${rule}`),
   );
