@@ -15,7 +15,7 @@ const cases = [
     scenario: { family: 6, traits: ["logging-firewall", "streams", "broker"], events: ["drain", "resume"], keep: "planned", init: true } as const,
   },
   {
-    name: "with a queue, a logging firewall, and a gateway that answers only the floating address (Z16)",
+    name: "with a queue, a logging firewall, and a gateway that answers only the floating address (Z18)",
     scenario: { family: 4, traits: ["queue", "logging-firewall", "other-network"], events: ["move"] } as const,
   },
   ...[1, 2, 3].map((seed) => ({ name: `with seed ${seed}`, scenario: draw(seed) })),
