@@ -34,7 +34,8 @@ export class ArpSenders {
   /** Undefined without the table. */
   #countStale(): number | undefined {
     try {
-      return [...streamSetElements(this.#netfilter, arpTable, announcedSet)].filter(({ ageMs }) => ageMs > overlapMs).length;
+      return [...streamSetElements(this.#netfilter, arpTable, announcedSet)].filter(({ ageMs }) => ageMs > overlapMs)
+        .length;
     } catch (error) {
       if (error instanceof KernelError) return undefined;
       throw error;

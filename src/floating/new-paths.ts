@@ -1,4 +1,5 @@
 /** The floating addresses whose connections at this host now pass a peer. */
+import { unreadDataOf } from "../core/flow/signs.ts";
 import type { NewPath } from "../host/connections/introductions.ts";
 import type { FloatingAddress } from "../host/dataplane/floating/layout.ts";
 import { followedPorts } from "../host/dataplane/floating/ports.ts";
@@ -23,7 +24,9 @@ export function newPaths({ addresses, roles, census }: Host): NewPath[] {
     );
     if (holders.length === 0 || !handOn) return [];
     const isFollowed = followedPorts(entry, "tcp");
-    const sockets: NewPath["sockets"] = () => Promise.resolve(({ localPort }) => isFollowed(localPort));
+    // The judge of hung servers would take a keep-alive packet for one that the waiting client has sent.
+    const sockets: NewPath["sockets"] = () =>
+      Promise.resolve((row) => isFollowed(row.localPort) && unreadDataOf(row) === 0);
     return [
       {
         own: address,

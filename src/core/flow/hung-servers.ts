@@ -16,20 +16,15 @@ export const remapLimits: HungLimits = { hungMs: 2_500, scope: "connection" };
 const backlogBytes = 32_768;
 /** A server that was seen to read such a stream slowly may pause for this long. */
 const throttledMs = 30_000;
-/** One of baton's keep-alive packets looks like a client's probe until the client has answered it. */
-const answerMs = 800;
 
-type Reading = Pick<Signs, "id" | "port" | "unreadBytes" | "unsentBytes" | "isServed" | "sentAgoMs" | "probes">;
+type Reading = Pick<Signs, "id" | "port" | "unreadBytes" | "unsentBytes" | "isServed" | "sentAgoMs">;
 
 interface Wait {
   readonly sinceMs: number;
   readonly hasBacklog: boolean;
   readonly isThrottled: boolean;
-  /** When the client last sent data, and its other packets during this wait. */
+  /** When the client last sent a packet. */
   readonly sentMs: number;
-  readonly probes: number;
-  /** When the first of those arrived. */
-  readonly probedMs: number;
 }
 
 interface Moment {
@@ -70,7 +65,7 @@ export class HungServers {
       for (const each of all.filter(({ unreadBytes }) => unreadBytes > 0)) {
         const wait = extend(this.#waits.get(each.id), each, moment);
         waits.set(each.id, wait);
-        if (wait.sentMs < movedMs && nowMs - wait.probedMs < answerMs) continue;
+        if (wait.sentMs < movedMs) continue;
         const isOverdue = nowMs - wait.sinceMs >= Math.max(hungMs, wait.isThrottled ? throttledMs : 0);
         isAnyOverdue ||= isOverdue;
         if (isOverdue || scope === "port") blamed.push(each);
@@ -87,10 +82,8 @@ function extend(wait: Wait | undefined, now: Reading, { nowMs, hasSlowReader }: 
   const hasBacklog = now.unreadBytes >= backlogBytes;
   const { sentAgoMs = Number.POSITIVE_INFINITY } = now;
   const sentMs = Math.max(wait?.sentMs ?? Number.NEGATIVE_INFINITY, nowMs - sentAgoMs);
-  const probes = Math.max(0, (wait?.probes ?? 0) + (now.probes ?? 0));
-  const probedMs = wait !== undefined && wait.probes > 0 && probes > 0 ? wait.probedMs : nowMs;
   const isExcused = now.isServed || now.unsentBytes > 0 || (hasBacklog && hasSlowReader);
   const sinceMs = wait !== undefined && !isExcused ? wait.sinceMs : nowMs;
   const isThrottled = hasBacklog && wait !== undefined && (wait.isThrottled || (wait.hasBacklog && now.isServed));
-  return { sinceMs, hasBacklog, isThrottled, sentMs, probes, probedMs };
+  return { sinceMs, hasBacklog, isThrottled, sentMs };
 }

@@ -14,10 +14,9 @@ export interface SocketProgress {
   /** Written by the server, and not acknowledged yet. */
   readonly unsentBytes?: number;
   readonly localPort?: number;
-  readonly state?: string;
-  /** Since the last segment with new data, and since the last one with a valid acknowledgement. */
+  readonly state?: string | undefined;
+  /** Since the last segment with new data. */
   readonly dataAgoMs?: number;
-  readonly acknowledgedAgoMs?: number;
 }
 
 export interface Queues {
@@ -38,10 +37,8 @@ export interface Changes {
   readonly repeats: boolean;
   /** `repeats` comes from the counters of a whole container, so another client may have caused it. */
   readonly isGuess?: boolean;
-  /** Since the client last sent data or its FIN, if this sample shows that. */
+  /** Since the client last sent a packet, if this sample shows that. */
   readonly sentAgoMs?: number | undefined;
-  /** Its other packets, such as probes of a closed window. A negative number corrects the last sample. */
-  readonly probes?: number | undefined;
 }
 
 export interface Signs extends Queues, Changes {
@@ -55,12 +52,13 @@ export const noChanges: Changes = { isServed: false, advances: false, repeats: f
 
 /** In these states the client has not sent its FIN, which counts as an unread byte. */
 const receivingStates = ["ESTABLISHED", "FIN_WAIT1", "FIN_WAIT2"];
-/** The kernel counts a socket's times in ticks of at most this length. */
-const kernelTickMs = 10;
 /** With less unread data, a socket's window is still open. */
 const closedWindowBytes = 60_000;
 
-export function unreadDataOf({ state = "ESTABLISHED", unreadBytes }: SocketProgress): number {
+export function unreadDataOf({
+  state = "ESTABLISHED",
+  unreadBytes,
+}: Pick<SocketProgress, "state" | "unreadBytes">): number {
   return receivingStates.includes(state) ? unreadBytes : Math.max(0, unreadBytes - 1);
 }
 
@@ -73,19 +71,8 @@ export function changesOfSocket(before: SocketProgress | undefined, now: SocketP
     advances: movedBytes > 0,
     // A client also repeats a byte while this end's window is closed.
     repeats: movedBytes === 0 && now.dataSegments !== before.dataSegments && now.unreadBytes === 0,
-    sentAgoMs: now.unreadBytes > before.unreadBytes ? 0 : now.dataAgoMs,
-    probes: now.unreadBytes > 0 && movedBytes === 0 ? probesBetween(before, now) : undefined,
+    sentAgoMs: now.segments !== before.segments ? 0 : now.dataAgoMs,
   };
-}
-
-/**
- * Each of baton's keep-alive packets brings the socket two segments: baton's own, and the client's acknowledgement. A client's
- * probe has an old sequence number, so the kernel does not count it as an acknowledgement.
- */
-function probesBetween(before: SocketProgress, now: SocketProgress): number {
-  const lagMs = ({ dataAgoMs = 0, acknowledgedAgoMs = 0 }: SocketProgress): number => dataAgoMs - acknowledgedAgoMs;
-  const isAcknowledged = lagMs(now) - lagMs(before) > kernelTickMs;
-  return now.segments - before.segments - (isAcknowledged ? 2 : 0);
 }
 
 /** /proc has no counters for a container's socket, so those of the whole container and the tracking entry stand in. */

@@ -63,7 +63,7 @@ export class TcpSamples {
       const { cookie, localPort, unsentBytes = 0, unanswered } = socket;
       if (!followed.has(localPort)) return;
       sockets.set(cookie, socket);
-      const { isServed, advances, repeats, sentAgoMs, probes } = changesOfSocket(this.#sockets.get(cookie), socket);
+      const { isServed, advances, repeats, sentAgoMs } = changesOfSocket(this.#sockets.get(cookie), socket);
       signs.push({
         socket,
         id: cookie,
@@ -76,7 +76,6 @@ export class TcpSamples {
         advances,
         repeats,
         sentAgoMs,
-        probes,
       });
     };
     await eachInSlices(streamTcpProgress(diag, this.#address), take, this.#slices);

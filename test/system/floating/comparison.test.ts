@@ -12,7 +12,13 @@ const cases = [
   },
   {
     name: "in a drain and on the way back after baton floating init",
-    scenario: { family: 6, traits: ["logging-firewall", "streams", "broker"], events: ["drain", "resume"], keep: "planned", init: true } as const,
+    scenario: {
+      family: 6,
+      traits: ["logging-firewall", "streams", "broker"],
+      events: ["drain", "resume"],
+      keep: "planned",
+      init: true,
+    } as const,
   },
   {
     name: "with a queue, a logging firewall, and a gateway that answers only the floating address (Z18)",

@@ -151,7 +151,9 @@ describe.each([4, 6] as const)("a pair with a floating IPv%i address", { timeout
   });
 });
 
-it("a move passes a firewall before routing, and an old holder without its agent asks neighbours in its own name (Z5, Z18)", { timeout: 180_000 }, async () => {
+it("a move passes a firewall before routing, and an old holder without its agent asks neighbours in its own name (Z5, Z18)", {
+  timeout: 180_000,
+}, async () => {
   await using lan = new Lan(4);
   const unknown = "ct state invalid drop; ct state new tcp flags & (syn | ack) != syn drop";
   for (const host of lan.hosts) addChain(lan, host, `type filter hook prerouting priority mangle; ${unknown}`);
@@ -164,6 +166,8 @@ it("a move passes a firewall before routing, and an old holder without its agent
   const rules = [lan.address, lan.own("lb1")].map((sender) => `arp operation request arp saddr ip ${sender} counter`);
   lan.sh("lb1", `nft 'table arp seen { chain c { type filter hook output priority 9; ${rules.join("; ")}; }; }'`);
   lan.sh("lb1", `ip neighbour flush to ${lan.own("router")}`);
-  await expect.poll(() => lan.sh("lb1", "nft list table arp seen"), { timeout: withinMs }).toMatch(/packets 0 .*packets [1-9]/s);
+  await expect
+    .poll(() => lan.sh("lb1", "nft list table arp seen"), { timeout: withinMs })
+    .toMatch(/packets 0 .*packets [1-9]/s);
   await traffic.close("old");
 });

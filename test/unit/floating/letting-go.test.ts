@@ -84,7 +84,7 @@ describe("the judges of a drain", () => {
 });
 
 it.each([
-  ["a request arrives", { bytes: 15n, unreadBytes: 5, dataSegments: 2 }, { advances: true, sentAgoMs: 0 }],
+  ["a request arrives", { bytes: 15n, unreadBytes: 5, dataSegments: 2 }, { advances: true }],
   ["the client acknowledges", { bytes: 14n, unsentBytes: 0 }, { advances: true }],
   ["the server reads a request", { bytes: 15n, dataSegments: 2 }, { advances: true, isServed: true }],
   ["the server writes", { unsentBytes: 8 }, { isServed: true }],

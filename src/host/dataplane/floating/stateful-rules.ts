@@ -3,9 +3,9 @@
  * unknown, and might ban their senders.
  */
 import { isTooBig, quotesProtocol } from "../nft/icmp-errors.ts";
+import { when, withinConnection } from "../nft/matches.ts";
 import { isSilent } from "./liveness-rules.ts";
 import { carries, type FeatureRules, type Scope } from "./scope.ts";
-import { when, withinConnection } from "../nft/matches.ts";
 
 /** For an ICMP error that has also reached a peer. */
 export const dropForeignError = "ct state invalid jump foreign_error";
@@ -17,12 +17,15 @@ export function statefulRules(scope: Scope): FeatureRules {
   // Tracking also knows no connection that the host exempts from it, or that IPVS serves. These must learn of a smaller MTU.
   const foreignError = [
     `${quotesProtocol(family, "tcp")} ${isTooBig(family)} socket wildcard 0 return`,
-    `${layout.ipvs === undefined ? `${quotesProtocol(family, "udp")} ` : ""}${isTooBig(family)} return`,
+    `${quotesProtocol(family, "udp")} ${isTooBig(family)} return`,
+    ...when(layout.ipvs !== undefined, `${isTooBig(family)} return`),
     "drop",
   ];
   // A firewall may drop unknown segments before routing, so a holder asks first. A segment that comes back then meets that
   // firewall on the same device (SPEC Z14).
   const searchEarly = [
+    // Tracking may not know the connections of IPVS.
+    ...when(layout.ipvs !== undefined, `${carries(words, "tcp")} return`),
     `${sets.away.has} return`,
     ...peers.map(({ device }) => `iifname != "${device}" return`),
     "fib saddr . iif oif missing return",
@@ -30,8 +33,7 @@ export function statefulRules(scope: Scope): FeatureRules {
     ...peers.map((peer) => `${isSilent(peer)} return`),
     ...peers.map((peer) => `${peer.sets.idle.lacks} goto search`),
   ];
-  const asksEarly =
-    layout.isFollowing && layout.ipvs === undefined && peers.every(({ tunnel }) => tunnel === undefined);
+  const asksEarly = layout.isFollowing && peers.every(({ tunnel }) => tunnel === undefined);
   return {
     arriving: when(asksEarly, `ct state invalid,new ${carries(words, "tcp")} ${withinConnection} jump search_early`),
     chains: [

@@ -249,7 +249,6 @@ export function decodeProgress(payload: Uint8Array): (TcpSocket & SocketProgress
     unreadBytes: viewOf(payload).getUint32(answerField.unread, true),
     unsentBytes: viewOf(payload).getUint32(answerField.unsent, true),
     dataAgoMs: view.getUint32(tcpInfoField.lastDataReceived, true),
-    acknowledgedAgoMs: view.getUint32(tcpInfoField.lastAckReceived, true),
   });
 }
 

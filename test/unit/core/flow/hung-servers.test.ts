@@ -39,22 +39,19 @@ it("a higher limit outlasts a pause", () => {
   expect(cutMs(pausing, undefined, new HungServers({ ...floatingLimits, hungMs: 5_000 }))).toBeUndefined();
 });
 
-/** An upload waits. Each list has the times of packets without data. */
+/** An upload waits. Probes are packets without data. */
 const queued =
-  (sentMs: number, probesMs: readonly number[] = [], acknowledgementsMs: readonly number[] = []): Behaviour =>
+  (sentMs: number, probesMs: readonly number[] = []): Behaviour =>
   (nowMs) => ({
     unreadBytes: 50_000,
-    segments: [...probesMs, ...acknowledgementsMs].filter((ms) => ms <= nowMs).length,
+    segments: probesMs.filter((ms) => ms <= nowMs).length,
     dataAgoMs: nowMs - sentMs,
-    acknowledgedAgoMs: nowMs - (acknowledgementsMs.findLast((ms) => ms <= nowMs) ?? sentMs),
   });
 
 it.each<[string, Behaviour, number | undefined]>([
   ["has sent before the move", queued(-900), undefined],
-  ["only answers baton's keep-alive packet", queued(-900, [500], [500]), undefined],
-  ["answers it late", queued(-900, [2_500], [2_900]), undefined],
   ["has sent between the move and the first sample", queued(-100), 1_900],
-  ["probes a closed window", queued(-900, [3_000, 3_200], [3_200]), 3_800],
+  ["probes a closed window", queued(-900, [3_000]), 3_000],
 ])("a waiting client is cut only if it would get a reset without baton (Z10): one that %s", (_, client, expected) => {
   expect(cutMs(client, -300)).toBe(expected);
 });
