@@ -1,8 +1,7 @@
 /** The troubles that coordinators and trackers report about their own hosts. Pure. */
-import type { Finding } from "./findings.ts";
 import { isRunning, type Layout } from "./layout.ts";
 
-export function serviceTroubles({ coordinators, trackers }: Layout): Pick<Finding, "text" | "next"> | undefined {
+export function serviceTroubles({ coordinators, trackers }: Layout): { text: string; next: string } | undefined {
   const troubled = [...coordinators, ...trackers].filter((one) => isRunning(one) && one.trouble !== undefined);
   if (troubled.length === 0) return undefined;
   // The services of a host mostly share one disk.
