@@ -5,10 +5,13 @@ import { RoutingEvents } from "../host/kernel/routing/routing-events.ts";
 import type { SavedSysctls } from "../host/kernel/sysctl.ts";
 import type { Clock } from "../runtime/clock.ts";
 import type { Logger } from "../runtime/log.ts";
+import { ProcessorBudget } from "../runtime/processor-budget.ts";
 import { AddressList } from "./address-list.ts";
 import { AddressStateFiles } from "./address-state.ts";
 import { Census } from "./census.ts";
 import type { FloatingConfig } from "./config.ts";
+import { CountPace } from "./counting/count-pace.ts";
+import { CountsFile } from "./counting/counts-file.ts";
 import { DatabaseWarnings } from "./databases.ts";
 import { FloatingKernel, type KernelSettings } from "./floating-kernel.ts";
 import { HistoryFile } from "./history/history-file.ts";
@@ -21,6 +24,7 @@ import { Pace } from "./pace.ts";
 import { Plans } from "./planned/plans.ts";
 import { Reporter } from "./reporter.ts";
 import { Roles } from "./roles.ts";
+import { drainBudget } from "./schedule.ts";
 
 export interface FloatingSettings extends KernelSettings, Pick<FloatingConfig, "floating" | "hungMs"> {
   /** The caller fills each peer's set of owned flows. */
@@ -40,6 +44,8 @@ export interface AgentParts extends Disposable {
   readonly census: Census;
   readonly events: RoutingEvents;
   readonly pace: Pace;
+  readonly countPace: CountPace;
+  readonly counts: CountsFile;
   readonly list: AddressList;
   readonly plans: Plans;
   readonly roles: Roles;
@@ -68,6 +74,8 @@ export function openAgentParts(config: FloatingSettings, { sysctls, log, clock }
   const moves = new MoveRecorder(new HistoryFile(config, (message) => log.warn(message)), census, roles, clock);
   const ledger = new Ledger(config, log, { onLosses: (losses) => moves.noteLosses(losses) });
   const doubts = new Ledger(config, log, { kind: "doubts" });
+  const budget = new ProcessorBudget(clock);
+  resources.defer(() => roles.stopCounting());
   return {
     config,
     log,
@@ -82,14 +90,27 @@ export function openAgentParts(config: FloatingSettings, { sysctls, log, clock }
     doubts,
     pace: resources.use(new Pace(events, clock)),
     kernel: resources.use(new FloatingKernel(config, { census, roles, sysctls, log, clock })),
-    introductions: resources.use(new Introductions({ clock, log })),
+    introductions: resources.use(new Introductions({ clock, log, account: budget.open(drainBudget.keepAlives) })),
     reporter: resources.use(new Reporter(census, roles, plans, clock)),
+    countPace: new CountPace(budget),
+    counts: resources.use(new CountsFile(config)),
     lostFlows: new LostFlows(census),
     takeover: new IpvsTakeover(census, roles, clock),
     databases: new DatabaseWarnings(census, log, clock),
     watchStalls: (listener) =>
       resources.use(
-        new StallWatch({ census, roles, ledger, doubts, isPlanned, log, clock, hungMs: config.hungMs, ...listener }),
+        new StallWatch({
+          budget,
+          census,
+          roles,
+          ledger,
+          doubts,
+          isPlanned,
+          log,
+          clock,
+          hungMs: config.hungMs,
+          ...listener,
+        }),
       ),
     [Symbol.dispose]: () => resources.dispose(),
   };

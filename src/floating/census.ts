@@ -53,8 +53,16 @@ export class Census implements Disposable {
     addresses: readonly FloatingAddress[],
     isWanted: FlowTest = () => true,
   ): ReadonlyMap<IpAddress, Connections> {
+    return atOnce(this.selecting(addresses, isWanted));
+  }
+
+  /** {@link connections} in steps. */
+  *selecting(
+    addresses: readonly FloatingAddress[],
+    isWanted: FlowTest,
+  ): Generator<void, ReadonlyMap<IpAddress, Connections>> {
     const selections = addresses.map((entry) => new Selection(entry, isWanted));
-    atOnce(walkConnections(this, selections));
+    yield* walkConnections(this, selections);
     return new Map(selections.map((selection) => [selection.entry.address, selection]));
   }
 

@@ -5,7 +5,6 @@
 
 import type { IpAddress } from "../core/flow/address.ts";
 import type { FloatingAddress } from "../host/dataplane/floating/layout.ts";
-import { WorkCost } from "../runtime/work-cost.ts";
 import type { AgentParts } from "./agent-parts.ts";
 import type { Census } from "./census.ts";
 import type { DatabaseWarnings } from "./databases.ts";
@@ -19,9 +18,6 @@ import { type Due, type KernelQuestions, mustReconcile, mustRestoreRules, mustUp
 import type { AddressSource } from "./sources/source.ts";
 import { surveyPeers, troublesOf } from "./survey.ts";
 
-/** The largest share of the time that counting may take. */
-const countShare = 0.1;
-
 export class FloatingAgent implements Disposable {
   readonly census: Census;
   readonly roles: Roles;
@@ -29,9 +25,7 @@ export class FloatingAgent implements Disposable {
   readonly ledger: Ledger;
   readonly #parts: AgentParts;
   readonly #stalls: StallWatch;
-  readonly #countCost = new WorkCost();
   #hasCut = false;
-  #nextCountMs = 0;
   #writes = 0;
   /** Why the last tick has failed. */
   #fault: string | undefined;
@@ -110,8 +104,9 @@ export class FloatingAgent implements Disposable {
     else this.#parts.events.take();
     if (this.#isBusy) this.#parts.pace.stir();
     if (due.report) this.#changeList(() => this.#parts.list.checkDrains(this.roles));
+    if (due.count) this.#parts.counts.publish(this.addresses, this.roles);
     this.#stalls.tick(this.addresses);
-    if (due.report) this.#attempt(() => this.#parts.introductions.set(newPaths(this)));
+    if (due.report) this.#attempt(() => this.#parts.introductions.set(newPaths(this, this.#parts.clock)));
     for (const ledger of [this.ledger, this.#parts.doubts])
       ledger.flush(this.addresses, this.#parts.clock.monotonicMs());
     if (isCheck) this.databases.update(this.addresses);
@@ -124,7 +119,13 @@ export class FloatingAgent implements Disposable {
 
   get #isBusy(): boolean {
     const drains = this.addresses.some(({ address }) => this.roles.isDraining(address));
-    return drains || this.#parts.kernel.busy.length > 0 || this.#parts.plans.isActive || this.#fault !== undefined;
+    return (
+      drains ||
+      this.roles.isCounting ||
+      this.#parts.kernel.busy.length > 0 ||
+      this.#parts.plans.isActive ||
+      this.#fault !== undefined
+    );
   }
 
   #changeList(change: () => void): void {
@@ -150,7 +151,7 @@ export class FloatingAgent implements Disposable {
   }
 
   #keepKernel(due: Due): void {
-    const { kernel, events, pace, plans, list, reporter, takeover, clock } = this.#parts;
+    const { kernel, events, pace, plans, list, reporter, takeover, countPace } = this.#parts;
     const tick = { due, tables: kernel.tables.check(), isRerouted: events.take(), hasFault: this.#fault !== undefined };
     const questions: KernelQuestions = {
       hasNewBypass: () => kernel.busy.length > 0 && this.roles.hasNewBypass(),
@@ -160,8 +161,8 @@ export class FloatingAgent implements Disposable {
     };
     if (tick.tables !== "quiet" || tick.isRerouted) pace.stir();
     if (mustRestoreRules(tick)) this.#reconcile(true);
-    const count = { hasCut: this.#hasCut, isAffordable: clock.monotonicMs() >= this.#nextCountMs };
-    if (mustUpdateRoles(tick, count, questions)) this.#updateRoles(tick.isRerouted);
+    const count = { hasCut: this.#hasCut, isUnderWay: this.roles.isCounting, isAffordable: countPace.isAffordable() };
+    if (mustUpdateRoles(tick, count, questions)) this.#updateRoles(tick.isRerouted, count.isAffordable);
     if (mustReconcile(tick, questions)) this.#reconcile(false);
     if (due.report && kernel.layout?.isFollowing) this.#tellLosses();
     if (plans.isActive && kernel.layout !== undefined) reporter.sendLetters(kernel.layout, due.report);
@@ -189,19 +190,23 @@ export class FloatingAgent implements Disposable {
     this.#fault = undefined;
   }
 
-  #updateRoles(mayHaveHeld: boolean): void {
-    const { roles, clock } = this.#parts;
+  #updateRoles(mayHaveHeld: boolean, mayRecount = true): void {
+    const { roles, countPace, moves, log } = this.#parts;
     const { layout, tables } = this.#parts.kernel;
-    const beganMs = clock.monotonicMs();
-    this.#hasCut = false;
-    const changed = roles.update(mayHaveHeld);
-    this.#nextCountMs = beganMs + this.#countCost.periodMs(clock.monotonicMs() - beganMs, countShare);
+    if (mayRecount && !roles.isCounting) this.#hasCut = false;
+    const changed = countPace.measure(() => roles.update(mayHaveHeld, mayRecount));
     this.#report(changed);
-    for (const address of changed)
-      this.#parts.log.info({ address, role: roles.of(address), left: roles.left(address) }, "the role has changed");
-    if (layout !== undefined) tables.setClients(layout, (address) => roles.connections(address));
+    for (const address of changed) {
+      const left = roles.isUncounted(address) ? undefined : roles.left(address);
+      log.info({ address, role: roles.of(address), left }, "the role has changed");
+    }
+    if (layout !== undefined)
+      countPace.measure(() => tables.setClients(layout, (address) => roles.tally(address)?.clients));
     if (changed.length > 0) this.#reconcile(false);
-    this.#parts.moves.noteRoles(this.addresses, beganMs);
+    moves.noteRoles(
+      this.addresses.filter(({ address }) => !roles.isUncounted(address)),
+      roles.countedMs,
+    );
   }
 
   #tellLosses(): void {

@@ -3,21 +3,23 @@ import { unreadDataOf } from "../core/flow/signs.ts";
 import type { NewPath } from "../host/connections/introductions.ts";
 import type { FloatingAddress } from "../host/dataplane/floating/layout.ts";
 import { followedPorts } from "../host/dataplane/floating/ports.ts";
+import type { Clock } from "../runtime/clock.ts";
+import { inSlices } from "../runtime/slices.ts";
 import type { Census } from "./census.ts";
 import type { Roles } from "./roles.ts";
 
 interface Host {
   readonly addresses: readonly FloatingAddress[];
-  readonly roles: Pick<Roles, "connections" | "left">;
-  readonly census: Pick<Census, "ofPeer" | "passesAnyPort">;
+  readonly roles: Pick<Roles, "tally">;
+  readonly census: Pick<Census, "ofPeer" | "passesAnyPort" | "selecting">;
 }
 
 /** Leaves out a holder that may not hand packets on. It would reset an idle connection that survives if the address returns. */
-export function newPaths({ addresses, roles, census }: Host): NewPath[] {
+export function newPaths({ addresses, roles, census }: Host, clock: Clock): NewPath[] {
   return addresses.flatMap((entry): NewPath[] => {
     const { address, peers } = entry;
-    const left = roles.connections(address);
-    if (left === undefined || roles.left(address) === 0) return [];
+    const left = roles.tally(address);
+    if (left === undefined || left.total === 0) return [];
     const holders = peers.filter((peer) => census.ofPeer("holding", peer)?.has(address));
     const handOn = holders.every(
       (peer) => census.ofPeer("answering", peer)?.has(address) && census.passesAnyPort(peer),
@@ -27,13 +29,22 @@ export function newPaths({ addresses, roles, census }: Host): NewPath[] {
     // The judge of hung servers would take a keep-alive packet for one that the waiting client has sent.
     const sockets: NewPath["sockets"] = () =>
       Promise.resolve((row) => isFollowed(row.localPort) && unreadDataOf(row) === 0);
+    const translated: NewPath["translated"] = async (signal) => {
+      if (left.entryIds.length === left.ipvs.length) return [];
+      const found = await inSlices(
+        census.selecting([entry], (_, kind) => kind === "translated"),
+        clock,
+        signal,
+      );
+      return found.get(address)?.translated ?? [];
+    };
     return [
       {
         own: address,
         key: holders.join(),
         isOneWay: true,
         sockets,
-        translated: () => Promise.resolve(left.translated),
+        translated,
       },
     ];
   });

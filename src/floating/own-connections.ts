@@ -22,10 +22,11 @@ const clusterPorts: readonly number[] = [
 export function findOwnConnections(addresses: readonly FloatingAddress[]): Trouble[] {
   using census = new Census();
   const ipv6 = addresses.filter(({ address }) => familyOf(address) === 6);
-  return [...census.connections(ipv6)].flatMap(([address, { sockets }]) => {
-    const own = sockets.filter(
-      ({ localPort, remotePort }) => localPort >= clientPortMin && clusterPorts.includes(remotePort),
-    );
+  const toCluster = census.connections(
+    ipv6,
+    ({ port, peerPort }) => port >= clientPortMin && clusterPorts.includes(peerPort),
+  );
+  return [...toCluster].flatMap(([address, { sockets: own }]) => {
     if (own.length === 0) return [];
     return {
       found: `this host has opened ${counted(own.length, "connection")} to baton's cluster from ${address}, so a drain does not end`,

@@ -15,6 +15,7 @@ import { openRouteSocket } from "../host/kernel/routing/rtnetlink.ts";
 import { SavedSysctls } from "../host/kernel/sysctl.ts";
 import { removeBootFile } from "../runtime/boot-file.ts";
 import type { FloatingConfig } from "./config.ts";
+import { countsPath } from "./counting/counts-file.ts";
 import { HandoverFile } from "./handover/record.ts";
 import { historyPath } from "./history/history-file.ts";
 import { ledgerFile } from "./letting-go/ledger.ts";
@@ -51,6 +52,7 @@ export function removeFloating(
   new SavedSysctls(sysctlFile(config), onSysctlsLost).restore();
   for (const file of [
     historyPath(config),
+    countsPath(config),
     ledgerFile(config),
     ledgerFile(config, "doubts"),
     plansFile(config),

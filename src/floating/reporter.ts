@@ -89,7 +89,7 @@ export class Reporter implements Disposable {
     const flags = {
       extended: !rests,
       confirms: layout.isFollowing && !rests,
-      no_udp: role !== "idle" && roles.connections(address)?.udp.length === 0,
+      no_udp: role !== "idle" && roles.tally(address)?.udp === 0,
       // Also for an idle address, because the servers reply through another address than the one that clients use.
       proxies: layout.isTransparent && layout.served.length > 0 && !rests,
       drains: role === "holder" && roles.isDraining(address),

@@ -4,13 +4,22 @@ import type { IpAddress } from "../core/flow/address.ts";
 import { type FloatingAddress, familiesOf } from "../host/dataplane/floating/layout.ts";
 import type { Role } from "../host/dataplane/floating/reports.ts";
 import type { Clock } from "../runtime/clock.ts";
-import { type Census, type Connections, countOf, type UdpFlow } from "./census.ts";
+import type { Census, UdpFlow } from "./census.ts";
+import type { Tally } from "./counting/tally.ts";
 import { entryOf } from "./draining.ts";
 
-type Kernel = Pick<Census, "holds" | "bypassed" | "connections" | "addressesIn">;
+type Kernel = Pick<Census, "holds" | "bypassed" | "counting" | "addressesIn">;
 
 /** Time for the peers' reports after this host has taken an address. */
 const settlingMs = 2_000;
+
+/** About 30,000 sockets, or 30 ms. The agent sends its reports between two updates. */
+const stepsPerUpdate = 128;
+
+interface Count {
+  readonly entries: readonly FloatingAddress[];
+  readonly steps: Iterator<void, ReadonlyMap<IpAddress, Tally>>;
+}
 
 export class Roles {
   readonly #census: Kernel;
@@ -20,7 +29,12 @@ export class Roles {
   /** Until the first count, the host may have connections of every address. */
   readonly #roles = new Map<IpAddress, Role>();
   readonly #changedMs = new Map<IpAddress, number>();
-  #left: ReadonlyMap<IpAddress, Connections> = new Map();
+  #left: ReadonlyMap<IpAddress, Tally> = new Map();
+  /** The host may have held these addresses since their last count began. */
+  readonly #unsure = new Set<IpAddress>();
+  #count: Count | undefined;
+  /** The monotonic time at which the last count began. */
+  countedMs = 0;
 
   /** @param isResting such an address never drains */
   constructor(
@@ -65,50 +79,102 @@ export class Roles {
   }
 
   /** As of the last count. Undefined if they were not counted, as at the host to which clients send. */
-  connections(address: IpAddress): Connections | undefined {
+  tally(address: IpAddress): Tally | undefined {
     return this.#left.get(address);
   }
 
   /** Connections and flows of an address that this host does not hold. */
   left(address: IpAddress): number {
-    const left = this.#left.get(address);
-    return left === undefined ? 0 : countOf(left);
+    return this.#left.get(address)?.total ?? 0;
+  }
+
+  /** The next update continues a count, or begins one that can't wait. */
+  get isCounting(): boolean {
+    return this.#count !== undefined || this.#unsure.size > 0;
+  }
+
+  /** The address has left, and {@link left} does not know its connections yet. */
+  isUncounted(address: IpAddress): boolean {
+    return this.of(address) === "draining" && !this.#left.has(address);
   }
 
   /** As of the last count. */
   get udpFlows(): UdpFlow[] {
-    return [...this.#left.values()].flatMap(({ udp }) => udp);
+    return [...this.#left.values()].flatMap(({ udpFlows }) => udpFlows);
   }
 
   /**
    * Returns the addresses whose role has changed.
    * @param mayHaveHeld the host's addresses have changed, so it may have held an address for a moment
+   * @param mayRecount also count the addresses that are known to have connections
    */
-  update(mayHaveHeld: boolean): IpAddress[] {
+  update(mayHaveHeld: boolean, mayRecount = true): IpAddress[] {
     const addresses = this.#addresses();
     for (const address of this.#roles.keys())
       if (entryOf(address, addresses) === undefined)
         for (const map of [this.#roles, this.#changedMs]) map.delete(address);
     const held = new Set(addresses.filter(({ address }) => this.#census.holds(address)));
     const followed = addresses.filter(({ address }) => !this.#isResting(address));
-    const doubtful = followed.filter((each) => !held.has(each) && (mayHaveHeld || this.of(each.address) !== "idle"));
-    doubtful.push(
+    const hasMoved = addresses.some((each) => held.has(each) !== (this.of(each.address) === "holder"));
+    if (hasMoved || this.#count?.entries.some((each) => !followed.includes(each))) this.stopCounting();
+    if (mayHaveHeld) for (const { address } of followed) this.#unsure.add(address);
+    const mayHaveConnections = (each: FloatingAddress): boolean =>
+      this.of(each.address) !== "idle" ||
+      this.#unsure.has(each.address) ||
+      this.#count?.entries.includes(each) === true;
+    const doubtful = [
+      ...followed.filter((each) => !held.has(each) && mayHaveConnections(each)),
       ...this.#census.bypassed(
         followed.filter((each) => held.has(each)),
         "quick",
       ),
-    );
-    const left = this.#census.connections(doubtful);
+    ];
+    const counted = this.#advance(doubtful.filter(({ address }) => mayRecount || this.left(address) === 0));
     // Another program has just removed the rules, so this count may lack the UDP flows. The last one restores them.
-    if (familiesOf(doubtful).some((family) => this.#census.addressesIn(family, "strays") === undefined)) return [];
+    if (familiesOf(doubtful).some((family) => this.#census.addressesIn(family, "strays") === undefined)) {
+      this.stopCounting();
+      return [];
+    }
+    const left = new Map<IpAddress, Tally>();
+    for (const each of doubtful) {
+      const earlier = held.has(each) || this.left(each.address) > 0 ? this.#left.get(each.address) : undefined;
+      const tally = counted?.get(each.address) ?? earlier;
+      if (tally !== undefined) left.set(each.address, tally);
+    }
     this.#left = left;
     return addresses.flatMap((each) => {
       const { address } = each;
-      const role = held.has(each) ? "holder" : this.left(address) > 0 ? "draining" : "idle";
+      // Only a complete count makes a host idle.
+      const awaitsCount = doubtful.includes(each) && !left.has(address) && this.of(address) !== "idle";
+      const role = held.has(each) ? "holder" : awaitsCount || this.left(address) > 0 ? "draining" : "idle";
       const isSame = this.#roles.get(address) === role;
       this.#roles.set(address, role);
       if (!isSame) this.#changedMs.set(address, this.#clock.monotonicMs());
       return isSame ? [] : [address];
     });
+  }
+
+  /** Closes the sockets of a count that is under way. The next update begins it again. */
+  stopCounting(): void {
+    for (const { address } of this.#count?.entries ?? []) this.#unsure.add(address);
+    this.#count?.steps.return?.();
+    this.#count = undefined;
+  }
+
+  /** Continues the count, or begins one of these entries. Returns its result if it is complete. */
+  #advance(entries: readonly FloatingAddress[]): ReadonlyMap<IpAddress, Tally> | undefined {
+    if (this.#count === undefined) {
+      this.#unsure.clear();
+      this.countedMs = this.#clock.monotonicMs();
+    }
+    const count = this.#count ?? { entries, steps: this.#census.counting(entries) };
+    // A step that throws ends the count.
+    this.#count = undefined;
+    for (let steps = 0; steps < stepsPerUpdate; steps++) {
+      const step = count.steps.next();
+      if (step.done === true) return step.value;
+    }
+    this.#count = count;
+    return undefined;
   }
 }

@@ -1,4 +1,5 @@
 /** Decides when the agent wakes, and which work is due then. Pure. */
+import type { Allowance } from "../runtime/processor-budget.ts";
 
 export const tickMs = 50;
 /** Ticks between looks at the peers' link-layer addresses, reports, counts of a drain, and complete checks of the kernel. */
@@ -6,6 +7,21 @@ const brisk = { neighbours: 4, report: 10, count: 20, check: 40 } as const;
 const calm = { ...brisk, neighbours: 10, count: 200, check: 200 } as const;
 /** Long enough for a complete check to remove the rules of a drain that has ended. */
 const briskMs = 6_000;
+
+/**
+ * The processor time for all work of a drain that grows with the connections: a fifth of one processor together. A job that has
+ * used its share waits. Its savings let it react at full speed to a move or a stall.
+ */
+export const drainBudget = {
+  counts: { share: 0.04, savingsMs: 300 },
+  samples: { share: 0.05, savingsMs: 3_000 },
+  /** Complete listings that find the connections to let go. */
+  searches: { share: 0.02, savingsMs: 2_000 },
+  keepAlives: { share: 0.09, savingsMs: 500 },
+} as const satisfies Record<string, Allowance>;
+
+/** Listing fewer connections takes a few milliseconds. */
+export const manyConnections = 2_000;
 
 export type Due = Readonly<Record<keyof typeof brisk, boolean>>;
 
@@ -55,7 +71,9 @@ export interface KernelQuestions {
 export interface CountFacts {
   /** The agent has cut connections since the last count. */
   readonly hasCut: boolean;
-  /** The last count was long enough ago for what it has cost. */
+  /** A count takes several ticks on a busy host. */
+  readonly isUnderWay: boolean;
+  /** The budget allows a new count. */
   readonly isAffordable: boolean;
 }
 
@@ -65,7 +83,7 @@ export function mustRestoreRules(tick: TickFacts): boolean {
 
 export function mustUpdateRoles({ due, isRerouted }: TickFacts, count: CountFacts, kernel: KernelQuestions): boolean {
   const needsCount = count.hasCut || due.count || (due.neighbours && kernel.hasNewBypass());
-  return isRerouted || (needsCount && count.isAffordable);
+  return isRerouted || count.isUnderWay || (needsCount && count.isAffordable);
 }
 
 export function mustReconcile(tick: TickFacts, kernel: KernelQuestions): boolean {

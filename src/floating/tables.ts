@@ -31,7 +31,7 @@ import { listObjects } from "../host/kernel/nftables/nft-objects.ts";
 import { Nftables } from "../host/kernel/nftables/nftables.ts";
 import { TableWatch } from "../host/kernel/nftables/table-watch.ts";
 import type { BusyPeer } from "./busy-peers.ts";
-import type { Connections, UdpFlow } from "./census.ts";
+import type { UdpFlow } from "./census.ts";
 
 export function removeTable(family: AddressFamily): string {
   return `add table ${floatingTable(family)}\ndelete table ${floatingTable(family)}\n`;
@@ -57,6 +57,8 @@ export class FloatingTables implements Disposable {
   #written = new Map<AddressFamily, TableObjects>();
   #resting: readonly IpAddress[] = [];
   #clients: string | undefined;
+  /** The sets from which those commands were made. */
+  #counted: readonly (ReadonlySet<IpAddress> | undefined)[] = [];
 
   constructor(netfilter: NetlinkSocket, opensGate: boolean) {
     this.#opensGate = opensGate;
@@ -106,16 +108,23 @@ export class FloatingTables implements Disposable {
   }
 
   /** Names the clients whose new connections stay at this host. */
-  setClients({ addresses }: FloatingLayout, connectionsOf: (address: IpAddress) => Connections | undefined): void {
+  setClients(
+    { addresses }: FloatingLayout,
+    clientsOf: (address: IpAddress) => ReadonlySet<IpAddress> | undefined,
+  ): void {
     const sticky = addresses.filter(({ affinity }) => affinity === "client");
+    const counted = sticky.map(({ address }) => clientsOf(address));
+    const isKnown =
+      counted.length === this.#counted.length && counted.every((clients, index) => clients === this.#counted[index]);
+    if (sticky.length === 0 || (isKnown && this.#clients !== undefined)) return;
     const commands = familiesOf(addresses).map((family) => {
       const elements = ofFamily(sticky, family).flatMap(({ address }) =>
-        clientsOf(connectionsOf(address)).map((client) => `${address} . ${client}`),
+        [...(clientsOf(address) ?? [])].sort().map((client) => `${address} . ${client}`),
       );
       return `flush set ${floatingTable(family)} ${clientsSet}\n${addElements(family, clientsSet, elements)}`;
     });
-    if (sticky.length === 0 || commands.join("") === this.#clients) return;
-    this.#commit(commands.join(""));
+    if (commands.join("") !== this.#clients) this.#commit(commands.join(""));
+    this.#counted = counted;
     this.#clients = commands.join("");
   }
 
@@ -200,13 +209,4 @@ function setRefusals(layout: FloatingLayout): string {
   return familiesOf(partOf(layout, "followed").addresses)
     .map((family) => `flush chain ${floatingTable(family)} ${refusalsChain}\n${allowRefusals(layout, family)}`)
     .join("");
-}
-
-function clientsOf({ sockets = [], translated = [], udp = [] }: Partial<Connections> = {}): IpAddress[] {
-  const clients = [
-    ...sockets.map(({ remote }) => remote),
-    ...translated.map(({ original }) => original.source),
-    ...udp.map(({ client }) => client),
-  ];
-  return [...new Set(clients)].sort();
 }

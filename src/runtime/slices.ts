@@ -43,6 +43,7 @@ const sliceMs = 10;
 export async function inSlices<T>(work: Iterator<void, T>, clock: Clock, signal: AbortSignal): Promise<T> {
   for (;;) {
     await nextTurn(clock);
+    if (signal.aborted) work.return?.();
     signal.throwIfAborted();
     const endMs = clock.monotonicMs() + sliceMs;
     do {

@@ -4,6 +4,7 @@ import { parseArgs } from "node:util";
 import { alternativesDefaults, alternativesTable, benchAlternatives } from "./alternatives.ts";
 import { armDefaults, armTable, benchArm } from "./arm.ts";
 import { atRestDefaults, atRestTable, benchAtRest } from "./at-rest.ts";
+import { benchBusy, busyDefaults, busyTable } from "./busy.ts";
 import { benchCommands, commandsDefaults, commandsTable } from "./commands.ts";
 import { connectionsTable } from "./connections/report.ts";
 import { benchConnections, connectionsDefaults } from "./connections.ts";
@@ -35,6 +36,8 @@ const usage = `usage: npm run bench -- NAME [--json] [OPTIONS]
              --rounds ${followDefaults.rounds}  --only ${followParts.join("|")}
   floating floating addresses: processor time of packets, memory in a drain, resets after a peer's death
              --rounds ${floatingDefaults.rounds}  --deaths ${floatingDefaults.deaths}
+  busy     a drain and a remap of ${busyDefaults.sizes.join(", ")} connections: memory, processor time, latency, a cut, beside ss
+             --flows COUNT (one size)  --only ${busyDefaults.kinds.join("|")}  --seconds ${busyDefaults.seconds}  --peer FOLDER (another checkout)
   kubernetes  a node among 100, with 1,000 Services: processor time of packets, the agent's memory and writes
              --rounds ${kubernetesDefaults.rounds}  --seconds ${kubernetesDefaults.seconds} (of the idle agent)
   at-rest  an agent without a remap: processor time of a short connection, memory and processor time while idle
@@ -114,6 +117,19 @@ const measurements: Readonly<
       const rounds = Math.trunc(within(values["rounds"] ?? floatingDefaults.rounds, 1, 1_000));
       const deaths = Math.trunc(within(values["deaths"] ?? floatingDefaults.deaths, 1, 100));
       return installed(benchFloating, { rounds, deaths }, floatingTable);
+    },
+  },
+  busy: {
+    options: ["flows", "only", "seconds", "peer"],
+    of: ({ flows, only, peer, ...values }) => {
+      const sizes = flows === undefined ? busyDefaults.sizes : [Math.trunc(within(flows, 100, 1_000_000))];
+      const seconds = Math.trunc(within(values["seconds"] ?? busyDefaults.seconds, 1, 600));
+      const kinds = busyDefaults.kinds.filter((name) => (only ?? name) === name);
+      if (kinds.length === 0) throw new RangeError(`there is no part ${only}`);
+      return async (surroundings) => {
+        const result = await benchBusy({ sizes, kinds, seconds, peer, ...surroundings });
+        return { result, table: busyTable(result) };
+      };
     },
   },
   kubernetes: {
@@ -300,6 +316,7 @@ function readArguments(): { json: boolean; measure: Measurement } | undefined {
         nats: option,
         finished: option,
         faults: option,
+        peer: option,
       },
     });
     const { json = false, ...given } = values;

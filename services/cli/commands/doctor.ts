@@ -90,7 +90,7 @@ async function runChecks(shell: Shell, options: DoctorOptions): Promise<CheckRes
       hostChecks.checkLibnftables(),
       hostChecks.checkNft(network.services),
       hostChecks.checkMarks(network.services),
-      hostChecks.checkConntrack(),
+      hostChecks.checkConntrack(network.services),
       hostChecks.checkVxlan(),
       hostChecks.checkSockDestroy(),
     ]),

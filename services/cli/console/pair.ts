@@ -1,5 +1,6 @@
 /** Connects the console to this host's floating addresses. */
 import type { Finding } from "../../../src/core/status/findings.ts";
+import { CountReader } from "../../../src/floating/counting/count-reader.ts";
 import type { Board } from "../../console/board.ts";
 import { type PairHost, PairSource } from "../../console/pair/source.ts";
 import type { Source } from "../../console/source.ts";
@@ -11,13 +12,20 @@ import { faultOf } from "./command-line.ts";
 /** Fails at once without root's rights, or with a wrong configuration. */
 export async function openPair({ env, clock }: Shell, board: Board): Promise<Source> {
   const options = { directory: env["BATON_DIRECTORY"] };
+  let counts: CountReader | undefined;
   const readHost = async (): Promise<PairHost> => {
     const config = await readFloating(options);
     if (config === undefined) throw new Error(`${agentFile(options)} does not exist any more`);
     if (config.isInCluster) throw new Error("this host has joined a cluster: start  baton console  again");
-    const { findings, remarks } = await judgeFloating(env);
+    counts ??= new CountReader(config, clock);
+    const { findings, remarks } = await judgeFloating(env, counts);
     const notes = remarks.map((text): Finding => ({ id: "floating-remark", severity: "note", text }));
-    return { ...config, findings: [...findings, ...notes], health: findings.length === 0 ? "healthy" : "degraded" };
+    return {
+      ...config,
+      counts,
+      findings: [...findings, ...notes],
+      health: findings.length === 0 ? "healthy" : "degraded",
+    };
   };
   await readHost();
   return new PairSource({ clock, readHost, faultOf }, board);

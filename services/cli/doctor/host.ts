@@ -8,6 +8,7 @@ import { readFile } from "node:fs/promises";
 import { connect, createServer, type Socket } from "node:net";
 import { promisify } from "node:util";
 import koffi from "koffi";
+import { findTrackingShortage } from "../../../src/host/connections/tracking-room.ts";
 import { type TrialRuleset, trialRulesets } from "../../../src/host/dataplane/diagnosis/trial-rulesets.ts";
 import { defaultMarks, formatMark } from "../../../src/host/dataplane/nft/mark.ts";
 import { findMarkConflict } from "../../../src/host/kernel/marks-in-use.ts";
@@ -121,19 +122,38 @@ export async function checkMarks({ agent, isFloating }: HostServices): Promise<C
   }
 }
 
-export async function checkConntrack(): Promise<CheckResult> {
+export async function checkConntrack(services: HostServices = {}): Promise<CheckResult> {
   const name = "conntrack";
   // A rule that uses connection tracking makes the kernel load its module, as an agent's rules do.
   const commands = "add table inet t\nadd chain inet t c\nadd rule inet t c ct state new\n";
   await tryRules(commands);
   const max = await readFile("/proc/sys/net/netfilter/nf_conntrack_max", "utf8").catch(() => undefined);
-  if (max !== undefined) return { name, state: "ok", found: `up to ${max.trim()} connections` };
+  if (max !== undefined)
+    return { name, state: "ok", found: `up to ${max.trim()} connections`, ...judgeTableSize(services) };
   return {
     name,
     state: "failed",
     found: "the kernel module nf_conntrack is not loaded",
     next: "load it: modprobe nf_conntrack",
   };
+}
+
+function judgeTableSize({ agent, isFloating }: HostServices): Partial<CheckResult> {
+  try {
+    const shortage = findTrackingShortage(agent === undefined || isFloating ? "floating" : "remaps");
+    if (shortage === undefined) return {};
+    const { found, next, setting } = shortage;
+    const commands = [
+      `sysctl -w ${setting}`,
+      "mkdir -p /etc/sysctl.d /etc/modules-load.d",
+      // At boot the last file decides, and the sysctl exists only after its module is loaded.
+      `echo ${setting} > /etc/sysctl.d/zz-baton-conntrack.conf`,
+      "echo nf_conntrack > /etc/modules-load.d/baton-conntrack.conf",
+    ];
+    return { state: "limited", found, next, fixes: [commands.join(" && ")] };
+  } catch (error) {
+    return { state: "unknown", found: causeOf(error), next: "run baton doctor as root" };
+  }
 }
 
 export async function checkVxlan(): Promise<CheckResult> {

@@ -11,6 +11,7 @@ import { type DrainCaller, drainHost } from "../../../src/floating/handover/step
 import type { Trouble } from "../../../src/floating/peer-paths.ts";
 import { countNotKept, forecastDrain } from "../../../src/floating/ports/forecast.ts";
 import { findScreeningWarnings } from "../../../src/floating/screening.ts";
+import { findTrackingShortage } from "../../../src/host/connections/tracking-room.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import type { Shell } from "../shell.ts";
@@ -49,6 +50,8 @@ export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
     const forecasts = forecastDrain(census, served, held);
     if (options.json && options.dryRun) terminal.json({ dryRun: true, addresses: previewJson(forecasts) });
     else for (const line of previewLines(forecasts, options)) say(line);
+    const shortage = findTrackingShortage("floating");
+    if (shortage !== undefined) warn([shortage]);
   }
   const obstacles = findObstacles(census, settings);
   const refusal = obstacles.find(({ refuses }) => refuses) ?? (options.dryRun && findKnownObjection(census, served));

@@ -1,6 +1,7 @@
 /** `baton flows` on a host that has floating addresses and no cluster. It knows only its own connections. */
 
 import type { IpAddress } from "../../../src/core/flow/address.ts";
+import type { FlowKey } from "../../../src/core/flow/flow.ts";
 import { Census } from "../../../src/floating/census.ts";
 import { flowsOf } from "../../../src/floating/drain/flows.ts";
 import { surveyPeers } from "../../../src/floating/survey.ts";
@@ -27,10 +28,17 @@ export async function listFlows(
       `run the command on ${options.owner}`,
     );
   using census = new Census();
-  const all = [...census.connections(entries)]
-    .flatMap((own) => [...flowsOf(...own)])
-    .filter(({ key }) => selects(options, key));
-  const flows = all.slice(0, options.limit || undefined).map(({ key, state }) => ({ ...key, owner, state }));
+  const matches = new Map<IpAddress, number>();
+  const limit = options.limit || Number.POSITIVE_INFINITY;
+  // One more than the limit shows that the list is incomplete.
+  const isWanted = (key: FlowKey): boolean => {
+    const found = matches.get(key.address) ?? 0;
+    if (found > limit || !selects(options, key)) return false;
+    matches.set(key.address, found + 1);
+    return true;
+  };
+  const all = [...census.connections(entries, isWanted)].flatMap((own) => [...flowsOf(...own)]);
+  const flows = all.slice(0, limit).map(({ key, state }) => ({ ...key, owner, state }));
   if (options.json) terminal.json(flows);
   else if (flows.length === 0) terminal.lines([["No open connections at this host."]]);
   else {

@@ -1,5 +1,6 @@
 /** Waits until this host is free of some floating addresses, cuts as the options say, and reports. */
 import { counted } from "../../../src/core/api/units.ts";
+import { CountReader } from "../../../src/floating/counting/count-reader.ts";
 import { Drain } from "../../../src/floating/drain/drain.ts";
 import type { Progress } from "../../../src/floating/drain/progress.ts";
 import { HistoryFile } from "../../../src/floating/history/history-file.ts";
@@ -39,7 +40,7 @@ export async function followDrain(
   const history = new HistoryFile(config, (message) => terminal.note(`warning: ${message}`));
   for (const { found, next } of config.isInCluster ? findOwnConnections(addresses) : [])
     terminal.note(`warning: ${found}\nnext: ${next}`);
-  using drain = new Drain(shell, addresses, history);
+  using drain = new Drain(shell, addresses, history, new CountReader(config, clock));
   try {
     await untilFree(shell, drain, options, () => recentDoubts(config, addresses), watch);
   } finally {
@@ -73,14 +74,13 @@ export async function followDrain(
 async function untilFree(
   shell: Shell,
   drain: Drain,
-  options: DrainOptions & FloatingOptions,
+  options: DrainOptions & FloatingOptions & { readonly atShutdown?: true },
   doubts: () => readonly Trouble[],
   watch?: Watch,
 ): Promise<void> {
   const { clock, signal } = shell;
   const { deadline = Number.POSITIVE_INFINITY, cutOver = 0, closeIdle } = options;
   const deadlineMs = clock.monotonicMs() + deadline;
-  const idle = closeIdle === undefined ? undefined : { closeIdleMs: closeIdle };
   using view = openDrainView(shell, options);
   const told = new Set<string>();
   for (;;) {
@@ -94,12 +94,16 @@ async function untilFree(
     const leftMs = deadlineMs - clock.monotonicMs();
     if (progress.busy.length === 0) return view.clear();
     view.show(progress, leftMs);
-    if (leftMs <= 0) expectCutToFree(progress, options);
+    // A shutdown ends the connections anyway, so they get their resets even if that does not free the host.
+    if (leftMs <= 0 && !options.atShutdown) expectCutToFree(progress, options);
     const isLast = leftMs + cutOver <= 0;
-    const orders = leftMs > 0 ? idle : { ...idle, cuts: [{ id: 1, overMs: leftMs + cutOver }] };
-    if (orders !== undefined && !(await drain.reset(isLast ? "all" : orders)))
+    const orders = { closeIdleMs: closeIdle, overMs: leftMs > 0 ? undefined : Math.max(0, leftMs + cutOver) };
+    if ((closeIdle !== undefined || leftMs <= 0) && !(await drain.reset(orders)))
       throw new CommandFailed(exitCodes.failed, "this kernel can't reset connections", "stop the application instead");
-    if (isLast) return view.clear();
+    if (isLast) {
+      expectCutToFree(progress, options);
+      return view.clear();
+    }
     await clock.sleep(leftMs > 0 ? Math.min(pollMs.waiting, leftMs) : pollMs.cutting, signal);
   }
 }

@@ -3,13 +3,15 @@
 import type { Json } from "../../../src/core/api/json.ts";
 import { moverAdvice } from "../../../src/core/status/findings.ts";
 import { listed } from "../../../src/core/status/words.ts";
-import { Census, countOf } from "../../../src/floating/census.ts";
+import { Census } from "../../../src/floating/census.ts";
+import { CountReader } from "../../../src/floating/counting/count-reader.ts";
 import { findDatabaseWarnings } from "../../../src/floating/databases.ts";
 import { describeDrains, entryOf } from "../../../src/floating/draining.ts";
 import { HandoverFile } from "../../../src/floating/handover/record.ts";
 import { recentDoubts, recentLosses } from "../../../src/floating/letting-go/ledger.ts";
 import type { Trouble } from "../../../src/floating/peer-paths.ts";
 import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
+import { systemClock } from "../../../src/runtime/clock.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { table } from "../render/table.ts";
 import { type Line, paint } from "../render/text.ts";
@@ -36,7 +38,8 @@ export interface HostDescription {
   readonly troubles: Readonly<Record<string, readonly Trouble[]>>;
 }
 
-export function describeHost(config: HostConfig | undefined): HostDescription {
+/** @param reader of a caller that asks repeatedly */
+export function describeHost(config: HostConfig | undefined, reader?: CountReader): HostDescription {
   const { floating: wanted = [], served: addresses = [] } = config ?? {};
   const losses = config === undefined ? [] : recentLosses(config, addresses);
   const isDrained = config !== undefined && new HandoverFile(config).read()?.mover !== undefined;
@@ -44,7 +47,9 @@ export function describeHost(config: HostConfig | undefined): HostDescription {
   const resting = addresses.filter((entry) => census.isResting(entry)).map(({ address }) => address);
   const surveyed = surveyPeers(census, addresses);
   const databases = findDatabaseWarnings(census, wanted);
-  const views = [...census.connections(addresses)].map(([address, connections]) => {
+  const counts =
+    config === undefined ? [] : (reader ?? new CountReader(config, systemClock)).read(census, addresses).counts;
+  const views = [...counts].map(([address, { tcp, udp }]) => {
     const peers = surveyed.get(address) ?? [];
     const holders = peers.filter(({ role }) => role === "holder").map((peer) => peer.address);
     const kept = entryOf(address, wanted)?.peers;
@@ -55,7 +60,7 @@ export function describeHost(config: HostConfig | undefined): HostDescription {
       holdsHere: census.holds(address),
       holders,
       ...(isDrained && { drained: true }),
-      connectionsHere: countOf(connections),
+      connectionsHere: tcp + udp,
       databaseWarnings: databases.filter((warning) => warning.address === address),
       letGo: losses.filter((loss) => loss.address === address),
       peers: peers.map(({ trouble, isSilent: _, ...peer }) => ({

@@ -3,7 +3,7 @@
 import { rmSync } from "node:fs";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { AddressStateFiles } from "../../../src/floating/address-state.ts";
-import { Census, countOf } from "../../../src/floating/census.ts";
+import { Census } from "../../../src/floating/census.ts";
 import { Handover } from "../../../src/floating/handover/handover.ts";
 import { HandoverFile } from "../../../src/floating/handover/record.ts";
 import { takeBack } from "../../../src/floating/handover/steps.ts";
@@ -72,14 +72,14 @@ export async function remove(shell: Shell, address: IpAddress, options: RemoveOp
 function expectNoDrain(entry: FloatingAddress): void {
   const { address } = entry;
   using census = new Census();
-  const own = census.connections([entry]).get(address);
+  const own = census.count([entry]).get(address);
   const peers = surveyPeers(census, [entry]).get(address) ?? [];
   const isIn = (set: PeerSet, peer: IpAddress): boolean => census.ofPeer(set, peer)?.has(address) === true;
   // A peer also drains if it has paused, or if it has the address too and has reported that clients send here.
   const drains = ({ address: peer, role }: PeerView): boolean =>
     isIn("pausing", peer) || (isIn("answering", peer) && (role === "busy" || isIn("survived", peer)));
   const isAddressed = census.holds(address) && census.bypassed([entry], "quick").length === 0;
-  const draining = isAddressed ? peers.find(drains)?.address : own && countOf(own) > 0 && "this host";
+  const draining = isAddressed ? peers.find(drains)?.address : own && own.total > 0 && "this host";
   if (!draining) return;
   const next = `run baton floating wait on ${draining}, or break the connections with --force`;
   throw new CommandFailed(exitCodes.refused, `${draining} may still have connections of ${address}`, next);

@@ -2,6 +2,7 @@
 
 import type { Finding } from "../../../src/core/status/findings.ts";
 import { count } from "../../../src/core/status/words.ts";
+import type { CountReader } from "../../../src/floating/counting/count-reader.ts";
 import { version } from "../../../src/runtime/version.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { readFloating } from "../floating/host-config.ts";
@@ -11,8 +12,9 @@ import type { CommonOptions, Shell } from "../shell.ts";
 
 export async function judgeFloating(
   env: NodeJS.ProcessEnv,
+  reader?: CountReader,
 ): Promise<HostDescription & { readonly findings: readonly Finding[] }> {
-  const host = describeHost(await readFloating({ directory: env["BATON_DIRECTORY"] }));
+  const host = describeHost(await readFloating({ directory: env["BATON_DIRECTORY"] }), reader);
   const findings = Object.entries(host.troubles).flatMap(([id, some]) =>
     some.map(({ found, next }): Finding => ({ id, severity: "warning", text: found, next })),
   );

@@ -2,8 +2,9 @@
 import type { Finding } from "../../../src/core/status/findings.ts";
 import type { Health } from "../../../src/core/status/judge.ts";
 import { Census } from "../../../src/floating/census.ts";
+import type { CountReader } from "../../../src/floating/counting/count-reader.ts";
 import { flowsOf } from "../../../src/floating/drain/flows.ts";
-import { groupsOf, lookAtDrain } from "../../../src/floating/drain/progress.ts";
+import { lookAtDrain } from "../../../src/floating/drain/progress.ts";
 import { HistoryFile } from "../../../src/floating/history/history-file.ts";
 import { surveyPeers } from "../../../src/floating/survey.ts";
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
@@ -20,6 +21,7 @@ export interface PairHost {
   readonly name: string;
   readonly stateDirectory: string;
   readonly served: readonly FloatingAddress[];
+  readonly counts: CountReader;
   readonly health: Health;
   readonly findings: readonly Finding[];
 }
@@ -31,7 +33,7 @@ export interface PairOptions {
 }
 
 const pauseMinMs = 1_000;
-/** The host serves clients, and a look reads all their connections. So looks get at most this share of a processor. */
+/** The host serves clients, and a look may read all their connections. So looks get at most this share of a processor. */
 const processorShareMax = 0.1;
 
 export class PairSource implements Source {
@@ -82,8 +84,13 @@ export class PairSource implements Source {
   #search({ address, client }: FlowSearch): FoundFlows {
     const { name: owner = "", served = [] } = this.#host ?? {};
     using census = new Census();
-    const connections = census.connections(served.filter((entry) => entry.address === address));
-    const all = [...connections].flatMap((own) => [...flowsOf(...own)]).filter(clientFilter(client));
+    const isOfClient = clientFilter(client);
+    let found = 0;
+    const connections = census.connections(
+      served.filter((entry) => entry.address === address),
+      (key) => isOfClient({ key }) && found++ <= flowsShownMax,
+    );
+    const all = [...connections].flatMap((own) => [...flowsOf(...own)]);
     return {
       flows: all.slice(0, flowsShownMax).map((flow) => ({ ...flow, owner })),
       isCut: all.length > flowsShownMax,
@@ -96,7 +103,7 @@ function readFacts(host: PairHost, clock: Clock): HostFacts {
   // Only a change of the file can cause a warning.
   const moves = new HistoryFile(host, () => undefined).moves();
   const nowMs = clock.nowMs();
-  const { busy, draining } = lookAtDrain(census, host.served, nowMs);
-  const groups = new Map(Array.from(draining, ([address, own]) => [address, groupsOf(new Map([[address, own]]))]));
+  const { busy, draining } = lookAtDrain(census, host.counts, host.served, nowMs);
+  const groups = new Map(Array.from(draining, ([address, own]) => [address, own.groups]));
   return { name: host.name, version, nowMs, peers: surveyPeers(census, host.served), busy, groups, moves };
 }

@@ -20,7 +20,7 @@ export interface MemberParts {
   readonly instance: string;
   readonly agent: {
     readonly addresses: readonly FloatingAddress[];
-    readonly roles: Pick<Roles, "of" | "left">;
+    readonly roles: Pick<Roles, "of" | "left" | "isUncounted">;
     readonly writes: number;
   };
   survey(): ReadonlyMap<IpAddress, readonly PeerView[]>;
@@ -59,6 +59,8 @@ export class FloatingMember {
   /** Call it after each tick of the agent. A failure is logged, and the next look tries again. */
   tick(): void {
     const { agent, clock, log } = this.#parts;
+    // The report would say that no connection is left.
+    if (agent.addresses.some(({ address }) => agent.roles.isUncounted(address))) return;
     const reports = agent.addresses.map(({ address, peers }) => ({
       address,
       holds: agent.roles.of(address) === "holder",

@@ -4,6 +4,7 @@ import { familyOf, type IpAddress, ipAddressFromWords, writeIpAddressWords } fro
 import type { Protocol } from "../../core/flow/flow.ts";
 import { largestGroups, networkBits, networksMax } from "../../core/flow/flow-summary.ts";
 import { type ConntrackRecord, isBalanced, type Tuple } from "../../core/flow/observe.ts";
+import { unreadDataOf } from "../../core/flow/signs.ts";
 import type { FloatingAddress } from "../../host/dataplane/floating/layout.ts";
 import type { TcpSocket } from "../../host/kernel/sockets/sock-diag-codec.ts";
 import type { SocketRow } from "../../host/kernel/sockets/socket-row.ts";
@@ -68,7 +69,7 @@ export class Tally implements ConnectionVisitor {
     this.sockets++;
     this.#group(this.ports.tcp, row.localPort, row.remoteWords);
     this.clients?.add(row.remote);
-    if (row.unreadBytes > 0) this.unread.offer(row);
+    if (row.unreadBytes > 0 && unreadDataOf(row) > 0) this.unread.offer(row);
     else if (row.unanswered > 0) this.unanswered.offer(row);
   }
 

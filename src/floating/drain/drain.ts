@@ -1,83 +1,158 @@
-/** A command's part in a drain: it counts and cuts, and notes both in the history. It needs no running agent. */
-import type { IpAddress } from "../../core/flow/address.ts";
 import type { CutContext } from "../../host/connections/cut.ts";
-import type { Orders } from "../../host/connections/cut-choice.ts";
 import type { FloatingAddress } from "../../host/dataplane/floating/layout.ts";
 import { canDestroyTcpSockets } from "../../host/kernel/sockets/sock-diag.ts";
+import { ProcessorBudget } from "../../runtime/processor-budget.ts";
+import { atOnce } from "../../runtime/slices.ts";
 import { Census, type Connections, countOf } from "../census.ts";
+import { CountPace } from "../counting/count-pace.ts";
+import type { CountReader } from "../counting/count-reader.ts";
+import { walkConnections } from "../counting/walk.ts";
 import { cutConnections } from "../cut.ts";
 import { type HistoryFile, lookTime } from "../history/history-file.ts";
 import type { Look } from "../history/moves.ts";
 import { holdingPeers } from "../history/recorder.ts";
-import { DrainCuts } from "./drain-cuts.ts";
+import { drainBudget, manyConnections } from "../schedule.ts";
+import { DrainCuts, type DrainOrders } from "./drain-cuts.ts";
 import { lookAtDrain, type Progress } from "./progress.ts";
+
+/** A gradual cut of many connections ends early by the time of so many listings, which leaves room for the last ones. */
+const reservedListings = 3;
+/** Connections without a socket are cut only right after a listing. So a gradual cut lists them for this share of its time. */
+const cuttingShare = 0.25;
+/** A listing may miss a socket while others close, so a cut of all lists again. */
+const finalListingsMax = 4;
+
+interface Listing {
+  readonly endedMs: number;
+  readonly tookMs: number;
+  /** It has queued all sockets, and not only the idle ones. */
+  readonly hasAll: boolean;
+}
 
 export class Drain implements Disposable {
   readonly #census = new Census();
   readonly #context: CutContext;
   readonly #addresses: readonly FloatingAddress[];
   readonly #history: HistoryFile;
-  readonly #cuts: ReadonlyMap<IpAddress, DrainCuts>;
+  readonly #reader: CountReader;
+  readonly #cuts: readonly DrainCuts[];
+  readonly #pace: CountPace;
+  #listing: Listing | undefined;
   #progress: Progress | undefined;
-  #looks: readonly Look[] = [];
+  #canReset = true;
   cut = 0;
   /** Connections that were cut, and whose ends have got no reset. */
   unanswered = 0;
 
-  constructor(context: CutContext, addresses: readonly FloatingAddress[], history: HistoryFile) {
+  constructor(context: CutContext, addresses: readonly FloatingAddress[], history: HistoryFile, reader: CountReader) {
     this.#context = context;
     this.#addresses = addresses;
     this.#history = history;
-    this.#cuts = new Map(
-      addresses.map(({ address }) => [address, new DrainCuts(address, this.#census, context.clock)]),
-    );
+    this.#reader = reader;
+    this.#cuts = addresses.map((entry) => new DrainCuts(entry, context.clock));
+    this.#pace = new CountPace(new ProcessorBudget(context.clock));
   }
 
   /** Only the agent notes that this host holds an address, because it notices a bypass sooner. */
   look(): Progress {
     const time = lookTime();
-    this.#progress = lookAtDrain(this.#census, this.#addresses, time.atMs, this.#progress);
-    const peers = holdingPeers(this.#census, this.#addresses);
-    this.#looks = Array.from(this.#progress.draining, ([address, own]): Look => {
-      const isResting = this.#addresses.some((entry) => entry.address === address && this.#census.isResting(entry));
-      return {
-        kind: "look",
-        address,
-        holds: false,
-        isResting,
-        peer: peers.get(address),
-        remaining: countOf(own),
-        ...time,
-      };
-    });
-    this.#history.note(this.#looks);
+    this.#progress = lookAtDrain(this.#census, this.#reader, this.#addresses, time.atMs, this.#progress);
+    const { draining, listed } = this.#progress;
+    const fresh = [...draining].filter(([address]) => listed.includes(address));
+    this.#noteCounts(
+      fresh.map(([address, { tcp, udp }]) => ({ address, remaining: tcp + udp })),
+      time,
+    );
     return this.#progress;
   }
 
-  /** Cuts connections of the last look, but none of an address that was here. Returns false if the kernel can't. */
-  async reset(orders: Orders | "all"): Promise<boolean> {
-    const chosen = new Map<IpAddress, Connections>();
-    for (const [address, own] of this.#progress?.draining ?? []) {
-      const some = orders === "all" ? own : this.#cuts.get(address)?.choose(own, orders);
-      if (some !== undefined && countOf(some) > 0) chosen.set(address, some);
+  /** Cuts what is due, but nothing of an address that was here at the last look. Returns false if the kernel can't. */
+  async reset(orders: DrainOrders): Promise<boolean> {
+    const cuts = this.#cuts.filter(({ entry }) => this.#progress?.draining.has(entry.address));
+    const isFresh = this.#needsListing(cuts, orders);
+    if (isFresh) this.#list(cuts, orders);
+    const reserveMs = areMany(cuts) ? reservedListings * (this.#listing?.tookMs ?? 0) : 0;
+    const paced = { ...orders, overMs: orders.overMs && Math.max(orders.overMs / 2, orders.overMs - reserveMs) };
+    let sockets = await this.#cutSockets(cuts, paced);
+    if (isFresh) await this.#cutChosen(cuts.map((each) => [each, each.dueOthers(paced)]));
+    if (orders.overMs !== 0) return this.#canReset;
+    for (let listings = 1; this.#canReset && sockets > 0 && listings < finalListingsMax; listings++) {
+      this.#list(cuts, orders);
+      sockets = await this.#cutSockets(cuts, orders);
     }
-    if (chosen.size === 0) return true;
-    if ([...chosen.values()].some(({ sockets }) => sockets.length > 0) && !canDestroyTcpSockets(this.#census.diag))
-      return false;
-    // Before the cut, so that the history does not call them kept if this process is killed.
-    const cuts = Array.from(chosen, ([address, some]) => {
-      return { kind: "cut" as const, address, count: this.#cuts.get(address)?.countNew(some) ?? 0 };
-    });
-    this.#history.note(cuts);
-    for (const { count } of cuts) this.cut += count;
-    const { unresettable, unanswered } = await cutConnections(chosen, this.#context);
-    this.unanswered += unanswered;
-    if (unresettable > 0) return false;
-    if (orders === "all") this.#history.note(this.#looks.map((look) => ({ ...look, remaining: 0, ...lookTime() })));
-    return true;
+    if (this.#canReset)
+      this.#noteCounts(
+        cuts.map(({ entry }) => ({ address: entry.address, remaining: 0 })),
+        lookTime(),
+      );
+    return this.#canReset;
   }
 
   [Symbol.dispose](): void {
     this.#census[Symbol.dispose]();
   }
+
+  #needsListing(cuts: readonly DrainCuts[], { overMs }: DrainOrders): boolean {
+    const last = this.#listing;
+    if (last === undefined || overMs === 0 || !areMany(cuts)) return true;
+    if (overMs === undefined) return this.#pace.isAffordable();
+    const hasOthers = cuts.some(({ listedOthers }) => listedOthers > 0);
+    const ageMs = this.#context.clock.monotonicMs() - last.endedMs;
+    return !last.hasAll || ageMs * (hasOthers ? cuttingShare : drainBudget.counts.share) >= last.tookMs;
+  }
+
+  #list(cuts: readonly DrainCuts[], orders: DrainOrders): void {
+    const { clock } = this.#context;
+    const time = lookTime();
+    const beganMs = clock.monotonicMs();
+    for (const each of cuts) each.beginListing(orders);
+    this.#pace.measure(() => atOnce(walkConnections(this.#census, cuts, { withInfo: orders.overMs !== 0 })));
+    const endedMs = clock.monotonicMs();
+    this.#listing = { endedMs, tookMs: endedMs - beganMs, hasAll: orders.overMs !== undefined };
+    this.#noteCounts(
+      cuts.map(({ entry, listed }) => ({ address: entry.address, remaining: listed })),
+      time,
+    );
+  }
+
+  /** Returns how many it has cut. */
+  async #cutSockets(cuts: readonly DrainCuts[], orders: DrainOrders): Promise<number> {
+    const before = this.cut;
+    for (const each of cuts)
+      for (const sockets of each.dueSockets(this.#census.diag, orders)) {
+        this.#canReset &&= sockets.length === 0 || canDestroyTcpSockets(this.#census.diag);
+        await this.#cutChosen([[each, { sockets, translated: [], udp: [] }]]);
+      }
+    return this.cut - before;
+  }
+
+  async #cutChosen(all: readonly (readonly [DrainCuts, Connections])[]): Promise<void> {
+    const chosen = all.filter(([, some]) => countOf(some) > 0);
+    if (chosen.length === 0 || !this.#canReset) return;
+    // Before the cut, so that the history does not call them kept if this process is killed.
+    const notes = chosen.map(([cuts, some]) => ({
+      kind: "cut" as const,
+      address: cuts.entry.address,
+      count: cuts.countNew(some),
+    }));
+    this.#history.note(notes);
+    for (const { count } of notes) this.cut += count;
+    const byAddress = new Map(chosen.map(([{ entry }, some]) => [entry.address, some]));
+    const { unresettable, unanswered } = await cutConnections(byAddress, this.#context);
+    this.unanswered += unanswered;
+    this.#canReset = unresettable === 0;
+  }
+
+  #noteCounts(counts: readonly Pick<Look, "address" | "remaining">[], time: Pick<Look, "atMs" | "uptimeMs">): void {
+    const peers = holdingPeers(this.#census, this.#addresses);
+    const looks = counts.map(({ address, remaining }): Look => {
+      const isResting = this.#addresses.some((entry) => entry.address === address && this.#census.isResting(entry));
+      return { kind: "look", address, holds: false, isResting, peer: peers.get(address), remaining, ...time };
+    });
+    this.#history.note(looks);
+  }
+}
+
+function areMany(cuts: readonly DrainCuts[]): boolean {
+  return cuts.reduce((sum, { listed }) => sum + listed, 0) >= manyConnections;
 }

@@ -7,7 +7,7 @@
  */
 import { randomInt } from "node:crypto";
 import { familyOf, type IpAddress } from "../../core/flow/address.ts";
-import { isBalanced, type Tuple } from "../../core/flow/observe.ts";
+import type { Tuple } from "../../core/flow/observe.ts";
 import { type FloatingLayout, floatingTable } from "../../host/dataplane/floating/layout.ts";
 import { buildInquiry } from "../../host/dataplane/floating/reports.ts";
 import type { IpvsSet } from "../../host/dataplane/floating/sets.ts";
@@ -103,8 +103,7 @@ export class IpvsTakeover {
   }
 
   #begin(address: IpAddress): Round {
-    const balanced = this.#roles.connections(address)?.translated.filter(isBalanced) ?? [];
-    const connections = balanced.map(({ original }) => original);
+    const connections = this.#roles.tally(address)?.ipvs ?? [];
     const round = {
       connections,
       first: randomInt(2 ** 31),

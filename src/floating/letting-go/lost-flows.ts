@@ -3,6 +3,7 @@
  * to the peer. The peer's agent then ends it, because nothing else would.
  */
 import { familyOf, type IpAddress } from "../../core/flow/address.ts";
+import type { FlowKey } from "../../core/flow/flow.ts";
 import { fnv1a32 } from "../../core/flow/shard.ts";
 import type { Peer } from "../../host/dataplane/floating/layout.ts";
 import { peerSet } from "../../host/dataplane/floating/sets.ts";
@@ -10,7 +11,7 @@ import { flowsMax } from "../../host/dataplane/nft/kernel-set.ts";
 import { viewOf } from "../../host/kernel/netlink/attributes.ts";
 import { addressFromRaw } from "../../host/kernel/routing/rtnetlink.ts";
 import type { BusyPeer } from "../busy-peers.ts";
-import type { Census, Connections } from "../census.ts";
+import type { Census } from "../census.ts";
 import type { Loss } from "./causes.ts";
 
 export interface Notice extends BusyPeer {
@@ -83,20 +84,11 @@ export class LostFlows {
   }
 }
 
-/** Those of this host's connections that a holder has named in its notices. */
-export function namedInNotices(
-  census: Census,
-  address: IpAddress,
-  { sockets, translated, udp }: Connections,
-): Connections {
-  const hashes = new Set(census.keysIn(familyOf(address), "notices")?.map((key) => viewOf(key).getUint32(0)));
-  const isNamed = (protocol: number, port: number, client: IpAddress, clientPort: number): boolean =>
-    hashes.size > 0 && hashes.has(hashOf(protocol, address, port, client, clientPort));
-  return {
-    sockets: sockets.filter((each) => isNamed(protocols.tcp, each.localPort, each.remote, each.remotePort)),
-    translated: translated.filter(({ original, reply }) =>
-      [original, reply].some((end) => isNamed(protocols.tcp, end.destinationPort, end.source, end.sourcePort)),
-    ),
-    udp: udp.filter((each) => isNamed(protocols.udp, each.port, each.client, each.clientPort)),
-  };
+/** The hashes of the flows that a holder has named in its notices. */
+export function readNotices(census: Census, address: IpAddress): number[] {
+  return census.keysIn(familyOf(address), "notices")?.map((key) => viewOf(key).getUint32(0)) ?? [];
+}
+
+export function noticeOf({ protocol, address, port, peer, peerPort }: FlowKey): number {
+  return hashOf(protocols[protocol], address, port, peer, peerPort);
 }

@@ -7,18 +7,18 @@
 import type { Signs } from "../../core/flow/signs.ts";
 
 /** Samples with a retransmission that make a stall, and samples with repeated data that prove one without other clients. */
-const retries = { min: 2, certain: 5 } as const;
+export const retries = { min: 2, certain: 5 } as const;
 /** A client's first retransmission comes within this time. Keep-alive packets with a byte of data come later. */
 const firstRepeatMs = 1_500;
 /** A living client has repeated its data by the time of so many retransmissions. */
 const silentAfter = 3;
 /** The time for an answer to a retransmission, and the shortest time from the first retransmission to the one that decides. */
-const answerMs = 450;
+export const answerMs = 450;
 const cutAfterMs = 1_600;
-const workingMs = 1_000;
+export const workingMs = 1_000;
 /** A client that has been silent for this long says nothing about the present. */
 const deadMs = 10_000;
-const fewClients = 3;
+export const fewClients = 3;
 /** Smaller shares of the connections may have faults of their own. */
 export const stalledShareMin = 0.1;
 

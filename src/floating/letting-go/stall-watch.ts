@@ -1,23 +1,35 @@
 /** Samples the connections of the addresses that drain at this host, and lets go of those that make no progress. */
 import type { IpAddress } from "../../core/flow/address.ts";
 import { floatingLimits, HungServers } from "../../core/flow/hung-servers.ts";
+import type { ConntrackRecord } from "../../core/flow/observe.ts";
+import type { Signs } from "../../core/flow/signs.ts";
 import type { TcpConnections } from "../../host/connections/open-connections.ts";
 import type { FloatingAddress } from "../../host/dataplane/floating/layout.ts";
+import { flowsMax } from "../../host/dataplane/nft/kernel-set.ts";
+import type { TcpSocket } from "../../host/kernel/sockets/sock-diag-codec.ts";
+import { scanTcpSockets } from "../../host/kernel/sockets/socket-scan.ts";
+import { progressStates } from "../../host/kernel/sockets/tcp-progress.ts";
 import { nextTurn } from "../../runtime/clock.ts";
-import { WorkCost } from "../../runtime/work-cost.ts";
+import type { Account, ProcessorBudget } from "../../runtime/processor-budget.ts";
+import { inSlices } from "../../runtime/slices.ts";
 import type { Census } from "../census.ts";
+import type { Tally } from "../counting/tally.ts";
 import type { Roles } from "../roles.ts";
+import { drainBudget } from "../schedule.ts";
+import { type Confirmation, confirmHung, confirmLost } from "./confirmations.ts";
 import { Containers } from "./containers.ts";
 import { Cuts, type CutsParts } from "./cuts.ts";
-import { namedInNotices } from "./lost-flows.ts";
+import { noticeOf, readNotices } from "./lost-flows.ts";
 import { LostReplies } from "./lost-replies.ts";
 import { MoveTimes } from "./move-times.ts";
-import { TcpSamples, type TcpSigns } from "./tcp-samples.ts";
+import { SocketSamples } from "./socket-samples.ts";
+import { TranslatedSamples } from "./translated-samples.ts";
 import { UdpServers } from "./udp-servers.ts";
 
 interface Parts extends CutsParts {
   readonly census: Census;
   readonly roles: Roles;
+  readonly budget: ProcessorBudget;
   readonly hungMs?: number | undefined;
   /** {@link StallWatch.doubtedReplies} has grown. */
   onDoubt(): void;
@@ -25,8 +37,6 @@ interface Parts extends CutsParts {
 
 /** Every fifth tick. */
 const intervalMs = 225;
-/** The largest share of the time that sampling may take. */
-const samplingShare = 0.35;
 /** A longer time between two ticks is a pause of this process or of the machine. */
 const pauseMs = 1_000;
 
@@ -36,8 +46,13 @@ const newJudges = ({ hungMs = floatingLimits.hungMs }: Parts) => ({
   replies: new LostReplies(),
 });
 
+type TcpSigns = Signs & { readonly socket?: TcpSocket; readonly record?: ConntrackRecord };
+
 interface Drain {
-  readonly tcp: TcpSamples;
+  readonly sockets: SocketSamples;
+  readonly translated: TranslatedSamples;
+  /** They wait here for the next search, because the kernel forgets them. */
+  readonly notices: Set<number>;
   readonly udp: UdpServers;
   judges: ReturnType<typeof newJudges>;
   doubtedMs?: number;
@@ -48,7 +63,8 @@ export class StallWatch implements Disposable {
   readonly #closed = new AbortController();
   readonly #cuts: Cuts;
   readonly #moves: MoveTimes;
-  readonly #cost = new WorkCost();
+  readonly #samples: Account;
+  readonly #searches: Account;
   readonly #drains = new Map<IpAddress, Drain>();
   #containers = new Containers();
   #tickedMs = 0;
@@ -57,6 +73,8 @@ export class StallWatch implements Disposable {
 
   constructor(parts: Parts) {
     this.#parts = parts;
+    this.#samples = parts.budget.open(drainBudget.samples);
+    this.#searches = parts.budget.open(drainBudget.searches);
     this.#moves = new MoveTimes(parts.roles);
     this.#cuts = new Cuts(parts, this.#closed.signal);
   }
@@ -77,7 +95,7 @@ export class StallWatch implements Disposable {
     this.#tickedMs = nowMs;
     this.#moves.note(addresses, nowMs);
     this.#cuts.forgetOld(nowMs);
-    if (draining.length > 0 && nowMs >= this.#dueMs) void this.#round(draining, nowMs);
+    if (draining.length > 0 && nowMs >= this.#dueMs && this.#samples.waitMs() === 0) void this.#round(draining, nowMs);
   }
 
   [Symbol.dispose](): void {
@@ -87,7 +105,7 @@ export class StallWatch implements Disposable {
   async #round(draining: readonly FloatingAddress[], beganMs: number): Promise<void> {
     this.#dueMs = Number.POSITIVE_INFINITY;
     if (draining.some(({ address }) => !this.#drains.has(address))) this.#containers = new Containers();
-    const usedBefore = process.cpuUsage();
+    using _cost = this.#samples.measure();
     try {
       for (const entry of draining) await this.#watch(entry);
       this.#fault = undefined;
@@ -96,20 +114,24 @@ export class StallWatch implements Disposable {
         this.#parts.log.error({ error }, "could not sample the progress of connections");
       this.#fault = String(error);
     }
-    // On a busy machine a round mostly waits, which must not delay the next one.
-    const { user, system } = process.cpuUsage(usedBefore);
-    this.#dueMs = beganMs + this.#cost.periodMs((user + system) / 1_000, samplingShare, intervalMs);
+    this.#dueMs = beganMs + intervalMs;
   }
 
   async #watch(entry: FloatingAddress): Promise<void> {
-    const [{ address }, { census, roles }] = [entry, this.#parts];
-    const connections = roles.connections(address);
-    if (connections === undefined) return;
+    const { address } = entry;
+    const { roles, clock } = this.#parts;
+    const tally = roles.tally(address);
+    if (tally === undefined) return;
     const drain = this.#drainOf(address);
     const { judges } = drain;
-    this.#cuts.start(address, namedInNotices(census, address, connections), { cause: "holder-let-go" });
-    const udp = await drain.udp.find(connections.udp, judges.udp);
-    const sample = await drain.tcp.take(connections);
+    await this.#followNotices(entry, drain);
+    const udp = await drain.udp.find(tally.udpFlows, judges.udp);
+    const { isComplete, random, waiting, alive } = await inSlices(
+      drain.sockets.take(tally),
+      clock,
+      this.#closed.signal,
+    );
+    const sample: TcpSigns[] = [...random, ...(await drain.translated.take(tally))];
     await nextTurn(this.#parts.clock);
     this.#closed.signal.throwIfAborted();
     const nowMs = this.#parts.clock.monotonicMs();
@@ -118,14 +140,18 @@ export class StallWatch implements Disposable {
     this.#cuts.start(address, { udp: udp.gone });
     for (const [port, flows] of Map.groupBy(udp.hung, (flow) => flow.port))
       this.#cuts.suspect(address, { udp: flows }, { cause: "server-hung", port });
-    for (const [port, hung] of Map.groupBy(
-      judges.tcp.judge(sample, nowMs, this.#moves.of(address)),
-      (each) => each.port ?? 0,
-    ))
-      this.#cuts.suspect(address, connectionsOf(hung), { cause: "server-hung", port });
+    const movedMs = this.#moves.of(address) ?? Number.NEGATIVE_INFINITY;
+    const hung = connectionsOf(judges.tcp.judge([...sample, ...waiting], nowMs, movedMs));
     if (!this.#isSteady(entry)) judges.replies = new LostReplies();
-    const { isSuspect, lost } = judges.replies.judge(sample, nowMs, drain.doubtedMs);
-    this.#cuts.suspect(address, connectionsOf(lost), { cause: "replies-lost" });
+    const { isSuspect, lost: lostSigns } = judges.replies.judge([...sample, ...alive], nowMs, drain.doubtedMs);
+    const lost = connectionsOf(lostSigns);
+    if (!isComplete && hung.sockets.length > 0)
+      hung.sockets = await this.#confirm(tally, confirmHung(hung.sockets, judges.tcp.limits.hungMs, nowMs - movedMs));
+    if (!isComplete && lost.sockets.length > 0)
+      lost.sockets = await this.#confirm(tally, confirmLost(lost.sockets, nowMs - (drain.doubtedMs ?? nowMs)));
+    if (roles.left(address) === 0 || judges !== drain.judges) return;
+    for (const [port, some] of byPort(hung)) this.#cuts.suspect(address, some, { cause: "server-hung", port });
+    this.#cuts.suspect(address, lost, { cause: "replies-lost" });
     if (!isSuspect || drain.doubtedMs !== undefined) return;
     drain.doubtedMs = nowMs;
     this.#parts.log.warn({ address }, "replies don't seem to reach the clients, so they now go through the holder");
@@ -135,6 +161,32 @@ export class StallWatch implements Disposable {
     await this.#watch(entry);
   }
 
+  /** Returns none while the budget allows no search. A later round then repeats the verdict. */
+  async #confirm({ entry, ports }: Tally, confirmation: Confirmation): Promise<TcpSocket[]> {
+    if (this.#searches.waitMs() > 0) return [];
+    using _cost = this.#searches.measure();
+    const query = { localAddress: entry.address, states: progressStates, withInfo: true };
+    const listing = scanTcpSockets(query, (row) => ports.tcp.has(row.localPort) && confirmation.visit(row));
+    await inSlices(listing, this.#parts.clock, this.#closed.signal);
+    return confirmation.confirmed();
+  }
+
+  /** Ends the connections that the holder has let go. */
+  async #followNotices(entry: FloatingAddress, { notices }: Drain): Promise<void> {
+    const { census, clock } = this.#parts;
+    for (const hash of readNotices(census, entry.address)) if (notices.size < flowsMax) notices.add(hash);
+    if (notices.size === 0 || this.#searches.waitMs() > 0) return;
+    using _cost = this.#searches.measure();
+    const named = await inSlices(
+      census.selecting([entry], (key) => notices.has(noticeOf(key))),
+      clock,
+      this.#closed.signal,
+    );
+    notices.clear();
+    for (const [address, some] of named)
+      if (this.#parts.roles.left(address) > 0) this.#cuts.start(address, some, { cause: "holder-let-go" });
+  }
+
   #drainOf(address: IpAddress): Drain {
     const from = [
       address,
@@ -142,7 +194,9 @@ export class StallWatch implements Disposable {
       { sliceMs: 4, itemsPerLook: 32, clock: this.#parts.clock, signal: this.#closed.signal },
     ] as const;
     const drain = this.#drains.get(address) ?? {
-      tcp: new TcpSamples(...from),
+      sockets: new SocketSamples(),
+      translated: new TranslatedSamples(...from),
+      notices: new Set<number>(),
       udp: new UdpServers(...from),
       judges: newJudges(this.#parts),
     };
@@ -158,9 +212,19 @@ export class StallWatch implements Disposable {
   }
 }
 
-function connectionsOf(signs: readonly TcpSigns[]): TcpConnections {
+function connectionsOf(signs: readonly TcpSigns[]): { sockets: TcpSocket[]; translated: ConntrackRecord[] } {
   return {
     sockets: signs.flatMap(({ socket }) => socket ?? []),
     translated: signs.flatMap(({ record }) => record ?? []),
   };
+}
+
+/** For connections that this host has accepted. */
+function byPort(all: TcpConnections): Map<number, TcpConnections> {
+  const sockets = Map.groupBy(all.sockets, ({ localPort }) => localPort);
+  const translated = Map.groupBy(all.translated, ({ original }) => original.destinationPort);
+  const ports = [...sockets.keys(), ...translated.keys()];
+  return new Map(
+    ports.map((port) => [port, { sockets: sockets.get(port) ?? [], translated: translated.get(port) ?? [] }]),
+  );
 }

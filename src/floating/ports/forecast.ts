@@ -72,15 +72,12 @@ function isKept(entry: FloatingAddress, port: Port): boolean {
 }
 
 function countAllPorts(census: Census, entries: readonly FloatingAddress[]): ReadonlyMap<IpAddress, PortCounts> {
-  const connections = census.connections(entries.map(({ address, peers }) => ({ address, peers })));
+  const tallies = census.count(entries.map(({ address, peers }) => ({ address, peers })));
   return new Map(
-    Array.from(connections, ([address, { sockets, translated, udp }]) => {
+    Array.from(tallies, ([address, { ports }]) => {
       const counts = new Map<Port, number>();
-      const add = (port: Port): void => void counts.set(port, (counts.get(port) ?? 0) + 1);
-      for (const { localPort } of sockets) add(`tcp/${localPort}`);
-      for (const { original, reply } of translated)
-        add(`tcp/${(original.destination === address ? original : reply).destinationPort}`);
-      for (const { port } of udp) add(`udp/${port}`);
+      for (const [port, count] of ports.tcp) counts.set(`tcp/${port}`, count);
+      for (const [port, count] of ports.udp) counts.set(`udp/${port}`, count);
       return [address, counts];
     }),
   );

@@ -53,13 +53,14 @@ export class CutChoice {
     const chosen = new Set(connections.filter(({ silentMs }) => silentMs >= idleMs));
     for (const order of this.open(orders)) {
       const matching = connections.filter(matcherOf(order, protocol)).filter((one) => !chosen.has(one));
-      const due = this.#due(order, kind, matching.length, nowMs);
+      const due = this.due(order, kind, matching.length, nowMs);
       for (const one of matching.sort((a, b) => b.silentMs - a.silentMs).slice(0, due)) chosen.add(one);
     }
     return [...chosen];
   }
 
-  #due({ id, overMs }: CutOrder, kind: ConnectionKind, count: number, nowMs: number): number {
+  /** How many of the `count` remaining connections the order ends now. */
+  due({ id, overMs }: CutOrder, kind: ConnectionKind, count: number, nowMs: number): number {
     const order = this.#orders.get(id) ?? { endMs: nowMs + overMs, paces: new Map<ConnectionKind, Pace>() };
     const pace = order.paces.get(kind) ?? { lastMs: nowMs, carry: 0.5, isDone: false };
     this.#orders.set(id, order);

@@ -170,6 +170,16 @@ describe("the drain at shutdown", { timeout: 300_000 }, () => {
     expect(stdout).toContain("3 UDP flows here");
   });
 
+  it("resets the connections although a neighbour has missed the move", async () => {
+    await using lan = new Lan(4);
+    const traffic = await startPair(lan);
+    lan.point("near", "lb1");
+    await lan.client("near").visit(lan.address, 200);
+    const outcome = await lan.baton("lb1", "drain-at-shutdown", "20s", "--now", "--directory", lan.directory("lb1"));
+    expect(outcome).toMatchObject(failure(1, /a neighbour still sends/));
+    await traffic.expectReset("old");
+  });
+
   it("cuts before its limit, and waits neither without connections nor without a peer", async () => {
     await using lan = new Lan(4);
     const traffic = await startPair(lan);

@@ -36,7 +36,9 @@ function workOf(scenario: Scenario) {
     nowMs += pauseMs;
     work.reports += Number(due.report);
     work.restores += Number(mustRestoreRules(tick));
-    work.roles += Number(mustUpdateRoles(tick, { hasCut: false, isAffordable: true, ...scenario }, kernel));
+    work.roles += Number(
+      mustUpdateRoles(tick, { hasCut: false, isUnderWay: false, isAffordable: true, ...scenario }, kernel),
+    );
     work.reconciles += Number(mustReconcile(tick, kernel));
   }
   return work;
@@ -48,6 +50,7 @@ test.each<[string, Scenario, Partial<ReturnType<typeof workOf>>]>([
   ["counts a drain every second", {}, { ticks: 200, roles: 10, reconciles: 5, restores: 0, questions: 130 }],
   ["counts in the tick after a cut", { hasCut: true }, { roles: 200 }],
   ["postpones an expensive count", { hasCut: true, isAffordable: false }, { roles: 0 }],
+  ["continues a long count in every tick", { isUnderWay: true, isAffordable: false }, { roles: 200 }],
   ["never postpones a move", { isRerouted: true, isAffordable: false }, { roles: 200, reconciles: 200 }],
   ["looks for a bypass five times a second", { affirmed: "hasNewBypass" }, { roles: 50 }],
   ["restores damaged rules in the same tick", { tables: "damaged" }, { restores: 200 }],

@@ -1,5 +1,7 @@
 /** Reads the sockets of any process's network namespace from /proc. That needs no privileges, and does not block. */
+import { createReadStream } from "node:fs";
 import { readFile } from "node:fs/promises";
+import { text } from "node:stream/consumers";
 import { type IpAddress, ipAddressFromBytes } from "../../../core/flow/address.ts";
 import type { Protocol } from "../../../core/flow/flow.ts";
 import { eachInSlices, type SliceOptions } from "../../../runtime/slices.ts";
@@ -27,13 +29,15 @@ export interface SegmentCounts {
 const row = /: (\w+):(\w+) (\w+):(\w+) (\w+) (\w+):(\w+) \S+ (\w+) +\d+ +\d+ (\d+)/g;
 /** CLOSE_WAIT, LAST_ACK and CLOSING, in which the FIN counts as an unread byte. */
 const statesAfterFin = ["08", "09", "0B"];
+const lineBytes = 150;
 const hex = (digits = ""): number => Number.parseInt(digits, 16);
 
-/** None if the process has ended. */
+/** None if the process has ended. @param max read only about so many of each family */
 export async function socketsBeside(
   pid: number | "self",
   protocol: Protocol,
   slices: SliceOptions,
+  max?: number,
 ): Promise<ProcSocket[]> {
   const addresses = new Map<string, IpAddress>();
   const addressOf = (words = ""): IpAddress => {
@@ -53,7 +57,7 @@ export async function socketsBeside(
       unanswered: hex(unanswered),
       inode: Number(inode),
     });
-  const texts = await Promise.all([read(pid, protocol), read(pid, `${protocol}6`)]);
+  const texts = await Promise.all([read(pid, protocol, max), read(pid, `${protocol}6`, max)]);
   await eachInSlices(texts.join("").matchAll(row), take, slices);
   return sockets;
 }
@@ -64,9 +68,12 @@ export async function segmentsBeside(pid: number): Promise<SegmentCounts> {
   return { sent: count("TCPOrigDataSent"), repeated: count("DelayedACKLost") };
 }
 
-async function read(pid: number | "self", file: string): Promise<string> {
+async function read(pid: number | "self", file: string, linesMax?: number): Promise<string> {
   try {
-    return await readFile(`/proc/${pid}/net/${file}`, "latin1");
+    const path = `/proc/${pid}/net/${file}`;
+    if (linesMax === undefined) return await readFile(path, "latin1");
+    const first = await text(createReadStream(path, { end: linesMax * lineBytes, highWaterMark: 4_096 }));
+    return first.slice(0, first.lastIndexOf("\n") + 1);
   } catch (error) {
     if (["ENOENT", "ESRCH", "ENXIO"].includes((error as NodeJS.ErrnoException).code ?? "")) return "";
     throw error;

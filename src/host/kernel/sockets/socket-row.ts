@@ -146,6 +146,7 @@ export class SocketRow {
       dataSegments: this.#number(info + progressField.dataSegments),
       unreadBytes: this.unreadBytes,
       unsentBytes: this.unsentBytes,
+      dataAgoMs: this.#number(info + tcpInfoField.lastDataReceived),
     });
   }
 

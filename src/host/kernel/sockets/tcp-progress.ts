@@ -13,7 +13,7 @@ import {
 } from "./sock-diag-codec.ts";
 
 /** Without handshakes, because scans leave them unanswered. */
-const states: readonly ConnectionState[] = [
+export const progressStates: readonly ConnectionState[] = [
   "ESTABLISHED",
   "FIN_WAIT1",
   "FIN_WAIT2",
@@ -28,7 +28,7 @@ const states: readonly ConnectionState[] = [
  */
 export function* streamTcpProgress(netlink: NetlinkSocket, local: IpAddress): Generator<TcpSocket & SocketProgress> {
   for (const family of familyOf(local) === 6 ? ([6] as const) : ([4, 6] as const)) {
-    const request = concatBytes([activityRequest(family, states), localAddressFilter(local)]);
+    const request = concatBytes([activityRequest(family, progressStates), localAddressFilter(local)]);
     for (const { payload } of netlink.stream(sockDiagMessage.byFamily, request, "list the progress of TCP sockets")) {
       const socket = decodeProgress(payload);
       if (socket !== undefined) yield socket;

@@ -1,18 +1,9 @@
-/** Samples all followed TCP connections of one address, in slices. */
+/** Samples the translated TCP connections of one address, in slices. Of many, it reads all only while some seem to stall. */
 import type { IpAddress } from "../../core/flow/address.ts";
 import { type ConntrackRecord, innerEnds, socketEnds } from "../../core/flow/observe.ts";
-import { type EntryTimeouts, isOverdue, type SocketProgress } from "../../core/flow/progress.ts";
-import {
-  type ContainerHints,
-  changesInContainer,
-  changesOfSocket,
-  type Queues,
-  type Signs,
-  unreadDataOf,
-} from "../../core/flow/signs.ts";
+import { type EntryTimeouts, isOverdue } from "../../core/flow/progress.ts";
+import { type ContainerHints, changesInContainer, type Queues, type Signs } from "../../core/flow/signs.ts";
 import { eachEntry } from "../../host/connections/kernel-samples.ts";
-import type { TcpConnections } from "../../host/connections/open-connections.ts";
-import { clientPortMin } from "../../host/dataplane/agent/rule-scope.ts";
 import { entryTimeouts } from "../../host/kernel/conntrack/conntrack.ts";
 import {
   type ProcSocket,
@@ -20,28 +11,26 @@ import {
   segmentsBeside,
   socketsBeside,
 } from "../../host/kernel/sockets/proc-sockets.ts";
-import { listTcpListeners, openSockDiag } from "../../host/kernel/sockets/sock-diag.ts";
-import type { TcpSocket } from "../../host/kernel/sockets/sock-diag-codec.ts";
-import { streamTcpProgress } from "../../host/kernel/sockets/tcp-progress.ts";
 import { eachInSlices, type Slices } from "../../runtime/slices.ts";
+import type { Tally } from "../counting/tally.ts";
 import type { Containers } from "./containers.ts";
 import { stalledShareMin } from "./lost-replies.ts";
 
-export type TcpSigns = Signs & { readonly socket?: TcpSocket; readonly record?: ConntrackRecord };
+export type TranslatedSigns = Signs & { readonly record: ConntrackRecord };
 type InnerSocket = Queues & Omit<ContainerHints, "isRecent" | "silentMs">;
 
 /** A connection with more retransmissions has stalled earlier, so the repeats are probably those of others. */
 const freshRetriesMax = 3;
+const sampledMax = 1_000;
+const retransmittingShareMax = 0.02;
 
-export class TcpSamples {
+export class TranslatedSamples {
   readonly #address: IpAddress;
   readonly #containers: Containers;
   readonly #slices: Slices;
-  #sockets: ReadonlyMap<bigint, SocketProgress> = new Map();
+  #unread: ReadonlyMap<string, number> = new Map();
   #entries: ReadonlyMap<number, Queues> = new Map();
   #segments: ReadonlyMap<number, SegmentCounts> = new Map();
-  /** As at the first sample, because a server may close its listener during a drain. */
-  #listening: ReadonlySet<number> | undefined;
 
   constructor(address: IpAddress, containers: Containers, slices: Slices) {
     this.#address = address;
@@ -49,42 +38,30 @@ export class TcpSamples {
     this.#slices = slices;
   }
 
-  async take({ sockets, translated }: TcpConnections): Promise<TcpSigns[]> {
-    const own = sockets.length === 0 ? [] : await this.#ofSockets(sockets);
-    return translated.length === 0 ? own : own.concat(await this.#ofEntries(translated));
+  async take(tally: Tally): Promise<TranslatedSigns[]> {
+    const pids = await this.#containers.pidsAt(tally.innerAddresses, this.#slices);
+    const isFew = tally.entryIds.length <= sampledMax;
+    if (tally.entryIds.length > 0 && (isFew || (await this.#seemStalled(pids))))
+      return this.#ofEntries(tally, Number.POSITIVE_INFINITY);
+    // Servers on other machines are only suspected, and never cut. So some of their entries are enough.
+    if (!isFew && pids.length === 0) return this.#ofEntries(tally, sampledMax);
+    this.#entries = new Map();
+    this.#segments = new Map();
+    return [];
   }
 
-  async #ofSockets(counted: readonly TcpSocket[]): Promise<TcpSigns[]> {
-    using diag = openSockDiag();
-    this.#listening ??= new Set(listTcpListeners(diag).map(({ localPort }) => localPort));
-    const followed = new Set(counted.map(({ localPort }) => localPort));
-    const [signs, sockets]: [TcpSigns[], Map<bigint, SocketProgress>] = [[], new Map()];
-    const take = (socket: TcpSocket & SocketProgress): void => {
-      const { cookie, localPort, unsentBytes = 0, unanswered } = socket;
-      if (!followed.has(localPort)) return;
-      sockets.set(cookie, socket);
-      const { isServed, advances, repeats, sentAgoMs } = changesOfSocket(this.#sockets.get(cookie), socket);
-      signs.push({
-        socket,
-        id: cookie,
-        client: socket.remote,
-        port: localPort < clientPortMin || this.#listening?.has(localPort) ? localPort : undefined,
-        unreadBytes: unreadDataOf(socket),
-        unsentBytes,
-        unanswered,
-        isServed,
-        advances,
-        repeats,
-        sentAgoMs,
-      });
-    };
-    await eachInSlices(streamTcpProgress(diag, this.#address), take, this.#slices);
-    this.#sockets = sockets;
-    return signs;
+  /** Whether some of each container's first sockets have kept their unread data since the last round, or many retransmit. */
+  async #seemStalled(pids: readonly number[]): Promise<boolean> {
+    const sockets = (await Promise.all(pids.map((pid) => socketsBeside(pid, "tcp", this.#slices, sampledMax)))).flat();
+    const before = this.#unread;
+    const unread = sockets.filter(({ unreadBytes, remotePort }) => unreadBytes > 0 && remotePort !== 0);
+    this.#unread = new Map(unread.map((socket) => [socketEnds(socket), socket.unreadBytes]));
+    const waits = [...this.#unread].some(([ends, bytes]) => bytes >= (before.get(ends) ?? Number.POSITIVE_INFINITY));
+    return waits || sockets.filter(({ unanswered }) => unanswered > 0).length > retransmittingShareMax * sockets.length;
   }
 
-  async #ofEntries(counted: readonly ConntrackRecord[]): Promise<TcpSigns[]> {
-    const followed = new Set(counted.map(({ id }) => id));
+  async #ofEntries(tally: Tally, max: number): Promise<TranslatedSigns[]> {
+    const followed = new Set(tally.entryIds.slice(0, max));
     const records: ConntrackRecord[] = [];
     await eachEntry(this.#address, (record) => followed.has(record.id) && records.push(record), this.#slices.signal);
     const isAccepted = ({ original }: ConntrackRecord): boolean => original.destination === this.#address;
@@ -92,7 +69,7 @@ export class TcpSamples {
       records.map((each) => (isAccepted(each) ? each.reply : each.original).source),
     );
     const timeouts = entryTimeouts();
-    const [signs, entries]: [TcpSigns[], Map<number, Queues>] = [[], new Map()];
+    const [signs, entries]: [TranslatedSigns[], Map<number, Queues>] = [[], new Map()];
     const take = (record: ConntrackRecord): void => {
       const { id, original, reply, unacknowledged, timeoutSeconds = 0 } = record;
       const [isIn, before] = [isAccepted(record), this.#entries.get(id)];

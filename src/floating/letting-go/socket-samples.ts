@@ -1,0 +1,89 @@
+/**
+ * Samples the followed sockets of one address. Of many, it reads a fixed random part, and those that a count has found waiting.
+ * So a round costs the same for any number of connections.
+ */
+import { changesOfSocket, type Signs, type SocketProgress, unreadDataOf } from "../../core/flow/signs.ts";
+import { clientPortMin } from "../../host/dataplane/agent/rule-scope.ts";
+import { listTcpListeners, openSockDiag } from "../../host/kernel/sockets/sock-diag.ts";
+import type { TcpSocket } from "../../host/kernel/sockets/sock-diag-codec.ts";
+import type { SocketRow } from "../../host/kernel/sockets/socket-row.ts";
+import { lookUpTcpSockets, scanTcpSockets } from "../../host/kernel/sockets/socket-scan.ts";
+import { progressStates as states } from "../../host/kernel/sockets/tcp-progress.ts";
+import type { Tally } from "../counting/tally.ts";
+
+export type SocketSigns = Signs & { readonly socket: TcpSocket & SocketProgress };
+
+export interface SocketSample {
+  readonly isComplete: boolean;
+  /** All sockets, or a random part. */
+  readonly random: readonly SocketSigns[];
+  /** Further sockets, which had unread data or a retransmission. */
+  readonly waiting: readonly SocketSigns[];
+  /** Those of them whose clients have repeated data. The others may be dead, and would distort the shares of the random part. */
+  readonly alive: readonly SocketSigns[];
+}
+
+const sizes = { completeMax: 1_000, random: 300, waitingMax: 768 } as const;
+
+export class SocketSamples {
+  #last: SocketSample = { isComplete: true, random: [], waiting: [], alive: [] };
+  #tally: Tally | undefined;
+  /** As at the first sample, because a server may close its listener during a drain. */
+  #listening: ReadonlySet<number> | undefined;
+
+  *take(tally: Tally): Generator<void, SocketSample> {
+    const isComplete = tally.sockets <= sizes.completeMax;
+    if (tally.sockets === 0) return { isComplete, random: [], waiting: [], alive: [] };
+    using diag = openSockDiag();
+    this.#listening ??= new Set(listTcpListeners(diag).map(({ localPort }) => localPort));
+    const before = new Map([...this.#last.random, ...this.#last.waiting].map(({ socket }) => [socket.cookie, socket]));
+    const add = (signs: SocketSigns[], row: SocketRow): void => {
+      const socket = row.toProgress();
+      if (socket !== undefined) signs.push(this.#signsOf(before.get(socket.cookie), socket));
+    };
+    const random: SocketSigns[] = [];
+    const hasRoom = (): boolean => isComplete || random.length < sizes.random;
+    const addFollowed = (row: SocketRow): void => {
+      if (hasRoom() && tally.ports.tcp.has(row.localPort)) add(random, row);
+    };
+    for (const _ of scanTcpSockets({ localAddress: tally.entry.address, states, withInfo: true }, addFollowed)) {
+      if (!hasRoom()) break;
+      yield;
+    }
+    const waiting: SocketSigns[] = [];
+    if (!isComplete) lookUpTcpSockets(diag, this.#waitingBeside(random, tally), (row) => add(waiting, row));
+    const wasAlive = new Set(this.#last.alive.map(({ id }) => id));
+    this.#last = {
+      isComplete,
+      random,
+      waiting,
+      alive: waiting.filter(({ id, repeats }) => repeats || wasAlive.has(id)),
+    };
+    this.#tally = tally;
+    return this.#last;
+  }
+
+  /** A socket stays in the sample while it waits, unless those of a new count need its place. */
+  #waitingBeside(random: readonly SocketSigns[], tally: Tally): TcpSocket[] {
+    const found = tally === this.#tally ? [] : [...tally.unread.sockets, ...tally.unanswered.sockets];
+    const still = this.#last.waiting.filter(({ unreadBytes, unanswered }) => unreadBytes > 0 || unanswered > 0);
+    const sockets = new Map([...found, ...still.map(({ socket }) => socket)].map((socket) => [socket.cookie, socket]));
+    for (const { socket } of random) sockets.delete(socket.cookie);
+    return [...sockets.values()].filter(({ state }) => !state.startsWith("SYN_")).slice(0, sizes.waitingMax);
+  }
+
+  #signsOf(before: SocketProgress | undefined, socket: TcpSocket & SocketProgress): SocketSigns {
+    const { cookie: id, remote: client, localPort, unsentBytes = 0, unanswered } = socket;
+    const port = localPort < clientPortMin || this.#listening?.has(localPort) ? localPort : undefined;
+    return {
+      socket,
+      id,
+      client,
+      port,
+      unreadBytes: unreadDataOf(socket),
+      unsentBytes,
+      unanswered,
+      ...changesOfSocket(before, socket),
+    };
+  }
+}
