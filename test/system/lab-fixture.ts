@@ -3,7 +3,6 @@
  * `bin/baton`, and check its traffic with services/lab/traffic.
  */
 
-import { setTimeout as delay } from "node:timers/promises";
 import { runCommand } from "../../services/lab/command.ts";
 import { type BatonResult, type RemapJson, runBaton } from "../../services/lab/demo/baton.ts";
 import type { OpenLab } from "../../services/lab/directory.ts";
@@ -13,6 +12,7 @@ import { defaultOptions, type LabOptions } from "../../services/lab/options.ts";
 import { serviceNice } from "../../services/lab/program-kind.ts";
 import { logExcerpt } from "../../services/lab/services.ts";
 import { Client, startServer } from "../../services/lab/traffic/driver.ts";
+import { until } from "../support/until.ts";
 
 export const publicAddress = "203.0.113.10";
 export const clientAddress = "198.51.100.2";
@@ -31,7 +31,6 @@ export const addressesOf = {
 const startTimeoutMs = 240_000;
 const commandTimeoutMs = 60_000;
 const cleanUpTimeoutMs = 30_000;
-const pollMs = { min: 50, max: 1_000 };
 
 export class LabFixture implements AsyncDisposable {
   readonly lab: OpenLab;
@@ -168,18 +167,4 @@ async function withEnvironment<T>(environment: NodeJS.ProcessEnv, act: () => Pro
   }
 }
 
-/** Waits until the condition holds. Fails after `withinMs`, with `what` in the message. */
-export async function until(
-  what: string,
-  withinMs: number,
-  condition: () => boolean | Promise<boolean>,
-): Promise<void> {
-  const endMs = performance.now() + withinMs;
-  for (;;) {
-    const askedMs = performance.now();
-    if (await condition()) return;
-    if (performance.now() > endMs) throw new Error(`not within ${withinMs} ms: ${what}`);
-    // A condition that starts programs would otherwise keep a processor busy.
-    await delay(Math.min(pollMs.max, Math.max(pollMs.min, performance.now() - askedMs)));
-  }
-}
+export { until };

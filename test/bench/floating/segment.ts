@@ -1,10 +1,9 @@
 /** A network segment in namespaces: a bridge, a client, and the hosts `first` and `second` of a floating address. */
-import { type ChildProcess, execFile, spawn } from "node:child_process";
+import { type ChildProcess, execFile } from "node:child_process";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { waitFor } from "../../../src/runtime/retry.ts";
-import { killed } from "../../support/killed.ts";
-import { Namespace } from "../../system/kernel/namespace.ts";
+import { type Host as Machine, Topology } from "../../support/topology.ts";
 import type { Path } from "../cost/loads.ts";
 import type { Installation } from "./installation.ts";
 
@@ -15,26 +14,24 @@ export type Host = keyof typeof peerOf;
 const hosts = Object.keys(peerOf) as Host[];
 
 export class Segment implements AsyncDisposable {
-  readonly #resources = new AsyncDisposableStack();
+  readonly #topology: Topology;
   readonly #agents = new Map<Host, ChildProcess>();
-  readonly namespaces: Readonly<Record<keyof typeof own | "bridge", Namespace>>;
+  readonly namespaces: Readonly<Record<keyof typeof own | "bridge", Machine>>;
   /** From the client to a server on the first host. */
   readonly path: Path;
 
   /** The first host holds the address. */
   constructor(name: string) {
-    const add = (role: string): Namespace => this.#resources.use(new Namespace(`${name}-${role}`));
+    this.#topology = new Topology(name);
+    const add = (role: string): Machine => this.#topology.host(role);
     this.namespaces = { bridge: add("bridge"), client: add("client"), first: add("first"), second: add("second") };
     const { bridge, client, first } = this.namespaces;
     this.path = { name, client: client.name, server: first.name, address: floatingAddress };
-    bridge.ip("link add br0 up type bridge");
-    // The bridge stands for a switch, so it should add as little as possible to the time that baton is compared with.
-    bridge.exec("sysctl", "-qew", "net.bridge.bridge-nf-call-iptables=0");
+    const lan = bridge.lan("br0");
     for (const role of ["client", ...hosts] as const) {
       const namespace = this.namespaces[role];
-      bridge.ip(`link add ${role} up master br0 type veth peer name eth0 netns ${namespace.name}`);
+      namespace.join(lan, role);
       namespace.ip(`address add ${own[role]}/24 dev eth0`);
-      namespace.ip("link set eth0 up");
     }
     first.ip(`address add ${floatingAddress}/32 dev eth0`);
     this.#sendTo("first");
@@ -44,10 +41,8 @@ export class Segment implements AsyncDisposable {
     for (const host of hosts) {
       await this.#floating(installation, host, "add", floatingAddress, "--peer", own[peerOf[host]], ...options);
       const config = join(this.#directory(installation, host), "agent.yaml");
-      const command = ["netns", "exec", this.namespaces[host].name, installation.baton, "agent", "--config", config];
-      const agent = spawn("ip", command, { env: installation.env, stdio: ["ignore", "ignore", "inherit"] });
-      this.#agents.set(host, agent);
-      this.#resources.defer(() => killed(agent));
+      const command = [installation.baton, "agent", "--config", config];
+      this.#agents.set(host, this.namespaces[host].start(`agent-${host}`, command, installation.env));
     }
   }
 
@@ -80,11 +75,11 @@ export class Segment implements AsyncDisposable {
   }
 
   disconnect(host: Host): void {
-    this.namespaces.bridge.ip(`link set ${host} nomaster`);
+    this.namespaces[host].unplug();
   }
 
   [Symbol.asyncDispose](): Promise<void> {
-    return this.#resources.disposeAsync();
+    return this.#topology[Symbol.asyncDispose]();
   }
 
   #sendTo(host: Host): void {

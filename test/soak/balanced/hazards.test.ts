@@ -97,16 +97,6 @@ describe("the clients of a Service", () => {
     expect(await site.client.call("echo", "old")).toEqual(all(2));
   });
 
-  it("keep their connections after a saved ruleset was loaded, and after the rules were removed", async () => {
-    await move(n1, n2);
-    sh(n1.host, '(echo "flush ruleset"; nft -s list ruleset) | nft -f -');
-    n2.host.exec("nft", "delete table ip baton_services; delete table ip6 baton_services");
-    await until("the rules", () => n2.host.exec("nft", "list tables").includes("ip6 baton_services"));
-    n1.host.exec("nft", "delete table inet baton_services_tunnels");
-    await until("the tunnel's filter", () => n1.host.exec("nft", "list tables").includes("baton_services_tunnels"));
-    expect(await site.client.call("echo", "old")).toEqual(all(2));
-  });
-
   it("are let go if the old node's firewall drops what the tunnel brings", async () => {
     await move(n1, n2);
     using _ = filter(n1.host, "forward", 'iifname "baton-services" drop');

@@ -1,5 +1,7 @@
 /** A pair with keepalived. lb1 is a virtual machine and has the higher priority. lb2 and the clients are namespaces of this machine. */
+
 import { expect, vi } from "vitest";
+import { vrrpInstance } from "../../support/keepalived.ts";
 import { Lan } from "../../system/floating/lan.ts";
 import { until } from "../../system/lab-fixture.ts";
 import type { Step } from "../../walkthrough/step.ts";
@@ -93,15 +95,7 @@ Address=${lan.own("lb1")}/${lan.prefixLength}
 Gateway=${lan.own("router")}
 END
 cat >/etc/keepalived/keepalived.conf <<END
-vrrp_instance pair {
-  interface eth0
-  virtual_router_id 51
-  priority 150
-  advert_int 1
-  virtual_ipaddress {
-    ${lan.address}/${lan.prefixLength}
-  }
-}
+${vrrpInstance({ priority: 150, addresses: [`${lan.address}/${lan.prefixLength}`] })}
 END
 cat >/etc/nftables.conf <<END
 flush ruleset

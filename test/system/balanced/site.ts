@@ -2,11 +2,13 @@
  * Nodes with real agents and without Kubernetes. A route of the router stands for the announcer, and a NAT table for kube-proxy.
  * One namespace behind all nodes has the servers.
  */
-import { waitFor } from "../../../src/runtime/retry.ts";
+
 import { chartLease, paths, serviceObject, servicePort } from "../../support/kubernetes-objects.ts";
 import { ServiceProcess } from "../../support/service-process.ts";
+import { type Host, type Switch, Topology } from "../../support/topology.ts";
+import { untilWithin } from "../../support/until.ts";
 import { Actor } from "../kernel/actor.ts";
-import { Namespace } from "../kernel/namespace.ts";
+import type { Namespace } from "../kernel/namespace.ts";
 import type { ApiCalls } from "./api.script.ts";
 import type { TrafficCalls } from "./traffic.script.ts";
 
@@ -15,14 +17,13 @@ export const servers = ["10.244.0.1", "fd44::1"] as const;
 
 export interface SiteNode {
   readonly name: string;
-  readonly host: Namespace;
+  readonly host: Host;
   readonly addresses: readonly [string, string];
   readonly agent: ServiceProcess;
 }
 
 export const sh = (host: Namespace, script: string): string => host.exec("sh", "-ec", script);
-export const until = <T>(what: string, condition: () => T | Promise<T>): Promise<unknown> =>
-  waitFor(condition, { what, timeoutMs: 40_000, intervalMs: 150, signal: new AbortController().signal });
+export const until = untilWithin(40_000);
 
 const configure = (device: string, ipv4: string, ipv6: string): string =>
   `ip address add ${ipv4}/24 dev ${device}; ip address add ${ipv6}/64 dev ${device} nodad; ip link set ${device} up
@@ -44,9 +45,11 @@ export const proxyRules: string = ["ip", "ip6"]
 
 export class Site implements AsyncDisposable {
   readonly resources: AsyncDisposableStack = new AsyncDisposableStack();
-  readonly router: Namespace = this.#host("router");
-  readonly outside: Namespace = this.#host("client");
-  readonly pods: Namespace = this.#host("pods");
+  readonly #topology = this.resources.use(new Topology("bal"));
+  readonly router: Host = this.#host("router");
+  readonly outside: Host = this.#host("client");
+  readonly pods: Host = this.#host("pods");
+  readonly #lans: Readonly<Record<1 | 3, Switch>> = { 1: this.router.lan("lan1"), 3: this.router.lan("lan3") };
   readonly nodes: SiteNode[] = [];
   api!: Actor<ApiCalls>;
   client!: Actor<TrafficCalls>;
@@ -56,14 +59,13 @@ export class Site implements AsyncDisposable {
     for (const segment of [1, 3])
       sh(
         this.router,
-        `ip link add lan${segment} address 02:00:00:00:00:0${segment} type bridge mcast_snooping 0
+        `ip link set lan${segment} address 02:00:00:00:00:0${segment}
         ${configure(`lan${segment}`, `10.0.${segment}.1`, `fd00:${segment}::1`)}`,
       );
     sh(
       this.router,
       `ip link add out type veth peer name eth0 netns ${this.outside.name}; ${configure("out", "10.0.2.1", "fd00:2::1")}
-      sysctl -qew net.ipv4.fib_multipath_hash_policy=1 net.ipv6.fib_multipath_hash_policy=1
-      sysctl -qew net.bridge.bridge-nf-call-iptables=0 net.bridge.bridge-nf-call-ip6tables=0`,
+      sysctl -qew net.ipv4.fib_multipath_hash_policy=1 net.ipv6.fib_multipath_hash_policy=1`,
     );
     sh(this.outside, `${configure("eth0", "10.0.2.50", "fd00:2::50")}; ${defaults(2)}`);
     for (const address of servers) this.pods.ip(`address add ${address} dev lo`);
@@ -83,7 +85,7 @@ export class Site implements AsyncDisposable {
       [`10.0.${segment}.${10 + number}`, `fd00:${segment}::${10 + number}`] as const,
     ];
     const host = this.#host(name);
-    sh(this.router, `ip link add ${name} up master lan${segment} type veth peer name eth0 netns ${host.name}`);
+    host.join(this.#lans[segment], name);
     sh(
       this.pods,
       `ip link add ${name} type veth peer name cni0 netns ${host.name}; ${configure(name, `10.244.${number}.2`, `fd44:${number}::2`)}`,
@@ -111,7 +113,7 @@ export class Site implements AsyncDisposable {
     checkout?: string,
   ): Promise<ServiceProcess> {
     const kubernetes = { node: name, addresses, namespace: "baton", ...(await this.api.call("access")), ...settings };
-    const inside = ["ip", "netns", "exec", host.name, "setpriv", "--bounding-set", "-all,+net_admin,+dac_read_search"];
+    const inside = [...host.inside, "setpriv", "--bounding-set", "-all,+net_admin,+dac_read_search"];
     return this.resources.use(
       await ServiceProcess.create("agent", { kubernetes, admin: { listen: "0.0.0.0:7432" } }, inside, checkout),
     );
@@ -160,13 +162,9 @@ export class Site implements AsyncDisposable {
     await this.resources.disposeAsync();
   }
 
-  #host(name: string): Namespace {
-    const host = this.resources.use(new Namespace(`bal-${name}`));
-    sh(
-      host,
-      `sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1 net.ipv6.conf.default.accept_dad=0
-      sysctl -qw net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.default.rp_filter=0`,
-    );
+  #host(name: string): Host {
+    const host = this.#topology.host(name);
+    host.sh("sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1");
     return host;
   }
 }

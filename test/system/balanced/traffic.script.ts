@@ -1,4 +1,4 @@
-/** Echo servers and their clients. A UDP server names the source that it sees, so a client notices that its flow has changed nodes. */
+/** Echo servers and their clients. A UDP server names itself and the source that it sees, so a client notices that its flow has changed nodes. */
 import { randomBytes } from "node:crypto";
 import { createSocket } from "node:dgram";
 import { on, once } from "node:events";
@@ -88,7 +88,7 @@ const calls = {
     );
     for (const address of addresses) {
       const socket = udpSocket(address).on("message", (data, from) => {
-        data.write(`${from.address} ${from.port}`.padEnd(nameBytes));
+        data.write(`${process.pid} ${from.address} ${from.port}`.padEnd(nameBytes));
         socket.send(data, from.port, from.address);
       });
       await once(socket.bind(servicePort, address), "listening");

@@ -2,6 +2,7 @@
  * A real agent that receives states which it must refuse, from a coordinator that the test provides (SPEC F1, F2, H14).
  * The tests depend on their order, because all of them use the same agent.
  */
+
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -11,8 +12,8 @@ import { agentStateBytes } from "../../../src/cluster/rpc/codec/agent-state-byte
 import { digestOfState } from "../../../src/cluster/rpc/codec/fields.ts";
 import type { Fence } from "../../../src/core/node/fence.ts";
 import type { AgentState } from "../../../src/core/node/state.ts";
-import { waitFor } from "../../../src/runtime/retry.ts";
 import { FakeCoordinator } from "../../support/fake-coordinator.ts";
+import { untilWithin } from "../../support/until.ts";
 import { states } from "../../unit/host/dataplane/agent-states.ts";
 import { runToEnd, Service } from "../bad-service.ts";
 import { Hosts } from "../gateway/hosts.ts";
@@ -84,9 +85,7 @@ async function give(state: AgentState, fence = fenceOf(state)): Promise<void> {
   await coordinator.status("the acknowledgement", ({ applied }) => isFence(applied, fence));
 }
 
-async function until(what: string, condition: () => boolean): Promise<void> {
-  await waitFor(condition, { signal: AbortSignal.timeout(waitMs), timeoutMs: waitMs, what });
-}
+const until = untilWithin(waitMs);
 
 async function refusalOf(fence: Fence): Promise<string> {
   const { faults } = await coordinator.status("the refusal", (status) =>

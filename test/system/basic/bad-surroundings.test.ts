@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { stringify } from "yaml";
 import { rewritingTrial } from "../../../src/host/kernel/user-namespace.ts";
-import { waitFor } from "../../../src/runtime/retry.ts";
+import { untilWithin } from "../../support/until.ts";
 import { runToEnd, Service } from "../bad-service.ts";
 import { Hosts } from "../gateway/hosts.ts";
 
@@ -188,9 +188,7 @@ describe("a server", () => {
   });
 });
 
-async function until(what: string, condition: () => boolean): Promise<void> {
-  await waitFor(condition, { signal: AbortSignal.timeout(waitMs), timeoutMs: waitMs, what });
-}
+const until = untilWithin(waitMs);
 
 test("the demo without the right to create namespaces names the cause and the next step", async () => {
   const prefix = inside("agent", "setpriv", "--bounding-set=-sys_admin", "--inh-caps=-sys_admin");

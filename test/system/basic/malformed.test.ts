@@ -1,4 +1,5 @@
 /** Malformed input: over gRPC to every service, and over NATS to trackers and agents (SPEC B1, B4). */
+
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
@@ -10,13 +11,13 @@ import { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
 import { TrackerClient } from "../../../src/cluster/rpc/client/tracker-client.ts";
 import { encodeFlowEventBatch } from "../../../src/cluster/rpc/codec/flow-event-codec.ts";
 import { type FlowEvent, flowSubject, resyncAllSubject, resyncSubject } from "../../../src/core/flow/events.ts";
-import { waitFor } from "../../../src/runtime/retry.ts";
 import { keyOf, rowOf } from "../../support/flows.ts";
 import { freePort } from "../../support/free-port.ts";
 import { startNatsServer } from "../../support/nats-server.ts";
 import { callRaw, framed, openAndReset, sendBytes } from "../../support/raw-grpc.ts";
 import { ServiceProcess } from "../../support/service-process.ts";
 import { Speaker, temporaryDirectory } from "../../support/tracker.ts";
+import { untilWithin } from "../../support/until.ts";
 
 const signal = AbortSignal.timeout(240_000);
 const shards = 8;
@@ -276,6 +277,4 @@ function http2Start(bytes: Buffer): Buffer {
   return Buffer.concat([Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), bytes]);
 }
 
-async function until(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
-  await waitFor(condition, { signal, timeoutMs: waitMs, what });
-}
+const until = untilWithin(waitMs);

@@ -2,6 +2,7 @@
  * The two machines of docs/lan.md as each other's standbys. keepalived with its default timers has a second address on them,
  * so every fault hits both at the same moment. Neither address moves back by itself.
  */
+
 import { spawn } from "node:child_process";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -10,6 +11,7 @@ import { runCommand } from "../../../services/lab/command.ts";
 import { hostOf } from "../../../services/lab/lab.ts";
 import { Client } from "../../../services/lab/traffic/driver.ts";
 import { repositoryRoot } from "../../check/files.ts";
+import { vrrpInstance } from "../../support/keepalived.ts";
 import { type Initialized, type TypedCluster, waitMs } from "../secure/typed-cluster.ts";
 
 export const address = "10.77.0.100";
@@ -163,15 +165,7 @@ export class CoveringPair {
   /** It ends with its host's namespace. */
   async #startKeepalived(host: Machine): Promise<void> {
     const file = (ending: string): string => join(this.cluster.directory, `keepalived-${host}.${ending}`);
-    const settings = [
-      "interface eth0",
-      "virtual_router_id 51",
-      "nopreempt",
-      "virtual_ipaddress {",
-      controlAddress,
-      "}",
-    ];
-    writeFileSync(file("conf"), `vrrp_instance pair {\n${settings.join("\n")}\n}\n`);
+    writeFileSync(file("conf"), `${vrrpInstance({ addresses: [controlAddress], more: "nopreempt" })}\n`);
     for (const ending of ["pid", "vrrp"]) rmSync(file(ending), { force: true });
     const [program, ...prefix] = this.cluster.inside(host);
     const files = ["-f", file("conf"), "-p", file("pid"), "-r", file("vrrp")];

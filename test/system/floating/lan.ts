@@ -2,16 +2,19 @@
  * A LAN in namespaces: hosts with baton's agent for floating addresses, the client `near`, and a router with the client `far`
  * behind it. The hosts have a strict reverse-path filter.
  */
+
 import { writeFileSync } from "node:fs";
+import { vrrpInstance } from "../../support/keepalived.ts";
 import { Site } from "./site.ts";
 
 export class Lan extends Site {
   constructor(family: 4 | 6, hosts: readonly string[] = ["lb1", "lb2"]) {
     super(family, hosts, ["switch", "router", "near", "far"]);
-    this.sh("switch", "ip link add br0 type bridge mcast_snooping 0; ip link set br0 up");
+    const lan = this.machine("switch").lan("br0");
     for (const name of ["router", "near", ...hosts]) {
-      this.wire("switch", `to-${name}`, name, this.own(name), name === "router" ? undefined : this.own("router"));
-      this.sh("switch", `ip link set to-${name} master br0`);
+      this.machine(name).join(lan, `to-${name}`);
+      this.sh(name, `ip address add ${this.own(name)}/${this.prefixLength} dev eth0`);
+      if (name !== "router") this.sh(name, `ip route add default via ${this.own("router")}`);
     }
     this.behind("router", "far", 2);
     for (const host of hosts) this.sh(host, "sysctl -qw net.ipv4.conf.all.rp_filter=1");
@@ -31,19 +34,7 @@ vrrp_script healthy {
   interval 1
   timeout 10
 }
-vrrp_instance pair {
-  interface eth0
-  virtual_router_id 51
-  priority ${priority}
-  advert_int 1
-  ${more}
-  virtual_ipaddress {
-    ${this.address}/${this.prefixLength}
-  }
-  track_script {
-    healthy
-  }
-}
+${vrrpInstance({ priority, addresses: [`${this.address}/${this.prefixLength}`], check: "healthy", more })}
 `;
     writeFileSync(`${this.directory(host)}.conf`, text);
   }

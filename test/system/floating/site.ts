@@ -1,12 +1,10 @@
 /** Hosts with baton's agent for floating addresses, in namespaces. A subclass builds their network. */
-import { type ChildProcess, execFile, spawn } from "node:child_process";
-import { once } from "node:events";
-import { mkdtempSync, openSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+
+import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { Client, startServer } from "../../../services/lab/traffic/driver.ts";
 import { repositoryRoot } from "../../check/files.ts";
-import { Namespace } from "../kernel/namespace.ts";
+import { type Host, Topology } from "../../support/topology.ts";
 import { until } from "../lab-fixture.ts";
 
 export const withinMs = 60_000;
@@ -31,19 +29,18 @@ export abstract class Site implements AsyncDisposable {
   readonly address: string;
   readonly hosts: readonly string[];
   readonly family: 4 | 6;
-  /** Several sites may exist in one process. */
-  readonly #number = sites++;
   readonly #cleanUp = new AsyncDisposableStack();
-  readonly #namespaces = new Map<string, Namespace>();
-  readonly #processes = new Map<string, ChildProcess>();
-  readonly #directory = mkdtempSync(join(tmpdir(), "baton-floating-"));
+  /** Several sites may exist in one process. */
+  readonly #topology = this.#cleanUp.use(new Topology(`float${sites++}`));
+  readonly #machines = new Map<string, Host>();
+  /** The host of each process, by the process's name. */
+  readonly #processes = new Map<string, Host>();
 
   /** @param others the namespaces besides the hosts */
   constructor(family: 4 | 6, hosts: readonly string[], others: readonly string[]) {
     this.family = family;
     this.hosts = hosts;
     this.address = this.at(1, 100);
-    this.#cleanUp.defer(() => rmSync(this.#directory, { recursive: true, force: true }));
     for (const name of [...others, ...hosts]) this.add(name);
     this.#cleanUp.defer(async () => {
       for (const name of [...this.#processes.keys()]) await this.kill(name, "SIGTERM");
@@ -62,13 +59,12 @@ export abstract class Site implements AsyncDisposable {
   }
 
   add(name: string): void {
-    this.#namespaces.set(name, this.#cleanUp.use(new Namespace(`float${this.#number}-${name}`)));
-    this.sh(name, "sysctl -qw net.ipv6.conf.default.accept_dad=0");
+    this.#machines.set(name, this.#topology.host(name));
   }
 
   /** Gives `name` the device eth0, whose other end is `device` at `other`. */
   wire(other: string, device: string, name: string, address: string, gateway?: string): void {
-    const namespace = this.#namespace(name).name;
+    const namespace = this.machine(name).name;
     this.sh(other, `ip link add ${device} type veth peer name eth0 netns ${namespace}; ip link set ${device} up`);
     this.sh(name, `ip address add ${address}/${this.prefixLength} dev eth0; ip link set eth0 up`);
     if (gateway !== undefined) this.sh(name, `ip route add default via ${gateway}`);
@@ -82,19 +78,19 @@ export abstract class Site implements AsyncDisposable {
   }
 
   sh(name: string, script: string): string {
-    return this.#namespace(name).exec("sh", "-ec", script);
+    return this.machine(name).sh(script);
   }
 
   namespaceOf(name: string): string {
-    return this.#namespace(name).name;
+    return this.machine(name).name;
   }
 
   inside(name: string): string[] {
-    return ["ip", "netns", "exec", this.#namespace(name).name];
+    return this.machine(name).inside;
   }
 
   directory(host: string): string {
-    return join(this.#directory, host);
+    return join(this.#topology.directory, host);
   }
 
   run(host: string, ...command: string[]): Promise<Outcome> {
@@ -144,25 +140,22 @@ export abstract class Site implements AsyncDisposable {
   }
 
   start(name: string, host: string, ...command: string[]): void {
-    const [program = "", ...args] = [...this.inside(host), ...command];
-    const log = openSync(join(this.#directory, `${name}.log`), "a");
-    this.#processes.set(name, spawn(program, args, { stdio: ["ignore", log, log] }));
+    this.machine(host).start(name, command);
+    this.#processes.set(name, this.machine(host));
   }
 
   signal(name: string, signal: NodeJS.Signals): void {
-    this.#processes.get(name)?.kill(signal);
+    this.#processes.get(name)?.signal(name, signal);
   }
 
   async kill(name: string, signal: NodeJS.Signals): Promise<void> {
-    const child = this.#processes.get(name);
-    this.#processes.delete(name);
-    if (child?.exitCode !== null || child.signalCode !== null) return;
-    child.kill(signal);
-    await once(child, "exit");
+    await this.#processes.get(name)?.kill(name, signal);
   }
 
   log(name: string): string {
-    return readFileSync(join(this.#directory, `${name}.log`), "utf8");
+    const host = this.#processes.get(name);
+    if (host === undefined) throw new Error(`no process ${name} was started`);
+    return host.log(name);
   }
 
   holds(host: string): boolean {
@@ -213,9 +206,9 @@ export abstract class Site implements AsyncDisposable {
     return this.#cleanUp.disposeAsync();
   }
 
-  #namespace(name: string): Namespace {
-    const namespace = this.#namespaces.get(name);
-    if (namespace === undefined) throw new Error(`no namespace ${name}`);
-    return namespace;
+  machine(name: string): Host {
+    const host = this.#machines.get(name);
+    if (host === undefined) throw new Error(`no namespace ${name}`);
+    return host;
   }
 }

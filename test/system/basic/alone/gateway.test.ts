@@ -2,6 +2,7 @@
  * The real gateway between a client and two instances. Only the coordinator is simulated. The tests depend on their
  * order, because all of them use the same gateway.
  */
+
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -11,8 +12,8 @@ import type { DesiredState } from "../../../../src/cluster/rpc/codec/node-codec.
 import { parseIpAddress, parsePrefix } from "../../../../src/core/flow/address.ts";
 import type { Accept, GatewayState } from "../../../../src/core/node/state.ts";
 import type { NodeStatus } from "../../../../src/core/node/status.ts";
-import { waitFor } from "../../../../src/runtime/retry.ts";
 import { FakeCoordinator } from "../../../support/fake-coordinator.ts";
+import { untilWithin } from "../../../support/until.ts";
 import { Hosts, type Script } from "../../gateway/hosts.ts";
 
 interface TrafficReport {
@@ -498,9 +499,7 @@ function admin(path: string): string {
   );
 }
 
-async function until(what: string, holds: () => boolean): Promise<void> {
-  await waitFor(holds, { signal: AbortSignal.timeout(10_000), timeoutMs: 10_000, what });
-}
+const until = untilWithin(10_000);
 
 function ip(text: string) {
   const address = parseIpAddress(text);

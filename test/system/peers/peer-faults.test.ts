@@ -1,0 +1,115 @@
+/** One table of faults for both rule sets in which hosts ask their peers. A fault that was mended in one must not stay in the other. */
+import { setTimeout as pass } from "node:timers/promises";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import type { Host } from "../../support/topology.ts";
+import { untilWithin } from "../../support/until.ts";
+import { floatingAddress, type Subject, service } from "./subjects.ts";
+
+const until = untilWithin(60_000);
+/** The length of a fault. It is longer than the timers by which a kernel takes a peer for dead. */
+const faultMs = 2_500;
+const both = ["tcp", "udp"] as const;
+
+const outcome = ({ addresses }: Subject, protocols: readonly string[], end = "ok") =>
+  Object.fromEntries(protocols.map((protocol) => [`${protocol} ${end}`, 2 * addresses.length]));
+
+async function open(subject: Subject, group: string) {
+  expect(await subject.client.call("open", group, subject.addresses, 2)).toEqual(outcome(subject, both));
+}
+
+async function expectKept(subject: Subject, protocols: readonly ("tcp" | "udp")[] = both) {
+  expect(await subject.client.call("echo", "old", { protocols })).toEqual(outcome(subject, protocols));
+}
+
+/** The target asks its peer about a new flow's datagram. Without an agent, its kernel also sends a probe. */
+const provokeProbe = ({ client, addresses }: Subject) =>
+  client.call("open", "probe", addresses, 1, { protocols: ["udp"], waitMs: 300 });
+
+const hasElements = (host: Host, sets: string) =>
+  new RegExp(`set (${sets})\\w* \\{[^}]*elements`).test(host.sh("nft list ruleset"));
+const doubtsPeer = (host: Host) => hasElements(host, "unanswered|dead|skipped");
+
+/** The guard table exists only while the others are missing, and a keep-alive table only for a moment. */
+const tablesOf = (host: Host) =>
+  host.sh("nft list tables").match(/^table \w+ baton_(floating|services|services_tunnels)$/gm) ?? [];
+
+async function moveWithoutAgents(subject: Subject) {
+  await subject.killAgents();
+  await until("the end of the agent's reports", () => !hasElements(subject.target, "asking"));
+  subject.moveTo("target");
+}
+
+/** Each begins with the group "old" at the source, which has the address. */
+const faults: Record<string, (subject: Subject) => Promise<void>> = {
+  async "a lost probe"(subject) {
+    await moveWithoutAgents(subject);
+    subject.source.unplug();
+    await provokeProbe(subject);
+    subject.source.plugIn();
+    expect(doubtsPeer(subject.target)).toBe(true);
+    await pass(faultMs);
+    await expectKept(subject);
+    await subject.startAgents();
+  },
+  async "a paused peer"(subject) {
+    subject.moveTo("target");
+    await expectKept(subject);
+    subject.signalSource("SIGSTOP");
+    subject.source.unplug();
+    await pass(faultMs);
+    subject.source.plugIn();
+    subject.signalSource("SIGCONT");
+    await until("the peer's answer", () => !doubtsPeer(subject.target));
+    await expectKept(subject);
+  },
+  async "a peer that returns while no agent runs"(subject) {
+    await open(subject, "active");
+    await moveWithoutAgents(subject);
+    subject.source.unplug();
+    const active = await subject.client.call("echo", "active", { protocols: ["tcp"], waitMs: 60_000 });
+    expect(active).toEqual(outcome(subject, ["tcp"], "reset"));
+    subject.source.plugIn();
+    await until("the peer's answer", () => provokeProbe(subject).then(() => !doubtsPeer(subject.target)));
+    await expectKept(subject);
+    await subject.startAgents();
+  },
+  async "a saved ruleset"(subject) {
+    subject.moveTo("target");
+    await expectKept(subject);
+    subject.source.sh('(echo "flush ruleset"; nft -s list ruleset) | nft -f -');
+    await expectKept(subject);
+  },
+  async "a flushed ruleset"(subject) {
+    subject.moveTo("target");
+    await expectKept(subject);
+    for (const host of [subject.target, subject.source]) {
+      const tables = tablesOf(host);
+      expect(tables).not.toEqual([]);
+      // A proxy of Services writes its own rules again.
+      host.sh(
+        `(echo "flush ruleset"; for ip in ip ip6; do nft list table $ip kube-proxy 2>/dev/null || true; done) | nft -f -`,
+      );
+      await until("the rules", () => tablesOf(host).length === tables.length);
+      await expectKept(subject, subject.protocolsAfterFlush);
+    }
+  },
+};
+
+describe.each([
+  ["a floating address", floatingAddress],
+  ["a Service", service],
+])("the old connections of %s", (_, start) => {
+  const resources = new AsyncDisposableStack();
+  let subject: Subject;
+  beforeAll(async () => {
+    subject = await start(resources);
+  });
+  afterAll(() => resources.disposeAsync());
+
+  it.each(Object.entries(faults))("survive %s", async (_, happen) => {
+    subject.moveTo("source");
+    await open(subject, "old");
+    await subject.untilReady();
+    await happen(subject);
+  });
+});
