@@ -40,8 +40,9 @@ import type { Fence } from "../../src/core/node/fence.ts";
 import type { WatchOrder } from "../../src/core/node/state.ts";
 import type { NodeHello } from "../../src/core/node/status.ts";
 import { IpvsEntries } from "../../src/host/connections/ipvs-entries.ts";
+import { KernelConnections } from "../../src/host/connections/kernel-connections.ts";
 import { eachEntry, sampleEntries, sampleSockets } from "../../src/host/connections/kernel-samples.ts";
-import { externalActivity, KernelConnections } from "../../src/host/connections/open-connections.ts";
+import { externalActivity } from "../../src/host/connections/open-connections.ts";
 import { ProgressWatch } from "../../src/host/connections/progress-watch.ts";
 import { TranslatedResets } from "../../src/host/connections/translated-resets.ts";
 import { muteSockets } from "../../src/host/dataplane/agent/flow-sets.ts";
@@ -352,6 +353,7 @@ function watchDrains(
     silence: resources.use(silence),
     timeouts: { eachEntry: (own, visit) => eachEntry(own, visit, closed.signal), entryTimeouts },
     opened: (address) => observer.opened(address),
+    flows: (address) => observer.countOf(address),
     mute: (link, sockets) => kernel.changeSets([muteSockets(link, sockets)]),
     destroy: (socket) => {
       observer.expectCut(socket);

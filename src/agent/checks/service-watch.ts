@@ -32,6 +32,8 @@ export class ServiceWatch {
   #order: WatchOrder = noWatch;
   #sides: readonly SideReport[] = [];
   #listenersDueMs = 0;
+  /** The addresses of the state that this host has announced on a LAN. Their remaps need no BGP session. */
+  #onLan: ReadonlySet<string> = new Set();
 
   constructor(parts: ServiceWatchParts) {
     this.#parts = parts;
@@ -106,9 +108,11 @@ export class ServiceWatch {
 
   #checkDaemons(state: AgentState | undefined, nowMs: number): boolean {
     const { addresses = [], links = [] } = state ?? {};
+    const onLan = addresses.filter(({ private: own, onHost }) => onHost?.announce === undefined ? this.#onLan.has(own) : onHost.announce === "lan");
+    this.#onLan = new Set(onLan.map((address) => address.private));
     const mayAnnounce =
       this.#order.hosts.length > 0 ||
-      links.some(({ hostAddress }) => hostAddress !== undefined) ||
+      links.some(({ hostAddress, localPrivate }) => hostAddress !== undefined && !this.#onLan.has(localPrivate)) ||
       addresses.some(({ onHost }) => onHost?.announce === "routed");
     return this.#parts.daemons.check(nowMs, mayAnnounce);
   }

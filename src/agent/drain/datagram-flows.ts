@@ -171,7 +171,7 @@ export class DatagramFlows implements Disposable {
     const takeKnown = ({ key }: KnownFlow): void => {
       if (key.protocol === "udp" && isSelected(address.moving, "udp", key.port)) flows.set(idOf(key), { key });
     };
-    await eachInSlices(this.#observer.flowsOf(address.address), takeKnown, this.#slices);
+    await eachInSlices(this.#observer.flowsOf(address.address, "udp"), takeKnown, this.#slices);
     const flowScope = flowScopeOf(servedAddress(address, state), this.#kernel.marks);
     const takeTracked = (rows: ConntrackRows): void => {
       for (const record of rows) {

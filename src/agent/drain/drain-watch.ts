@@ -18,9 +18,12 @@ import type { TranslatedResets } from "../../host/connections/translated-resets.
 import { directRouting } from "../../host/kernel/ipvs.ts";
 import { KernelError } from "../../host/kernel/kernel-error.ts";
 import type { TcpSocket } from "../../host/kernel/sockets/sock-diag-codec.ts";
+import type { SocketList } from "../../host/kernel/sockets/socket-list.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
+import { eachInSlices } from "../../runtime/slices.ts";
 import { WorkCost } from "../../runtime/work-cost.ts";
+import { shareOf } from "./budget.ts";
 import type { DatagramFlows } from "./datagram-flows.ts";
 import { discardedAddress, servedAddress } from "./served-addresses.ts";
 import type { SilenceWatch } from "./silence-watch.ts";
@@ -34,6 +37,8 @@ export interface DrainWatchParts extends Pick<PartialCutsParts, "silences"> {
   readonly timeouts: TimeoutsParts;
   /** Connections opened here since the address has had its current generation. */
   opened(address: IpAddress): number;
+  /** The number of the address's flows, as the kernel's events show it. */
+  flows(address: IpAddress): number;
   /** Drops all further packets that this host sends on these connections. Throws if the kernel refuses. */
   mute(link: LinkId, sockets: readonly TcpSocket[]): void;
   /** Resets a connection. False if it no longer existed. */
@@ -49,17 +54,21 @@ export interface DrainWatchParts extends Pick<PartialCutsParts, "silences"> {
   readonly log: Logger;
 }
 
-/** Largest share of the time that listings may take. */
-const listingShare = 0.05;
-/** The same during a gradual cut, whose resets are only as even as the listings are frequent. */
+/** Largest share of the time that listings may take during a cut, whose resets are only as even as the listings are frequent. */
 const cuttingShare = 0.4;
 /** Counting translated connections requires reading the whole connection table, so it happens less often. */
 const translatedIntervalMs = 2_000;
+
+/** From this number of flows on, the time between two listings is long enough to notice. */
+const manyFlows = 1_000;
+const resetSlices = { sliceMs: 10, itemsPerLook: 32 } as const;
 
 interface Drain {
   readonly generation: bigint;
   readonly timeouts: Timeouts;
   readonly partial: PartialCuts;
+  /** Set when the first listing has ended. Until then the sockets alone could pass for all connections. */
+  isCounted?: boolean;
   atSwitch?: number;
   cut: number;
   superseded: number;
@@ -74,7 +83,11 @@ interface Drain {
   readonly translatedCost: WorkCost;
   socketsDueMs: number;
   translatedDueMs: number;
+  /** The size of the flow table when the last listing began. */
+  flows: number;
+  /** Whether the last listing has seen a cut of all connections, and one of some. */
   cutting: boolean;
+  cutsPart: boolean;
   /** Sockets in the last listing that the kernel has reported as reset, by cookie. */
   reset: ReadonlySet<bigint>;
   /** Of these, the ones that the listing after the reset still contained. */
@@ -121,7 +134,7 @@ export class DrainWatch {
 
   #report(address: AgentAddress): DrainReport[] {
     const drain = this.#drainOf(address);
-    if (address.watchDrain && drain.sockets === undefined) return [];
+    if (address.watchDrain && !drain.isCounted) return [];
     const longestSilenceMs = this.#parts.silence.longestMs(address.address);
     const unresettable = address.cut
       ? drain.unanswered + (this.#parts.resets ? drain.survivors : (drain.sockets ?? 0))
@@ -159,7 +172,9 @@ export class DrainWatch {
       translatedCost: new WorkCost(),
       socketsDueMs: 0,
       translatedDueMs: 0,
+      flows: 0,
       cutting: false,
+      cutsPart: false,
       reset: new Set<bigint>(),
       survivors: 0,
     };
@@ -171,12 +186,20 @@ export class DrainWatch {
     const nowMs = this.#parts.clock.monotonicMs();
     const cutting = watched.filter((address) => address.cut || cutsSome(address)).map((address) => address.private);
     this.#parts.translatedResets.keepOnly([...cutting, ...(state.discards ?? [])]);
+    for (const address of watched) this.#hastenIfHalved(address);
     const due = watched.filter((address) => address.watchDrain && isDue(this.#drainOf(address), address, nowMs));
     const discarded = (state.discards ?? []).filter((own) => !this.#discarded.includes(own));
     this.#discarded = state.discards ?? [];
     if (due.length === 0 && discarded.length === 0) return undefined;
     const work = async () => {
-      for (const address of due) await this.#list(address, state).catch(ignoreRemovedSet);
+      for (const address of due) {
+        const drain = this.#drainOf(address);
+        try {
+          await this.#list(address, state).catch(ignoreRemovedSet);
+        } finally {
+          drain.isCounted = drain.sockets !== undefined;
+        }
+      }
       for (const own of discarded) await this.#discard(own, state);
     };
     return work()
@@ -187,25 +210,37 @@ export class DrainWatch {
       });
   }
 
+  /** A large drain is listed rarely. It would report its end late if it did not follow the kernel's events. */
+  #hastenIfHalved(address: AgentAddress): void {
+    const drain = this.#drainOf(address);
+    const flows = this.#parts.flows(address.address);
+    if (drain.flows < manyFlows || flows > drain.flows / 2) return;
+    drain.socketsDueMs = 0;
+    drain.translatedDueMs = 0;
+  }
+
   async #list(address: AgentAddress, state: AgentState): Promise<void> {
     const { clock, connections } = this.#parts;
     const drain = this.#drainOf(address);
     const startMs = clock.monotonicMs();
+    drain.flows = this.#parts.flows(address.address);
     const sockets = await connections.sockets(servedAddress(address, state));
     drain.sockets = sockets.length;
-    if (address.cut && this.#parts.resets) drain.cut += this.#cut(sockets, drain);
+    if (address.cut && this.#parts.resets) await this.#cut(sockets, drain);
     else if (hasSwitched(address.egress)) {
       const superseded = await this.#parts.superseded.among(sockets, address);
-      drain.superseded += this.#resetSuperseded(superseded, address);
+      drain.superseded += await this.#resetSuperseded(superseded, address);
       const chosen = cutsSome(address) ? drain.partial.sockets(sockets, address) : [];
-      if (this.#parts.resets) drain.cut += this.#reset(chosen).length;
+      if (this.#parts.resets) drain.cut += (await this.#reset(chosen)).size;
       await drain.timeouts.noteSockets(sockets, [...superseded, ...chosen]);
     }
     const beginsCut = address.cut && !drain.cutting;
     drain.cutting = address.cut;
-    const share = drain.partial.isBusy(address) ? cuttingShare : listingShare;
-    drain.socketsDueMs = startMs + drain.socketsCost.periodMs(clock.monotonicMs() - startMs, share);
-    if (beginsCut || startMs >= drain.translatedDueMs) {
+    const isCutting = beginsCut || drain.partial.isBusy(address);
+    const socketsMs = clock.monotonicMs() - startMs;
+    drain.socketsDueMs =
+      startMs + drain.socketsCost.periodMs(socketsMs, isCutting ? cuttingShare : shareOf("sockets", socketsMs));
+    if (isCutting || startMs >= drain.translatedDueMs) {
       await this.#listTranslated(address, state, sockets);
       const cutFlows = (keys: readonly FlowKey[]): readonly FlowKey[] => {
         const chosen = drain.partial.datagrams(keys, address);
@@ -215,8 +250,11 @@ export class DrainWatch {
       drain.datagrams = await this.#parts.datagrams.count(address, state, address.cuts && cutFlows);
       const isUrgent = address.cut ? drain.translated > 0 : drain.partial.isBusy(address);
       const intervalMs = isUrgent ? 0 : translatedIntervalMs;
-      drain.translatedDueMs = startMs + drain.translatedCost.periodMs(clock.monotonicMs() - startMs, share, intervalMs);
+      const entriesMs = clock.monotonicMs() - startMs - socketsMs;
+      const share = isUrgent ? cuttingShare : shareOf("entries", entriesMs);
+      drain.translatedDueMs = startMs + drain.translatedCost.periodMs(entriesMs, share, intervalMs);
     }
+    drain.cutsPart = drain.partial.isBusy(address);
     // A cut drops the owner's datagrams, so nothing is left to wait for.
     if (beginsCut) drain.cut += drain.datagrams;
     if (address.cut) drain.datagrams = 0;
@@ -225,7 +263,7 @@ export class DrainWatch {
     if (open === 0) this.#parts.onEmpty(address.address);
   }
 
-  async #listTranslated(address: AgentAddress, state: AgentState, sockets: readonly TcpSocket[]): Promise<void> {
+  async #listTranslated(address: AgentAddress, state: AgentState, sockets: SocketList): Promise<void> {
     const drain = this.#drainOf(address);
     const translated = await this.#parts.connections.translated(servedAddress(address, state), sockets);
     if (address.cut) return await this.#cutTranslated(address.private, translated, drain);
@@ -238,18 +276,17 @@ export class DrainWatch {
   }
 
   /**
-   * Resets all sockets, and returns how many more are gone than after the last call. Linux before 6.6.84 reports success
+   * Resets all sockets, and counts how many more are gone than after the last call. Linux before 6.6.84 reports success
    * for sockets that no process has open, but keeps them. They are reset again, and do not count as cut.
    */
-  #cut(sockets: readonly TcpSocket[], drain: Drain): number {
+  async #cut(sockets: SocketList, drain: Drain): Promise<void> {
     const survivors = sockets.filter(({ cookie }) => drain.reset.has(cookie));
+    const reset = await this.#reset(sockets);
+    for (const { cookie } of survivors) reset.add(cookie);
     const returned = survivors.length - drain.survivors;
-    const others = sockets.filter(({ cookie }) => !drain.reset.has(cookie));
-    this.#reset(survivors);
-    const ended = this.#reset(others);
+    drain.cut += reset.size - survivors.length - returned;
     drain.survivors = survivors.length;
-    drain.reset = new Set([...survivors, ...ended].map(({ cookie }) => cookie));
-    return ended.length - returned;
+    drain.reset = reset;
   }
 
   async #cutTranslated(own: IpAddress, records: readonly ConntrackRecord[], drain: Drain): Promise<void> {
@@ -263,7 +300,7 @@ export class DrainWatch {
   async #discard(own: IpAddress, state: AgentState): Promise<void> {
     const everything = discardedAddress(own, state);
     const sockets = await this.#parts.connections.sockets(everything);
-    const ended = this.#parts.resets ? this.#reset(sockets).length : 0;
+    const ended = this.#parts.resets ? (await this.#reset(sockets)).size : 0;
     const translated = await this.#parts.connections.translated(everything, sockets);
     await this.#parts.translatedResets.cut(own, translated);
     this.#parts.log.info(
@@ -276,27 +313,29 @@ export class DrainWatch {
    * With a direct return path the reset must not leave this host, because the client already talks to the holder from
    * the same port.
    */
-  #resetSuperseded(sockets: readonly TcpSocket[], { egress }: AgentAddress): number {
+  async #resetSuperseded(sockets: readonly TcpSocket[], { egress }: AgentAddress): Promise<number> {
     if (egress.kind === "direct" && sockets.length > 0) this.#parts.mute(egress.link, sockets);
-    return this.#reset(sockets).length;
+    return (await this.#reset(sockets)).size;
   }
 
-  /** Returns the sockets that the kernel reports as reset. */
-  #reset(sockets: readonly TcpSocket[]): readonly TcpSocket[] {
-    const ended: TcpSocket[] = [];
-    for (const socket of sockets) {
+  /** Returns the cookies of the sockets that the kernel reports as reset. The agent's other work continues meanwhile. */
+  async #reset(sockets: Iterable<TcpSocket>): Promise<Set<bigint>> {
+    const ended = new Set<bigint>();
+    const reset = (socket: TcpSocket): void => {
       try {
-        if (this.#parts.destroy(socket)) ended.push(socket);
+        if (this.#parts.destroy(socket)) ended.add(socket.cookie);
       } catch (error) {
         this.#parts.log.error({ error }, "could not reset a connection");
       }
-    }
+    };
+    await eachInSlices(sockets, reset, resetSlices);
     return ended;
   }
 }
 
 /** A new cut is due at once. */
 function isDue(drain: Drain, address: AgentAddress, nowMs: number): boolean {
+  if (!drain.cutsPart && drain.partial.isBusy(address)) return true;
   return drain.sockets === undefined || nowMs >= drain.socketsDueMs || (address.cut && !drain.cutting);
 }
 

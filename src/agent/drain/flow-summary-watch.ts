@@ -1,4 +1,5 @@
 /** Groups the flows of the addresses that are leaving this host. */
+
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { Flow } from "../../core/flow/flow.ts";
 import { FlowSummary } from "../../core/flow/flow-summary.ts";
@@ -8,6 +9,7 @@ import type { FlowSummaryReport } from "../../core/node/status.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 import { WorkCost } from "../../runtime/work-cost.ts";
+import { shareOf } from "./budget.ts";
 
 export interface FlowSummaryWatchParts {
   flowsOf(address: IpAddress): Iterable<Flow>;
@@ -16,8 +18,6 @@ export interface FlowSummaryWatchParts {
 }
 
 const intervalMs = 1_000;
-/** Largest share of the time that counting may take. */
-const countingShare = 0.02;
 
 export class FlowSummaryWatch implements Disposable {
   readonly #parts: FlowSummaryWatchParts;
@@ -42,7 +42,8 @@ export class FlowSummaryWatch implements Disposable {
     this.#countAll(leaving)
       .catch(() => undefined)
       .finally(() => {
-        const periodMs = this.#cost.periodMs(this.#parts.clock.monotonicMs() - startMs, countingShare, intervalMs);
+        const tookMs = this.#parts.clock.monotonicMs() - startMs;
+        const periodMs = this.#cost.periodMs(tookMs, shareOf("summaries", tookMs), intervalMs);
         this.#dueMs = leaving.length === 0 ? 0 : startMs + periodMs;
       });
   }

@@ -6,10 +6,12 @@
  * Only this positive evidence counts. The reset that such a socket sends is dropped at the holder, which has the tuple
  * in its set of accepted handshakes.
  */
+
 import type { FlowAnswer } from "../../core/flow/answer.ts";
 import type { FlowKey } from "../../core/flow/flow.ts";
 import type { AgentAddress } from "../../core/node/state.ts";
 import type { TcpSocket } from "../../host/kernel/sockets/sock-diag-codec.ts";
+import type { SocketList } from "../../host/kernel/sockets/socket-list.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 
@@ -38,7 +40,7 @@ export class SupersededSockets {
    * The superseded ones among the sockets. Each call asks the tracker about at most {@link keysMax} of them, in
    * rotation.
    */
-  async among(sockets: readonly TcpSocket[], address: AgentAddress): Promise<readonly TcpSocket[]> {
+  async among(sockets: SocketList, address: AgentAddress): Promise<readonly TcpSocket[]> {
     const nowMs = this.#parts.clock.monotonicMs();
     if (sockets.length === 0 || nowMs < this.#dueMs) return [];
     this.#dueMs = nowMs + intervalMs;

@@ -7,7 +7,7 @@ import type { IpAddress } from "../../core/flow/address.ts";
 import type { AgentState } from "../../core/node/state.ts";
 import type { ProofReport } from "../../core/node/status.ts";
 import { Introductions } from "../../host/connections/introductions.ts";
-import { KernelConnections } from "../../host/connections/open-connections.ts";
+import { KernelConnections } from "../../host/connections/kernel-connections.ts";
 import { type MarkLayout, packetMark } from "../../host/dataplane/nft/mark.ts";
 import { logGroups } from "../../host/dataplane/nft/names.ts";
 import { proofSnapBytes } from "../../host/dataplane/packets/proof.ts";
@@ -18,6 +18,8 @@ import { RawIpSocket } from "../../host/kernel/sockets/raw-socket.ts";
 import { Prover } from "../../host/proof/prover.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
+import { ProcessorBudget } from "../../runtime/processor-budget.ts";
+import { drainBudget } from "../drain/budget.ts";
 import { Announcer, type AnnouncerParts } from "./announcer.ts";
 import { ArrivalProofs } from "./arrival-proofs.ts";
 import { newPaths } from "./new-paths.ts";
@@ -31,6 +33,9 @@ export interface EdgeTasksParts extends Pick<AnnouncerParts, "askForRival"> {
   readonly log: Logger;
 }
 
+/** Enough processor time to send keep-alive packets on a few thousand connections at the full rate. */
+const keepAliveSavingsMs = 500;
+
 export class EdgeTasks implements AsyncDisposable {
   readonly #parts: EdgeTasksParts;
   readonly #resources = new AsyncDisposableStack();
@@ -39,7 +44,7 @@ export class EdgeTasks implements AsyncDisposable {
   readonly #arrivals: ArrivalProofs;
   readonly #connections: KernelConnections;
   readonly #introductions: Introductions;
-  /** Begins with the first proof. */
+  /** The subscription to the test packets that arrive. It is opened when a state first asks for a proof. */
   #subscription: Promise<unknown> | undefined;
 
   constructor(parts: EdgeTasksParts) {
@@ -54,7 +59,8 @@ export class EdgeTasks implements AsyncDisposable {
       new ArrivalProofs({ instance, socket, devices: () => kernel.devices(), clock, log }),
     );
     this.#connections = this.#resources.use(new KernelConnections(kernel.marks));
-    this.#introductions = this.#resources.use(new Introductions({ clock, log }));
+    const account = new ProcessorBudget(clock).open({ share: drainBudget.keepAlives, savingsMs: keepAliveSavingsMs });
+    this.#introductions = this.#resources.use(new Introductions({ clock, log, account }));
     this.#prover = new Prover({
       sender: instance,
       send: (packet, destination, link) => raw.send(packet, destination, packetMark(kernel.marks, "probe", link)),

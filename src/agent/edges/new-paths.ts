@@ -1,21 +1,19 @@
 /** The addresses without gateways whose old connections now pass another instance. */
+
 import type { AgentState } from "../../core/node/state.ts";
 import type { NewPath } from "../../host/connections/introductions.ts";
-import type { OpenConnections } from "../../host/connections/open-connections.ts";
+import type { KernelConnections } from "../../host/connections/kernel-connections.ts";
 import { servedAddress } from "../drain/served-addresses.ts";
 
 /** The end of the guard counts as a change, because the guard has dropped the resets of clients that were gone. */
-export function newPaths(state: AgentState, kernel: OpenConnections): NewPath[] {
+export function newPaths(state: AgentState, kernel: KernelConnections): NewPath[] {
   return state.addresses.flatMap((address): NewPath[] => {
     const { egress, onHost, packetSize, cut, returning, guarded = false } = address;
     const hasGateways = onHost === undefined && packetSize === undefined;
     if (hasGateways || egress.kind !== "channel" || cut || returning) return [];
     const served = servedAddress(address, state);
-    const sockets: NewPath["sockets"] = async () => {
-      const open = new Set((await kernel.sockets(served)).map(({ cookie }) => cookie));
-      return ({ cookie }) => open.has(cookie);
-    };
-    const translated: NewPath["translated"] = async () => kernel.translated(served, await kernel.sockets(served));
+    const sockets: NewPath["sockets"] = () => kernel.socketTest(served);
+    const translated: NewPath["translated"] = () => kernel.translated(served);
     return [{ own: address.private, key: `${address.generation} ${egress.link} ${guarded}`, sockets, translated }];
   });
 }

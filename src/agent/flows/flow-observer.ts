@@ -10,7 +10,7 @@ import type { GapCause } from "../../core/api/connection-events.ts";
 import type { Connection } from "../../core/connections/connection-id.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { Forward } from "../../core/flow/events.ts";
-import type { Flow, FlowKey, FlowState } from "../../core/flow/flow.ts";
+import type { Flow, FlowKey, FlowState, Protocol } from "../../core/flow/flow.ts";
 import { FlowTable } from "../../core/flow/flow-table.ts";
 import { type Digest, KeyDigest } from "../../core/flow/key-digest.ts";
 import { belongsTo, isNewerLayout, type Layout, oneBucket } from "../../core/flow/layout.ts";
@@ -230,8 +230,12 @@ export class FlowObserver {
     }
   }
 
-  flowsOf(address: IpAddress): Iterable<Flow> {
-    return this.#table.flowsOf(address);
+  countOf(address: IpAddress): number {
+    return this.#table.countOf(address);
+  }
+
+  flowsOf(address: IpAddress, protocol?: Protocol): Iterable<Flow> {
+    return this.#table.flowsOf(address, protocol);
   }
 
   /** Takes the state of a kept UDP flow, which no event of the kernel reports. Returns whether that is news. */
@@ -421,7 +425,7 @@ export class FlowObserver {
         connection: (record) => note(observer.connection(record)),
         socket: (socket) => note(observer.socket(socket)),
       });
-    await this.#kept.list(address, this.flowsOf(address), (key) => note(this.#changeOf(key, "open")));
+    await this.#kept.list(address, this.flowsOf(address, "udp"), (key) => note(this.#changeOf(key, "open")));
     await this.#finish(address, reconciliation);
   }
 

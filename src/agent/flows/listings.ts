@@ -14,7 +14,7 @@ export interface Listings {
   sockets(local: IpAddress): readonly TcpSocket[];
   /** Tracking entries with this address at either end. */
   connections(local: IpAddress): readonly ConntrackRecord[];
-  /** Lists both, starting after this call, in slices between which other tasks run. */
+  /** Lists both in slices, starting after this call. It may leave out an established entry without a translation or a mark. */
   walk(local: IpAddress, visitor: ListingVisitor): Promise<void>;
 }
 

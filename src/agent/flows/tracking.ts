@@ -8,7 +8,7 @@ import type { BatonError } from "../../core/api/error.ts";
 import { type Port, portsPerAddressMax } from "../../core/flow/port.ts";
 import { type AgentState, isAtRest } from "../../core/node/state.ts";
 import type { TrackingReport } from "../../core/node/status.ts";
-import { crowdedShare, type TrackingKind } from "../../host/dataplane/agent/tracking-plan.ts";
+import { crowdedShare, neededEntries, type TrackingKind } from "../../host/dataplane/agent/tracking-plan.ts";
 import type { ConntrackUsage } from "../../host/kernel/conntrack/conntrack.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
@@ -96,7 +96,8 @@ export class Tracking implements Disposable {
     if (this.isOn && isWatched) return undefined;
     const trackedPorts = this.#pause === undefined ? ports : [];
     const unwatched = isWatched ? [] : this.#parts.servedPorts().filter((port) => !trackedPorts.includes(port));
-    return { bySnapshot: !this.isOn, watchMs, unwatchedPorts: unwatched.slice(0, portsPerAddressMax), trackedPorts };
+    const room = this.isOn || host.isShared ? undefined : this.#room();
+    return { bySnapshot: !this.isOn, watchMs, unwatchedPorts: unwatched.slice(0, portsPerAddressMax), trackedPorts, ...(room?.fits === false && { neededEntries: neededEntries(room.sockets) }) };
   }
 
   /** Why tracking can't begin for this state. Each open connection gets an entry. */
@@ -104,7 +105,7 @@ export class Tracking implements Disposable {
     if (this.isOn || this.#state === undefined || this.#parts.host.isShared || isAtRest(state)) return undefined;
     const { sockets, max, fits } = this.#room();
     if (fits) return undefined;
-    const message = `the kernel's connection table is too small to track this host's ${sockets} connections: it has room for ${max} entries; raise net.netfilter.nf_conntrack_max and try again`;
+    const message = `the kernel's connection table is too small to track this host's ${sockets} connections: it has room for ${max} entries; raise net.netfilter.nf_conntrack_max to ${neededEntries(sockets)}, as  baton doctor --fix  does, and try again`;
     return { code: "LIMIT_EXCEEDED", message };
   }
 
@@ -128,7 +129,9 @@ export class Tracking implements Disposable {
   /** Returns whether the report has changed. */
   tick(): boolean {
     const { host, clock } = this.#parts;
-    if (this.#pause !== undefined && (host.isShared || clock.monotonicMs() >= this.#pause.untilMs))
+    // While the open connections alone would crowd the table, tracking would only pause again.
+    const mayResume = this.#pause !== undefined && clock.monotonicMs() >= this.#pause.untilMs && this.#room().fits;
+    if (mayResume || (this.#pause !== undefined && host.isShared))
       this.#setCrowded(false);
     this.#checkTable();
     const before = this.#reported;
@@ -146,7 +149,7 @@ export class Tracking implements Disposable {
 
   #room(): { readonly sockets: number; readonly max: number; readonly fits: boolean } {
     const [sockets = 0, max = 0] = [this.#parts.countSockets(), this.#parts.usage()?.max];
-    return { sockets, max, fits: sockets <= max * crowdedShare };
+    return { sockets, max, fits: max === 0 || sockets <= max * crowdedShare };
   }
 
   #checkTable(): void {

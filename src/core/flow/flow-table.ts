@@ -9,7 +9,7 @@
  */
 
 import type { IpAddress } from "./address.ts";
-import type { Flow, FlowKey, FlowState, LiveFlowState } from "./flow.ts";
+import type { Flow, FlowKey, FlowState, LiveFlowState, Protocol } from "./flow.ts";
 import { KeyDigest, SlotDigests } from "./key-digest.ts";
 import { endOf, type FlowEnd, type LifecycleListener, provesConnection } from "./lifecycle.ts";
 import type { ConntrackRecord, ObservedChange } from "./observe.ts";
@@ -150,8 +150,8 @@ export class FlowTable {
    * Returns the address's flows. The result can be iterated repeatedly. The table may change during an iteration: flows
    * that are live throughout are returned once, others may or may not be returned.
    */
-  flowsOf(address: IpAddress): Iterable<Flow> {
-    return { [Symbol.iterator]: () => this.#read(address) };
+  flowsOf(address: IpAddress, protocol?: Protocol): Iterable<Flow> {
+    return { [Symbol.iterator]: () => this.#read(address, protocol) };
   }
 
   /**
@@ -197,9 +197,10 @@ export class FlowTable {
       yield entry.confirmedBy === reconciliation ? undefined : id;
   }
 
-  *#read(address: IpAddress): Generator<Flow> {
+  *#read(address: IpAddress, protocol: Protocol | undefined): Generator<Flow> {
     for (const [id, entry] of this.#addresses.get(address)?.entries ?? [])
-      yield this.#flow(keyOf(address, id), entry, entry.state);
+      if (protocol === undefined || protocolOf(id) === protocol)
+        yield this.#flow(keyOf(address, id), entry, entry.state);
   }
 
   #open(key: FlowKey, id: string, entry: Entry, record: ConntrackRecord | undefined): Applied {
@@ -249,10 +250,12 @@ function idOf({ protocol, port, peerPort, peer }: FlowKey): string {
   return [head, peer].join("");
 }
 
+const protocolOf = (id: string): Protocol => (id.charCodeAt(0) === 0 ? "tcp" : "udp");
+
 function keyOf(address: IpAddress, id: string): FlowKey {
   return {
     address,
-    protocol: id.charCodeAt(0) === 0 ? "tcp" : "udp",
+    protocol: protocolOf(id),
     peer: id.slice(5) as IpAddress,
     peerPort: (id.charCodeAt(3) << 8) | id.charCodeAt(4),
     port: (id.charCodeAt(1) << 8) | id.charCodeAt(2),

@@ -115,6 +115,8 @@ export interface NodeStatus {
 export interface TrackingReport {
   /** The agent publishes no events, only snapshots. */
   readonly bySnapshot: boolean;
+  /** Present if the host has too many connections for its table: the value that net.netfilter.nf_conntrack_max needs. */
+  readonly neededEntries?: number | undefined;
   /** Time of tracking after which `unwatchedPorts` is empty. */
   readonly watchMs: number;
   /** Ports of UDP servers whose silent flows the agent does not know. */

@@ -15,6 +15,7 @@ export function remarksOf(proposal: Proposal, edge: Edge): string[] {
     ...directRemarks(policy),
     ...sourceRemarks(proposal),
     ...untrackedRemarks(proposal),
+    ...tableRemarks(proposal),
     ...watchRemarks(proposal, proposal.world),
   ];
 }
@@ -31,6 +32,14 @@ function untrackedRemarks(proposal: Proposal): string[] {
   const found = `baton can't count the flows of ${ports.join(", ")}, because a firewall rule of ${proposal.source} exempts them from connection tracking`;
   const isUdp = ports.some((port) => partsOfPort(port).protocol === "udp");
   return [isUdp ? `${found}: a UDP flow stays only if ${proposal.source} sends in it during the switch` : found];
+}
+
+function tableRemarks({ source, target, world }: Proposal): string[] {
+  return [source, target].flatMap((instance) => {
+    const entries = world.agents.get(instance)?.status.tracking?.neededEntries;
+    if (entries === undefined) return [];
+    return `${instance} will refuse the remap, because its connection table is too small: run  baton doctor --fix  there, which sets net.netfilter.nf_conntrack_max=${entries}`;
+  });
 }
 
 function sourceRemarks({ address, source, policy, world, holdings }: Proposal): string[] {

@@ -39,8 +39,9 @@ export class PartialCuts {
   }
 
   /** The sockets to reset now. Each is returned once. */
-  sockets(sockets: readonly TcpSocket[], address: OrderedAddress): readonly TcpSocket[] {
+  sockets(listed: Iterable<TcpSocket>, address: OrderedAddress): readonly TcpSocket[] {
     if (address.closeIdleMs === undefined && !this.isBusy(address)) return [];
+    const sockets = [...listed];
     const silent = new Map(this.#parts.silences(address.private).map(({ cookie, silentMs }) => [cookie, silentMs]));
     const open = sockets
       .filter(({ cookie }) => !this.#sockets.has(cookie))

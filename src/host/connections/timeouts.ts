@@ -2,10 +2,12 @@
  * Counts the old connections that have timed out (SPEC R21): one listing shows them unanswered, and a later one no longer
  * has them. A connection may also have recovered and closed in between. Connection tracking shows that.
  */
+
 import type { IpAddress } from "../../core/flow/address.ts";
 import { type ConntrackRecord, socketEnds } from "../../core/flow/observe.ts";
 import { type EntryTimeouts, isOverdue } from "../../core/flow/progress.ts";
 import type { TcpSocket } from "../kernel/sockets/sock-diag-codec.ts";
+import type { SocketList, SocketView } from "../kernel/sockets/socket-list.ts";
 
 export interface TimeoutsParts {
   /** Calls `visit` for each tracking entry of a TCP connection of the private address. */
@@ -35,11 +37,13 @@ export class Timeouts {
   }
 
   /** `reset`: those of the sockets that this agent has just reset. */
-  async noteSockets(sockets: readonly TcpSocket[], reset: readonly TcpSocket[]): Promise<void> {
+  async noteSockets(sockets: SocketList, reset: readonly TcpSocket[]): Promise<void> {
     const before = this.#sockets;
     this.#sockets = new Set(sockets.filter(isUnanswered).map(socketEnds));
     for (const socket of reset) this.#sockets.delete(socketEnds(socket));
-    if (before.size > 0) await this.#countEnded(before, sockets.map(socketEnds));
+    if (before.size === 0) return;
+    const remaining = sockets.filter((socket) => before.has(socketEnds(socket)));
+    await this.#countEnded(before, remaining.map(socketEnds));
   }
 
   /** The entry of a connection that has timed out in silence stays for minutes. It counts when the kernel removes it. */
@@ -72,7 +76,7 @@ export class Timeouts {
 }
 
 /** A handshake that is never completed may be a scan. */
-function isUnanswered({ state, unanswered = 0 }: TcpSocket): boolean {
+function isUnanswered({ state, unanswered = 0 }: SocketView): boolean {
   return state !== "SYN_RECV" && unanswered >= unansweredMin;
 }
 

@@ -21,7 +21,7 @@ type Answer =
 const callTimeoutMs = 120_000;
 
 /** Node flags with which bin/baton starts an agent. */
-export const agentFlags = ["--max-semi-space-size=2"] as const;
+export const agentFlags = ["--max-semi-space-size=2", "--heap-growing-percent=50"] as const;
 
 export class Actor<C extends Calls> implements AsyncDisposable {
   readonly #process: ChildProcess;

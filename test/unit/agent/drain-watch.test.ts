@@ -85,6 +85,7 @@ class Rig {
       silence: { watch: () => undefined, longestMs: () => undefined },
       timeouts: { eachEntry: async () => undefined, entryTimeouts: () => ({ established: 600, unacknowledged: 300 }) },
       opened: () => 0,
+      flows: () => this.sockets.length,
       mute: (link, muted) => {
         this.muted.push(`${link}: ${muted.map(({ remotePort }) => remotePort).join(", ")}`);
         expect(this.destroyed).toEqual([]);
@@ -123,6 +124,20 @@ describe("the drain watch", () => {
     expect([open("TIME_WAIT"), open("SYN_SENT"), open("ESTABLISHED", "10.77.0.12")]).toEqual([false, false, false]);
   });
 
+  test("counts a large drain again as soon as half of its flows have ended", async () => {
+    rig.sockets = Array.from({ length: 2_000 }, (_, port) => socket(port));
+    rig.listingMs = 3_000;
+    const countWith = async (sockets: number) => {
+      rig.sockets = rig.sockets.slice(0, sockets);
+      for (let tick = 0; tick < 3; tick++) {
+        rig.watch.count(draining);
+        await setImmediate();
+      }
+      return rig.watch.reports()[0]?.open;
+    };
+    expect([await countWith(2_000), await countWith(1_500), await countWith(1_000), await countWith(0)]).toEqual([2_000, 2_000, 1_000, 0]);
+  });
+
   test("lists again soon after one slow listing, and pauses after two", async () => {
     const listsAfter = async (pauseMs: number): Promise<boolean> => {
       rig.nowMs += pauseMs;
@@ -136,7 +151,7 @@ describe("the drain watch", () => {
       [0, true],
       [1_000, true],
       [30_000, false],
-      [30_000, true],
+      [90_000, true],
     ] as const)
       expect(await listsAfter(pauseMs)).toBe(lists);
   });

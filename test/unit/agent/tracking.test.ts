@@ -17,7 +17,7 @@ const stateWith = (...drains: boolean[]) =>
 const [atRest, moving] = [stateWith(false), stateWith(true)];
 
 function start(kind: TrackingKind, { count = 0, sockets = 10, isShared = false } = {}) {
-  const kernel = { count, nowMs: 0, calls: [] as string[] };
+  const kernel = { count, max: 100, nowMs: 0, calls: [] as string[] };
   const host = {
     isShared,
     isPaused: false,
@@ -43,7 +43,7 @@ function start(kind: TrackingKind, { count = 0, sockets = 10, isShared = false }
     catchUp: noting("snapshot"),
     enterOpen: noting("enter"),
     forgetOpen: noting("forget"),
-    usage: () => ({ count: kernel.count, max: 100 }),
+    usage: () => ({ count: kernel.count, max: kernel.max }),
     countSockets: () => sockets,
     servedPorts: () => ["udp/443" as Port],
     clock: { monotonicMs: () => kernel.nowMs },
@@ -97,6 +97,19 @@ describe("continuous tracking (D41)", () => {
     tracking.tick();
     expect(tracking).toMatchObject({ isOn: true, troubles: [] });
     expect(kernel.calls).toEqual(["forget", "enter", "snapshot"]);
+  });
+
+  it("stays paused while the open connections don't fit, and reports the size that they need", () => {
+    const { tracking, kernel } = start("always", { count: 80, sockets: 120 });
+    tracking.sync(atRest);
+    tracking.tick();
+    Object.assign(kernel, { count: 0, nowMs: 10 * pauseMs });
+    tracking.tick();
+    expect(tracking).toMatchObject({ isOn: false, pauses: 1, report: { neededEntries: 256 } });
+    kernel.max = 256;
+    tracking.tick();
+    expect(kernel.calls).toEqual(["forget", "enter", "snapshot"]);
+    expect(tracking.report?.neededEntries).toBeUndefined();
   });
 });
 

@@ -48,3 +48,6 @@ export function planTracking(facts: TrackingFacts): TrackingPlan {
   if (isContinuous) return { trackedAtRest: undefined, sysctls: ended };
   return { trackedAtRest: ports, sysctls: [] };
 }
+
+/** A size of the table with room for twice the connections, because ended ones keep their entries for up to two minutes. */
+export const neededEntries = (connections: number): number => 2 ** Math.ceil(Math.log2(2 * connections));

@@ -2,8 +2,6 @@
 import "../../../runtime/standard-library.ts";
 import { parentPort, workerData } from "node:worker_threads";
 import { KernelError } from "../kernel-error.ts";
-import { openSockDiag } from "../sockets/sock-diag.ts";
-import { openConntrack } from "./conntrack.ts";
 import { listingChunks } from "./listing-chunks.ts";
 import { abandoned, type ListingMessage, type ListingStart } from "./listing-thread.ts";
 
@@ -26,9 +24,7 @@ function post(message: ListingMessage, transfer: readonly ArrayBuffer[] = []): b
 }
 
 try {
-  using conntrack = openConntrack();
-  using diag = openSockDiag();
-  for (const chunk of listingChunks({ conntrack, diag }, local))
+  for (const chunk of listingChunks(local))
     if (!post(chunk, [(chunk.kind === "sockets" ? chunk.heads : chunk.rows.bytes).buffer])) break;
   post({ kind: "end" });
 } catch (error) {

@@ -3,19 +3,20 @@
  *
  * One call of the kernel may scan a whole table before it returns anything. So a large table is listed by a thread.
  */
+
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { IpAddress } from "../../../core/flow/address.ts";
-import { openSockDiag, socketsOfHeads } from "../sockets/sock-diag.ts";
 import type { TcpSocket } from "../sockets/sock-diag-codec.ts";
+import { PackedSockets } from "../sockets/socket-list.ts";
 import { countTcpSockets } from "../sockets/tcp-activity.ts";
-import { conntrackUsage, openConntrack } from "./conntrack.ts";
+import { conntrackUsage } from "./conntrack.ts";
 import { ConntrackRows } from "./conntrack-row.ts";
 import { listingChunks } from "./listing-chunks.ts";
 import { chunksOfThread } from "./listing-thread.ts";
 
 export interface ListingVisitor {
   readonly connections: (rows: ConntrackRows) => void;
-  readonly sockets: (sockets: readonly TcpSocket[]) => void;
+  readonly sockets: (sockets: Iterable<TcpSocket>) => void;
 }
 
 /** Maximum time per turn of the event loop for handling results. */
@@ -49,15 +50,12 @@ export class KernelListing implements Disposable {
   async #walk(local: IpAddress | undefined, visitor: ListingVisitor): Promise<void> {
     const { signal } = this.#closed;
     signal.throwIfAborted();
-    using sockets = new DisposableStack();
     const isLarge = (conntrackUsage()?.count ?? 0) + (countTcpSockets() ?? 0) >= this.#threadFrom;
-    const chunks = isLarge
-      ? chunksOfThread(local, signal)
-      : listingChunks({ conntrack: sockets.use(openConntrack()), diag: sockets.use(openSockDiag()) }, local);
+    const chunks = isLarge ? chunksOfThread(local, signal) : listingChunks(local);
     let endMs = performance.now() + sliceMs;
     for await (const chunk of chunks) {
       if (chunk.kind === "connections") visitor.connections(new ConntrackRows(chunk.rows));
-      else visitor.sockets(socketsOfHeads(chunk.heads));
+      else visitor.sockets(PackedSockets.ofPage(chunk.heads));
       if (performance.now() < endMs) continue;
       await nextTurn();
       signal.throwIfAborted();

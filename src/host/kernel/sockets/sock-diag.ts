@@ -10,7 +10,6 @@ import { type ErrnoName, KernelError } from "../kernel-error.ts";
 import type { NetlinkMessage } from "../netlink/attributes.ts";
 import { NetlinkSocket, netlinkFamily } from "../netlink/netlink.ts";
 import {
-  answerBytes,
   decodeCgroup,
   decodeSocket,
   destroyRequest,
@@ -78,50 +77,13 @@ export function listTcpSockets(netlink: NetlinkSocket, query: TcpSocketQuery = {
  * Like {@link listTcpSockets}, but yields one socket at a time, so that the caller may do other work in between. Yields
  * undefined for a socket that does not match the query. `netlink` must not be used otherwise until the generator ends.
  */
-export function* streamTcpSockets(
-  netlink: NetlinkSocket,
-  query: TcpSocketQuery = {},
-): Generator<TcpSocket | undefined> {
+function* streamTcpSockets(netlink: NetlinkSocket, query: TcpSocketQuery = {}): Generator<TcpSocket | undefined> {
   const family = query.localAddress === undefined ? query.family : familyOf(query.localAddress);
   const isLocal = query.localAddress === undefined ? undefined : localAddressMatcher(query.localAddress);
   for (const message of answers(netlink, family, query.states ?? connectionStates)) {
     const socket = isLocal?.(message.payload) === false ? undefined : decodeSocket(message.payload);
     yield socket !== undefined && (family === undefined || familyOf(socket.local) === family) ? socket : undefined;
   }
-}
-
-/**
- * Yields the connections of a local address, or of all, in chunks of undecoded answers, for another thread to decode with
- * {@link socketsOfHeads}. `netlink` must not be used otherwise until the generator ends.
- */
-export function* streamTcpSocketHeads(
-  netlink: NetlinkSocket,
-  local: IpAddress | undefined,
-  perChunk: number,
-): Generator<Uint8Array<ArrayBuffer>> {
-  const isLocal = local && localAddressMatcher(local);
-  let heads = new Uint8Array(perChunk * answerBytes);
-  let count = 0;
-  for (const { payload } of answers(netlink, local && familyOf(local), connectionStates)) {
-    if (isLocal?.(payload) === false) continue;
-    heads.set(payload.subarray(0, answerBytes), count * answerBytes);
-    count++;
-    if (count < perChunk) continue;
-    yield heads;
-    heads = new Uint8Array(perChunk * answerBytes);
-    count = 0;
-  }
-  if (count > 0) yield heads.slice(0, count * answerBytes);
-}
-
-/** Decodes the chunks of {@link streamTcpSocketHeads}, which don't include the attributes of the answers. */
-export function socketsOfHeads(heads: Uint8Array): TcpSocket[] {
-  const sockets: TcpSocket[] = [];
-  for (let start = 0; start < heads.length; start += answerBytes) {
-    const socket = decodeSocket(heads.subarray(start, start + answerBytes));
-    if (socket !== undefined) sockets.push(socket);
-  }
-  return sockets;
 }
 
 /** The established connections from or to a port. */

@@ -155,6 +155,11 @@ export class SocketRow {
     for (let at = 0; at < nameBytes; at += 4) target.setUint32(start + at, this.#number(at), true);
   }
 
+  /** Copies {@link answerBytes} bytes. A row that moves there lacks only tcp_info. */
+  copyFixedPart(target: DataView, start: number): void {
+    for (let at = 0; at < answerBytes; at += 4) target.setUint32(start + at, this.#number(at), true);
+  }
+
   #number(offset: number): number {
     return this.#view.getUint32(this.#start + offset, true);
   }

@@ -666,6 +666,8 @@ export interface TrackingReport {
   unwatchedPorts: string[];
   /** UDP ports that are tracked all the time. */
   trackedPorts: string[];
+  /** Set if the host has too many connections for its table: the value that net.netfilter.nf_conntrack_max needs. */
+  neededEntries?: number | undefined;
 }
 
 export interface CheckReport {
@@ -5034,7 +5036,7 @@ export const NodeStatus: MessageFns<NodeStatus> = {
 };
 
 function createBaseTrackingReport(): TrackingReport {
-  return { bySnapshot: false, watchMs: 0, unwatchedPorts: [], trackedPorts: [] };
+  return { bySnapshot: false, watchMs: 0, unwatchedPorts: [], trackedPorts: [], neededEntries: undefined };
 }
 
 export const TrackingReport: MessageFns<TrackingReport> = {
@@ -5050,6 +5052,9 @@ export const TrackingReport: MessageFns<TrackingReport> = {
     }
     for (const v of message.trackedPorts) {
       writer.uint32(34).string(v!);
+    }
+    if (message.neededEntries !== undefined) {
+      writer.uint32(40).uint32(message.neededEntries);
     }
     return writer;
   },
@@ -5099,6 +5104,14 @@ export const TrackingReport: MessageFns<TrackingReport> = {
             message.trackedPorts.push(reader.string());
             continue;
           }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.neededEntries = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5120,6 +5133,7 @@ export const TrackingReport: MessageFns<TrackingReport> = {
     message.watchMs = object.watchMs ?? 0;
     message.unwatchedPorts = object.unwatchedPorts?.map((e) => e) || [];
     message.trackedPorts = object.trackedPorts?.map((e) => e) || [];
+    message.neededEntries = object.neededEntries ?? undefined;
     return message;
   },
 };
