@@ -23,7 +23,7 @@ import {
   udpSet,
 } from "../host/dataplane/floating/sets.ts";
 import { gateTableName, removeGate } from "../host/dataplane/nft/boot-gate.ts";
-import { objectsOf, renderUpdate, type TableObjects } from "../host/dataplane/nft/table-update.ts";
+import { kindOfSet, objectsOf, renderUpdate, type TableObjects } from "../host/dataplane/nft/table-update.ts";
 import type { NetlinkSocket } from "../host/kernel/netlink/netlink.ts";
 import { hasTable } from "../host/kernel/nftables/fence-table.ts";
 import { Guard } from "../host/kernel/nftables/guard.ts";
@@ -147,7 +147,36 @@ export class FloatingTables implements Disposable {
     return this.#guard.set(floatingGuard(partOf(layout, "followed")));
   }
 
+  /** Another version may have defined a set differently. Only such a set is replaced, because the others hold the UDP flows. */
   #write(layout: FloatingLayout, further: string): void {
+    try {
+      this.#update(layout, "", further);
+    } catch (error) {
+      const removal = familiesOf(layout.addresses)
+        .map((family) => this.#removalOfConflicts(layout, family))
+        .join("");
+      if (removal === "") throw error;
+      this.#update(layout, removal, further);
+    }
+  }
+
+  /** Returns the commands that delete the sets whose definition in the kernel differs, and the rules that may use them. */
+  #removalOfConflicts(layout: FloatingLayout, family: AddressFamily): string {
+    const table = floatingTable(family);
+    const present = listObjects(this.#netfilter, table).sets;
+    const sets = [...floatingRules(layout, family).sets]
+      .filter(([name]) => present.includes(name))
+      .map(([name, definition]) => ({ set: `${kindOfSet(definition)} ${table} ${name}`, definition }));
+    if (sets.length === 0) return "";
+    const outcome = this.#watch.run(sets.map(({ set, definition }) => `add ${set} { ${definition}; }\n`).join(""));
+    if (outcome.ok) return "";
+    // nft quotes each refused command below its error.
+    const conflicts = sets.filter(({ set }) => outcome.message.includes(`File exists\nadd ${set} `));
+    const deletions = conflicts.map(({ set }) => `delete ${set}\n`);
+    return deletions.length === 0 ? "" : `flush table ${table}\n${deletions.join("")}`;
+  }
+
+  #update(layout: FloatingLayout, first: string, further: string): void {
     const written = new Map<AddressFamily, TableObjects>();
     const devices = layout.sharedDevices.map((name) => `"${name}"`);
     const commands = addressFamilies.map((family) => {
@@ -164,7 +193,7 @@ export class FloatingTables implements Disposable {
       ].join("");
     });
     this.#written.clear();
-    this.#commit(commands.join("") + further);
+    this.#commit(first + commands.join("") + further);
     this.#written = written;
     this.#resting = layout.resting ?? [];
     this.#fastPeers = undefined;

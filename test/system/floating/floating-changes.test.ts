@@ -28,6 +28,18 @@ async function restart(lan: Lan, host: string, meanwhile?: () => void): Promise<
 }
 
 describe("a running agent", { timeout: 300_000 }, () => {
+  it("replaces a set that another version has defined differently, and keeps the others", async () => {
+    await using lan = new Lan(4);
+    const flow = `${lan.address} . 10.0.2.2 . 4000 . 7003`;
+    const flows = `type ipv4_addr . ipv4_addr . inet_service . inet_service; size 262144; flags dynamic,timeout; elements = { ${flow} }`;
+    const other = "set strays { type inet_service; }; chain search { tcp dport @strays; }";
+    lan.sh("lb1", `nft 'table ip baton_floating { set udp_flows { ${flows}; }; ${other}; }'`);
+    lan.move("lb1");
+    await lan.install();
+    expect(lan.sh("lb1", "nft list set ip baton_floating strays")).toContain("type ipv4_addr");
+    expect(lan.sh("lb1", "nft list set ip baton_floating udp_flows")).toContain(flow);
+  });
+
   it("adds and removes addresses and tunnel peers, and loses no packet of the others (Z1)", async () => {
     await using lan = new Lan(4, ["lb1", "lb2", "lb3"]);
     lan.move("lb2");
