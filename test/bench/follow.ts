@@ -1,7 +1,7 @@
 /** The processor time of packets at an idle instance and during a drain, beside the same paths without an agent. */
 import { defaultPort, type LoadName, loads } from "./cost/loads.ts";
 import { Meter } from "./cost/meter.ts";
-import { type Cost, formatQuartiles, type Quartiles } from "./cost/rounds.ts";
+import { type Cost, formatQuartiles } from "./cost/rounds.ts";
 import { Paths, type ServerName } from "./follow/paths.ts";
 
 export const followDefaults = { rounds: 151 } as const;
@@ -117,26 +117,22 @@ async function measureOverHops(paths: Paths, meter: Meter, part: Part, options: 
   return rows;
 }
 
-function speedOf({ ratio }: Cost): Quartiles {
-  return { lower: 1 / ratio.upper, median: 1 / ratio.median, upper: 1 / ratio.lower };
-}
-
 export function followTable({ rounds, rows }: FollowResult): string {
   const line = (title: string, ...cells: readonly string[]): string =>
     title.padEnd(44) + cells.map((cell) => cell.padStart(21)).join("");
   return [
     ...[...Map.groupBy(rows, ({ title }) => title)].flatMap(([title, some]) => [
-      line(title, "without an agent", "baton adds", "speed (quartiles)", "control"),
+      line(title, "without an agent", "baton adds", "ratio (quartiles)", "control"),
       ...some.map(({ load, baton, control }) =>
         line(
           `  ${loads[load].title}`,
           ...[baton.baselineNs, baton.extraNs].map((timeNs) => `${(timeNs / 1_000).toFixed(2)} µs`),
-          ...[baton, control].map(speedOf).map(formatQuartiles),
+          ...[baton, control].map(({ ratio }) => formatQuartiles(ratio)),
         ),
       ),
       "",
     ]),
-    `Speed is the processor time without an agent divided by that with baton: the median of ${rounds} rounds.`,
+    `The ratio is the processor time with baton divided by that without an agent: the median of ${rounds} rounds.`,
     "Followed packets are compared with plain routing over the same extra hop. All paths pass the same gateway.",
   ].join("\n");
 }

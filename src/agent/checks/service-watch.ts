@@ -108,7 +108,9 @@ export class ServiceWatch {
 
   #checkDaemons(state: AgentState | undefined, nowMs: number): boolean {
     const { addresses = [], links = [] } = state ?? {};
-    const onLan = addresses.filter(({ private: own, onHost }) => onHost?.announce === undefined ? this.#onLan.has(own) : onHost.announce === "lan");
+    const onLan = addresses.filter(({ private: own, onHost }) =>
+      onHost?.announce === undefined ? this.#onLan.has(own) : onHost.announce === "lan",
+    );
     this.#onLan = new Set(onLan.map((address) => address.private));
     const mayAnnounce =
       this.#order.hosts.length > 0 ||

@@ -97,7 +97,13 @@ export class Tracking implements Disposable {
     const trackedPorts = this.#pause === undefined ? ports : [];
     const unwatched = isWatched ? [] : this.#parts.servedPorts().filter((port) => !trackedPorts.includes(port));
     const room = this.isOn || host.isShared ? undefined : this.#room();
-    return { bySnapshot: !this.isOn, watchMs, unwatchedPorts: unwatched.slice(0, portsPerAddressMax), trackedPorts, ...(room?.fits === false && { neededEntries: neededEntries(room.sockets) }) };
+    return {
+      bySnapshot: !this.isOn,
+      watchMs,
+      unwatchedPorts: unwatched.slice(0, portsPerAddressMax),
+      trackedPorts,
+      ...(room?.fits === false && { neededEntries: neededEntries(room.sockets) }),
+    };
   }
 
   /** Why tracking can't begin for this state. Each open connection gets an entry. */
@@ -131,8 +137,7 @@ export class Tracking implements Disposable {
     const { host, clock } = this.#parts;
     // While the open connections alone would crowd the table, tracking would only pause again.
     const mayResume = this.#pause !== undefined && clock.monotonicMs() >= this.#pause.untilMs && this.#room().fits;
-    if (mayResume || (this.#pause !== undefined && host.isShared))
-      this.#setCrowded(false);
+    if (mayResume || (this.#pause !== undefined && host.isShared)) this.#setCrowded(false);
     this.#checkTable();
     const before = this.#reported;
     this.#reported = JSON.stringify(this.report ?? {});

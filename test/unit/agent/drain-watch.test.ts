@@ -135,7 +135,9 @@ describe("the drain watch", () => {
       }
       return rig.watch.reports()[0]?.open;
     };
-    expect([await countWith(2_000), await countWith(1_500), await countWith(1_000), await countWith(0)]).toEqual([2_000, 2_000, 1_000, 0]);
+    expect([await countWith(2_000), await countWith(1_500), await countWith(1_000), await countWith(0)]).toEqual([
+      2_000, 2_000, 1_000, 0,
+    ]);
   });
 
   test("lists again soon after one slow listing, and pauses after two", async () => {
