@@ -48,6 +48,7 @@ const faults: Record<string, (subject: Subject) => Promise<void>> = {
     subject.source.plugIn();
     expect(doubtsPeer(subject.target)).toBe(true);
     await pass(faultMs);
+    await expectKept(subject, subject.robustProtocols);
     await expectKept(subject);
     await subject.startAgents();
   },
@@ -90,7 +91,7 @@ const faults: Record<string, (subject: Subject) => Promise<void>> = {
         `(echo "flush ruleset"; for ip in ip ip6; do nft list table $ip kube-proxy 2>/dev/null || true; done) | nft -f -`,
       );
       await until("the rules", () => tablesOf(host).length === tables.length);
-      await expectKept(subject, subject.protocolsAfterFlush);
+      await expectKept(subject, subject.robustProtocols);
     }
   },
 };

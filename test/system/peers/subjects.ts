@@ -10,8 +10,11 @@ export interface Subject {
   readonly client: Actor<TrafficCalls>;
   readonly source: Host;
   readonly target: Host;
-  /** Floating addresses keep their UDP flows in baton's tables, so those flows end with the tables. */
-  readonly protocolsAfterFlush: readonly ("tcp" | "udp")[];
+  /**
+   * The protocols that survive the loss of baton's tables, and a first packet while the peer counts as silent. Floating addresses
+   * keep their UDP flows in those tables, and take such a datagram for a new flow.
+   */
+  readonly robustProtocols: readonly ("tcp" | "udp")[];
   moveTo(host: "source" | "target"): void;
   /** Waits until the target would ask the source about unknown packets. */
   untilReady(): Promise<void>;
@@ -35,7 +38,7 @@ export async function floatingAddress(resources: AsyncDisposableStack): Promise<
     client: await actorIn("far"),
     source: lan.machine("source"),
     target: lan.machine("target"),
-    protocolsAfterFlush: ["tcp"],
+    robustProtocols: ["tcp"],
     moveTo: (host) => lan.move(host),
     untilReady: () => lan.untilHealthy("target"),
     async killAgents() {
@@ -59,7 +62,7 @@ export async function service(resources: AsyncDisposableStack): Promise<Subject>
     client: site.client,
     source: nodes.source.host,
     target: nodes.target.host,
-    protocolsAfterFlush: ["tcp", "udp"],
+    robustProtocols: ["tcp", "udp"],
     moveTo: (host) => site.announce(nodes[host]),
     untilReady: () => site.knows(nodes.target, 1),
     async killAgents() {
