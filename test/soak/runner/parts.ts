@@ -62,6 +62,13 @@ export const parts: readonly Part[] = [
   { name: "containers", about: "baton in Docker", project: "containers-long", paths: ["test/containers/long"] },
   folder("drains", "drains with affinity, shares, stalls and faults"),
   folder("trackers", "trackers, shards and flow events"),
+  {
+    name: "buckets",
+    about: "the speed of look-ups while an address changes its buckets",
+    project: "system*",
+    paths: ["test/system/cluster/alone/buckets.test.ts"],
+    environment: { LOOKUP_P99_MS: "1000" },
+  },
   folder("gossip", "members, invalid datagrams and removed rules"),
   folder("remaps", "remaps with every option and channel"),
   {
