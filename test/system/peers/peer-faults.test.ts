@@ -27,7 +27,7 @@ const provokeProbe = ({ client, addresses }: Subject) =>
 
 const hasElements = (host: Host, sets: string) =>
   new RegExp(`set (${sets})\\w* \\{[^}]*elements`).test(host.sh("nft list ruleset"));
-const doubtsPeer = (host: Host) => hasElements(host, "unanswered|dead|skipped");
+const doubtsPeer = (host: Host) => hasElements(host, "unanswered|port_silent|dead|skipped");
 
 /** The guard table exists only while the others are missing, and a keep-alive table only for a moment. */
 const tablesOf = (host: Host) =>
@@ -49,7 +49,6 @@ const faults: Record<string, (subject: Subject) => Promise<void>> = {
     expect(doubtsPeer(subject.target)).toBe(true);
     await pass(faultMs);
     await expectKept(subject, subject.robustProtocols);
-    await expectKept(subject);
     await subject.startAgents();
   },
   async "a paused peer"(subject) {

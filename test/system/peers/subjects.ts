@@ -11,7 +11,7 @@ export interface Subject {
   readonly source: Host;
   readonly target: Host;
   /**
-   * The protocols that survive the loss of baton's tables, and a first packet while the peer counts as silent. Floating addresses
+   * The protocols that survive the loss of baton's tables, and a first packet while the peer or its port counts as silent. Floating addresses
    * keep their UDP flows in those tables, and take such a datagram for a new flow.
    */
   readonly robustProtocols: readonly ("tcp" | "udp")[];
