@@ -1,6 +1,6 @@
 /** Finds out whether the kernel's tracking table has room for this host's connections. */
 import { formatCount } from "../../core/api/units.ts";
-import { crowdedShare } from "../dataplane/agent/tracking-plan.ts";
+import { crowdedShare, neededEntries } from "../dataplane/agent/tracking-plan.ts";
 import { conntrackUsage, openConntrack } from "../kernel/conntrack/conntrack.ts";
 import { readForeignTracking } from "../kernel/nftables/tracking-rules.ts";
 import { countTcpSockets } from "../kernel/sockets/tcp-activity.ts";
@@ -12,11 +12,10 @@ export interface TrackingShortage {
   readonly setting: string;
 }
 
-/** The new size leaves room for twice the connections, because ended ones keep their entries for two minutes. */
 export function trackingShortage(connections: number, max: number): TrackingShortage | undefined {
   // To older kernels, 0 means no limit.
   if (max === 0 || connections <= max * crowdedShare) return undefined;
-  const setting = `net.netfilter.nf_conntrack_max=${2 ** Math.ceil(Math.log2(2 * connections))}`;
+  const setting = `net.netfilter.nf_conntrack_max=${neededEntries(connections)}`;
   return {
     found: `the kernel's connection table has ${formatCount(max)} entries, which is too small for this host's ${formatCount(connections)} connections`,
     next: `run  baton doctor --fix  here, which sets ${setting}`,

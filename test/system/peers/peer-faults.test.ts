@@ -29,6 +29,9 @@ const hasElements = (host: Host, sets: string) =>
   new RegExp(`set (${sets})\\w* \\{[^}]*elements`).test(host.sh("nft list ruleset"));
 const doubtsPeer = (host: Host) => hasElements(host, "unanswered|port_silent|dead|skipped");
 
+const untilProbeReturns = (subject: Subject) =>
+  until("the peer's answer", () => provokeProbe(subject).then(() => !doubtsPeer(subject.target)));
+
 /** The guard table exists only while the others are missing, and a keep-alive table only for a moment. */
 const tablesOf = (host: Host) =>
   host.sh("nft list tables").match(/^table \w+ baton_(floating|services|services_tunnels)$/gm) ?? [];
@@ -49,6 +52,8 @@ const faults: Record<string, (subject: Subject) => Promise<void>> = {
     expect(doubtsPeer(subject.target)).toBe(true);
     await pass(faultMs);
     await expectKept(subject, subject.robustProtocols);
+    await untilProbeReturns(subject);
+    await expectKept(subject);
     await subject.startAgents();
   },
   async "a paused peer"(subject) {
@@ -69,7 +74,7 @@ const faults: Record<string, (subject: Subject) => Promise<void>> = {
     const active = await subject.client.call("echo", "active", { protocols: ["tcp"], waitMs: 60_000 });
     expect(active).toEqual(outcome(subject, ["tcp"], "reset"));
     subject.source.plugIn();
-    await until("the peer's answer", () => provokeProbe(subject).then(() => !doubtsPeer(subject.target)));
+    await untilProbeReturns(subject);
     await expectKept(subject);
     await subject.startAgents();
   },
