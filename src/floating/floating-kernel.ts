@@ -88,7 +88,8 @@ export class FloatingKernel implements Disposable {
       this.busy.some(({ peer }) => peer.address === address) || plain.served.some((each) => roles.isDraining(each));
     const followed = partOf(plain, "followed");
     const relaxed = devicesToRelax(followed.peers, sysctls, (peer) => isInUse(peer) || !facesClients(census, peer));
-    const layout = { ...plain, relaxed };
+    const hasRested = followed.addresses.length === 0 || (!isDamaged && this.layout?.hasRested === true);
+    const layout = { ...plain, relaxed, hasRested };
     // The kernel's checks of source addresses are off only while the rules that replace them exist.
     const relaxing = relaxingSysctls(relaxed);
     const inForce = relaxing.filter(({ path }) => sysctls.foundValue(path) !== undefined);

@@ -125,21 +125,18 @@ export class Pair implements AsyncDisposable {
     await this.untilState(host, "BACKUP", "MASTER");
   }
 
-  async untilState(host: Host, ...states: string[]): Promise<void> {
-    const log = this.machines.file(host, "keepalived.log");
-    const state = (): string =>
-      readFileSync(log, "utf8")
-        .match(/(?<=Entering )\w+(?= STATE)/g)
-        ?.at(-1) ?? "";
-    await this.machines.until(
-      `keepalived at ${host} to be ${states.join(" or ")}`,
-      () => states.includes(state()),
-      stateWithinMs,
-    );
+  stateOf(host: Host): string {
+    const log = readFileSync(this.machines.file(host, "keepalived.log"), "utf8");
+    return log.match(/(?<=Entering )\w+(?= STATE)/g)?.at(-1) ?? "";
   }
 
-  async untilHeldBy(host: Host): Promise<void> {
-    await this.untilState(host, "MASTER");
+  async untilState(host: Host, ...states: string[]): Promise<void> {
+    const what = `keepalived at ${host} to be ${states.join(" or ")}`;
+    await this.machines.until(what, () => states.includes(this.stateOf(host)), stateWithinMs);
+  }
+
+  async untilHeldBy(host: Host, withinMs = stateWithinMs): Promise<void> {
+    await this.machines.until(`keepalived at ${host} to be MASTER`, () => this.stateOf(host) === "MASTER", withinMs);
     this.holder = host;
     this.movedAtMs = performance.now();
   }

@@ -77,6 +77,8 @@ export interface FloatingLayout {
   readonly udpIdleMs: number;
   /** Other software has turned on connection tracking, so this host may translate addresses. baton never turns it on. */
   readonly isTracking: boolean;
+  /** The addresses have rested since the rules were last restored. A tracking entry may then be of a flow that has moved away. */
+  readonly hasRested?: boolean;
   /** The agent fills each peer's set `owned`. */
   readonly hasOwnerSets: boolean;
   /** How long a peer that drains may be silent. */

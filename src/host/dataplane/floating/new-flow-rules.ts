@@ -37,7 +37,10 @@ export function newFlowRules(scope: Scope): FeatureRules {
   return {
     unclaimed: [
       // A container has answered while baton's rules were missing. The flow must not change its server again.
-      ...when(layout.isTracking, `${isUdp} ${isTranslated} ct state established ${host.away.lacks} accept`),
+      ...when(
+        layout.isTracking && !layout.hasRested,
+        `${isUdp} ${isTranslated} ct state established ${host.away.lacks} accept`,
+      ),
       // With SYN cookies the handshake leaves no socket, so this host would ask about its last packet.
       ...when(isFollowing, ...peers.map((peer) => `${opensConnection} ${isSilent(peer)} ${host.opened.note}`)),
       ...when(hasAffinity, `${daddr} ${oneOf(sticky)} ${opensConnection} goto screen`),

@@ -115,6 +115,8 @@ function asking(scope: Scope, places: Places, peer: RuledPeer): Chain[] {
   const count = `counter name ${handedCounter(peer.address)}`;
   const ask = [
     `${idle.has} ${sets.away.lacks} return`,
+    // A resting peer that has the address too would serve any packet, also one of this host's flows.
+    `${peer.sets.rests.has} ${sets.away.lacks} return`,
     ...skipDead(scope, peer),
     `${words.ttl} >= ${hops.probeReturned} jump routed_back`,
     `${sets.away.has} ${count} ${copyTo(scope, peer, hops.askedByOther)} drop`,
