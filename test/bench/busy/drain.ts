@@ -21,7 +21,11 @@ export async function openDrain(baton: string, overSeconds: number): Promise<Mov
   ] as const) {
     lan.startKeepalived(host, priority);
     await floating(host, "add", lan.address, "--peer", lan.own(peer));
-    lan.startAgent(host, baton);
+    // These fill the cache of compiled code. A process that must compile TypeScript takes 40 MB more than a package's.
+    await run([...lan.inside(host), baton, "agent", "--print-config", "--config", `${lan.directory(host)}/agent.yaml`]);
+    await floating(host, "resume");
+    // Without the admin port, as by default.
+    lan.start(`agent-${host}`, host, baton, "agent", "--config", `${lan.directory(host)}/agent.yaml`);
   }
   await lan.untilHeldBy("lb1");
   await lan.untilHealthy("lb1");
