@@ -80,7 +80,10 @@ class Incidents implements Troubles {
 
   #cause(name: keyof typeof incidents, forMs: number): void {
     const { random, clock, transcript } = this.#world;
-    const host = random.pick(hostsOf(this.#world));
+    const hosts = hostsOf(this.#world);
+    // A retired host does harm only when a holder fails.
+    const hitsHolder = hosts.some(({ isRetired }) => isRetired) && random.chance(0.7);
+    const host = random.pick(hosts.filter(({ lan }) => !hitsHolder || lan.has.size > 0));
     const end = host && incidents[name](this.#world, host, forMs);
     if (end === undefined) return;
     this.#count(name, `FAULT ${name}: ${host?.name} (${Math.round(forMs)} ms)`);
