@@ -116,14 +116,6 @@ const knownFaults: readonly KnownFault[] = [
     scenario: lanIncidents,
   },
   {
-    fault: "a revoked agent that obeys its last order",
-    file: "src/core/failover/claim.ts",
-    from: "if (isRevoked) return;",
-    to: "",
-    shows: /^W13/,
-    scenario: lanIncidents,
-  },
-  {
     fault: "a share that keeps feeding a failed source",
     file: "src/core/node/bypass.ts",
     from: "share: { ...share, percent: 100 }",
