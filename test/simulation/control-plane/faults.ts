@@ -42,7 +42,10 @@ export const faults = {
   },
   "emptied-store": { about: "the store of a secure cluster restarts without any key", cause: emptyStore },
   "clock-drift": { about: "a clock runs up to a tenth too fast or too slowly", cause: drift },
-  "clock-jump": { about: "the wall clock of one or all coordinators' hosts is wrong by seconds or up to years", cause: jump },
+  "clock-jump": {
+    about: "the wall clock of one or all coordinators' hosts is wrong by seconds or up to years",
+    cause: jump,
+  },
   "late-flip": { about: "the provider flips up to 30 s late", cause: misbehaving("late") },
   "double-flip": { about: "the provider flips, flips back, and flips again", cause: misbehaving("twice") },
   "no-flip": { about: "the provider does not flip, whatever it answers", cause: misbehaving("never") },
