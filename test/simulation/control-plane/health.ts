@@ -1,5 +1,6 @@
 /** Judges the simulated cluster with the code of `baton status`. The trackers and the copies of the store are models. */
 import type { ControlStatus, ServiceStatus } from "../../../src/core/api/status.ts";
+import { type InstanceView, noStandbyText } from "../../../src/core/api/views.ts";
 import type { NodeFacts } from "../../../src/core/status/facts.ts";
 import { judge } from "../../../src/core/status/judge.ts";
 import type { World } from "./world.ts";
@@ -15,11 +16,21 @@ export async function illnessOf(world: World): Promise<string | undefined> {
   return health === "healthy" ? undefined : `the cluster is ${health}: ${findings.map(({ text }) => text).join(" ")}`;
 }
 
-async function nodesOf({ leaders: [leader] }: World): Promise<NodeFacts | undefined> {
+async function nodesOf({ leaders: [leader], layout }: World): Promise<NodeFacts | undefined> {
   const instances = await leader?.coordinator.listInstances(allRows);
   const gateways = await leader?.coordinator.listGateways();
   if (!instances?.ok || !gateways?.ok) return undefined;
-  return { instances: instances.value.items, gateways: gateways.value, openRemaps: [] };
+  const judged = instances.value.items.map((instance) => withoutLayoutTroubles(instance, layout));
+  return { instances: judged, gateways: gateways.value, openRemaps: [] };
+}
+
+/** Status rightly asks for another standby if the only one holds the address. No recovery can change that. */
+function withoutLayoutTroubles(instance: InstanceView, { addresses }: World["layout"]): InstanceView {
+  const expected = addresses
+    .filter(({ standbys }) => standbys.length === 1 && standbys[0] === instance.name)
+    .map(({ address }) => `${address} ${noStandbyText}: name one`);
+  const troubles = (instance.troubles ?? []).filter((text) => !expected.some((start) => text.startsWith(start)));
+  return { ...instance, troubles };
 }
 
 function controlOf({ leaders, coordinators, store, storeServer, layout }: World): ControlStatus {

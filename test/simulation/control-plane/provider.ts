@@ -73,11 +73,12 @@ export class Provider {
     // A remap guards only its source. Each flip back to another place displaces the address again (X6).
     const isGuarded = remap?.phase.kind === "switching" && remap.sourcePrivate === from;
     const isCorrection = this.displaced.has(address) && !isGuarded;
+    const isSuperseded = (): boolean => ledger.newestFlipped(address)?.id !== remap?.id;
     const { answer, flipsMs }: Conduct = conducts[this.nextConducts.shift() ?? "prompt"](random);
     for (const [index, ms] of flipsMs.entries()) {
       this.flipsDue++;
       const place = index % 2 === 0 ? to : from;
-      clock.after(ms, () => this.#flip(address, place, isCorrection ? place : to));
+      clock.after(ms, () => this.#flip(address, place, isCorrection || isSuperseded() ? place : to));
     }
     return answer;
   }

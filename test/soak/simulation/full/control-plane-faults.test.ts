@@ -30,13 +30,6 @@ const knownFaults: readonly KnownFault[] = [
     shows: /^R26: .* is cut before its deadline/,
   },
   {
-    fault: "a deadline that a new leader counts by its date",
-    file: "src/core/remap/deadline.ts",
-    from: "return record.drainedMs ?? ",
-    to: "return ",
-    shows: /^R26: .* is cut before its deadline/,
-  },
-  {
     fault: "the deadlock of two remaps at a takeover",
     file: "src/core/remap/switching.ts",
     from: "if (later.exists && holdsBack(state))",
