@@ -1,5 +1,6 @@
 /** Gathers the facts about a cluster, with calls that every member may make. */
 
+import { notValidNow } from "../../../src/cluster/authority/validity.ts";
 import { natsUpgradeAdvice } from "../../../src/cluster/bus/nats-program.ts";
 import { AuthorityClient } from "../../../src/cluster/rpc/client/authority-client.ts";
 import { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
@@ -64,7 +65,9 @@ async function unlessSilent<T>(call: Promise<T>, signal: AbortSignal): Promise<T
     return await call;
   } catch (error) {
     if (signal.aborted) return undefined;
-    if (error instanceof CallFailed && error.code !== "ACCESS_DENIED") return undefined;
+    // A leader with a wrong clock refuses everybody. The status of another coordinator then names that clock.
+    if (error instanceof CallFailed && (error.code !== "ACCESS_DENIED" || error.message.includes(notValidNow)))
+      return undefined;
     throw error;
   }
 }

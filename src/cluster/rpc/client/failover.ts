@@ -7,6 +7,7 @@ import type { ErrorCode } from "../../../core/api/error.ts";
 import { currentEndpoints, type EndpointList, endpointForms, parseEndpoint } from "../../../runtime/endpoint.ts";
 import { sleep } from "../../../runtime/retry.ts";
 import type { Identity } from "../../authority/identity.ts";
+import { notValidNow } from "../../authority/validity.ts";
 import {
   causeOf,
   fromServiceError,
@@ -86,7 +87,7 @@ interface CallTerms {
   readonly repeatable: boolean;
   /** A repeatable call that was sent and not answered is also repeated at the same coordinator, which may only be busy. */
   readonly persistent?: boolean;
-  /** A coordinator that does not offer the call counts as one that can't be reached. */
+  /** A coordinator counts as unreachable if it does not offer the call, or refuses the certificate for its dates. */
   readonly skipsUnsupported?: boolean;
 }
 
@@ -272,7 +273,8 @@ function routable(
   endpoints: readonly string[],
   skipsUnsupported = false,
 ): TryOutcome | undefined {
-  if (isUnreachable(received) || (skipsUnsupported && received.code === "UNSUPPORTED"))
+  const othersMayAnswer = received.code === "UNSUPPORTED" || received.message.includes(notValidNow);
+  if (isUnreachable(received) || (skipsUnsupported && othersMayAnswer))
     return { kind: "unreachable", cause: causeOf(received) };
   if (received.code !== "NOT_LEADER") return undefined;
   const leader = received.details["leader"];
