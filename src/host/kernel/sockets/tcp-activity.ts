@@ -20,7 +20,7 @@ export function listTcpActivity(netlink: NetlinkSocket, local: IpAddress): TcpAc
 }
 
 /** Yields undefined for the sockets of other addresses. `netlink` must not be used otherwise until the generator ends. */
-export function* streamTcpActivity(netlink: NetlinkSocket, local: IpAddress): Generator<TcpActivity | undefined> {
+function* streamTcpActivity(netlink: NetlinkSocket, local: IpAddress): Generator<TcpActivity | undefined> {
   const isLocal = localAddressMatcher(local);
   const families = familyOf(local) === 6 ? ([6] as const) : ([4, 6] as const);
   for (const family of families) {
