@@ -1,8 +1,8 @@
 /** Tells what `baton agent --cleanup` puts at risk. The removal of the package runs that command. */
 import { counted } from "../../src/core/api/units.ts";
 import type { IpAddress } from "../../src/core/flow/address.ts";
-import { Census } from "../../src/floating/census.ts";
 import { HandoverFile } from "../../src/floating/handover/record.ts";
+import { FloatingKernelReader } from "../../src/floating/kernel-reader.ts";
 import type { FloatingAddress } from "../../src/host/dataplane/floating/layout.ts";
 
 interface Settings {
@@ -27,17 +27,17 @@ function* findRisks(settings: Settings, mapped: readonly Mapped[]): Generator<st
   const { floating = [] } = settings;
   if (new HandoverFile(settings).read()?.mover === "keepalived")
     yield "this host is drained. Without baton, keepalived may give it the addresses again";
-  using census = new Census();
-  const all = census.count([...floating, ...mapped.map((each) => ({ address: each.private, peers: [] }))]);
+  using kernelReader = new FloatingKernelReader();
+  const all = kernelReader.count([...floating, ...mapped.map((each) => ({ address: each.private, peers: [] }))]);
   const openAt = (address: IpAddress): string | undefined => {
     const own = all.get(address);
     return own !== undefined && own.total > 0 ? counted(own.total, "connection") : undefined;
   };
   for (const { address, peers } of floating) {
     const open = openAt(address);
-    if (!census.holds(address) && open) yield `this host still drains ${address}, so the removal breaks ${open}`;
-    const draining = peers.find((peer) => census.ofPeer("survived", peer)?.has(address));
-    if (census.holds(address) && draining)
+    if (!kernelReader.holds(address) && open) yield `this host still drains ${address}, so the removal breaks ${open}`;
+    const draining = peers.find((peer) => kernelReader.ofPeer("survived", peer)?.has(address));
+    if (kernelReader.holds(address) && draining)
       yield `${draining} still drains ${address}, so the removal breaks its connections`;
   }
   for (const each of mapped) {

@@ -13,8 +13,8 @@ import { BatonClient } from "../../src/cluster/rpc/client/baton-client.ts";
 import type { TrackerClient } from "../../src/cluster/rpc/client/tracker-client.ts";
 import type { FloatingReport } from "../../src/core/node/status.ts";
 import { openAgentParts } from "../../src/floating/agent-parts.ts";
-import { Census } from "../../src/floating/census.ts";
 import { FloatingAgent } from "../../src/floating/floating-agent.ts";
+import { FloatingKernelReader } from "../../src/floating/kernel-reader.ts";
 import { sysctlFile } from "../../src/floating/removal.ts";
 import { tickMs } from "../../src/floating/schedule.ts";
 import { surveyPeers } from "../../src/floating/survey.ts";
@@ -65,7 +65,7 @@ export class ClusterFloating implements Disposable {
   }
 
   flows(listings: HostListings): ListedFlows {
-    return new FloatingFlows(() => this.agent.addresses, listings, this.#resources.use(new Census()));
+    return new FloatingFlows(() => this.agent.addresses, listings, this.#resources.use(new FloatingKernelReader()));
   }
 
   /** Resolves when keepalived may start. Call it beside {@link run}. */
@@ -76,7 +76,8 @@ export class ClusterFloating implements Disposable {
   /** Throws the abort reason. */
   async run({ flowEvents, trackers, report }: ClusterLinks, signal: AbortSignal): Promise<void> {
     const { agent } = this;
-    const [{ name: instance, coordinators: endpoints }, log] = [this.#config, this.#log];
+    const { name: instance, coordinators: endpoints } = this.#config;
+    const log = this.#log;
     const peers = () => peersOf(agent.addresses);
     using coordinators = new BatonClient(endpoints, { signal });
     using sets = new KernelOwnerSets(() => (agent.hasOwnerSets ? peers() : []));
@@ -84,7 +85,7 @@ export class ClusterFloating implements Disposable {
     const names = new PeerNames({ peers, list: () => coordinators.listFloatingAddresses({ instance }), clock, log });
     const onDrop = (): void => log.warn("dropped the oldest event of a move, because too many wait for NATS");
     const outbox = new Outbox({ bus: flowEvents.bus, onDrop, clock, log });
-    const survey = () => surveyPeers(agent.census, agent.addresses);
+    const survey = () => surveyPeers(agent.kernelReader, agent.addresses);
     const parts = { instance, agent, survey, names, hints, outbox, clock, log };
     this.#member = new FloatingMember({ ...parts, onChange: report });
     await Promise.all([

@@ -26,7 +26,7 @@ export function connectionHost(
   let prepared = "";
   const floatingAddresses = () => floating.agent.addresses.map(({ address }) => address);
   const isBypassed = (): boolean => {
-    const ipvs = readIpvsLayout([...kernel.balancedAddresses(), ...floatingAddresses()]);
+    const ipvs = readIpvsLayout([...kernel.ipvsAddresses(), ...floatingAddresses()]);
     return ipvs !== undefined && bypassesTracking(ipvs.services, ipvs.isTracked);
   };
   return {

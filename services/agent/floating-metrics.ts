@@ -39,16 +39,16 @@ export function floatingMetrics(agent: FloatingAgent, registry: Registry = new R
   );
   peerMetrics(registry, {
     up: () =>
-      [...surveyPeers(agent.census, agent.addresses)].flatMap(([address, peers]) =>
+      [...surveyPeers(agent.kernelReader, agent.addresses)].flatMap(([address, peers]) =>
         peers.map((peer): Sample => [[address, peer.address], Number(peer.trouble === undefined)]),
       ),
     handed: () =>
       (agent.addresses.length === 0 ? [] : [...familiesOf(agent.addresses).map(floatingTable), fastTable])
-        .flatMap((table) => [...readCounters(agent.census.netfilter, table).values()])
+        .flatMap((table) => [...readCounters(agent.kernelReader.netfilter, table).values()])
         .map(({ packets }) => [[], Number(packets)]),
     letGo: () =>
       agent.addresses.flatMap(({ address }) =>
-        causes.map((cause): Sample => [[address, cause], agent.ledger.total(address, cause)]),
+        causes.map((cause): Sample => [[address, cause], agent.lossLog.total(address, cause)]),
       ),
   });
   return registry;

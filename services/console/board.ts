@@ -30,7 +30,8 @@ export class Board implements Disposable {
 
   /** A row of null is removed. */
   set<Name extends TableName>(name: Name, key: string, row: Rows[Name] | null): void {
-    const [table, text] = [tableOf(this.#rows, name), JSON.stringify(row)];
+    const table = tableOf(this.#rows, name);
+    const text = JSON.stringify(row);
     if ((table.get(key) ?? "null") === text) return;
     if (row === null) table.delete(key);
     else table.set(key, text);
@@ -58,7 +59,9 @@ export class Board implements Disposable {
   #sendSoon(): void {
     this.#timer ??= this.#clock.after(gatherMs, () => {
       const patch = this.#patch(this.#changedNotes, this.#changedRows);
-      [this.#timer, this.#changedNotes, this.#changedRows] = [undefined, {}, new Map()];
+      this.#timer = undefined;
+      this.#changedNotes = {};
+      this.#changedRows = new Map();
       for (const page of this.#pages) page(patch);
     });
   }

@@ -18,7 +18,8 @@ const passwordBytes = 24;
 
 /** The last volume is the shared one, and its last file is the list of NATS users. */
 export async function clusterFiles(plan: ClusterPlan, nowMs: number): Promise<readonly VolumeContent[]> {
-  const [cluster, coordinators] = [`baton-${nowMs.toString(36)}`, endpointsOf(plan, "coordinator")];
+  const cluster = `baton-${nowMs.toString(36)}`;
+  const coordinators = endpointsOf(plan, "coordinator");
   const enrolment = await Enrolment.begin({ cluster, plainAccepted: false, coordinators, nowMs });
   const administrator = await enrolment.enrol({ role: "administer", name: "administrator" });
   const identities = new Map<string, string>();

@@ -102,7 +102,8 @@ function gauges({ leader, epoch }: CoordinatorGauges, registers: Registry[]): vo
     collect() {
       this.reset();
       for (const state of leader()?.cluster.openRemaps() ?? []) {
-        const [{ address, source }, stall] = [state.record, stallOf(state)];
+        const { address, source } = state.record;
+        const stall = stallOf(state);
         if (stall !== undefined) this.set({ address, source, place: stall.place, node: stall.node }, 1);
       }
     },

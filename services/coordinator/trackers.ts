@@ -57,7 +57,8 @@ export async function flowAges(
   const ports = summary.groups().ports.map(({ name }) => name);
   if (flows > agesMax) return { flows, ports };
   ages.sort((a, b) => a - b);
-  const [median, oldest] = [ages[ages.length >> 1], ages.at(-1)];
+  const median = ages[ages.length >> 1];
+  const oldest = ages.at(-1);
   return {
     flows: part === undefined ? flows : ages.length,
     ports,

@@ -29,7 +29,8 @@ export function areNeighbours(a: Host, b: Host): boolean {
 /** Returns a ruleset that replaces the previous one. `hosts` finds a host by its name. */
 export function cutRuleset(cuts: readonly Cut[], hosts: (name: string) => Host | undefined): string {
   const rules = cuts.flatMap(([nameA, nameB]) => {
-    const [a, b] = [hosts(nameA), hosts(nameB)];
+    const a = hosts(nameA);
+    const b = hosts(nameB);
     if (a === undefined || b === undefined) return [];
     return portPairs(a, b).flatMap(([one, other]) => [dropRule(one, other), dropRule(other, one)]);
   });

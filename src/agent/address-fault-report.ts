@@ -24,7 +24,8 @@ export class AddressFaultReport {
   check({ state, fence }: { readonly state: AgentState; readonly fence: Fence }): boolean {
     const before = this.#faults;
     this.#faults = addressFaults(state, this.#abilities()).map((fault) => ({ ...fault, fence }));
-    const [known, found] = [new Set(before.map(faultText)), new Set(this.#faults.map(faultText))];
+    const known = new Set(before.map(faultText));
+    const found = new Set(this.#faults.map(faultText));
     for (const fault of found) if (!known.has(fault)) this.#log.error({ fault }, "this host can't serve an address");
     for (const fault of known) if (!found.has(fault)) this.#log.info({ fault }, "the fault of an address has ended");
     return !isDeepStrictEqual(before, this.#faults);

@@ -36,7 +36,8 @@ export class DeviceReport {
 
   /** Compares the devices with the hello. Returns whether {@link changed} has another value. */
   check(): boolean {
-    const [before, now] = [this.#changed, withAddresses(this.#list())];
+    const before = this.#changed;
+    const now = withAddresses(this.#list());
     this.#changed = this.#told === undefined || isDeepStrictEqual(now, this.#told) ? undefined : now;
     return !isDeepStrictEqual(before, this.#changed);
   }

@@ -6,8 +6,8 @@ import { peerSet } from "../host/dataplane/floating/sets.ts";
 import { listDevices } from "../host/kernel/devices/device.ts";
 import type { Logger } from "../runtime/log.ts";
 import type { AddressStateFiles } from "./address-state.ts";
-import type { Census } from "./census.ts";
 import { describeDrains, entryOf, stillNeeded, type Usage, union } from "./draining.ts";
+import type { FloatingKernelReader } from "./kernel-reader.ts";
 import { numberPeers, numbersOfTunnels, type PeerNumbers } from "./peer-numbers.ts";
 import type { Roles } from "./roles.ts";
 
@@ -15,7 +15,7 @@ type Addresses = readonly FloatingAddress[];
 
 export class AddressList {
   readonly #files: AddressStateFiles;
-  readonly #census: Census;
+  readonly #kernelReader: FloatingKernelReader;
   readonly #log: Logger;
   #wanted: Addresses;
   #served: Addresses;
@@ -25,16 +25,19 @@ export class AddressList {
   #sourceFault: string | undefined;
   #diskFault: string | undefined;
 
-  constructor(wanted: Addresses, files: AddressStateFiles, census: Census, log: Logger) {
+  constructor(wanted: Addresses, files: AddressStateFiles, kernelReader: FloatingKernelReader, log: Logger) {
     this.#files = files;
-    this.#census = census;
+    this.#kernelReader = kernelReader;
     this.#log = log;
     const saved = files.read((message) => log.error(message));
     this.#wanted = wanted;
     this.#served = union(wanted, files.withoutForced(saved?.served ?? []));
     files.clearForced();
     const peers = peersOf(this.#served);
-    this.#numbers = numberPeers(peers, new Map(saved?.numbers ?? numbersOfTunnels(peers, listDevices(census.routes))));
+    this.#numbers = numberPeers(
+      peers,
+      new Map(saved?.numbers ?? numbersOfTunnels(peers, listDevices(kernelReader.routes))),
+    );
   }
 
   get served(): Addresses {
@@ -70,13 +73,14 @@ export class AddressList {
   checkDrains(roles: Pick<Roles, "of">): void {
     if (!this.#hasDrains) return;
     const before = this.#needed ?? this.#served;
-    this.#needed = stillNeeded(this.#wanted, this.#served, usageOf(this.#census, roles));
+    this.#needed = stillNeeded(this.#wanted, this.#served, usageOf(this.#kernelReader, roles));
     this.#serve(union(this.#wanted, this.#files.withoutForced(union(this.#needed, before))));
   }
 
   /** @param kernelFault why the kernel lacks the rules for {@link served} */
   save(kernelFault: string | undefined): void {
-    const [wanted, served] = [this.#wanted, this.#served];
+    const wanted = this.#wanted;
+    const served = this.#served;
     const isSettled = describeDrains(this.#needed ?? wanted, served).length === 0;
     const outcome = { isApplied: kernelFault === undefined && isSettled, fault: kernelFault ?? this.#sourceFault };
     try {
@@ -103,9 +107,9 @@ export class AddressList {
 }
 
 /** A set is missing while another program has removed the rules. Then the peer counts as active. */
-function usageOf(census: Census, roles: Pick<Roles, "of">): Usage {
+function usageOf(kernelReader: FloatingKernelReader, roles: Pick<Roles, "of">): Usage {
   const has = (set: string, address: IpAddress): boolean | undefined =>
-    census.addressesIn(familyOf(address), set)?.has(address);
+    kernelReader.addressesIn(familyOf(address), set)?.has(address);
   return {
     roleOf: (address) => roles.of(address),
     isStillAddressed: (address) => has("strays", address) === true,

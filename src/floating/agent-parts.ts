@@ -1,6 +1,6 @@
 /** Creates the parts of the agent for floating addresses. */
 import type { IpAddress } from "../core/flow/address.ts";
-import { Introductions } from "../host/connections/introductions.ts";
+import { FirewallKeepAlives } from "../host/connections/firewall-keep-alives.ts";
 import { RoutingEvents } from "../host/kernel/routing/routing-events.ts";
 import type { SavedSysctls } from "../host/kernel/sysctl.ts";
 import type { Clock } from "../runtime/clock.ts";
@@ -8,7 +8,6 @@ import type { Logger } from "../runtime/log.ts";
 import { ProcessorBudget } from "../runtime/processor-budget.ts";
 import { AddressList } from "./address-list.ts";
 import { AddressStateFiles } from "./address-state.ts";
-import { Census } from "./census.ts";
 import type { FloatingConfig } from "./config.ts";
 import { CountPace } from "./counting/count-pace.ts";
 import { CountsFile } from "./counting/counts-file.ts";
@@ -17,7 +16,8 @@ import { FloatingKernel, type KernelSettings } from "./floating-kernel.ts";
 import { HistoryFile } from "./history/history-file.ts";
 import { MoveRecorder } from "./history/recorder.ts";
 import { IpvsTakeover } from "./ipvs/takeover.ts";
-import { Ledger } from "./letting-go/ledger.ts";
+import { FloatingKernelReader } from "./kernel-reader.ts";
+import { LossLog } from "./letting-go/loss-log.ts";
 import { LostFlows } from "./letting-go/lost-flows.ts";
 import { StallWatch } from "./letting-go/stall-watch.ts";
 import { Pace } from "./pace.ts";
@@ -41,7 +41,7 @@ export interface AgentParts extends Disposable {
   readonly config: FloatingSettings;
   readonly log: Logger;
   readonly clock: Clock;
-  readonly census: Census;
+  readonly kernelReader: FloatingKernelReader;
   readonly events: RoutingEvents;
   readonly pace: Pace;
   readonly countPace: CountPace;
@@ -54,57 +54,57 @@ export interface AgentParts extends Disposable {
   readonly lostFlows: LostFlows;
   readonly takeover: IpvsTakeover;
   readonly databases: DatabaseWarnings;
-  readonly introductions: Introductions;
+  readonly keepAlives: FirewallKeepAlives;
   readonly moves: MoveRecorder;
-  readonly ledger: Ledger;
-  readonly doubts: Ledger;
+  readonly lossLog: LossLog;
+  readonly stallWarnings: LossLog;
   watchStalls(listener: { onDoubt(): void; onCut(): void }): StallWatch;
 }
 
 /** @throws KernelError */
 export function openAgentParts(config: FloatingSettings, { sysctls, log, clock }: AgentContext): AgentParts {
   const resources = new DisposableStack();
-  const census = resources.use(new Census());
+  const kernelReader = resources.use(new FloatingKernelReader());
   const events = resources.use(new RoutingEvents());
-  const list = new AddressList(config.floating, new AddressStateFiles(config), census, log);
-  const plans = new Plans(config, census, log, clock);
+  const list = new AddressList(config.floating, new AddressStateFiles(config), kernelReader, log);
+  const plans = new Plans(config, kernelReader, log, clock);
   const isResting = (address: IpAddress): boolean => plans.resting.includes(address);
   const isPlanned = (address: IpAddress): boolean => plans.isPlanned(address);
-  const roles = new Roles(census, () => list.served, clock, isResting);
-  const moves = new MoveRecorder(new HistoryFile(config, (message) => log.warn(message)), census, roles, clock);
-  const ledger = new Ledger(config, log, { onLosses: (losses) => moves.noteLosses(losses) });
-  const doubts = new Ledger(config, log, { kind: "doubts" });
+  const roles = new Roles(kernelReader, () => list.served, clock, isResting);
+  const moves = new MoveRecorder(new HistoryFile(config, (message) => log.warn(message)), kernelReader, roles, clock);
+  const lossLog = new LossLog(config, log, { onLosses: (losses) => moves.noteLosses(losses) });
+  const stallWarnings = new LossLog(config, log, { kind: "doubts" });
   const budget = new ProcessorBudget(clock);
   resources.defer(() => roles.stopCounting());
   return {
     config,
     log,
     clock,
-    census,
+    kernelReader,
     events,
     list,
     plans,
     roles,
     moves,
-    ledger,
-    doubts,
+    lossLog,
+    stallWarnings,
     pace: resources.use(new Pace(events, clock)),
-    kernel: resources.use(new FloatingKernel(config, { census, roles, sysctls, log, clock })),
-    introductions: resources.use(new Introductions({ clock, log, account: budget.open(drainBudget.keepAlives) })),
-    reporter: resources.use(new Reporter(census, roles, plans, clock)),
+    kernel: resources.use(new FloatingKernel(config, { kernelReader, roles, sysctls, log, clock })),
+    keepAlives: resources.use(new FirewallKeepAlives({ clock, log, account: budget.open(drainBudget.keepAlives) })),
+    reporter: resources.use(new Reporter(kernelReader, roles, plans, clock)),
     countPace: new CountPace(budget),
     counts: resources.use(new CountsFile(config)),
-    lostFlows: new LostFlows(census),
-    takeover: new IpvsTakeover(census, roles, clock),
-    databases: new DatabaseWarnings(census, log, clock),
+    lostFlows: new LostFlows(kernelReader),
+    takeover: new IpvsTakeover(kernelReader, roles, clock),
+    databases: new DatabaseWarnings(kernelReader, log, clock),
     watchStalls: (listener) =>
       resources.use(
         new StallWatch({
           budget,
-          census,
+          kernelReader,
           roles,
-          ledger,
-          doubts,
+          lossLog,
+          stallWarnings,
           isPlanned,
           log,
           clock,

@@ -1,6 +1,6 @@
 /** Ends connections and UDP flows of floating addresses, with or without a running agent. */
 import { familyOf, type IpAddress } from "../core/flow/address.ts";
-import { isBalanced } from "../core/flow/observe.ts";
+import { isTranslatedByIpvs } from "../core/flow/observe.ts";
 import { type CutContext, type CutOutcome, cutTcp } from "../host/connections/cut.ts";
 import { floatingTable } from "../host/dataplane/floating/layout.ts";
 import { udpSet } from "../host/dataplane/floating/sets.ts";
@@ -8,16 +8,16 @@ import { conntrackUsage, openConntrack, setConntrackMark } from "../host/kernel/
 import { Nftables } from "../host/kernel/nftables/nftables.ts";
 import { TableWatch } from "../host/kernel/nftables/table-watch.ts";
 import { eachInSlices } from "../runtime/slices.ts";
-import { Census, type Connections, type UdpFlow } from "./census.ts";
 import { udpKey } from "./drain/flows.ts";
 import { disown } from "./ipvs/takeover.ts";
+import { type Connections, FloatingKernelReader, type UdpFlow } from "./kernel-reader.ts";
 import { udpElement } from "./tables.ts";
 
 const flowsPerTransaction = 1_000;
 
 /**
  * Resets the TCP connections. A UDP flow reaches the holder with its next datagram.
- * @param chosen any part of what a census has listed
+ * @param chosen any part of what a kernel reader has listed
  * @throws KernelError, or Error with nft's message
  */
 export async function cutConnections(
@@ -25,17 +25,17 @@ export async function cutConnections(
   context: CutContext,
 ): Promise<CutOutcome> {
   const [outcome] = await Promise.all([cutTcp(chosen, context), endFlows(chosen, context)]);
-  disownBalanced(chosen);
+  disownIpvs(chosen);
   return outcome;
 }
 
 /** IPVS keeps the entry of a connection whose ends have not answered. */
-function disownBalanced(chosen: ReadonlyMap<IpAddress, Connections>): void {
+function disownIpvs(chosen: ReadonlyMap<IpAddress, Connections>): void {
   for (const [address, { translated }] of chosen) {
-    const balanced = translated.filter(isBalanced).map(({ original }) => original);
-    if (balanced.length === 0) continue;
-    using census = new Census();
-    if (census.keysIn(familyOf(address), "ipvs_listed") !== undefined) disown(address, balanced);
+    const ofIpvs = translated.filter(isTranslatedByIpvs).map(({ original }) => original);
+    if (ofIpvs.length === 0) continue;
+    using kernelReader = new FloatingKernelReader();
+    if (kernelReader.keysIn(familyOf(address), "ipvs_listed") !== undefined) disown(address, ofIpvs);
   }
 }
 

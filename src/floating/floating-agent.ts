@@ -6,10 +6,10 @@
 import type { IpAddress } from "../core/flow/address.ts";
 import type { FloatingAddress } from "../host/dataplane/floating/layout.ts";
 import type { AgentParts } from "./agent-parts.ts";
-import type { Census } from "./census.ts";
 import type { DatabaseWarnings } from "./databases.ts";
 import { endFailedDrain, keepHandover } from "./handover/upkeep.ts";
-import type { Ledger } from "./letting-go/ledger.ts";
+import type { FloatingKernelReader } from "./kernel-reader.ts";
+import type { LossLog } from "./letting-go/loss-log.ts";
 import type { StallWatch } from "./letting-go/stall-watch.ts";
 import { newPaths } from "./new-paths.ts";
 import { hasNewLinkAddress } from "./peers.ts";
@@ -19,10 +19,10 @@ import type { AddressSource } from "./sources/source.ts";
 import { surveyPeers, troublesOf } from "./survey.ts";
 
 export class FloatingAgent implements Disposable {
-  readonly census: Census;
+  readonly kernelReader: FloatingKernelReader;
   readonly roles: Roles;
   readonly databases: DatabaseWarnings;
-  readonly ledger: Ledger;
+  readonly lossLog: LossLog;
   readonly #parts: AgentParts;
   readonly #stalls: StallWatch;
   #hasCut = false;
@@ -34,10 +34,10 @@ export class FloatingAgent implements Disposable {
   /** Writes the rules. The agent disposes of the parts. @throws KernelError, or Error with nft's message */
   constructor(parts: AgentParts) {
     this.#parts = parts;
-    this.census = parts.census;
+    this.kernelReader = parts.kernelReader;
     this.roles = parts.roles;
     this.databases = parts.databases;
-    this.ledger = parts.ledger;
+    this.lossLog = parts.lossLog;
     this.#stalls = parts.watchStalls({
       onDoubt: () => this.#attempt(() => this.#reconcile(parts.kernel.tables.check() === "damaged")),
       onCut: () => {
@@ -84,7 +84,7 @@ export class FloatingAgent implements Disposable {
 
   /** Why connections may break at the next move, each with its remedy. */
   troubles(): string[] {
-    const ofPeers = this.addresses.length === 0 ? [] : troublesOf(surveyPeers(this.census, this.addresses));
+    const ofPeers = this.addresses.length === 0 ? [] : troublesOf(surveyPeers(this.kernelReader, this.addresses));
     return [
       ...(this.#fault === undefined ? [] : [this.#fault]),
       ...this.#parts.list.troubles,
@@ -106,9 +106,9 @@ export class FloatingAgent implements Disposable {
     if (due.report) this.#changeList(() => this.#parts.list.checkDrains(this.roles));
     if (due.count) this.#parts.counts.publish(this.addresses, this.roles);
     this.#stalls.tick(this.addresses);
-    if (due.report) this.#attempt(() => this.#parts.introductions.set(newPaths(this, this.#parts.clock)));
-    for (const ledger of [this.ledger, this.#parts.doubts])
-      ledger.flush(this.addresses, this.#parts.clock.monotonicMs());
+    if (due.report) this.#attempt(() => this.#parts.keepAlives.set(newPaths(this, this.#parts.clock)));
+    for (const lossLog of [this.lossLog, this.#parts.stallWarnings])
+      lossLog.flush(this.addresses, this.#parts.clock.monotonicMs());
     if (isCheck) this.databases.update(this.addresses);
     if (isCheck) this.#attempt(() => this.#logTroubles());
   }
@@ -157,7 +157,7 @@ export class FloatingAgent implements Disposable {
       hasNewBypass: () => kernel.busy.length > 0 && this.roles.hasNewBypass(),
       hasNewPlans: () => plans.update(this.addresses, this.roles),
       hasOtherPeers: () => (kernel.layout?.peers.length ?? 0) !== list.numbers.size || kernel.hasOtherBusyPeers(),
-      hasNewLinkAddress: () => hasNewLinkAddress(this.census.routes, kernel.layout?.peers ?? []),
+      hasNewLinkAddress: () => hasNewLinkAddress(this.kernelReader.routes, kernel.layout?.peers ?? []),
     };
     if (tick.tables !== "quiet" || tick.isRerouted) pace.stir();
     if (mustRestoreRules(tick)) this.#reconcile(true);
@@ -165,7 +165,7 @@ export class FloatingAgent implements Disposable {
     if (mustUpdateRoles(tick, count, questions)) this.#updateRoles(tick.isRerouted, count.isAffordable);
     if (mustReconcile(tick, questions)) this.#reconcile(false);
     if (due.report && kernel.layout?.isFollowing) this.#tellLosses();
-    if (plans.isActive && kernel.layout !== undefined) reporter.sendLetters(kernel.layout, due.report);
+    if (plans.isActive && kernel.layout !== undefined) reporter.sendMessages(kernel.layout, due.report);
     if (due.report && plans.ticket !== undefined) endFailedDrain(this.#parts.config, this.#parts.log);
     if (due.report) takeover.step(kernel.layout);
   }
@@ -186,7 +186,7 @@ export class FloatingAgent implements Disposable {
       if (hasNewSets) this.#writes++;
       this.#report(addresses.map(({ address }) => address));
     }
-    if (isDamaged) keepHandover(this.#parts.config, this.census.netfilter);
+    if (isDamaged) keepHandover(this.#parts.config, this.kernelReader.netfilter);
     this.#fault = undefined;
   }
 
@@ -215,7 +215,7 @@ export class FloatingAgent implements Disposable {
     const { losses, notices } = this.#parts.lostFlows.take(layout.peers);
     for (const { hash, ...to } of notices)
       this.#parts.reporter.sendOne(layout, to, { message: { kind: "notice", value: hash } });
-    this.ledger.note(losses);
+    this.lossLog.note(losses);
   }
 
   #report(addresses: readonly IpAddress[]): void {

@@ -12,10 +12,10 @@ import type { Clock } from "../runtime/clock.ts";
 import type { Logger } from "../runtime/log.ts";
 import { ArpSenders } from "./arp-senders.ts";
 import { type BusyPeer, busyPeers } from "./busy-peers.ts";
-import type { Census } from "./census.ts";
 import type { FloatingConfig } from "./config.ts";
 import { hasTransparentProxy, sharedDevicesOf } from "./gateway-traits.ts";
 import { readIpvsLayout } from "./ipvs/listing.ts";
+import type { FloatingKernelReader } from "./kernel-reader.ts";
 import type { PeerNumbers } from "./peer-numbers.ts";
 import { preparePeers } from "./peers.ts";
 import { removeFloating, sysctlFile } from "./removal.ts";
@@ -33,7 +33,7 @@ export interface KernelSettings
 }
 
 interface Parts {
-  readonly census: Census;
+  readonly kernelReader: FloatingKernelReader;
   readonly roles: Roles;
   readonly sysctls: SavedSysctls;
   readonly log: Logger;
@@ -68,36 +68,45 @@ export class FloatingKernel implements Disposable {
   constructor(config: KernelSettings, parts: Parts) {
     this.#config = config;
     this.#parts = parts;
-    this.#replyPaths = new ReplyPaths(parts.census);
-    this.#arpSenders = new ArpSenders(parts.census.netfilter);
-    this.tables = new FloatingTables(parts.census.netfilter, config.leavesGate !== true);
+    this.#replyPaths = new ReplyPaths(parts.kernelReader);
+    this.#arpSenders = new ArpSenders(parts.kernelReader.netfilter);
+    this.tables = new FloatingTables(parts.kernelReader.netfilter, config.leavesGate !== true);
   }
 
   /** Changes only what differs. Returns whether it has written the rules. @throws KernelError, or Error with nft's message */
   set(wanted: WantedKernel, isDamaged: boolean): boolean {
     if (wanted.addresses.length === 0) return this.#remove();
-    const { census, roles, sysctls, log } = this.#parts;
-    const { peers, faults } = preparePeers(census.routes, wanted.addresses, wanted.numbers, this.layout?.peers ?? []);
+    const { kernelReader, roles, sysctls, log } = this.#parts;
+    const { peers, faults } = preparePeers(
+      kernelReader.routes,
+      wanted.addresses,
+      wanted.numbers,
+      this.layout?.peers ?? [],
+    );
     this.tunnelFaults = faults;
     // Damaged sets say nothing about the peers.
-    if (!isDamaged || this.layout === undefined) this.busy = busyPeers(census, { ...wanted, peers }, roles);
+    if (!isDamaged || this.layout === undefined) this.busy = busyPeers(kernelReader, { ...wanted, peers }, roles);
     if (this.busy.length > 0) this.#followsUntilMs = this.#parts.clock.monotonicMs() + lingerMs;
-    const devices = listDevices(census.routes);
+    const devices = listDevices(kernelReader.routes);
     const plain = this.#layoutOf(wanted, peers, devices);
     const isInUse = ({ address }: Peer): boolean =>
       this.busy.some(({ peer }) => peer.address === address) || plain.served.some((each) => roles.isDraining(each));
     const followed = partOf(plain, "followed");
-    const relaxed = devicesToRelax(followed.peers, sysctls, (peer) => isInUse(peer) || !facesClients(census, peer));
+    const relaxed = devicesToRelax(
+      followed.peers,
+      sysctls,
+      (peer) => isInUse(peer) || !facesClients(kernelReader, peer),
+    );
     const hasRested = followed.addresses.length === 0 || (!isDamaged && this.layout?.hasRested === true);
     const layout = { ...plain, relaxed, hasRested };
     // The kernel's checks of source addresses are off only while the rules that replace them exist.
     const relaxing = relaxingSysctls(relaxed);
     const inForce = relaxing.filter(({ path }) => sysctls.foundValue(path) !== undefined);
     const withArp = followed.served.filter((address) => familyOf(address) === 4);
-    const held = withArp.filter((address) => census.holds(address));
+    const held = withArp.filter((address) => kernelReader.holds(address));
     const left = withArp.filter((address) => !held.includes(address));
     sysctls.apply([...floatingSysctls(followed, left), ...inForce]);
-    applyRouting(census.routes, followed, this.#replyPaths.choose(followed, roles, wanted.doubtedReplies));
+    applyRouting(kernelReader.routes, followed, this.#replyPaths.choose(followed, roles, wanted.doubtedReplies));
     const isStale = isDamaged || JSON.stringify(layout) !== JSON.stringify(this.layout);
     if (isStale) {
       // An agent that has just started has heard no peer.
@@ -120,16 +129,17 @@ export class FloatingKernel implements Disposable {
       wanted.addresses.map(({ address }) => address),
       devices,
     );
-    openTunnels(census, layout);
+    openTunnels(kernelReader, layout);
     this.#setFastPath(followed);
     return isStale;
   }
 
   /** Whether other peers are busy than at the last call of {@link set}. */
   hasOtherBusyPeers(): boolean {
-    const { census, roles } = this.#parts;
+    const { kernelReader, roles } = this.#parts;
     return (
-      this.layout !== undefined && JSON.stringify(busyPeers(census, this.layout, roles)) !== JSON.stringify(this.busy)
+      this.layout !== undefined &&
+      JSON.stringify(busyPeers(kernelReader, this.layout, roles)) !== JSON.stringify(this.busy)
     );
   }
 
@@ -142,10 +152,12 @@ export class FloatingKernel implements Disposable {
     peers: readonly Peer[],
     devices: readonly NetworkDevice[],
   ): FloatingLayout {
-    const [{ census, roles }, { udpIdleMs, peerTimeoutMs, markMask }] = [this.#parts, this.#config];
+    const { kernelReader, roles } = this.#parts;
+    const { udpIdleMs, peerTimeoutMs, markMask } = this.#config;
     const floating = addresses.map(({ address }) => address);
     // A device stays shared when its floating address has left.
-    const earlier = this.layout?.sharedDevices ?? addressFamilies.flatMap((family) => census.sharedDevices(family));
+    const earlier =
+      this.layout?.sharedDevices ?? addressFamilies.flatMap((family) => kernelReader.sharedDevices(family));
     const shared = [...earlier, ...sharedDevicesOf(devices, floating)];
     return {
       addresses,
@@ -155,8 +167,8 @@ export class FloatingKernel implements Disposable {
       udpIdleMs,
       peerTimeoutMs,
       // A firewall that reloads its rules tracks nothing for a moment.
-      isTracking: this.layout?.isTracking === true || readForeignTracking(census.netfilter).needs,
-      isTransparent: hasTransparentProxy(census.routes),
+      isTracking: this.layout?.isTracking === true || readForeignTracking(kernelReader.netfilter).needs,
+      isTransparent: hasTransparentProxy(kernelReader.routes),
       ipvs: readIpvsLayout(floating),
       hasOwnerSets,
       served: floating.filter((address) => roles.of(address) !== "idle"),
@@ -170,9 +182,10 @@ export class FloatingKernel implements Disposable {
   }
 
   #setFastPath(layout: FloatingLayout): void {
-    const { census, roles, log } = this.#parts;
+    const { kernelReader, roles, log } = this.#parts;
     // The table names its devices. A saved ruleset would not load at boot, before a bond, bridge or VLAN exists.
-    const existsAtBoot = ({ device }: Peer): boolean => (findDevice(census.routes, device)?.kind || "veth") === "veth";
+    const existsAtBoot = ({ device }: Peer): boolean =>
+      (findDevice(kernelReader.routes, device)?.kind || "veth") === "veth";
     const isAsked = (asked: Peer): boolean =>
       this.busy.some(({ peer, address }) => peer.address === asked.address && roles.of(address) === "holder");
     const refusal = this.tables.setFastPath(
@@ -184,7 +197,9 @@ export class FloatingKernel implements Disposable {
   }
 
   #remove(): boolean {
-    const hasRules = addressFamilies.some((family) => this.#parts.census.keysIn(family, restingSet) !== undefined);
+    const hasRules = addressFamilies.some(
+      (family) => this.#parts.kernelReader.keysIn(family, restingSet) !== undefined,
+    );
     if (this.layout === undefined && !hasRules && !existsSync(sysctlFile(this.#config))) return false;
     // Only the socket that has written the guard can remove it.
     if (this.layout !== undefined) this.tables.restore({ ...this.layout, addresses: [], peers: [] }, []);

@@ -1,28 +1,28 @@
 /** The floating addresses whose connections at this host now pass a peer. */
 import { unreadDataOf } from "../core/flow/signs.ts";
-import type { NewPath } from "../host/connections/introductions.ts";
+import type { NewPath } from "../host/connections/firewall-keep-alives.ts";
 import type { FloatingAddress } from "../host/dataplane/floating/layout.ts";
 import { followedPorts } from "../host/dataplane/floating/ports.ts";
 import type { Clock } from "../runtime/clock.ts";
 import { inSlices } from "../runtime/slices.ts";
-import type { Census } from "./census.ts";
+import type { FloatingKernelReader } from "./kernel-reader.ts";
 import type { Roles } from "./roles.ts";
 
 interface Host {
   readonly addresses: readonly FloatingAddress[];
   readonly roles: Pick<Roles, "tally">;
-  readonly census: Pick<Census, "ofPeer" | "passesAnyPort" | "selecting">;
+  readonly kernelReader: Pick<FloatingKernelReader, "ofPeer" | "passesAnyPort" | "selecting">;
 }
 
 /** Leaves out a holder that may not hand packets on. It would reset an idle connection that survives if the address returns. */
-export function newPaths({ addresses, roles, census }: Host, clock: Clock): NewPath[] {
+export function newPaths({ addresses, roles, kernelReader }: Host, clock: Clock): NewPath[] {
   return addresses.flatMap((entry): NewPath[] => {
     const { address, peers } = entry;
     const left = roles.tally(address);
     if (left === undefined || left.total === 0) return [];
-    const holders = peers.filter((peer) => census.ofPeer("holding", peer)?.has(address));
+    const holders = peers.filter((peer) => kernelReader.ofPeer("holding", peer)?.has(address));
     const handOn = holders.every(
-      (peer) => census.ofPeer("answering", peer)?.has(address) && census.passesAnyPort(peer),
+      (peer) => kernelReader.ofPeer("answering", peer)?.has(address) && kernelReader.passesAnyPort(peer),
     );
     if (holders.length === 0 || !handOn) return [];
     const isFollowed = followedPorts(entry, "tcp");
@@ -32,7 +32,7 @@ export function newPaths({ addresses, roles, census }: Host, clock: Clock): NewP
     const translated: NewPath["translated"] = async (signal) => {
       if (left.entryIds.length === left.ipvs.length) return [];
       const found = await inSlices(
-        census.selecting([entry], (_, kind) => kind === "translated"),
+        kernelReader.selecting([entry], (_, kind) => kind === "translated"),
         clock,
         signal,
       );

@@ -7,7 +7,7 @@ import { counted } from "../core/api/units.ts";
 import { familyOf } from "../core/flow/address.ts";
 import { clientPortMin } from "../host/dataplane/agent/rule-scope.ts";
 import type { FloatingAddress } from "../host/dataplane/floating/layout.ts";
-import { Census } from "./census.ts";
+import { FloatingKernelReader } from "./kernel-reader.ts";
 import type { Trouble } from "./peer-paths.ts";
 
 const clusterPorts: readonly number[] = [
@@ -20,9 +20,9 @@ const clusterPorts: readonly number[] = [
 
 /** For a host in a cluster. @throws KernelError */
 export function findOwnConnections(addresses: readonly FloatingAddress[]): Trouble[] {
-  using census = new Census();
+  using kernelReader = new FloatingKernelReader();
   const ipv6 = addresses.filter(({ address }) => familyOf(address) === 6);
-  const toCluster = census.connections(
+  const toCluster = kernelReader.connections(
     ipv6,
     ({ port, peerPort }) => port >= clientPortMin && clusterPorts.includes(peerPort),
   );

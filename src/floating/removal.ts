@@ -18,9 +18,9 @@ import type { FloatingConfig } from "./config.ts";
 import { countsPath } from "./counting/counts-file.ts";
 import { HandoverFile } from "./handover/record.ts";
 import { historyPath } from "./history/history-file.ts";
-import { ledgerFile } from "./letting-go/ledger.ts";
+import { lossLogFile } from "./letting-go/loss-log.ts";
+import { DrainRequestFile } from "./planned/drain-request.ts";
 import { plansFile } from "./planned/plans.ts";
-import { WishFile } from "./planned/wish.ts";
 import { applyRouting } from "./routing.ts";
 import { removeTable } from "./tables.ts";
 import { removeTunnels } from "./tunnels.ts";
@@ -53,10 +53,10 @@ export function removeFloating(
   for (const file of [
     historyPath(config),
     countsPath(config),
-    ledgerFile(config),
-    ledgerFile(config, "doubts"),
+    lossLogFile(config),
+    lossLogFile(config, "doubts"),
     plansFile(config),
-    new WishFile(config).path,
+    new DrainRequestFile(config).path,
   ])
     removeBootFile(file);
   removeBootFile(sysctlFile(config));

@@ -3,7 +3,7 @@ import { familyOf, type IpAddress } from "../core/flow/address.ts";
 import type { FloatingLayout, Peer } from "../host/dataplane/floating/layout.ts";
 import { findDevice } from "../host/kernel/devices/device.ts";
 import { pathTowards } from "../host/kernel/routing/route.ts";
-import type { Census } from "./census.ts";
+import type { FloatingKernelReader } from "./kernel-reader.ts";
 import type { Roles } from "./roles.ts";
 import type { ReplyPath } from "./routing.ts";
 
@@ -11,48 +11,52 @@ import type { ReplyPath } from "./routing.ts";
 const anyClient = { 4: "192.0.2.255", 6: "2001:db8:ffff::" } as Readonly<Record<4 | 6, IpAddress>>;
 
 /** Whether the default route leaves by the peer's device. */
-export function facesClients({ routes }: Census, { address, device }: Pick<Peer, "address" | "device">): boolean {
+export function facesClients(
+  { routes }: FloatingKernelReader,
+  { address, device }: Pick<Peer, "address" | "device">,
+): boolean {
   return pathTowards(routes, anyClient[familyOf(address)])?.device === findDevice(routes, device)?.index;
 }
 
 export class ReplyPaths {
-  readonly #census: Census;
+  readonly #kernelReader: FloatingKernelReader;
   /** The devices by which each address's replies left at the last two looks while this host held it. */
   readonly #exits = new Map<IpAddress, readonly (number | undefined)[]>();
   #chosen: readonly ReplyPath[] = [];
 
-  constructor(census: Census) {
-    this.#census = census;
+  constructor(kernelReader: FloatingKernelReader) {
+    this.#kernelReader = kernelReader;
   }
 
   /** @param doubted addresses whose direct replies don't seem to arrive */
   choose({ addresses, peers }: FloatingLayout, roles: Roles, doubted: ReadonlySet<IpAddress>): readonly ReplyPath[] {
-    const census = this.#census;
+    const kernelReader = this.#kernelReader;
     for (const known of this.#exits.keys())
       if (!addresses.some(({ address }) => address === known)) this.#exits.delete(known);
     this.#chosen = addresses.flatMap(({ address, peers: named }): ReplyPath[] => {
       if (roles.of(address) === "idle") return [];
-      const exit = pathTowards(census.routes, anyClient[familyOf(address)], address)?.device;
+      const exit = pathTowards(kernelReader.routes, anyClient[familyOf(address)], address)?.device;
       const exits = this.#exits.get(address) ?? [];
-      if (census.holds(address) && !roles.isBypassed(address)) {
+      if (kernelReader.holds(address) && !roles.isBypassed(address)) {
         // A route may leave just before its address.
         this.#exits.set(address, [...exits.slice(-1), exit]);
         return [];
       }
       const last = this.#chosen.find((path) => path.address === address);
       const reachable = peers.filter(
-        (peer) => named.includes(peer.address) && findDevice(census.routes, peer.device)?.up,
+        (peer) => named.includes(peer.address) && findDevice(kernelReader.routes, peer.device)?.up,
       );
       const holder =
-        reachable.find((peer) => census.ofPeer("holding", peer.address)?.has(address)) ??
+        reachable.find((peer) => kernelReader.ofPeer("holding", peer.address)?.has(address)) ??
         reachable.find((peer) => peer.address === last?.holder.address) ??
         reachable[0];
       if (holder === undefined || !roles.isDraining(address)) return [];
       const hasOtherExit = exit !== undefined && exits.some((before) => before !== undefined && before !== exit);
-      const relays = holder.tunnel !== undefined || census.ofPeer("extended", holder.address)?.has(address) === true;
+      const relays =
+        holder.tunnel !== undefined || kernelReader.ofPeer("extended", holder.address)?.has(address) === true;
       const isPreferred =
         last?.isPreferred === true ||
-        (relays && census.passesAnyPort(holder.address) && (hasOtherExit || doubted.has(address)));
+        (relays && kernelReader.passesAnyPort(holder.address) && (hasOtherExit || doubted.has(address)));
       return [{ address, holder, isPreferred }];
     });
     return this.#chosen;

@@ -7,16 +7,16 @@ import { detourMark, relayedReplyMark } from "../host/dataplane/nft/mark.ts";
 import { RawIpSocket } from "../host/kernel/sockets/raw-socket.ts";
 import type { Clock } from "../runtime/clock.ts";
 import type { BusyPeer } from "./busy-peers.ts";
-import type { Census } from "./census.ts";
+import type { FloatingKernelReader } from "./kernel-reader.ts";
 import type { Plans } from "./planned/plans.ts";
-import { type Letter, lettersOf } from "./planned/questions.ts";
+import { type PeerMessage, peerMessagesOf } from "./planned/questions.ts";
 import { ReportSources } from "./report-sources.ts";
 import type { Roles } from "./roles.ts";
 
 /** Reports for each call of {@link Reporter.sendToBusy}. With more busy peers and addresses, these take turns. */
 const busyReportsMax = 16;
-/** For each peer and call of {@link Reporter.sendLetters}. */
-const lettersMax = 128;
+/** For each peer and call of {@link Reporter.sendMessages}. */
+const peerMessagesMax = 128;
 /** One and a half times the pause between two reports. */
 const heardMs = 750;
 
@@ -27,7 +27,7 @@ interface Built {
 
 export class Reporter implements Disposable {
   readonly #socket = new RawIpSocket();
-  readonly #census: Census;
+  readonly #kernelReader: FloatingKernelReader;
   readonly #plans: Plans;
   readonly #roles: Roles;
   /** The last reports to each peer. Building one takes longer than sending it, and they rarely change. */
@@ -35,12 +35,12 @@ export class Reporter implements Disposable {
   readonly #clock: Clock;
   #sources: ReadonlyMap<IpAddress, ReportSources> = new Map();
   #turn = 0;
-  #letters: Letter[] = [];
+  #peerMessages: PeerMessage[] = [];
 
-  constructor(census: Census, roles: Roles, plans: Plans, clock: Clock) {
+  constructor(kernelReader: FloatingKernelReader, roles: Roles, plans: Plans, clock: Clock) {
     this.#clock = clock;
     this.#plans = plans;
-    this.#census = census;
+    this.#kernelReader = kernelReader;
     this.#roles = roles;
   }
 
@@ -72,9 +72,10 @@ export class Reporter implements Disposable {
   }
 
   /** Sends some of the questions and answers about listeners. @param isDue begin again when all are sent */
-  sendLetters(layout: FloatingLayout, isDue: boolean): void {
-    if (isDue && this.#letters.length === 0) this.#letters = lettersOf(this.#census, layout, this.#plans.services);
-    for (const { message, ...to } of this.#letters.splice(0, lettersMax * layout.peers.length))
+  sendMessages(layout: FloatingLayout, isDue: boolean): void {
+    if (isDue && this.#peerMessages.length === 0)
+      this.#peerMessages = peerMessagesOf(this.#kernelReader, layout, this.#plans.services);
+    for (const { message, ...to } of this.#peerMessages.splice(0, peerMessagesMax * layout.peers.length))
       this.sendOne(layout, to, { message });
   }
 
@@ -83,7 +84,8 @@ export class Reporter implements Disposable {
     { peer, address }: BusyPeer,
     more: Pick<Report, "isAnonymous" | "isFullSize" | "message"> = {},
   ): void {
-    const [roles, plans] = [this.#roles, this.#plans];
+    const roles = this.#roles;
+    const plans = this.#plans;
     const rests = layout.resting?.includes(address) === true;
     const role = roles.of(address);
     const flags = {
@@ -120,8 +122,8 @@ export class Reporter implements Disposable {
       if (known.size === shared.length) break;
       const found =
         kind === "survived"
-          ? this.#census.ofPeer(kind, peer.address)
-          : this.#census.recentOfPeer(kind, peer.address, heardMs);
+          ? this.#kernelReader.ofPeer(kind, peer.address)
+          : this.#kernelReader.recentOfPeer(kind, peer.address, heardMs);
       for (const address of shared) if (found?.has(address)) known.add(address);
     }
     const address = sources.update(shared, known, this.#clock.monotonicMs());
@@ -130,7 +132,8 @@ export class Reporter implements Disposable {
 
   #build(report: Report, peer: Peer): Uint8Array {
     const built = this.#built.get(peer) ?? new Map<string, Built>();
-    const [key, text] = [report.isFullSize ? "full size" : report.address, JSON.stringify(report)];
+    const key = report.isFullSize ? "full size" : report.address;
+    const text = JSON.stringify(report);
     const last = built.get(key);
     if (last?.text === text) return last.packet;
     const packet = buildReport(report, peer);
@@ -144,9 +147,9 @@ export class Reporter implements Disposable {
    */
   #inDoubt({ address: peer, returnPath }: Peer, held: readonly IpAddress[]): IpAddress[] {
     if (returnPath !== "channel" || held.length === 0) return [];
-    const holding = this.#census.ofPeer("holding", peer);
-    const detoured = this.#census.addressesIn(familyOf(peer), "detoured");
-    const released = detoured?.size ? this.#census.ofPeer("released", peer) : undefined;
+    const holding = this.#kernelReader.ofPeer("holding", peer);
+    const detoured = this.#kernelReader.addressesIn(familyOf(peer), "detoured");
+    const released = detoured?.size ? this.#kernelReader.ofPeer("released", peer) : undefined;
     return held.filter((address) => holding?.has(address) || (detoured?.has(address) && !released?.has(address)));
   }
 }

@@ -4,11 +4,11 @@ import type { IpAddress } from "../core/flow/address.ts";
 import { type FloatingAddress, familiesOf } from "../host/dataplane/floating/layout.ts";
 import type { Role } from "../host/dataplane/floating/reports.ts";
 import type { Clock } from "../runtime/clock.ts";
-import type { Census, UdpFlow } from "./census.ts";
 import type { Tally } from "./counting/tally.ts";
 import { entryOf } from "./draining.ts";
+import type { FloatingKernelReader, UdpFlow } from "./kernel-reader.ts";
 
-type Kernel = Pick<Census, "holds" | "bypassed" | "counting" | "addressesIn">;
+type Kernel = Pick<FloatingKernelReader, "holds" | "bypassed" | "counting" | "addressesIn">;
 
 /** Time for the peers' reports after this host has taken an address. */
 const settlingMs = 2_000;
@@ -22,7 +22,7 @@ interface Count {
 }
 
 export class Roles {
-  readonly #census: Kernel;
+  readonly #kernelReader: Kernel;
   readonly #clock: Clock;
   readonly #addresses: () => readonly FloatingAddress[];
   readonly #isResting: (address: IpAddress) => boolean;
@@ -38,14 +38,14 @@ export class Roles {
 
   /** @param isResting such an address never drains */
   constructor(
-    census: Kernel,
+    kernelReader: Kernel,
     addresses: () => readonly FloatingAddress[],
     clock: Clock,
     isResting = (_: IpAddress): boolean => false,
   ) {
     this.#clock = clock;
     this.#isResting = isResting;
-    this.#census = census;
+    this.#kernelReader = kernelReader;
     this.#addresses = addresses;
   }
 
@@ -70,7 +70,7 @@ export class Roles {
     const addressed = this.#addresses().filter(
       ({ address }) => this.of(address) === "holder" && !this.isBypassed(address),
     );
-    return this.#census.bypassed(addressed, "quick").length > 0;
+    return this.#kernelReader.bypassed(addressed, "quick").length > 0;
   }
 
   /** This host has connections of the address, and their packets come through a peer. */
@@ -113,7 +113,7 @@ export class Roles {
     for (const address of this.#roles.keys())
       if (entryOf(address, addresses) === undefined)
         for (const map of [this.#roles, this.#changedMs]) map.delete(address);
-    const held = new Set(addresses.filter(({ address }) => this.#census.holds(address)));
+    const held = new Set(addresses.filter(({ address }) => this.#kernelReader.holds(address)));
     const followed = addresses.filter(({ address }) => !this.#isResting(address));
     const hasMoved = addresses.some((each) => held.has(each) !== (this.of(each.address) === "holder"));
     if (hasMoved || this.#count?.entries.some((each) => !followed.includes(each))) this.stopCounting();
@@ -124,14 +124,14 @@ export class Roles {
       this.#count?.entries.includes(each) === true;
     const doubtful = [
       ...followed.filter((each) => !held.has(each) && mayHaveConnections(each)),
-      ...this.#census.bypassed(
+      ...this.#kernelReader.bypassed(
         followed.filter((each) => held.has(each)),
         "quick",
       ),
     ];
     const counted = this.#advance(doubtful.filter(({ address }) => mayRecount || this.left(address) === 0));
     // Another program has just removed the rules, so this count may lack the UDP flows. The last one restores them.
-    if (familiesOf(doubtful).some((family) => this.#census.addressesIn(family, "strays") === undefined)) {
+    if (familiesOf(doubtful).some((family) => this.#kernelReader.addressesIn(family, "strays") === undefined)) {
       this.stopCounting();
       return [];
     }
@@ -167,7 +167,7 @@ export class Roles {
       this.#unsure.clear();
       this.countedMs = this.#clock.monotonicMs();
     }
-    const count = this.#count ?? { entries, steps: this.#census.counting(entries) };
+    const count = this.#count ?? { entries, steps: this.#kernelReader.counting(entries) };
     // A step that throws ends the count.
     this.#count = undefined;
     for (let steps = 0; steps < stepsPerUpdate; steps++) {

@@ -2,18 +2,23 @@
 import { type IpAddress, parsePrefix, prefixContains } from "../core/flow/address.ts";
 import { type FloatingAddress, type PeerPath, peersOf, sharedWith } from "../host/dataplane/floating/layout.ts";
 import { readForeignTracking } from "../host/kernel/nftables/tracking-rules.ts";
-import type { Census } from "./census.ts";
+import type { FloatingKernelReader } from "./kernel-reader.ts";
 import { type HostNetwork, pathToPeer, type Trouble } from "./peer-paths.ts";
 import { readHostNetwork } from "./peers.ts";
 import { facesClients } from "./reply-paths.ts";
 
 /** A host without connection tracking gives up nothing, because its firewall treats old and new flows alike. */
-export function findScreeningWarnings(census: Census, addresses: readonly FloatingAddress[]): Trouble[] {
-  if (!readForeignTracking(census.netfilter).needs) return [];
-  const host = readHostNetwork(census.routes);
+export function findScreeningWarnings(
+  kernelReader: FloatingKernelReader,
+  addresses: readonly FloatingAddress[],
+): Trouble[] {
+  if (!readForeignTracking(kernelReader.netfilter).needs) return [];
+  const host = readHostNetwork(kernelReader.routes);
   const peers = peersOf(addresses).filter((peer) => {
     const path = pathToPeer(peer, addresses, host);
-    return path.ok && sharedWith(peer, addresses).some((address) => changesDevice(address, path.value, host, census));
+    return (
+      path.ok && sharedWith(peer, addresses).some((address) => changesDevice(address, path.value, host, kernelReader))
+    );
   });
   if (peers.length === 0) return [];
   return [
@@ -24,7 +29,12 @@ export function findScreeningWarnings(census: Census, addresses: readonly Floati
   ];
 }
 
-function changesDevice(floating: IpAddress, path: PeerPath, { devices }: HostNetwork, census: Census): boolean {
+function changesDevice(
+  floating: IpAddress,
+  path: PeerPath,
+  { devices }: HostNetwork,
+  kernelReader: FloatingKernelReader,
+): boolean {
   if (path.tunnel !== undefined) return true;
   const near = devices.filter(
     ({ name, addresses }) =>
@@ -34,5 +44,5 @@ function changesDevice(floating: IpAddress, path: PeerPath, { devices }: HostNet
         return prefix !== undefined && prefixContains(prefix, floating);
       }),
   );
-  return near.length > 0 ? near.some(({ name }) => name !== path.device) : !facesClients(census, path);
+  return near.length > 0 ? near.some(({ name }) => name !== path.device) : !facesClients(kernelReader, path);
 }

@@ -4,7 +4,7 @@ import { familyOf, type IpAddress } from "../core/flow/address.ts";
 import { type FloatingAddress, type PeerPath, peersOf } from "../host/dataplane/floating/layout.ts";
 import { tunnelTraffic } from "../host/dataplane/floating/tunnel.ts";
 import { findNeighbour } from "../host/kernel/routing/neighbour.ts";
-import type { Census } from "./census.ts";
+import type { FloatingKernelReader } from "./kernel-reader.ts";
 import { pathToPeer, type Trouble } from "./peer-paths.ts";
 import { readHostNetwork } from "./peers.ts";
 
@@ -26,18 +26,21 @@ type PeerSets = Readonly<Record<(typeof surveyed)[number], ReadonlySet<IpAddress
 };
 
 /** The peers of each floating address. */
-export function surveyPeers(census: Census, addresses: readonly FloatingAddress[]): ReadonlyMap<IpAddress, PeerView[]> {
-  const host = readHostNetwork(census.routes);
+export function surveyPeers(
+  kernelReader: FloatingKernelReader,
+  addresses: readonly FloatingAddress[],
+): ReadonlyMap<IpAddress, PeerView[]> {
+  const host = readHostNetwork(kernelReader.routes);
   const views = new Map<IpAddress, PeerView[]>(addresses.map(({ address }) => [address, []]));
-  const resting = addresses.filter((entry) => census.isResting(entry));
+  const resting = addresses.filter((entry) => kernelReader.isResting(entry));
   for (const peer of peersOf(addresses)) {
-    const entries = surveyed.map((kind) => [kind, census.ofPeer(kind, peer)]);
-    const sets = { ...Object.fromEntries(entries), passesAnyPort: census.passesAnyPort(peer) } as PeerSets;
+    const entries = surveyed.map((kind) => [kind, kernelReader.ofPeer(kind, peer)]);
+    const sets = { ...Object.fromEntries(entries), passesAnyPort: kernelReader.passesAnyPort(peer) } as PeerSets;
     const path = pathToPeer(peer, addresses, host);
     const isPrepared =
       path.ok &&
       (path.value.tunnel === undefined
-        ? Boolean(findNeighbour(census.routes, path.value)?.linkAddress)
+        ? Boolean(findNeighbour(kernelReader.routes, path.value)?.linkAddress)
         : host.devices.some(({ name }) => name === path.value.device));
     const channel = path.ok ? { channel: path.value.tunnel?.kind ?? "direct" } : {};
     for (const entry of addresses) {

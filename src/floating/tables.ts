@@ -31,7 +31,7 @@ import { listObjects } from "../host/kernel/nftables/nft-objects.ts";
 import { Nftables } from "../host/kernel/nftables/nftables.ts";
 import { TableWatch } from "../host/kernel/nftables/table-watch.ts";
 import type { BusyPeer } from "./busy-peers.ts";
-import type { UdpFlow } from "./census.ts";
+import type { UdpFlow } from "./kernel-reader.ts";
 
 export function removeTable(family: AddressFamily): string {
   return `add table ${floatingTable(family)}\ndelete table ${floatingTable(family)}\n`;
@@ -181,7 +181,8 @@ export class FloatingTables implements Disposable {
     const devices = layout.sharedDevices.map((name) => `"${name}"`);
     const commands = addressFamilies.map((family) => {
       if (!familiesOf(layout.addresses).includes(family)) return removeTable(family);
-      const [table, content] = [floatingTable(family), floatingRules(layout, family)];
+      const table = floatingTable(family);
+      const content = floatingRules(layout, family);
       const present = this.#written.get(family) ?? listObjects(this.#netfilter, table);
       written.set(family, objectsOf(content));
       const resting = layout.resting?.filter((address) => familyOf(address) === family) ?? [];

@@ -130,7 +130,10 @@ export class FastPath {
   #replace(next: FastTable | undefined): string | undefined {
     const counted = this.packets();
     const refusal = this.#tables.replace(next === undefined ? "" : renderFastTable(next));
-    if (refusal === undefined) [this.#earlier, this.#written] = [counted, next];
+    if (refusal === undefined) {
+      this.#earlier = counted;
+      this.#written = next;
+    }
     return refusal;
   }
 

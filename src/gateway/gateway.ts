@@ -125,7 +125,8 @@ export class Gateway {
   repair(): boolean {
     const { table, removals, log } = this.#parts;
     if (table.hasRules()) return false;
-    const [state, fence] = [this.#state, this.#fence];
+    const state = this.#state;
+    const fence = this.#fence;
     if (state === undefined && fence !== undefined)
       throw new Error(
         "another program removed the rules of the previous run from the kernel: restart the gateway, so that a coordinator sends them again",

@@ -40,7 +40,8 @@ export async function runProgram(
       // All its processes have just ended.
     }
   };
-  let [stdout, stderr] = ["", ""];
+  let stdout = "";
+  let stderr = "";
   child.stdout.setEncoding("utf8").on("data", (piece: string) => {
     stdout += piece;
     if (stdout.length > stdoutCharactersMax) stop(`printed more than ${stdoutCharactersMax} characters`);

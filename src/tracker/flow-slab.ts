@@ -74,7 +74,8 @@ export class FlowSlab {
   }
 
   factsAt(slot: number): FlowFacts {
-    const [words, at] = [this.#words, slot * rowWords];
+    const words = this.#words;
+    const at = slot * rowWords;
     return {
       state: this.stateAt(slot),
       openedAtMs: timeAt(words, at + openedAtAt),
@@ -225,7 +226,8 @@ export class FlowSlab {
   }
 
   #isWanted(slot: number): boolean {
-    const [word, words] = [slot * rowWords, this.#words];
+    const word = slot * rowWords;
+    const words = this.#words;
     for (let n = kindAt - 1; n >= 0; n--) if (words[word + n] !== wanted[n]) return false;
     return ((words[word + kindAt] ?? 0) & ~stateMask) === wanted[kindAt];
   }

@@ -198,7 +198,8 @@ export class OwnerIndex {
    */
   countsIn(address: IpAddress, isWanted: (slot: number) => boolean): OwnerCount[] {
     return [...(this.#addresses.get(address) ?? [])].map(([owner, { slab }]) => {
-      let [flows, halfOpenOnes] = [0, 0];
+      let flows = 0;
+      let halfOpenOnes = 0;
       for (let slot = 0; slot < slab.size; slot++) {
         if (!isWanted(slab.keySlotAt(slot))) continue;
         flows++;

@@ -36,7 +36,9 @@ export class ShardFlows {
 
   /** Applies a row of a `changes` message. */
   applyRow(owner: string, rows: PackedRows, row: number, changes: FlowChanges): void {
-    const [{ words }, address, at] = [rows, rows.addressOf(row), rowWords * row];
+    const { words } = rows;
+    const address = rows.addressOf(row);
+    const at = rowWords * row;
     if (stateAt(words, at) !== "closed") {
       this.#put(owner, address, words, at);
       changes.share(address, owner, words, at);
@@ -54,7 +56,9 @@ export class ShardFlows {
 
   /** Applies a row of a snapshot. Reports a change only if the row differs from the known state. */
   confirmRow(owner: string, rows: PackedRows, row: number, changes: FlowChanges): void {
-    const [{ words }, address, at] = [rows, rows.addressOf(row), rowWords * row];
+    const { words } = rows;
+    const address = rows.addressOf(row);
+    const at = rowWords * row;
     if (stateAt(words, at) === "closed") return;
     const slab = this.index.slab(owner, address);
     const slot = slab?.slotOf(words, at);

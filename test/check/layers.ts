@@ -109,7 +109,7 @@ const impurePattern =
 const leaseThread = /^src\/coordinator\/election\/lease-(?:thread|worker|protocol)\.ts$/;
 
 /** Several processes compare the times in these files, so those are the machine's. */
-const sharedFiles = /^src\/floating\/(?:history\/history-file|planned\/wish|letting-go\/ledger)\.ts$/;
+const sharedFiles = /^src\/floating\/(?:history\/history-file|planned\/drain-request|letting-go\/loss-log)\.ts$/;
 
 /** Expressions that read the time or wait without a `Clock` that was passed in. */
 const ownTimePatterns = [

@@ -3,7 +3,7 @@ import { spawn } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type CapturedPacket, readPcap } from "../../services/lab/traffic/pcap.ts";
+import { type CapturedPacket, readPcap } from "../support/capture/pcap.ts";
 import type { LabFixture } from "./lab-fixture.ts";
 
 /** Ethernet, IP and TCP headers with their options. */

@@ -3,7 +3,7 @@ import type { RemapJson } from "../../services/lab/demo/baton.ts";
 import { type CardCounts, readCardWatch, startCardWatch } from "../../services/lab/demo/watch.ts";
 import type { Client } from "../../services/lab/traffic/driver.ts";
 import type { KindSummary } from "../../services/lab/traffic/protocol.ts";
-import { type FlowDelay, flowDelays } from "../../services/lab/traffic/silence.ts";
+import { type FlowDelay, flowDelays } from "../support/capture/silence.ts";
 import { Capture } from "./capture.ts";
 import { clientAddress, type LabFixture, privateOf, publicAddress, until } from "./lab-fixture.ts";
 

@@ -3,9 +3,9 @@
  * `scan TO PORT COUNT`, which sends ACKs of unknown connections from many sources of the clients' network.
  */
 
-import { type TcpPacket, tcpPacketBytes } from "../../services/lab/traffic/packets.ts";
 import { parseIpAddress } from "../../src/core/flow/address.ts";
 import { RawIpSocket } from "../../src/host/kernel/sockets/raw-socket.ts";
+import { type TcpPacket, tcpPacketBytes } from "../support/capture/packets.ts";
 
 const firstSource = 20;
 const sources = 200;

@@ -34,7 +34,8 @@ export async function writeStore(
   signal: AbortSignal,
   fill: (connection: NatsConnection) => Promise<void>,
 ): Promise<string> {
-  const [store, file] = [join(directory, "nats"), join(directory, "nats.conf")];
+  const store = join(directory, "nats");
+  const file = join(directory, "nats.conf");
   const login = { user: "restore", pass: `p${randomBytes(passwordBytes).toString("hex")}` };
   const users = `users: [{ user: ${login.user}, password: "${login.pass}" }]`;
   const access = account ? `accounts { ${account} { jetstream: enabled, ${users} } }` : `authorization { ${users} }`;

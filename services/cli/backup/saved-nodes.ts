@@ -24,7 +24,8 @@ export function nameOf({ configuration }: SavedService): string {
 
 /** Tells the operator why the service is not restored. Undefined if it is restored. */
 export function reasonToLeave(service: SavedService, { own, savedHost }: Succession): string | undefined {
-  const [{ role }, name] = [service, nameOf(service)];
+  const { role } = service;
+  const name = nameOf(service);
   if (own.includes(role)) return `This host keeps its own ${role}. The saved ${role} ${name} stays a member.`;
   if (!forwardingRoles.includes(role) || savedHost === "replaced") return undefined;
   if (savedHost === "answers") return `The saved host still answers, so the ${role} ${name} stays there.`;

@@ -55,10 +55,8 @@ export async function writeRemapBundle(): Promise<void> {
 function licencesOf(inputs: readonly string[]): string {
   const packages = new Set(inputs.flatMap((path) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path) ?? []));
   const texts = [...packages].sort().map((path) => {
-    const [manifest, licence] = [
-      join(installationDirectory, path, "package.json"),
-      join(installationDirectory, path, "LICENSE"),
-    ];
+    const manifest = join(installationDirectory, path, "package.json");
+    const licence = join(installationDirectory, path, "LICENSE");
     const { name, version, license } = JSON.parse(readFileSync(manifest, "utf8")) as Record<string, string>;
     return `${name} ${version}: ${license}\n\n${existsSync(licence) ? readFileSync(licence, "utf8") : ""}`;
   });

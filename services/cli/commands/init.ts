@@ -111,7 +111,8 @@ async function change(
   ]);
   prepareFiles(files);
   changeFabric(files, prefixes);
-  const [fabric, restarted] = [prefixes.map(formatPrefix), restartRunning(files, ["coordinator"]).length > 0];
+  const fabric = prefixes.map(formatPrefix);
+  const restarted = restartRunning(files, ["coordinator"]).length > 0;
   const when = restarted ? "now" : "once you restart it";
   if (json) terminal.json({ fabric, restarted });
   else

@@ -67,8 +67,12 @@ async function follow(
   first: RotationProgress,
   options: RotateOptions,
 ): Promise<RotationProgress> {
-  const [{ terminal, clock, signal }, { force, json }] = [shell, options];
-  let [said, state, sinceMs, hasRenewed] = ["", "", 0, false];
+  const { terminal, clock, signal } = shell;
+  const { force, json } = options;
+  let said = "";
+  let state = "";
+  let sinceMs = 0;
+  let hasRenewed = false;
   for (let progress = first; ; progress = await authority.rotateAuthority()) {
     const { phase, awaited, held, generation } = progress;
     // Another coordinator may answer, and not know of the rotation yet.
@@ -77,7 +81,10 @@ async function follow(
     if (isCurrent && text !== said && !json) terminal.write(`${text}\n`);
     said = text;
     const now = JSON.stringify([phase, awaited]);
-    if (now !== state) [state, sinceMs] = [now, clock.monotonicMs()];
+    if (now !== state) {
+      state = now;
+      sinceMs = clock.monotonicMs();
+    }
     const isStuck = awaited.length > 0 && clock.monotonicMs() - sinceMs > (force ? forcedStuckMs : stuckMs);
     if (isStuck || (isCurrent && (phase === "ended" || (held && phase === "renewing" && awaited.length === 0))))
       return progress;

@@ -56,7 +56,8 @@ export function readHostFacts(named: readonly string[] = []): HostFacts {
       infos
         .filter(({ internal }) => !internal)
         .flatMap(({ address: text, cidr }) => {
-          const [address, network] = [parseIpAddress(text), parsePrefix(cidr ?? "")];
+          const address = parseIpAddress(text);
+          const network = parsePrefix(cidr ?? "");
           return address === undefined || network === undefined ? [] : [{ device, address, network }];
         }),
     );

@@ -86,7 +86,8 @@ function listenAddress({ listen = defaultListen, readOnly }: ConsoleOptions): { 
 }
 
 function sshAdvice(host: string, port: number, env: NodeJS.ProcessEnv): string {
-  const [endpoint, user] = [formatEndpoint(host, port), env["SUDO_USER"] || env["USER"]];
+  const endpoint = formatEndpoint(host, port);
+  const user = env["SUDO_USER"] || env["USER"];
   const forward = host === "127.0.0.1" ? `${port}:${endpoint}` : `'${endpoint}:${endpoint}'`;
   const command = `ssh -N -L ${forward} ${user ? `${user}@` : ""}${hostname()}`;
   return `To open the URL on another machine, first run there:  ${command}\n`;

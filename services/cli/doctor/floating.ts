@@ -1,11 +1,11 @@
 /** The checks of `baton doctor` for an agent with floating addresses. */
 
-import { Census } from "../../../src/floating/census.ts";
 import { type FloatingConfig, floatingConfigSchema } from "../../../src/floating/config.ts";
 import { findDatabaseWarnings } from "../../../src/floating/databases.ts";
 import { findObstacles } from "../../../src/floating/handover/obstacles.ts";
 import { findKeepalived } from "../../../src/floating/keepalived/host-source.ts";
-import { recentLosses } from "../../../src/floating/letting-go/ledger.ts";
+import { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
+import { recentLosses } from "../../../src/floating/letting-go/loss-log.ts";
 import { notRunning } from "../../../src/floating/movers/keepalived-obstacles.ts";
 import { findOwnConnections } from "../../../src/floating/own-connections.ts";
 import { findScreeningWarnings } from "../../../src/floating/screening.ts";
@@ -32,23 +32,25 @@ export function checkPeers(
 ): CheckResult[] {
   const name = "floating peers";
   try {
-    using census = new Census();
-    const troubles = troublesOf(surveyPeers(census, addresses));
-    const databases = findDatabaseWarnings(census, addresses).map(
+    using kernelReader = new FloatingKernelReader();
+    const troubles = troublesOf(surveyPeers(kernelReader, addresses));
+    const databases = findDatabaseWarnings(kernelReader, addresses).map(
       ({ found, next }): CheckResult => ({ name: "floating databases", state: "failed", found, next }),
     );
     const losses = recentLosses(config, addresses).map(
       ({ found, next }): CheckResult => ({ name: "floating connections", state: "failed", found, next }),
     );
-    const others = [...databases, ...losses, ...checkKeepalived(addresses, (address) => census.holds(address))];
+    const others = [...databases, ...losses, ...checkKeepalived(addresses, (address) => kernelReader.holds(address))];
     for (const trouble of config.coordinators ? findOwnConnections(addresses) : [])
       others.push({ name: "own connections", state: "limited", ...trouble });
-    for (const trouble of findScreeningWarnings(census, addresses))
+    for (const trouble of findScreeningWarnings(kernelReader, addresses))
       others.push({ name: "floating UDP flows", state: "limited", ...trouble });
     // A host without keepalived or commands may never drain.
     const drainsAtShutdown = readShutdownLimit() !== "off";
     const drain = drainsAtShutdown ? "drain at shutdown" : "floating drain";
-    for (const { found, next } of addresses.length > 0 ? findObstacles(census, { ...config, served: addresses }) : [])
+    for (const { found, next } of addresses.length > 0
+      ? findObstacles(kernelReader, { ...config, served: addresses })
+      : [])
       if (drainsAtShutdown || findKeepalived().length > 0 || found !== notRunning)
         others.push({ name: drain, state: "limited", found, next });
     if (troubles.length === 0) return [{ name, state: "ok", found: "all return test packets of full size" }, ...others];

@@ -17,7 +17,8 @@ export async function previewMoves(
   moves: readonly Move[],
   policy: Partial<RemapPolicy>,
 ): Promise<PlanFindings> {
-  const [warnings, refusals] = [new Set<string>(), new Map<string, BatonError>()];
+  const warnings = new Set<string>();
+  const refusals = new Map<string, BatonError>();
   try {
     for (let start = 0; start < moves.length; start += parallelDefault) {
       const batch = moves.slice(start, start + parallelDefault);

@@ -1,6 +1,6 @@
 /** `baton floating add` */
 import type { IpAddress } from "../../../src/core/flow/address.ts";
-import { Census } from "../../../src/floating/census.ts";
+import { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
 import type { ExitCode } from "../exit-code.ts";
 import type { Shell } from "../shell.ts";
 import { type AddOptions, carryOut, planAddition } from "./addition.ts";
@@ -14,8 +14,8 @@ const riskOfAllMoves = [
 
 export async function add(shell: Shell, address: IpAddress | undefined, options: AddOptions): Promise<ExitCode> {
   const config = await readFloating(options);
-  using census = new Census();
-  const addition = await planAddition({ terminal: shell.terminal, census, config }, address, options, {
+  using kernelReader = new FloatingKernelReader();
+  const addition = await planAddition({ terminal: shell.terminal, kernelReader, config }, address, options, {
     name: "add",
     portOptionsOf: () => options,
     argumentsAtPeer: (entry) => portArguments(entry, options),

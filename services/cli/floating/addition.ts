@@ -8,8 +8,8 @@ import { formatDuration } from "../../../src/core/api/duration.ts";
 import type { JsonObject } from "../../../src/core/api/json.ts";
 import { familyOf, type IpAddress } from "../../../src/core/flow/address.ts";
 import { AddressStateFiles } from "../../../src/floating/address-state.ts";
-import type { Census } from "../../../src/floating/census.ts";
 import { entryOf } from "../../../src/floating/draining.ts";
+import type { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
 import { type HostNetwork, pathToPeer, settingsOf } from "../../../src/floating/peer-paths.ts";
 import { readHostNetwork } from "../../../src/floating/peers.ts";
 import { searchDatabases } from "../../../src/host/databases/search.ts";
@@ -46,7 +46,7 @@ interface SetUpCommand {
 
 interface Context {
   readonly terminal: Terminal;
-  readonly census: Census;
+  readonly kernelReader: FloatingKernelReader;
   readonly config: HostConfig | undefined;
 }
 
@@ -66,22 +66,22 @@ export interface Addition {
 
 /** Changes nothing. @throws CommandFailed */
 export async function planAddition(
-  { terminal, census, config }: Context,
+  { terminal, kernelReader, config }: Context,
   address: IpAddress | undefined,
   options: AddOptions,
   command: SetUpCommand,
 ): Promise<Addition> {
-  const host = readHostNetwork(census.routes);
+  const host = readHostNetwork(kernelReader.routes);
   const known = config ? [...config.floating, ...config.served] : [];
   const wanted = await findWanted(address, options, { terminal, host, known });
-  const proxied = wanted.find((each) => isProxied(census.netfilter, host.devices, each.address));
+  const proxied = wanted.find((each) => isProxied(kernelReader.netfilter, host.devices, each.address));
   if (proxied !== undefined)
     throw new CommandFailed(
       exitCodes.refused,
       `kube-proxy serves ${proxied.address}, so its Service would break if the address floated`,
       "install baton's Helm chart instead: see docs/kubernetes.md",
     );
-  const databases = searchDatabases(census);
+  const databases = searchDatabases(kernelReader);
   const choices = wanted
     .map((each) => entryFor(each, known, host, options))
     .map((entry) => choosePorts(entry, command.portOptionsOf(entry), databases));

@@ -55,7 +55,8 @@ function linePrinter({ terminal, clock }: Shell): DrainView["show"] {
       dueMs = clock.monotonicMs() + pauseMs;
     };
   };
-  const [printCounts, printDetails] = [printer(everyMs.counts), printer(everyMs.details)];
+  const printCounts = printer(everyMs.counts);
+  const printDetails = printer(everyMs.details);
   return (progress) => {
     printCounts([[progress.busy.map(busyText).join("; ")]]);
     printDetails(detailLines(progress, clock.nowMs()));

@@ -2,12 +2,12 @@
 
 import { spawn } from "node:child_process";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
-import { Census } from "../../../src/floating/census.ts";
 import { findDatabaseWarnings } from "../../../src/floating/databases.ts";
 import { Handover, type Overrides } from "../../../src/floating/handover/handover.ts";
 import { findKnownObjection } from "../../../src/floating/handover/known-objection.ts";
 import { findObstacles } from "../../../src/floating/handover/obstacles.ts";
 import { type DrainCaller, drainHost } from "../../../src/floating/handover/steps.ts";
+import { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
 import type { Trouble } from "../../../src/floating/peer-paths.ts";
 import { countNotKept, forecastDrain } from "../../../src/floating/ports/forecast.ts";
 import { findScreeningWarnings } from "../../../src/floating/screening.ts";
@@ -42,24 +42,25 @@ export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
     for (const { found, next } of troubles) terminal.note(`warning: ${found}\nnext: ${next}`);
   };
   const say = (text: string): void => (options.json ? terminal.note(text) : terminal.lines([[text]]));
-  using census = new Census();
+  using kernelReader = new FloatingKernelReader();
   using handover = new Handover({ ...settings, served }, shell);
   const held = handover.held();
   // At shutdown the addresses move first, because counting takes time on a busy host.
   if (!options.atShutdown) {
-    const forecasts = forecastDrain(census, served, held);
+    const forecasts = forecastDrain(kernelReader, served, held);
     if (options.json && options.dryRun) terminal.json({ dryRun: true, addresses: previewJson(forecasts) });
     else for (const line of previewLines(forecasts, options)) say(line);
     const shortage = findTrackingShortage("floating");
     if (shortage !== undefined) warn([shortage]);
   }
-  const obstacles = findObstacles(census, settings);
-  const refusal = obstacles.find(({ refuses }) => refuses) ?? (options.dryRun && findKnownObjection(census, served));
+  const obstacles = findObstacles(kernelReader, settings);
+  const refusal =
+    obstacles.find(({ refuses }) => refuses) ?? (options.dryRun && findKnownObjection(kernelReader, served));
   if (refusal !== undefined) throw errorOf("refused", refusal);
   warn(obstacles);
   // At shutdown the time is short, and nobody can act on these.
   if (!options.atShutdown)
-    warn([...findDatabaseWarnings(census, config.served), ...findScreeningWarnings(census, served)]);
+    warn([...findDatabaseWarnings(kernelReader, config.served), ...findScreeningWarnings(kernelReader, served)]);
   if (options.dryRun) {
     if (!options.json) say("This dry run has changed nothing.");
     return exitCodes.done;
@@ -72,7 +73,13 @@ export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
     untilFree(watch) {
       const { deadline } = options;
       const rest = deadline === undefined ? {} : { deadline: Math.max(0, beganMs + deadline - clock.monotonicMs()) };
-      return followDrain(shell, config, served, { ...options, ...rest, notKept: countNotKept(census, held) }, watch);
+      return followDrain(
+        shell,
+        config,
+        served,
+        { ...options, ...rest, notKept: countNotKept(kernelReader, held) },
+        watch,
+      );
     },
   });
   return exitCodes.done;

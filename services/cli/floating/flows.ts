@@ -2,8 +2,8 @@
 
 import type { IpAddress } from "../../../src/core/flow/address.ts";
 import type { FlowKey } from "../../../src/core/flow/flow.ts";
-import { Census } from "../../../src/floating/census.ts";
 import { flowsOf } from "../../../src/floating/drain/flows.ts";
+import { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
 import { surveyPeers } from "../../../src/floating/survey.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
@@ -27,7 +27,7 @@ export async function listFlows(
       `without a cluster, ${owner} knows only its own connections`,
       `run the command on ${options.owner}`,
     );
-  using census = new Census();
+  using kernelReader = new FloatingKernelReader();
   const matches = new Map<IpAddress, number>();
   const limit = options.limit || Number.POSITIVE_INFINITY;
   // One more than the limit shows that the list is incomplete.
@@ -37,7 +37,7 @@ export async function listFlows(
     matches.set(key.address, found + 1);
     return true;
   };
-  const all = [...census.connections(entries, isWanted)].flatMap((own) => [...flowsOf(...own)]);
+  const all = [...kernelReader.connections(entries, isWanted)].flatMap((own) => [...flowsOf(...own)]);
   const flows = all.slice(0, limit).map(({ key, state }) => ({ ...key, owner, state }));
   if (options.json) terminal.json(flows);
   else if (flows.length === 0) terminal.lines([["No open connections at this host."]]);
@@ -55,7 +55,7 @@ export async function listFlows(
     terminal.lines(table(header, rows, ["PEER PORT", "PORT"]));
     if (flows.length < all.length) terminal.note(limitNote(flows.length));
   }
-  const peers = options.owner === undefined ? [...surveyPeers(census, entries).values()].flat() : [];
+  const peers = options.owner === undefined ? [...surveyPeers(kernelReader, entries).values()].flat() : [];
   const busy = new Set(peers.filter(({ role }) => role !== "idle").map((peer) => peer.address));
   for (const peer of busy) terminal.note(`${peer} may have further connections. Run the command there too.`);
   return flows.length === 0 && busy.size > 0 ? exitCodes.failed : exitCodes.done;

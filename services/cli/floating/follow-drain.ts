@@ -4,7 +4,7 @@ import { CountReader } from "../../../src/floating/counting/count-reader.ts";
 import { Drain } from "../../../src/floating/drain/drain.ts";
 import type { Progress } from "../../../src/floating/drain/progress.ts";
 import { HistoryFile } from "../../../src/floating/history/history-file.ts";
-import { recentDoubts, recentLosses } from "../../../src/floating/letting-go/ledger.ts";
+import { recentLosses, recentStallWarnings } from "../../../src/floating/letting-go/loss-log.ts";
 import { findOwnConnections } from "../../../src/floating/own-connections.ts";
 import type { Trouble } from "../../../src/floating/peer-paths.ts";
 import { type PortCounts, totalOf } from "../../../src/floating/ports/forecast.ts";
@@ -42,12 +42,14 @@ export async function followDrain(
     terminal.note(`warning: ${found}\nnext: ${next}`);
   using drain = new Drain(shell, addresses, history, new CountReader(config, clock));
   try {
-    await untilFree(shell, drain, options, () => recentDoubts(config, addresses), watch);
+    await untilFree(shell, drain, options, () => recentStallWarnings(config, addresses), watch);
   } finally {
     for (const { found, next } of recentLosses(config, addresses)) terminal.note(`warning: ${found}\nnext: ${next}`);
   }
   while (!history.note([])) await clock.sleep(pollMs.cutting, signal);
-  const [{ cut, unanswered }, letGo, all] = [drain, recentLosses(config, addresses), history.moves()];
+  const { cut, unanswered } = drain;
+  const letGo = recentLosses(config, addresses);
+  const all = history.moves();
   if (unanswered > 0)
     terminal.note(`warning: ${counted(unanswered, "connection")} got no reset, because the ends did not answer`);
   const moves = addresses
@@ -75,7 +77,7 @@ async function untilFree(
   shell: Shell,
   drain: Drain,
   options: DrainOptions & FloatingOptions & { readonly atShutdown?: true },
-  doubts: () => readonly Trouble[],
+  stallWarnings: () => readonly Trouble[],
   watch?: Watch,
 ): Promise<void> {
   const { clock, signal } = shell;
@@ -85,7 +87,7 @@ async function untilFree(
   const told = new Set<string>();
   for (;;) {
     await watch?.();
-    for (const { found, next } of doubts().filter((doubt) => !told.has(doubt.found))) {
+    for (const { found, next } of stallWarnings().filter((doubt) => !told.has(doubt.found))) {
       told.add(found);
       view.clear();
       shell.terminal.note(`warning: ${found}\nnext: ${next}`);

@@ -3,12 +3,12 @@
 import type { Json } from "../../../src/core/api/json.ts";
 import { moverAdvice } from "../../../src/core/status/findings.ts";
 import { listed } from "../../../src/core/status/words.ts";
-import { Census } from "../../../src/floating/census.ts";
 import { CountReader } from "../../../src/floating/counting/count-reader.ts";
 import { findDatabaseWarnings } from "../../../src/floating/databases.ts";
 import { describeDrains, entryOf } from "../../../src/floating/draining.ts";
 import { HandoverFile } from "../../../src/floating/handover/record.ts";
-import { recentDoubts, recentLosses } from "../../../src/floating/letting-go/ledger.ts";
+import { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
+import { recentLosses, recentStallWarnings } from "../../../src/floating/letting-go/loss-log.ts";
 import type { Trouble } from "../../../src/floating/peer-paths.ts";
 import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
@@ -43,12 +43,12 @@ export function describeHost(config: HostConfig | undefined, reader?: CountReade
   const { floating: wanted = [], served: addresses = [] } = config ?? {};
   const losses = config === undefined ? [] : recentLosses(config, addresses);
   const isDrained = config !== undefined && new HandoverFile(config).read()?.mover !== undefined;
-  using census = new Census();
-  const resting = addresses.filter((entry) => census.isResting(entry)).map(({ address }) => address);
-  const surveyed = surveyPeers(census, addresses);
-  const databases = findDatabaseWarnings(census, wanted);
+  using kernelReader = new FloatingKernelReader();
+  const resting = addresses.filter((entry) => kernelReader.isResting(entry)).map(({ address }) => address);
+  const surveyed = surveyPeers(kernelReader, addresses);
+  const databases = findDatabaseWarnings(kernelReader, wanted);
   const counts =
-    config === undefined ? [] : (reader ?? new CountReader(config, systemClock)).read(census, addresses).counts;
+    config === undefined ? [] : (reader ?? new CountReader(config, systemClock)).read(kernelReader, addresses).counts;
   const views = [...counts].map(([address, { tcp, udp }]) => {
     const peers = surveyed.get(address) ?? [];
     const holders = peers.filter(({ role }) => role === "holder").map((peer) => peer.address);
@@ -57,7 +57,7 @@ export function describeHost(config: HostConfig | undefined, reader?: CountReade
       address,
       ...(kept === undefined && { removed: true }),
       ...(resting.includes(address) && { resting: true }),
-      holdsHere: census.holds(address),
+      holdsHere: kernelReader.holds(address),
       holders,
       ...(isDrained && { drained: true }),
       connectionsHere: tcp + udp,
@@ -98,7 +98,7 @@ export function describeHost(config: HostConfig | undefined, reader?: CountReade
     ),
     "floating-database": databases,
     "floating-let-go": losses,
-    "floating-doubt": config === undefined ? [] : recentDoubts(config, addresses),
+    "floating-doubt": config === undefined ? [] : recentStallWarnings(config, addresses),
   };
   return { views, lines, remarks, troubles };
 }

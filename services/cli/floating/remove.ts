@@ -3,10 +3,10 @@
 import { rmSync } from "node:fs";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { AddressStateFiles } from "../../../src/floating/address-state.ts";
-import { Census } from "../../../src/floating/census.ts";
 import { Handover } from "../../../src/floating/handover/handover.ts";
 import { HandoverFile } from "../../../src/floating/handover/record.ts";
 import { takeBack } from "../../../src/floating/handover/steps.ts";
+import { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
 import { removeFloating } from "../../../src/floating/removal.ts";
 import { type PeerView, surveyPeers } from "../../../src/floating/survey.ts";
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
@@ -71,14 +71,14 @@ export async function remove(shell: Shell, address: IpAddress, options: RemoveOp
 /** Connections that are not at the holder need the rules of both hosts. */
 function expectNoDrain(entry: FloatingAddress): void {
   const { address } = entry;
-  using census = new Census();
-  const own = census.count([entry]).get(address);
-  const peers = surveyPeers(census, [entry]).get(address) ?? [];
-  const isIn = (set: PeerSet, peer: IpAddress): boolean => census.ofPeer(set, peer)?.has(address) === true;
+  using kernelReader = new FloatingKernelReader();
+  const own = kernelReader.count([entry]).get(address);
+  const peers = surveyPeers(kernelReader, [entry]).get(address) ?? [];
+  const isIn = (set: PeerSet, peer: IpAddress): boolean => kernelReader.ofPeer(set, peer)?.has(address) === true;
   // A peer also drains if it has paused, or if it has the address too and has reported that clients send here.
   const drains = ({ address: peer, role }: PeerView): boolean =>
     isIn("pausing", peer) || (isIn("answering", peer) && (role === "busy" || isIn("survived", peer)));
-  const isAddressed = census.holds(address) && census.bypassed([entry], "quick").length === 0;
+  const isAddressed = kernelReader.holds(address) && kernelReader.bypassed([entry], "quick").length === 0;
   const draining = isAddressed ? peers.find(drains)?.address : own && own.total > 0 && "this host";
   if (!draining) return;
   const next = `run baton floating wait on ${draining}, or break the connections with --force`;

@@ -21,7 +21,8 @@ export async function untilApplied(
     const config = await readFloating(options);
     if (config === undefined) return undefined;
     const files = new AddressStateFiles(config);
-    const [pid, state] = [await lockHolderPid(), files.read()];
+    const pid = await lockHolderPid();
+    const state = files.read();
     if (state === undefined || (pid !== state.pid && pid !== "unknown")) return undefined;
     const isCurrent = isDeepStrictEqual(state.wanted, JSON.parse(JSON.stringify(config.floating)));
     // The lengths differ until the agent has dropped an address that was removed by force.

@@ -1,8 +1,8 @@
 /** `baton floating wait` */
 
 import type { IpAddress } from "../../../src/core/flow/address.ts";
-import { Census } from "../../../src/floating/census.ts";
 import { findDatabaseWarnings } from "../../../src/floating/databases.ts";
+import { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
 import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
@@ -21,24 +21,28 @@ export async function wait(shell: Shell, named: readonly IpAddress[], options: W
     throw new CommandFailed(exitCodes.refused, "this host has no floating addresses", addHint);
   checkDrainOptions(options);
   const addresses = named.length === 0 ? config.served : named.map((address) => requireFloating(config, address));
-  using census = new Census();
-  warnOfPeers(shell, census, addresses);
-  for (const { found, next } of findDatabaseWarnings(census, addresses))
+  using kernelReader = new FloatingKernelReader();
+  warnOfPeers(shell, kernelReader, addresses);
+  for (const { found, next } of findDatabaseWarnings(kernelReader, addresses))
     terminal.note(`warning: ${found}\nnext: ${next}`);
   await followDrain(shell, config, addresses, options);
   return exitCodes.done;
 }
 
 /** A host is also free if the address or a peer is mistyped. */
-function warnOfPeers({ terminal }: Shell, census: Census, addresses: readonly FloatingAddress[]): void {
-  for (const { address } of addresses.filter((entry) => census.isResting(entry)))
+function warnOfPeers(
+  { terminal }: Shell,
+  kernelReader: FloatingKernelReader,
+  addresses: readonly FloatingAddress[],
+): void {
+  for (const { address } of addresses.filter((entry) => kernelReader.isResting(entry)))
     terminal.note(
       `warning: no drain is planned, so baton keeps no connection of ${address}\nnext: use baton floating drain`,
     );
-  const surveyed = surveyPeers(census, addresses);
+  const surveyed = surveyPeers(kernelReader, addresses);
   const troubles = troublesOf(surveyed);
   for (const { found, next } of troubles) terminal.note(`warning: ${found}\nnext: ${next}`);
   for (const [address, peers] of surveyed)
-    if (troubles.length > 0 && !census.holds(address) && !peers.some(({ role }) => role === "holder"))
+    if (troubles.length > 0 && !kernelReader.holds(address) && !peers.some(({ role }) => role === "holder"))
       terminal.note(`warning: no host is known to hold ${address}\nnext: check the address`);
 }

@@ -58,7 +58,8 @@ async function fromKeepalived(
   const all = readVirtualAddresses(options, context);
   const found = all.filter(({ address }) => (only ?? address) === address);
   if (found.length === 0) throw wrongUsage(`keepalived's configuration does not have ${only}`);
-  const [hosts, own] = [await Promise.all((options.peer ?? []).map(resolveHost)), ownAddresses(context, all)];
+  const hosts = await Promise.all((options.peer ?? []).map(resolveHost));
+  const own = ownAddresses(context, all);
   const wanted = found.map((each) => {
     const given = choosePeers(hosts, familyOf(each.address), own);
     const unicast = each.peers.filter((peer) => !own.includes(peer));

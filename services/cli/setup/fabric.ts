@@ -38,7 +38,8 @@ export function checkFabric(fabric: readonly Prefix[], outside: readonly Prefix[
 
 /** The configuration keeps its other settings and its comments. */
 export function changeFabric(files: HostFiles, fabric: readonly Prefix[]): void {
-  const [file, texts] = [configFile(files, "coordinator"), fabric.map(formatPrefix)];
+  const file = configFile(files, "coordinator");
+  const texts = fabric.map(formatPrefix);
   const document = readConfigDocument(file);
   const listed: unknown[] = [document.toJS()?.publicPrefixes].flat();
   checkFabric(

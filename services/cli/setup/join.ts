@@ -118,7 +118,8 @@ export class JoinRefused extends CommandFailed {
 export async function admit({ files, fabric, endpoint, nowMs, signal }: JoinOptions, token: Token): Promise<Admitted> {
   if (fabric !== undefined) withinOption(lastingFacts(files, fabric.map(formatPrefix)), fabric);
   const { role } = token;
-  const [pair, nats] = [createKeyPair(), createNatsKey()];
+  const pair = createKeyPair();
+  const nats = createNatsKey();
   const request = { publicKey: pair.publicKey, natsKey: nats.publicKey, nowMs: BigInt(nowMs) };
   const answer = await joinCluster(endpoint, token, request, signal).catch((error: unknown) => {
     if (!isServiceError(error)) throw error;

@@ -17,7 +17,8 @@ export function lastingFacts(files: HostFiles, named: readonly string[], chosen 
   const virtual = readKeepalived(findKeepalived())
     .addresses.map(({ address }) => address)
     .filter((address) => address !== parseIpAddress(chosen));
-  const [facts, file] = [withoutVirtual(readHostFacts([...named, chosen]), virtual), configFile(files, "agent")];
+  const facts = withoutVirtual(readHostFacts([...named, chosen]), virtual);
+  const file = configFile(files, "agent");
   if (!hasSetting(file, "floating")) return facts;
   const loaded = loadConfig(z.looseObject({ floating: z.array(z.looseObject({ address: addressField })) }), file, {});
   if (!loaded.ok) throw new CommandFailed(exitCodes.wrongUsage, loaded.errors.join("\n"), `correct ${file}`);

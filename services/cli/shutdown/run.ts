@@ -2,10 +2,10 @@
 
 import { formatDuration } from "../../../src/core/api/duration.ts";
 import { cutWithin } from "../../../src/core/evacuation/time-limit.ts";
-import { Census } from "../../../src/floating/census.ts";
 import { Handover } from "../../../src/floating/handover/handover.ts";
 import { HandoverFile, isOfThisBoot } from "../../../src/floating/handover/record.ts";
 import { mayHaveConnections } from "../../../src/floating/handover/services.ts";
+import { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
 import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed, explainFailure } from "../failure.ts";
@@ -45,9 +45,9 @@ async function drainFloating(
   leftMs: () => number,
   options: FloatingOptions,
 ): Promise<void> {
-  using census = new Census();
-  if (mayHaveConnections(census, config.served)) {
-    const views = surveyPeers(census, config.served);
+  using kernelReader = new FloatingKernelReader();
+  if (mayHaveConnections(kernelReader, config.served)) {
+    const views = surveyPeers(kernelReader, config.served);
     const [trouble] = troublesOf(views);
     const leftOut = [...views].flatMap(([address, peers]) => (peers.every((peer) => peer.trouble) ? address : []));
     if (trouble !== undefined && leftOut.length === views.size)

@@ -227,7 +227,8 @@ async function searchFlows(
   { address, client: wanted }: FlowSearch,
   { client, terms }: CallContext,
 ): Promise<FoundFlows> {
-  const [peer, matches] = [parseIpAddress(wanted), clientFilter(wanted)];
+  const peer = parseIpAddress(wanted);
+  const matches = clientFilter(wanted);
   const limit = peer !== undefined || wanted === "" ? flowsShownMax + 1 : flowsSearchedMax;
   const flows: Flow[] = [];
   let read = 0;

@@ -86,7 +86,8 @@ export class EventFeed {
 
   async #actions(events: BatonEvents, signal: AbortSignal): Promise<void> {
     for await (const { message, sequence } of events.audit({ from: { last: auditRowsMax }, signal })) {
-      const [key, action] = [String(sequence), message.record ?? String(sequence)];
+      const key = String(sequence);
+      const action = message.record ?? String(sequence);
       if (this.#audit.has(action)) continue;
       this.#audit.set(action, key);
       this.#board.set("audit", key, message);

@@ -80,7 +80,8 @@ export class RemapWatch {
   #sendSoon(): void {
     this.#timer ??= this.#connection.clock.after(gatherMs, () => {
       this.#timer = undefined;
-      const [remap, owners] = [this.#remap, this.#owners];
+      const remap = this.#remap;
+      const owners = this.#owners;
       if (remap === undefined) return;
       const curve = merged(this.#stored, this.#mirror.remaps.curveOf(remap.id));
       this.#send({ remap, curve, ...(owners && !isEnded(remap) && { owners }) });

@@ -43,7 +43,8 @@ export function curveOfMove({ samples, state, remaining }: MoveRow, readAtMs: nu
 export function merged(curve: readonly Sample[], more: readonly Sample[]): readonly Sample[] {
   const byTime = new Map([...curve, ...more].map((sample) => [sample[0], sample]));
   const all = [...byTime.values()].sort(([a], [b]) => a - b);
-  const [first, last] = [all[0], all.at(-1)];
+  const first = all[0];
+  const last = all.at(-1);
   if (all.length <= samplesMax || first === undefined || last === undefined) return all;
   const periodMs = (last[0] - first[0]) / (samplesMax / 2);
   const periods = new Map(all.slice(1).map((sample) => [Math.floor((sample[0] - first[0]) / periodMs), sample]));

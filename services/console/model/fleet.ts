@@ -54,13 +54,15 @@ export function holdersOf({ addresses, remaps }: Pick<Tables, "addresses" | "rem
 export function fleetOf(tables: FleetTables): readonly FleetInstance[] {
   const uses = Map.groupBy(usesIn(tables), ({ instance }) => instance);
   const open = [...tables.remaps.values()].filter((remap) => !isEnded(remap));
-  const [bySource, byTarget] = [Map.groupBy(open, ({ source }) => source), Map.groupBy(open, ({ target }) => target)];
+  const bySource = Map.groupBy(open, ({ source }) => source);
+  const byTarget = Map.groupBy(open, ({ target }) => target);
   const standbys = [...tables.addresses.values()].flatMap(
     ({ address, standbys: names }) => names?.map((name) => ({ address, name })) ?? [],
   );
   const byStandby = Map.groupBy(standbys, ({ name }) => name);
   const fleet = [...tables.instances.values()].map((row): FleetInstance => {
-    const [leaving, arriving] = [bySource.get(row.name) ?? [], byTarget.get(row.name) ?? []];
+    const leaving = bySource.get(row.name) ?? [];
+    const arriving = byTarget.get(row.name) ?? [];
     const own = uses.get(row.name) ?? [];
     const known = {
       row,

@@ -24,7 +24,8 @@ function authorization(secret = localStorage.getItem(tokenKey) ?? ""): Record<st
 /** Stores the token of the URL, or the one that its ticket is worth, and removes both from the URL. */
 export async function signIn(): Promise<void> {
   const given = new URLSearchParams(location.hash.slice(1));
-  const [token, ticket] = [given.get("token"), given.get("ticket")];
+  const token = given.get("token");
+  const ticket = given.get("ticket");
   if (token === null && ticket === null) return;
   history.replaceState(null, "", location.pathname + location.search);
   if (token !== null) return localStorage.setItem(tokenKey, token);
@@ -80,7 +81,8 @@ async function read<Event>(path: string, listener: StreamListener<Event>, signal
   if (!response.ok || response.body === null) return response.status === 401 ? "denied" : "lost";
   listener.onState?.("open");
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
-  let [rest, isFirst] = ["", true];
+  let rest = "";
+  let isFirst = true;
   for (let part = await reader.read(); !part.done; part = await reader.read()) {
     clearTimeout(timer);
     timer = setTimeout(() => silence.abort(), silenceMaxMs);

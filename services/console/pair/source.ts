@@ -1,11 +1,11 @@
 /** A host with floating addresses and no cluster as the source of the console's data. It changes nothing. */
 import type { Finding } from "../../../src/core/status/findings.ts";
 import type { Health } from "../../../src/core/status/judge.ts";
-import { Census } from "../../../src/floating/census.ts";
 import type { CountReader } from "../../../src/floating/counting/count-reader.ts";
 import { flowsOf } from "../../../src/floating/drain/flows.ts";
 import { lookAtDrain } from "../../../src/floating/drain/progress.ts";
 import { HistoryFile } from "../../../src/floating/history/history-file.ts";
+import { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
 import { surveyPeers } from "../../../src/floating/survey.ts";
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
 import type { Clock } from "../../../src/runtime/clock.ts";
@@ -72,7 +72,8 @@ export class PairSource implements Source {
   }
 
   #show(host: PairHost): void {
-    const [board, { health, findings }] = [this.#board, host];
+    const board = this.#board;
+    const { health, findings } = host;
     const tables = tablesOfPair(readFacts(host, this.#options.clock), this.#moves);
     this.#moves = tables.moves;
     for (const name of Object.keys(tables) as (keyof PairTables)[]) board.replace(name, tables[name]);
@@ -83,10 +84,10 @@ export class PairSource implements Source {
 
   #search({ address, client }: FlowSearch): FoundFlows {
     const { name: owner = "", served = [] } = this.#host ?? {};
-    using census = new Census();
+    using kernelReader = new FloatingKernelReader();
     const isOfClient = clientFilter(client);
     let found = 0;
-    const connections = census.connections(
+    const connections = kernelReader.connections(
       served.filter((entry) => entry.address === address),
       (key) => isOfClient({ key }) && found++ <= flowsShownMax,
     );
@@ -99,11 +100,11 @@ export class PairSource implements Source {
 }
 
 function readFacts(host: PairHost, clock: Clock): HostFacts {
-  using census = new Census();
+  using kernelReader = new FloatingKernelReader();
   // Only a change of the file can cause a warning.
   const moves = new HistoryFile(host, () => undefined).moves();
   const nowMs = clock.nowMs();
-  const { busy, draining } = lookAtDrain(census, host.counts, host.served, nowMs);
+  const { busy, draining } = lookAtDrain(kernelReader, host.counts, host.served, nowMs);
   const groups = new Map(Array.from(draining, ([address, own]) => [address, own.groups]));
-  return { name: host.name, version, nowMs, peers: surveyPeers(census, host.served), busy, groups, moves };
+  return { name: host.name, version, nowMs, peers: surveyPeers(kernelReader, host.served), busy, groups, moves };
 }

@@ -26,7 +26,9 @@ export class Clients implements AsyncDisposable {
   }
 
   async open(group: Group, { kind, [group]: count }: ConnectionSet): Promise<void> {
-    const [to, intervalMs, http3] = [this.address, this.#intervalMs, this.#http3];
+    const to = this.address;
+    const intervalMs = this.#intervalMs;
+    const http3 = this.#http3;
     const bytesPerSecond = bytesPerSecondAt(intervalMs);
     if (kind === "udp") await this.measuring.datagrams({ group, to, count, intervalMs });
     else if (kind === "echo") await this.measuring.open({ group, to, count, kind });

@@ -62,7 +62,8 @@ class Crowd {
   }
 
   async step(): Promise<void> {
-    const [next, oldest] = [this.#opened, this.#opened++ - groupsOpen];
+    const next = this.#opened;
+    const oldest = this.#opened++ - groupsOpen;
     const kind = kinds[next % kinds.length] ?? "push";
     await this.#clientOf(next)?.open({
       group: `${next}`,

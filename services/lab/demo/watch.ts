@@ -19,8 +19,10 @@ const table = "inet watch";
 /** Watches the family of the prefix `fabric`. A second call adds the other family to the same counters. */
 export async function startCardWatch(namespace: string, fabric: string): Promise<void> {
   const [family, ip] = fabric.includes(":") ? ["ipv6", "ip6"] : ["ipv4", "ip"];
-  const [ownFins, peerFins] = [`own_fins_${family}`, `peer_fins_${family}`];
-  const [departing, arriving] = [`${ip} daddr . tcp dport . tcp sport`, `${ip} saddr . tcp sport . tcp dport`];
+  const ownFins = `own_fins_${family}`;
+  const peerFins = `peer_fins_${family}`;
+  const departing = `${ip} daddr . tcp dport . tcp sport`;
+  const arriving = `${ip} saddr . tcp sport . tcp dport`;
   const ruleset = [
     `table ${table} {`,
     "  counter private_source { }",

@@ -89,7 +89,8 @@ function switches(inside: readonly Cable[]): readonly string[] {
 }
 
 function network(plan: LabPlan, inside: readonly Cable[]): readonly string[] {
-  const [virtual, outer] = [lanNumbers[0].ipv4, gatewayPublicNumber(0).ipv4];
+  const virtual = lanNumbers[0].ipv4;
+  const outer = gatewayPublicNumber(0).ipv4;
   const parents = hostsOf(plan, "instance").map(({ name }) => `f-${name}`);
   return [
     "ls-add inside -- ls-add outside -- lr-add router",

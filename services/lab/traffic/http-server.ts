@@ -26,7 +26,8 @@ function answer(name: string, request: IncomingMessage, response: ServerResponse
   if (url.pathname === "/whoami") return void response.end(`${name}\n`);
   if (url.pathname === "/lines") return void sendLines(name, response);
   const range = /^bytes=(\d{1,15})-(\d{1,15})$/.exec(request.headers.range ?? "");
-  const [from, last] = [Number(range?.[1]), Number(range?.[2])];
+  const from = Number(range?.[1]);
+  const last = Number(range?.[2]);
   if (url.pathname !== "/content" || !(from <= last)) {
     response.statusCode = url.pathname === "/content" ? 416 : 404;
     return void response.end();

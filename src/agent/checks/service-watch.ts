@@ -85,7 +85,8 @@ export class ServiceWatch {
   count({ addresses }: AgentState): boolean {
     const compared = addresses.filter((address) => address.compared);
     if (compared.length + this.#sides.length === 0) return false;
-    const [before, counters] = [this.#sides, this.#parts.kernel.counters()];
+    const before = this.#sides;
+    const counters = this.#parts.kernel.counters();
     this.#sides = compared.map((entry) => {
       const read = (kind: Parameters<typeof answerCounter>[0]) =>
         Number(counters.get(answerCounter(kind, entry))?.packets ?? 0);

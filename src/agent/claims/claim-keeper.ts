@@ -98,7 +98,9 @@ export class ClaimKeeper implements AsyncDisposable {
 
   /** `state`: the one that the kernel has. Returns the addresses to announce, and whether the agent must report. */
   round(state: AgentState, ticks: number): { readonly announced: readonly IpAddress[]; readonly hasNews: boolean } {
-    const [claims, segments, before] = [this.#claims, this.#segments, this.#reported];
+    const claims = this.#claims;
+    const segments = this.#segments;
+    const before = this.#reported;
     this.#tellKernel();
     this.#hasRun = true;
     this.#followRevocation();

@@ -22,7 +22,8 @@ export class TakeRequests {
 
   /** Disposing of the result withdraws the request. */
   put({ address, isForced }: TakeRequest, nowMs: number): Disposable {
-    const [request, answer] = [this.#file(address, isForced ? "force" : "take"), this.#file(address, "answer")];
+    const request = this.#file(address, isForced ? "force" : "take");
+    const answer = this.#file(address, "answer");
     const remove = (): void => {
       for (const file of [request, answer]) rmSync(file, { force: true });
     };
@@ -36,7 +37,8 @@ export class TakeRequests {
   collect(nowMs: number): TakeRequest[] {
     return (existsSync(this.#directory) ? readdirSync(this.#directory) : []).flatMap((name) => {
       const [, text = "", kind] = /^(.+)\.(take|force)$/.exec(name) ?? [];
-      const [address, file] = [parseIpAddress(text), join(this.#directory, name)];
+      const address = parseIpAddress(text);
+      const file = join(this.#directory, name);
       if (address === undefined) return [];
       const ageMs = nowMs - Number(readDurableFile(file));
       rmSync(file, { force: true });

@@ -66,7 +66,8 @@ export class ConnectionEvents implements ConnectionSink {
 
   constructor(parts: ConnectionEventsParts) {
     const { instance, host, clock } = parts;
-    const [queue, traffic] = [new EventQueue(instance, parts.bufferBytes), new TrafficCounts(host.readEntry)];
+    const queue = new EventQueue(instance, parts.bufferBytes);
+    const traffic = new TrafficCounts(host.readEntry);
     this.#parts = parts;
     this.#startedAtMs = clock.nowMs();
     this.#readUntilMs = this.#startedAtMs;
@@ -122,7 +123,8 @@ export class ConnectionEvents implements ConnectionSink {
   }
 
   async #whileOn(asked: Promise<unknown>, outer: AbortSignal): Promise<void> {
-    const [observer, end] = [this.#parts.observer(), new AbortController()];
+    const observer = this.#parts.observer();
+    const end = new AbortController();
     const signal = AbortSignal.any([outer, end.signal]);
     const findEnds = (): Promise<RunEnd[]> => this.lastRun.ends(observer.addresses, signal);
     try {

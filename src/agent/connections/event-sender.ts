@@ -59,7 +59,8 @@ export class EventSender {
     for (;;) {
       await abortable(this.#woken.promise, signal);
       await this.#parts.clock.sleep(gatherMs, signal);
-      [this.#woken, this.#isWoken] = [Promise.withResolvers(), false];
+      this.#woken = Promise.withResolvers();
+      this.#isWoken = false;
       await this.flush(signal);
     }
   }
@@ -108,7 +109,8 @@ export class EventSender {
 
   async #publish({ address, text, events }: QueuedBatch, signal: AbortSignal): Promise<void> {
     const { bus, instance, queue, onLost } = this.#parts;
-    const [subject, data] = [connectionSubject(address, instance), Buffer.from(text, "latin1")];
+    const subject = connectionSubject(address, instance);
+    const data = Buffer.from(text, "latin1");
     const messageId = `${this.#run} ${this.#batches}`;
     const sequence = await this.persist(() => bus.publish(subject, data, { messageId, signal }), signal);
     this.#batches++;

@@ -39,7 +39,9 @@ export class RunFile {
   }
 
   async write({ completeUntilMs, ...run }: Run): Promise<void> {
-    const [text, time, fresh] = [JSON.stringify(run), new Date(completeUntilMs), `${this.#path}.new`];
+    const text = JSON.stringify(run);
+    const time = new Date(completeUntilMs);
+    const fresh = `${this.#path}.new`;
     const isSame = text === this.#written;
     this.#written = "";
     if (isSame) await utimes(this.#path, time, time);

@@ -207,7 +207,8 @@ export class DatagramFlows implements Disposable {
   /** Reads the set. Flows that only the set has are those of servers without connection tracking. */
   async #sent(drain: Drain, known: ReadonlyMap<string, KnownFlow>): Promise<Map<string, FlowKey>> {
     const { address, moving } = drain.address;
-    const [sent, ports] = [new Map<string, FlowKey>(), new Set<number>()];
+    const sent = new Map<string, FlowKey>();
+    const ports = new Set<number>();
     const take = (key: FlowKey): void => {
       if (!isSelected(moving, "udp", key.port)) return;
       sent.set(idOf(key), key);

@@ -6,7 +6,7 @@
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { AgentState } from "../../core/node/state.ts";
 import type { ProofReport } from "../../core/node/status.ts";
-import { Introductions } from "../../host/connections/introductions.ts";
+import { FirewallKeepAlives } from "../../host/connections/firewall-keep-alives.ts";
 import { KernelConnections } from "../../host/connections/kernel-connections.ts";
 import { type MarkLayout, packetMark } from "../../host/dataplane/nft/mark.ts";
 import { logGroups } from "../../host/dataplane/nft/names.ts";
@@ -43,7 +43,7 @@ export class EdgeTasks implements AsyncDisposable {
   readonly #prover: Prover;
   readonly #arrivals: ArrivalProofs;
   readonly #connections: KernelConnections;
-  readonly #introductions: Introductions;
+  readonly #keepAlives: FirewallKeepAlives;
   /** The subscription to the test packets that arrive. It is opened when a state first asks for a proof. */
   #subscription: Promise<unknown> | undefined;
 
@@ -60,7 +60,7 @@ export class EdgeTasks implements AsyncDisposable {
     );
     this.#connections = this.#resources.use(new KernelConnections(kernel.marks));
     const account = new ProcessorBudget(clock).open({ share: drainBudget.keepAlives, savingsMs: keepAliveSavingsMs });
-    this.#introductions = this.#resources.use(new Introductions({ clock, log, account }));
+    this.#keepAlives = this.#resources.use(new FirewallKeepAlives({ clock, log, account }));
     this.#prover = new Prover({
       sender: instance,
       send: (packet, destination, link) => raw.send(packet, destination, packetMark(kernel.marks, "probe", link)),
@@ -75,7 +75,7 @@ export class EdgeTasks implements AsyncDisposable {
     if (proofs.length > 0) this.#subscription ??= this.#subscribe().catch(this.#parts.fail);
     this.#prover.want({ proofs, probeSource });
     this.#arrivals.sync(state);
-    this.#introductions.set(newPaths(state, this.#connections));
+    this.#keepAlives.set(newPaths(state, this.#connections));
   }
 
   announce(state: AgentState, anew: readonly IpAddress[]): void {
@@ -88,7 +88,7 @@ export class EdgeTasks implements AsyncDisposable {
 
   tick(): void {
     this.#announcer.tick();
-    this.#introductions.tick();
+    this.#keepAlives.tick();
     for (const prover of this.#provers) prover.send();
   }
 

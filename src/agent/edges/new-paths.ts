@@ -1,7 +1,7 @@
 /** The addresses without gateways whose old connections now pass another instance. */
 
 import type { AgentState } from "../../core/node/state.ts";
-import type { NewPath } from "../../host/connections/introductions.ts";
+import type { NewPath } from "../../host/connections/firewall-keep-alives.ts";
 import type { KernelConnections } from "../../host/connections/kernel-connections.ts";
 import { servedAddress } from "../drain/served-addresses.ts";
 

@@ -14,10 +14,10 @@ import {
   type ObservedChange,
   observeConntrack,
 } from "../../core/flow/observe.ts";
-import type { Census, UdpFlow } from "../../floating/census.ts";
 import { udpKey } from "../../floating/drain/flows.ts";
 import { recordOf } from "../../floating/ipvs/connections.ts";
-import { type IpvsCensus, listBalanced } from "../../floating/ipvs/listing.ts";
+import { type IpvsReader, listIpvsOwned } from "../../floating/ipvs/listing.ts";
+import type { FloatingKernelReader, UdpFlow } from "../../floating/kernel-reader.ts";
 import { type FloatingAddress, familiesOf } from "../../host/dataplane/floating/layout.ts";
 import { isFollowed } from "../../host/dataplane/floating/ports.ts";
 import { dnsPort } from "../../host/dataplane/nft/peer-protocol.ts";
@@ -32,17 +32,17 @@ const slices = { sliceMs: 4, itemsPerLook: 32 } as const;
 export class FloatingFlows implements ListedFlows {
   readonly #floating: () => readonly FloatingAddress[];
   readonly #listings: Pick<HostListings, "walk">;
-  readonly #census: Pick<Census, "udpFlows"> & IpvsCensus;
+  readonly #kernelReader: Pick<FloatingKernelReader, "udpFlows"> & IpvsReader;
 
-  /** Nobody else may use `census`, because other tasks run while it lists. */
+  /** Nobody else may use `kernel reader`, because other tasks run while it lists. */
   constructor(
     floating: () => readonly FloatingAddress[],
     listings: Pick<HostListings, "walk">,
-    census: Pick<Census, "udpFlows"> & IpvsCensus,
+    kernelReader: Pick<FloatingKernelReader, "udpFlows"> & IpvsReader,
   ) {
     this.#floating = floating;
     this.#listings = listings;
-    this.#census = census;
+    this.#kernelReader = kernelReader;
   }
 
   get addresses(): readonly IpAddress[] {
@@ -88,8 +88,8 @@ export class FloatingFlows implements ListedFlows {
     const take = (flow: ObservedChange | undefined): void => flow && note(flow);
     // Outside a drain, these addresses have no set of UDP flows.
     const planned = new Set(this.#floating().flatMap(({ address, keep }) => (keep === "planned" ? [address] : [])));
-    const balanced = [...listBalanced(this.#census, this.addresses).values()].flat();
-    await eachInSlices(balanced, (entry) => take(observer.connection(recordOf(entry))), slices);
+    const ofIpvs = [...listIpvsOwned(this.#kernelReader, this.addresses).values()].flat();
+    await eachInSlices(ofIpvs, (entry) => take(observer.connection(recordOf(entry))), slices);
     await this.#listings.walk(this.addresses.length === 1 ? this.addresses[0] : undefined, {
       connection(record) {
         const counts = record.protocol === "tcp" ? isTranslated(record) : planned.has(record.original.destination);
@@ -98,7 +98,7 @@ export class FloatingFlows implements ListedFlows {
       socket: (socket) => take(observer.socket(socket)),
     });
     for (const family of families)
-      await eachInSlices(this.#census.udpFlows(family), (flow) => note(changeOf(flow)), slices);
+      await eachInSlices(this.#kernelReader.udpFlows(family), (flow) => note(changeOf(flow)), slices);
   }
 }
 

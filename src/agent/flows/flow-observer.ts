@@ -195,7 +195,8 @@ export class FlowObserver {
     const { clock, connections, listed } = this.#parts;
     const nowMs = clock.monotonicMs();
     const watched = this.#watching && connections?.log.mode !== "off" ? listed : undefined;
-    const [observeListed, observeSide] = [watched?.observer?.(), watched?.sideObserver?.()];
+    const observeListed = watched?.observer?.();
+    const observeSide = watched?.sideObserver?.();
     for (const record of records) {
       if (record.counters !== undefined && isEndedConnection(record)) connections?.onRemoved(record);
       else {
@@ -208,7 +209,8 @@ export class FlowObserver {
 
   #onSideChange(change: ObservedChange | undefined, record: ConntrackRecord, brief?: EventBatch["brief"]): void {
     if (change === undefined) return;
-    const [log, first] = [this.#parts.connections?.log, brief?.get(record)];
+    const log = this.#parts.connections?.log;
+    const first = brief?.get(record);
     if (first === undefined) log?.sideChange(change, record);
     else log?.brief(change.key, first, record);
   }
@@ -241,7 +243,8 @@ export class FlowObserver {
   /** Takes the state of a kept UDP flow, which no event of the kernel reports. Returns whether that is news. */
   report(key: FlowKey, state: FlowState, end?: FlowEnd): boolean {
     if (end !== undefined) this.#table.expectEnd(key, end);
-    const [change, before] = [this.#changeOf(key, state), this.#table.size];
+    const change = this.#changeOf(key, state);
+    const before = this.#table.size;
     if (change !== undefined) this.#apply(change);
     return this.#table.size !== before;
   }
@@ -385,7 +388,8 @@ export class FlowObserver {
   #apply(change: ObservedChange, record?: ConntrackRecord, isBrief = false): void {
     const { key, state, generation } = change;
     const { address } = key;
-    const [before, nowMs] = [this.#table.countOf(address), record?.atMs ?? this.#parts.clock.nowMs()];
+    const before = this.#table.countOf(address);
+    const nowMs = record?.atMs ?? this.#parts.clock.nowMs();
     const applied = this.#table.apply(change, nowMs, record);
     if (applied.kind === "full") this.#onFull(address, 1);
     if (applied.kind !== "event" && !isBrief) return;

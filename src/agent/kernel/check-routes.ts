@@ -60,7 +60,8 @@ export class CheckRoutes implements Disposable {
 
   /** The rules come first and go last, because the next run finds the rest by them. */
   #write(addresses: readonly IpAddress[]): void {
-    const [socket, table] = [this.#socket, checkTable];
+    const socket = this.#socket;
+    const table = checkTable;
     for (const family of addressFamilies) {
       const length = family === 4 ? 32 : 128;
       const own = addresses.filter((address) => familyOf(address) === family);

@@ -30,7 +30,8 @@ export class CopyTables {
   update(scope: RuleScope): { readonly text: string; written(): void } {
     const wanted = new Map<string, TableObjects>();
     const commands = addressFamilies.map((family) => {
-      const [table, content] = [copyTableName(family), copyTable(scope, family)];
+      const table = copyTableName(family);
+      const content = copyTable(scope, family);
       if (content === undefined) return this.#present.has(table) ? removeTable(table) : "";
       wanted.set(table, objectsOf(content));
       return renderUpdate(table, content, this.#present.get(table) ?? noObjects);

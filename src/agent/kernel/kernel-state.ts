@@ -242,7 +242,9 @@ export class KernelState implements Disposable {
 
   /** The kernel does not notify this process of neighbours and of the bridges' sysctls. */
   #followHost(depth: CheckDepth): void {
-    const [state, before, network] = [this.#state, this.#followed, this.#network.current()];
+    const state = this.#state;
+    const before = this.#followed;
+    const network = this.#network.current();
     if (state === undefined || (depth === "notified" && network === before)) return;
     this.#neighbours.read(network);
     this.#reentries.keep(state.links, network);
@@ -255,7 +257,7 @@ export class KernelState implements Disposable {
   }
 
   /** The private addresses that IPVS may serve. */
-  balancedAddresses(): readonly IpAddress[] {
+  ipvsAddresses(): readonly IpAddress[] {
     return this.#passing.balanced;
   }
 

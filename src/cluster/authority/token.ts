@@ -56,7 +56,8 @@ export function hashSecret(secret: string): string {
 }
 
 export function matchesSecret(secret: string, hash: string): boolean {
-  const [given, stored] = [Buffer.from(hashSecret(secret)), Buffer.from(hash)];
+  const given = Buffer.from(hashSecret(secret));
+  const stored = Buffer.from(hash);
   return given.length === stored.length && timingSafeEqual(given, stored);
 }
 

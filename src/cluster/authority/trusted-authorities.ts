@@ -77,7 +77,8 @@ export function hasKeyIdentifiers(certificate: string): boolean {
  */
 export function isNewer(offered: string, held: string, ownCertificate: string): boolean {
   if (offered === held || issuerIn(offered, ownCertificate) === undefined) return false;
-  const [next, now] = [generationsIn(offered), generationsIn(held)];
+  const next = generationsIn(offered);
+  const now = generationsIn(held);
   if (next.oldest < now.oldest || next.newest < now.newest) return false;
   const keysOf = (text: string): string => {
     const { trusted, retired } = parseAuthorities(text);

@@ -161,7 +161,8 @@ export class NatsKvBucket implements KvBucket {
 
   async *#pushed(keys: string, onComplete: () => void, signal: AbortSignal): AsyncGenerator<KvChange> {
     // The client calls back at the right place among the changes, or, if all have come by then, before the first.
-    let [begun, complete] = [false, false];
+    let begun = false;
+    let complete = false;
     const initializedFn = (): void => {
       complete = true;
       if (begun) onComplete();

@@ -169,7 +169,8 @@ export class Roster {
   /** Declares members dead whose suspicion has expired. */
   judge(nowMs: number): void {
     for (let slot = this.suspicions.takeDue(nowMs); slot !== undefined; slot = this.suspicions.takeDue(nowMs)) {
-      const [name, incarnation] = [this.table.name(slot), this.table.incarnation(slot)];
+      const name = this.table.name(slot);
+      const incarnation = this.table.incarnation(slot);
       this.dead({ kind: "dead", name, incarnation, from: this.self.name }, nowMs);
     }
   }
@@ -314,7 +315,8 @@ const picksPerWanted = 10;
 
 function isSameProfile(one: MemberProfile, other: MemberProfile): boolean {
   if (one === other) return true;
-  const [a, b] = [one.metadata, other.metadata];
+  const a = one.metadata;
+  const b = other.metadata;
   return (
     one.address === other.address &&
     a.length === b.length &&

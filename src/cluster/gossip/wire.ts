@@ -102,7 +102,9 @@ function readMessage(reader: ByteReader, kind: (typeof kinds)[number]): PacketMe
     case "ping":
       return { kind, sequence: reader.u32(), target: readName(reader) };
     case "indirect-ping": {
-      const [sequence, target, targetAddress] = [reader.u32(), readName(reader), readAddress(reader)];
+      const sequence = reader.u32();
+      const target = readName(reader);
+      const targetAddress = readAddress(reader);
       return { kind, sequence, target, targetAddress, nack: readFlag(reader) };
     }
     case "ack":
@@ -140,7 +142,9 @@ export function writeProfile(writer: ByteWriter, { name, address, metadata, vers
 }
 
 export function readProfile(reader: ByteReader): MemberProfile {
-  const [name, address, length] = [readName(reader), readAddress(reader), reader.u16()];
+  const name = readName(reader);
+  const address = readAddress(reader);
+  const length = reader.u16();
   if (length > metadataBytesMax) reader.fail(`${length} bytes of metadata; the maximum is ${metadataBytesMax}`);
   /* Copied, so that the profile does not keep the whole packet in memory. */
   const metadata = Uint8Array.from(reader.bytes(length));
@@ -202,7 +206,8 @@ function writeAddress(writer: ByteWriter, address: MemberAddress): void {
 function readAddress(reader: ByteReader): MemberAddress {
   const length = reader.u8();
   if (length !== 4 && length !== 16) reader.fail(`invalid address of ${length} bytes`);
-  const [host, port] = [reader.bytes(length), reader.u16()];
+  const host = reader.bytes(length);
+  const port = reader.u16();
   if (port === 0) reader.fail("invalid port 0");
   return reader.fault === undefined ? formatMemberAddress(hostFromBytes(host), port) : "";
 }

@@ -93,7 +93,8 @@ export class Adoption {
     const { cluster, seal } = this.#options;
     if (request.isComplete) return;
     for (const receipt of receipts) {
-      const [address, opened] = [receipt.address as IpAddress, openReceipt(receipt, seal)];
+      const address = receipt.address as IpAddress;
+      const opened = openReceipt(receipt, seal);
       const newer = opened && newerRecords(recordsOf(cluster, address), [opened], 0);
       if (opened === undefined) request.isUsable = false;
       else if (newer?.entry !== undefined || newer?.remaps.length) request.news.set(address, opened);

@@ -37,7 +37,8 @@ export class NatsUsersFile {
 
   /** Makes the next `write` send a signal in any case, because another file of nats-server has changed. */
   noteOutdated(): void {
-    [this.#signalled, this.#reported] = [undefined, ""];
+    this.#signalled = undefined;
+    this.#reported = "";
   }
 
   /** `plainAtFirst`: the cluster began without certificates. `admission`: of a control host. */

@@ -82,7 +82,8 @@ export class SigningKeys {
   #catchUp(): void {
     for (let next = this.#successor(); next !== undefined; next = this.#successor()) {
       if (!isIssuedByNew(phaseOf(this.#records, this.#generation + 1) ?? "trusting", "coordinator")) return;
-      [this.#own, this.#next] = [next, undefined];
+      this.#own = next;
+      this.#next = undefined;
       this.#generation++;
     }
   }

@@ -48,7 +48,8 @@ export class ControlHosts implements ControlApi {
     const one = await createToken({ role: "coordinator", name: names.coordinator }, lifetimeMs, by);
     const other = one.ok ? await createToken({ role: "tracker", name: names.tracker }, lifetimeMs, by) : one;
     if (!one.ok || !other.ok) return other;
-    const [coordinator, tracker] = [parseToken(one.value.token), parseToken(other.value.token)];
+    const coordinator = parseToken(one.value.token);
+    const tracker = parseToken(other.value.token);
     if (coordinator === undefined || tracker === undefined)
       throw new Error("the authority has created an invalid token");
     return accept({ ...one.value, token: formatControlToken({ name, coordinator, tracker }) });

@@ -71,7 +71,8 @@ export class DriftWatch {
     const seen = this.#seen.get(address);
     if (this.#looking.has(address) || isMoving(remaps)) return false;
     if (seen === undefined) return true;
-    const [sinceMs, pollMs] = [clock.monotonicMs() - seen.atMs, calls.drivers.get(edge)?.pollMs ?? 60_000];
+    const sinceMs = clock.monotonicMs() - seen.atMs;
+    const pollMs = calls.drivers.get(edge)?.pollMs ?? 60_000;
     if (sinceMs >= pollMs) return true;
     const isUnconfirmed = seen.count > 0 && seen.count < sightingsMin;
     return sinceMs >= closelyMs && (isUnconfirmed || inDoubt(this.#facts(remaps)).length > 0);

@@ -75,7 +75,8 @@ export class LostConnections {
   }
 
   #look(): void {
-    const [cluster, nowMs] = [this.#parts.cluster(), this.#parts.clock.monotonicMs()];
+    const cluster = this.#parts.cluster();
+    const nowMs = this.#parts.clock.monotonicMs();
     const known = [...this.#absences.values()].flatMap(({ owner, isClosed }) => (isClosed ? [] : [owner]));
     const owners = cluster && absentOwners(cluster, known);
     for (const name of this.#absences.keys()) if (!owners?.has(name)) this.#absences.delete(name);
@@ -83,7 +84,10 @@ export class LostConnections {
       const absence = this.#absences.get(name);
       if (absence === undefined)
         this.#absences.set(name, { owner, sinceMs: nowMs, standingSinceMs: nowMs, gapAfterMs: firstGapMs });
-      else if (absence.owner.standing !== owner.standing) [absence.owner, absence.standingSinceMs] = [owner, nowMs];
+      else if (absence.owner.standing !== owner.standing) {
+        absence.owner = owner;
+        absence.standingSinceMs = nowMs;
+      }
     }
   }
 
@@ -134,7 +138,8 @@ export class LostConnections {
   #publishGap(absence: Absence, cause: GapCause, last: StoredMessage | undefined, signal: AbortSignal): Promise<void> {
     const { clock } = this.#parts;
     const { owner, sinceMs } = absence;
-    const [toMs, lastAt] = [clock.nowMs(), last && eventsOf(last).at(-1)?.at];
+    const toMs = clock.nowMs();
+    const lastAt = last && eventsOf(last).at(-1)?.at;
     const absentMs = Math.ceil(clock.monotonicMs() - sinceMs);
     absence.fromMs ??= lastAt === undefined ? toMs - absentMs - firstGapMs : Date.parse(lastAt);
     return this.#publish(

@@ -77,7 +77,8 @@ export class RemapFeed {
   }
 
   #publish(remap: Remap, text: string, step: number): void {
-    const [last, nowMs] = [this.#last.get(remap.id), this.#clock.monotonicMs()];
+    const last = this.#last.get(remap.id);
+    const nowMs = this.#clock.monotonicMs();
     const stable = last?.step !== step;
     const stepBeganMs = last === undefined || stable ? nowMs : last.stepBeganMs;
     const ageMs = nowMs - stepBeganMs;

@@ -40,7 +40,8 @@ export class StallEvents {
 
   #publish(message: Extract<ClusterMessage, { remap: string }>): void {
     const { event, remap, at } = message;
-    const [subject, text] = [`baton.cluster.${event}`, JSON.stringify(message)];
+    const subject = `baton.cluster.${event}`;
+    const text = JSON.stringify(message);
     this.#outbox.push({ subject, text, id: `${event} ${remap} ${at}`, stable: false });
   }
 }

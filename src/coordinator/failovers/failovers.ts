@@ -70,7 +70,8 @@ export class Failovers {
   /** The leader calls this at intervals. */
   advance(): void {
     const { cluster, clock } = this.#parts;
-    const [facts, nowMs] = [this.#facts(), clock.monotonicMs()];
+    const facts = this.#facts();
+    const nowMs = clock.monotonicMs();
     if (nowMs - this.#updatedMs >= intervalMs) this.#update(facts, nowMs);
     this.#takeovers.adopt(facts);
     const failing = this.#guarded.flatMap((guarded) => {
@@ -169,7 +170,8 @@ export class Failovers {
     this.#guarded = guardedAddresses(cluster);
     this.#takeovers.update(this.#guarded, facts);
     this.#parts.nodes.order(this.#guarded);
-    const [sinceMs, troubles] = [new Map<IpAddress, number>(), new Map<string, string[]>()];
+    const sinceMs = new Map<IpAddress, number>();
+    const troubles = new Map<string, string[]>();
     for (const guarded of this.#guarded) {
       const { address, holder } = guarded;
       const trouble = this.#troubleOf(guarded, facts);

@@ -132,7 +132,8 @@ export class WatchedNodes {
 
   #claimsOf(name: string): Pick<WatchOrder, "claims" | "peers" | "inquiries" | "dismissed" | "retired"> {
     const { world, inventory } = this.#cluster;
-    const [claims, peers] = [this.#claims.get(name), this.#peers.get(name)];
+    const claims = this.#claims.get(name);
+    const peers = this.#peers.get(name);
     const inquiries = [...this.#inquiries].flatMap(([inquiry, asked]) => (asked === name ? inquiry : []));
     const dismissed = (world.agents.get(name)?.status.claims ?? [])
       .filter(

@@ -293,7 +293,8 @@ export class FencedNode {
   /** Receipts may explain a state that the store does not, and may be newer than a state that it does. */
   #withReceipts(origin: FenceOrigin): FenceOrigin {
     const { history, lease } = this.#leadership;
-    const [watermark, held] = [this.#watermark, this.#held];
+    const watermark = this.#watermark;
+    const held = this.#held;
     if (watermark === undefined || origin.kind === "newer") return origin;
     if (origin.kind === "known")
       return this.#receiptRequest !== "due" || watermark.lease === lease || history.explains(watermark)

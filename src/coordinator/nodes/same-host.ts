@@ -7,7 +7,8 @@ import type { NodeHello } from "../../core/node/status.ts";
  */
 export function isSameHost(left: NodeHello, right: NodeHello): boolean {
   if (left.boot === right.boot) return true;
-  const [cards, others] = [cardsOf(left), cardsOf(right)];
+  const cards = cardsOf(left);
+  const others = cardsOf(right);
   return cards.length === 0 || others.length === 0 || cards.some((card) => others.includes(card));
 }
 

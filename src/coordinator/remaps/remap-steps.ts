@@ -149,7 +149,8 @@ export class RemapSteps {
   /** Evaluates remaps until one has given orders, or the slice has ended. Returns true if none is left. */
   #evaluate(): boolean {
     const { clock } = this.#dependencies;
-    const [commits, endMs] = [this.#commits, clock.monotonicMs() + sliceMs];
+    const commits = this.#commits;
+    const endMs = clock.monotonicMs() + sliceMs;
     while (this.#commits === commits && clock.monotonicMs() < endMs) {
       if (this.#leadership.isOver()) return true;
       const dirty = this.#dirty.switching.size > 0 ? this.#dirty.switching : this.#dirty.other;

@@ -140,7 +140,8 @@ async function stateOf(
 }
 
 function addressOf({ gossip, services }: ClusterMember): string {
-  const [first, second] = [hostOf(gossip), hostOf(services["grpc"] ?? "")];
+  const first = hostOf(gossip);
+  const second = hostOf(services["grpc"] ?? "");
   return isLoopback(first) && second !== "" ? second : first;
 }
 

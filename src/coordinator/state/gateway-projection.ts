@@ -168,7 +168,8 @@ function* sorted(mappings: readonly Mapping[]): Generator<void, readonly Mapping
 function* mergedRuns(left: readonly Mapping[], right: readonly Mapping[]): Generator<void, readonly Mapping[]> {
   const all: Mapping[] = [];
   for (let i = 0, j = 0; i < left.length || j < right.length; ) {
-    const [a, b] = [left[i], right[j]];
+    const a = left[i];
+    const b = right[j];
     if (b === undefined || (a !== undefined && mappingKey(a) <= mappingKey(b))) {
       all.push(a as Mapping);
       i++;

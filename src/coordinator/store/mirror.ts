@@ -103,7 +103,8 @@ export class Mirror {
   /** Calls back if the watch stalls. Use it only while the store is known to change at least once in `dueMs`. */
   onStall(dueMs: number, listener: (error: Error) => void): Disposable {
     const intervalMs = Math.max(stallIntervalMs, dueMs);
-    let [changes, silentIntervals] = [this.#changes, 0];
+    let changes = this.#changes;
+    let silentIntervals = 0;
     return this.#clock.every(intervalMs, () => {
       silentIntervals = this.#changes === changes ? silentIntervals + 1 : 0;
       changes = this.#changes;

@@ -237,7 +237,8 @@ export class StoredCluster {
     }
     evacuations.sort((a, b) => a.startedAtMs - b.startedAtMs);
     const terms = new Map([...this.#leases].map(([term, lease]) => [term, knownTerm(lease)] as const));
-    const [lastEntry, acceptedTerm] = [this.#lastEntry, this.#acceptedTerm];
+    const lastEntry = this.#lastEntry;
+    const acceptedTerm = this.#acceptedTerm;
     const positions = this.#positions.recover(terms);
     const records = { inventory: this.#inventory, remaps, evacuations, restores: this.#restores.open };
     return { ...records, ...first, removedNodes: this.#removedNodes, lastEntry, terms, acceptedTerm, ...positions };

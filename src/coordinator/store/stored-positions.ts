@@ -44,7 +44,8 @@ export class StoredPositions {
 
   /** Of several histories the newest is valid, in whatever order they come. */
   putHistory(key: string, term: bigint, n: number, history: History): void {
-    const [known, read] = [this.#newest, { key, term, writes: n, history }];
+    const known = this.#newest;
+    const read = { key, term, writes: n, history };
     const [older, newer] = known !== undefined && isBefore(read, known) ? [read, known] : [known, read];
     this.#newest = newer;
     if (older !== undefined && older.key !== newer.key) this.#discard(older.key);

@@ -36,12 +36,15 @@ export class RepeatedRead {
   async advance(): Promise<void> {
     const nowMs = this.#clock.monotonicMs();
     if (this.#isRunning || this.#change !== undefined || nowMs < this.#dueMs) return;
-    [this.#isRunning, this.#startedMs, this.#dueMs] = [true, nowMs, Number.POSITIVE_INFINITY];
+    this.#isRunning = true;
+    this.#startedMs = nowMs;
+    this.#dueMs = Number.POSITIVE_INFINITY;
     const { change, pauseMs } = await this.#read().catch((error: unknown): Answer => {
       this.#onFailure(error);
       return { change: {}, pauseMs: failurePauseMs };
     });
-    [this.#isRunning, this.#change] = [false, change];
+    this.#isRunning = false;
+    this.#change = change;
     this.#dueMs = Math.min(this.#dueMs, this.#clock.monotonicMs() + pauseMs);
   }
 

@@ -75,7 +75,8 @@ export function serviceRoleOf(roles: readonly string[]): ServiceStatus["role"] |
 export function groupShards(shards: readonly Omit<ShardCopies, "shards">[]): readonly ShardCopies[] {
   const groups = new Map<string, ShardCopies>();
   for (const shard of shards) {
-    const [assigned, serving] = [shard.assigned.toSorted(), shard.serving.toSorted()];
+    const assigned = shard.assigned.toSorted();
+    const serving = shard.serving.toSorted();
     const key = JSON.stringify([assigned, serving]);
     groups.set(key, { shards: (groups.get(key)?.shards ?? 0) + 1, assigned, serving });
   }

@@ -52,7 +52,8 @@ export function closedText({ id, fields, openedAtMs }: Described, ending: Ending
 
 export function gapText(instance: string, address: IpAddress, { cause, fromMs, toMs, count }: Gap): string {
   const id = [instance, address, cause, fromMs, toMs].join("/");
-  const [from, to] = [timeText(Math.min(fromMs, toMs)), timeText(toMs)];
+  const from = timeText(Math.min(fromMs, toMs));
+  const to = timeText(toMs);
   return JSON.stringify({
     event: "gap",
     id,

@@ -34,7 +34,8 @@ export class SideFlows {
 
   take(key: FlowKey): SideFlow | undefined {
     if (this.#size === 0) return undefined;
-    const [flows, name] = [this.#addresses.get(key.address), flowKeyText(key)];
+    const flows = this.#addresses.get(key.address);
+    const name = flowKeyText(key);
     const flow = flows?.get(name);
     if (flows?.delete(name)) this.#size--;
     return flow;

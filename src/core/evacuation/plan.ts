@@ -239,7 +239,8 @@ function obstacleOf({ address, instance, relay, ports = [] }: AddressView, sourc
   }
   const relayed = ports.filter((mapping) => mapping.relay === source);
   if (relayed[0] !== undefined) {
-    const [part, holder] = [relayed.map(({ port }) => port).join(","), relayed[0].instance];
+    const part = relayed.map(({ port }) => port).join(",");
+    const holder = relayed[0].instance;
     const next = `end the relay first: baton remap ${address} --port ${part} --to ${holder}`;
     return impossible("ADDRESS_BUSY", `${source} relays ${part} of ${address} to ${holder}`, next);
   }

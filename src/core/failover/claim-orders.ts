@@ -31,7 +31,9 @@ export function claimOrders(
   const orders = new Map<string, ClaimOrder[]>();
   for (const claimed of all) {
     const { address, holder, standbys, edge, guarded } = claimed;
-    const [takers, veto, { packetSize }] = [takersOf(claimed, facts), vetoes.get(address), edge];
+    const takers = takersOf(claimed, facts);
+    const veto = vetoes.get(address);
+    const { packetSize } = edge;
     const common = { address, generation: holder.generation, checked: guarded.address };
     const holderKernel = facts.world.agents.get(holder.instance)?.hello?.kernel;
     // The leader may die with the target of a remap, before the source has got its turn.

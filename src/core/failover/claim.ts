@@ -181,7 +181,8 @@ export class Claim {
   round(facts: RoundFacts): RoundResult {
     for (const wait of Object.keys(noWaits) as (keyof typeof noWaits)[])
       this.#left[wait] = Math.max(0, this.#left[wait] - facts.ticks);
-    const [held, hadRival] = [this.#holds, this.#rival !== undefined];
+    const held = this.#holds;
+    const hadRival = this.#rival !== undefined;
     // A machine that answers all the time and has no claim must not hold back resets forever.
     if (held && facts.sightings.some(({ rank }) => rank !== undefined || !hadRival))
       this.#left.contested = contestedTicks;

@@ -178,7 +178,8 @@ export function ipv4WordOf(words: Uint32Array, at = 0): number | undefined {
 /** Canonical text has only lower-case groups, and at most one "::". */
 function writeIpv6Words(address: IpAddress, words: Uint32Array, at: number): void {
   groups.fill(0);
-  let [last, gap] = [0, -1];
+  let last = 0;
+  let gap = -1;
   for (let index = 0; index < address.length; index++) {
     const code = address.charCodeAt(index);
     if (code !== colon) groups[last] = 16 * (groups[last] ?? 0) + code - (code < letterA ? digitZero : letterA - 10);
@@ -206,10 +207,14 @@ export function networkOf(address: IpAddress, length: number): IpAddress {
 
 /** The text of {@link groups}. Abbreviates the longest run of two or more zero groups as "::" (RFC 5952, section 4.2). */
 function groupsText(): IpAddress {
-  let [gap, gapLength] = [-1, 1];
+  let gap = -1;
+  let gapLength = 1;
   for (let index = 0, zeros = 0; index < 8; index++) {
     zeros = groups[index] === 0 ? zeros + 1 : 0;
-    if (zeros > gapLength) [gap, gapLength] = [index + 1 - zeros, zeros];
+    if (zeros > gapLength) {
+      gap = index + 1 - zeros;
+      gapLength = zeros;
+    }
   }
   const parts: string[] = gap === 0 ? [""] : [];
   for (let index = 0; index < 8; index += index === gap ? gapLength : 1)

@@ -298,7 +298,7 @@ export function isTranslated({ original, reply }: Pick<ConntrackRecord, "origina
 }
 
 /** True if IPVS translates the destination, and not the host's NAT. */
-export function isBalanced({ original, reply, status }: ConntrackRecord): boolean {
+export function isTranslatedByIpvs({ original, reply, status }: ConntrackRecord): boolean {
   const translated = original.destination !== reply.source || original.destinationPort !== reply.sourcePort;
   return translated && (status & destinationNat) === 0;
 }

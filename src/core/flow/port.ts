@@ -32,7 +32,8 @@ export function sortedPorts(ports: Iterable<Port>): readonly Port[] {
 }
 
 export function comparePorts(left: Port, right: Port): number {
-  const [a, b] = [partsOfPort(left), partsOfPort(right)];
+  const a = partsOfPort(left);
+  const b = partsOfPort(right);
   return a.protocol === b.protocol ? a.number - b.number : a.protocol < b.protocol ? -1 : 1;
 }
 

@@ -281,7 +281,8 @@ export class FlowSequencer {
       countBrief(shard, change);
       return;
     }
-    const [opens, row] = [change.opens === true, change.opens === undefined ? change : withoutOpens(change)];
+    const opens = change.opens === true;
+    const row = change.opens === undefined ? change : withoutOpens(change);
     if (this.#options.coalesce === false) {
       this.#buffered++;
       shard.rows.push(row);

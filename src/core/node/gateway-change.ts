@@ -98,7 +98,8 @@ function listChange<T extends object>(before: readonly T[], after: readonly T[],
   if (before === after) return { gone, set };
   if (before.length === 0) return { gone, set: after };
   for (let i = 0, j = 0; i < before.length || j < after.length; ) {
-    const [old, fresh] = [before[i], after[j]];
+    const old = before[i];
+    const fresh = after[j];
     if (old === fresh) {
       const run = sharedRun(before, i, after, j);
       i += run;
@@ -145,7 +146,8 @@ function changedList<T>(list: readonly T[], { gone, set }: ListChange<T>, keyOf:
 
 /** Index of the first entry whose key is not lower. */
 function placeOf<T>(list: readonly T[], key: string, keyOf: KeyOf<T>): number {
-  let [low, high] = [0, list.length];
+  let low = 0;
+  let high = list.length;
   while (low < high) {
     const middle = (low + high) >>> 1;
     if (keyOf(list[middle] as T) < key) low = middle + 1;

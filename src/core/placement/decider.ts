@@ -138,7 +138,8 @@ export class Decider {
     let isContradicted = false;
     const relieved = new Map<string, readonly number[]>();
     for (let shard = 0; shard < after.holders.length; shard++) {
-      const [had, has] = [namesOf(before, shard), namesOf(after, shard)];
+      const had = namesOf(before, shard);
+      const has = namesOf(after, shard);
       if (had.join(" ") === has.join(" ")) continue;
       this.#noteHolders(after, shard, nowMs);
       for (const name of had) if (!has.includes(name)) this.#formerHolders.set(shard, { name, untilMs: nowMs });

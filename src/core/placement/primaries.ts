@@ -16,13 +16,15 @@ export function evenPrimaries(draft: Draft): void {
       -ratio(draft, draft.primaryOf(it) ?? "", "primaries"),
     ]);
     if (shard === undefined) return;
-    const [from, to] = [draft.primaries(draft.primaryOf(shard) ?? ""), draft.primaries(draft.standbyOf(shard) ?? "")];
+    const from = draft.primaries(draft.primaryOf(shard) ?? "");
+    const to = draft.primaries(draft.standbyOf(shard) ?? "");
     draft.swap(shard, { kind: "primaries-uneven", from, to });
   }
 }
 
 function isWorthwhile(draft: Draft, shard: number): boolean {
-  const [from, to] = [draft.primaryOf(shard) ?? "", draft.standbyOf(shard) ?? ""];
+  const from = draft.primaryOf(shard) ?? "";
+  const to = draft.standbyOf(shard) ?? "";
   if (!draft.isSettled(shard) || draft.isPinnedTo(from, shard) || !hasRoom(draft, to, "primaries")) return false;
   if (isOverloaded(draft, from) || !isIdle(draft, to) || ratio(draft, to, "primaries") >= 1) return false;
   const { most } = draft.shares.primaries.get(from) ?? noShare;

@@ -78,7 +78,8 @@ export function relayOf(remaps: AddressRemaps): Holder | undefined {
 
 /** Where the edge delivers all parts of the address: to their holders, or to the relay of one part. */
 export function entriesOf(remaps: AddressRemaps): AddressRecord {
-  const [placement, relay] = [placementOf(remaps), relayOf(remaps)];
+  const placement = placementOf(remaps);
+  const relay = relayOf(remaps);
   if (relay === undefined) return placement;
   return afterMove(placement, remaps.split?.ports, { ...relay, generation: placement.generation });
 }

@@ -143,7 +143,10 @@ function timeoutError(waits: readonly Wait[], boundMs: number, ends: readonly st
   const of = (kind: Wait["kind"]) => waits.filter((wait) => wait.kind === kind);
   const list = (chosen: readonly Wait[]) => chosen.map(({ node, what }) => `${node} ${what}`).join("; ");
   const waited = `timed out after ${boundMs / 1000} s waiting for`;
-  const [nodes, sizes, proofs, trackers] = [of("node"), of("size"), of("proof"), of("tracker")];
+  const nodes = of("node");
+  const sizes = of("size");
+  const proofs = of("proof");
+  const trackers = of("tracker");
   const orGateway = nodes.every(({ node }) => ends.includes(node)) ? "" : "baton gateways rm or ";
   if (nodes.length > 0)
     return {

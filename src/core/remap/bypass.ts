@@ -50,7 +50,8 @@ function bypassOf(state: RemapState, context: Context): Bypass | undefined {
     return !isHealthy && known?.instance === instance ? known : undefined;
   };
   const newest = remaps.flipped[0]?.record ?? record;
-  const [ofSource, ofHolder] = [failureAt(source, ownChecks), failureAt(newest.target, newest.policy.checks ?? [])];
+  const ofSource = failureAt(source, ownChecks);
+  const ofHolder = failureAt(newest.target, newest.policy.checks ?? []);
   if (ofHolder === undefined) return ofSource;
   return ofSource === undefined && !later.exists && isShared(record) ? ofHolder : undefined;
 }

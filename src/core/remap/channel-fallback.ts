@@ -40,7 +40,8 @@ export function withNextChannels(state: RemapState, view: View, failure: BatonEr
 function nextChannel({ record }: RemapState, { remaps, world }: View, failed: OwnerLink): OwnerLink | undefined {
   const inUse = remapsInForce(remaps).flatMap((state) => activeOwners(remaps, state));
   const entry = entryOf(record);
-  const [owner, follower] = [world.agents.get(failed.owner), world.agents.get(entry.instance)];
+  const owner = world.agents.get(failed.owner);
+  const follower = world.agents.get(entry.instance);
   if (inUse.some(({ link }) => link === failed.link) || !owner?.hello || !follower?.hello) return undefined;
   const ends = [
     { hello: owner.hello, private: failed.ownerPrivate },

@@ -152,7 +152,8 @@ const mtuMin: Readonly<Record<AddressFamily, number>> = { 4: 576, 6: 1_280 };
  * devices set no limit. WireGuard's fragments fit the sender's device, so they fail only at a neighbour with a smaller one.
  */
 export function carriedNow(kind: ChannelKind, one: End, other: End): number | undefined {
-  const [near, far] = [deviceOf(one), deviceOf(other)];
+  const near = deviceOf(one);
+  const far = deviceOf(other);
   if (near === undefined || far === undefined || kind === "ssh") return undefined;
   if (kind === "wireguard" && (near.mtu === far.mtu || !sees(near, one.private, other.private))) return undefined;
   const family = familyOf(one.private);
@@ -175,7 +176,8 @@ function keyOf(hello: NodeHello, kind: ChannelKind): string | undefined {
 }
 
 function tunnelEnds(kind: ChannelKind, owner: NodeHello, target: NodeHello): Partial<ChosenChannel> {
-  const [ownerKey, targetKey] = [keyOf(owner, kind), keyOf(target, kind)];
+  const ownerKey = keyOf(owner, kind);
+  const targetKey = keyOf(target, kind);
   // The server of ssh accepts only an address of the target that it knows.
   const ownerEndpoint = kind === "ssh" && target.tunnelAddress === undefined ? undefined : owner.tunnelAddress;
   return {

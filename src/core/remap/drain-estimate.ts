@@ -46,7 +46,9 @@ export function estimateEnd(samples: readonly DrainSample[], nowMs: number): Dra
   const halfMs = Math.min(windowMs.max, nowMs - (samples[0]?.atMs ?? nowMs)) / 2;
   if (2 * halfMs < windowMs.min) return undefined;
   const at = (ms: number): number => samples.findLast(({ atMs }) => atMs <= ms)?.remaining ?? 0;
-  const [begin, middle, end] = [at(nowMs - 2 * halfMs), at(nowMs - halfMs), at(nowMs)];
+  const begin = at(nowMs - 2 * halfMs);
+  const middle = at(nowMs - halfMs);
+  const end = at(nowMs);
   const fall = middle - end;
   const hasFallenLately = at(nowMs - Math.min(steadyMs, 2 * halfMs)) > end;
   if (fall <= 0) return hasFallenLately ? undefined : {};

@@ -116,7 +116,8 @@ function partRefusals({ address, source, target, policy, remaps, world, holdings
     return [{ code: "REMAP_IN_PROGRESS", message }];
   }
   const present = holdings.addressRemaps(address) ?? remaps;
-  const [relay, relayed] = [relayOf(present), present.split?.ports];
+  const relay = relayOf(present);
+  const relayed = present.split?.ports;
   if (relay !== undefined && !areSamePorts(relayed, policy.ports)) {
     const message = `${relay.instance} relays ${partText(address, relayed)}, and no other part of the address can move meanwhile: end the relay first`;
     return [{ code: "UNSUPPORTED", message }];

@@ -53,7 +53,8 @@ function read(state: RemapState, { view, now }: Context) {
   if (agent?.connected !== true || progress === undefined) return undefined;
   const { atSwitch, remaining: open } = state.live.flows;
   const reading = { atMs: now.monotonicMs, atSwitch, open, progress, answersDirectly: answersDirectly(state.record) };
-  const [holder, owner] = [linkReportOf(state, view), ownerReportOf(state, view)];
+  const holder = linkReportOf(state, view);
+  const owner = ownerReportOf(state, view);
   if (holder?.passedOnBytes === undefined || owner?.passedOnBytes === undefined)
     return { reading, link: 0, sequences: [progress.sequence] };
   const sequences = [progress.sequence, Number(holder.probesSent)];

@@ -255,7 +255,8 @@ function natsUsersOutdated({ access }: Facts): Observation | undefined {
 function natsTooOld({ natsUpgradeAdvice }: Facts, { natsServers }: Layout): Observation | undefined {
   const old = natsServers.filter(({ tooOldForCopies }) => tooOldForCopies);
   if (old.length === 0) return undefined;
-  const [versions, hosts] = [listed(old.map(({ version }) => version)), listed(old.map(({ host }) => host))];
+  const versions = listed(old.map(({ version }) => version));
+  const hosts = listed(old.map(({ host }) => host));
   return {
     text: `nats-server ${versions} on ${hosts} is too old for several copies of the store.`,
     next: natsUpgradeAdvice,

@@ -4,7 +4,7 @@ import type { FloatingAddress } from "../../host/dataplane/floating/layout.ts";
 import { countTcpSockets } from "../../host/kernel/sockets/tcp-activity.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import { ProcessorBudget } from "../../runtime/processor-budget.ts";
-import type { Census } from "../census.ts";
+import type { FloatingKernelReader } from "../kernel-reader.ts";
 import { manyConnections } from "../schedule.ts";
 import { CountPace } from "./count-pace.ts";
 import { type Count, type Counts, CountsFile, sumOf } from "./counts-file.ts";
@@ -25,16 +25,19 @@ export class CountReader {
     this.#pace = new CountPace(new ProcessorBudget(clock));
   }
 
-  read(census: Pick<Census, "count" | "isResting">, addresses: readonly FloatingAddress[]): Reading {
+  read(
+    kernelReader: Pick<FloatingKernelReader, "count" | "isResting">,
+    addresses: readonly FloatingAddress[],
+  ): Reading {
     // The agent is idle for a resting address, whatever sockets remain.
     const ofAgent = partOf(
       this.#file.read(),
-      addresses.filter((entry) => !census.isResting(entry)),
+      addresses.filter((entry) => !kernelReader.isResting(entry)),
     );
     const earlier = partOf(new Map([...(this.#pace.isAffordable() ? [] : this.#own), ...ofAgent]), addresses);
     const known: Counts = sumOf(earlier) >= manyConnections && !haveEnded(earlier) ? earlier : new Map();
     const unknown = addresses.filter(({ address }) => !known.has(address));
-    const listed = this.#pace.measure(() => census.count(unknown));
+    const listed = this.#pace.measure(() => kernelReader.count(unknown));
     this.#own = new Map([...this.#own, ...listed].filter(([address]) => !ofAgent.has(address)));
     return { counts: partOf(new Map([...known, ...listed]), addresses), listed: [...listed.keys()] };
   }

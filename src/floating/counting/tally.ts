@@ -3,7 +3,7 @@ import type { FlowGroups } from "../../core/api/drain.ts";
 import { familyOf, type IpAddress, ipAddressFromWords, writeIpAddressWords } from "../../core/flow/address.ts";
 import type { Protocol } from "../../core/flow/flow.ts";
 import { largestGroups, networkBits, networksMax } from "../../core/flow/flow-summary.ts";
-import { type ConntrackRecord, isBalanced, type Tuple } from "../../core/flow/observe.ts";
+import { type ConntrackRecord, isTranslatedByIpvs, type Tuple } from "../../core/flow/observe.ts";
 import { unreadDataOf } from "../../core/flow/signs.ts";
 import type { FloatingAddress } from "../../host/dataplane/floating/layout.ts";
 import type { TcpSocket } from "../../host/kernel/sockets/sock-diag-codec.ts";
@@ -77,7 +77,7 @@ export class Tally implements ConnectionVisitor {
     const { id, original, reply } = record;
     this.entryIds.push(id);
     this.innerAddresses.add((original.destination === this.entry.address ? reply : original).source);
-    if (isBalanced(record)) this.ipvs.push(original);
+    if (isTranslatedByIpvs(record)) this.ipvs.push(original);
     writeIpAddressWords(inbound.source, this.#words);
     this.#group(this.ports.tcp, inbound.destinationPort, this.#words);
     this.clients?.add(original.source);

@@ -1,6 +1,12 @@
 /** Visits each followed connection of some floating addresses once, as it comes from the kernel. */
 import { type AddressFamily, familyOf, type IpAddress } from "../../core/flow/address.ts";
-import { type ConntrackRecord, innerEnds, isBalanced, socketEnds, type Tuple } from "../../core/flow/observe.ts";
+import {
+  type ConntrackRecord,
+  innerEnds,
+  isTranslatedByIpvs,
+  socketEnds,
+  type Tuple,
+} from "../../core/flow/observe.ts";
 import { hasEnded, isOpenTranslation } from "../../host/connections/open-connections.ts";
 import { type FloatingAddress, familiesOf } from "../../host/dataplane/floating/layout.ts";
 import { followedPorts } from "../../host/dataplane/floating/ports.ts";
@@ -12,8 +18,8 @@ import { pathTowards } from "../../host/kernel/routing/route.ts";
 import type { TcpSocket } from "../../host/kernel/sockets/sock-diag-codec.ts";
 import type { SocketRow } from "../../host/kernel/sockets/socket-row.ts";
 import { scanTcpSockets } from "../../host/kernel/sockets/socket-scan.ts";
-import { withBalanced } from "../ipvs/connections.ts";
-import { type IpvsCensus, listBalanced } from "../ipvs/listing.ts";
+import { withIpvs } from "../ipvs/connections.ts";
+import { type IpvsReader, listIpvsOwned } from "../ipvs/listing.ts";
 import { streamUdpFlows, type UdpFlow } from "./udp-flows.ts";
 
 /** Gets the connections of one address, with any peer and including those that this host is opening. */
@@ -25,8 +31,8 @@ export interface ConnectionVisitor {
   onUdp(flow: UdpFlow): void;
 }
 
-/** A part of the census. */
-export interface WalkedHost extends IpvsCensus {
+/** A part of the kernel reader. */
+export interface WalkedHost extends IpvsReader {
   readonly routes: NetlinkSocket;
   sharedDevices(family: AddressFamily): string[];
 }
@@ -43,7 +49,7 @@ export function* walkConnections(
   const [first, second] = entries;
   if (first === undefined) return;
   const only = second === undefined ? { localAddress: first.address } : {};
-  const ipvs = listBalanced(
+  const ipvs = listIpvsOwned(
     host,
     entries.map(({ address }) => address),
   );
@@ -106,7 +112,7 @@ class AddressWalk {
 
   takeEntry(record: ConntrackRecord, direction: "in" | "out"): void {
     const inner = direction === "in" ? record.reply : record.original;
-    if (isBalanced(record)) this.#ofIpvs.translated.push(record);
+    if (isTranslatedByIpvs(record)) this.#ofIpvs.translated.push(record);
     else if (this.#isRouted(record)) return;
     else if (inner.source === this.#address) this.#redirected.set(innerEnds(record, direction), record);
     else this.#pass(record);
@@ -121,7 +127,7 @@ class AddressWalk {
 
   *finishTcp(): Generator<void, void> {
     yield* inSteps(this.#redirected.values(), (record) => this.#pass(record));
-    yield* inSteps(withBalanced(this.#ofIpvs, this.#ipvs).balanced, (record) => this.#pass(record));
+    yield* inSteps(withIpvs(this.#ofIpvs, this.#ipvs).ofIpvs, (record) => this.#pass(record));
   }
 
   takeUdp(flow: UdpFlow): void {

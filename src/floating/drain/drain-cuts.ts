@@ -12,8 +12,8 @@ import type { TcpSocket } from "../../host/kernel/sockets/sock-diag-codec.ts";
 import type { SocketRow } from "../../host/kernel/sockets/socket-row.ts";
 import { lookUpTcpSockets } from "../../host/kernel/sockets/socket-scan.ts";
 import type { Clock } from "../../runtime/clock.ts";
-import type { Connections, UdpFlow } from "../census.ts";
 import type { ConnectionVisitor } from "../counting/walk.ts";
+import type { Connections, UdpFlow } from "../kernel-reader.ts";
 import { flowsOf, udpKey } from "./flows.ts";
 
 export interface DrainOrders {

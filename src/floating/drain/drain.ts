@@ -3,7 +3,6 @@ import type { FloatingAddress } from "../../host/dataplane/floating/layout.ts";
 import { canDestroyTcpSockets } from "../../host/kernel/sockets/sock-diag.ts";
 import { ProcessorBudget } from "../../runtime/processor-budget.ts";
 import { atOnce } from "../../runtime/slices.ts";
-import { Census, type Connections, countOf } from "../census.ts";
 import { CountPace } from "../counting/count-pace.ts";
 import type { CountReader } from "../counting/count-reader.ts";
 import { walkConnections } from "../counting/walk.ts";
@@ -11,6 +10,7 @@ import { cutConnections } from "../cut.ts";
 import { type HistoryFile, lookTime } from "../history/history-file.ts";
 import type { Look } from "../history/moves.ts";
 import { holdingPeers } from "../history/recorder.ts";
+import { type Connections, countOf, FloatingKernelReader } from "../kernel-reader.ts";
 import { drainBudget, manyConnections } from "../schedule.ts";
 import { DrainCuts, type DrainOrders } from "./drain-cuts.ts";
 import { lookAtDrain, type Progress } from "./progress.ts";
@@ -30,7 +30,7 @@ interface Listing {
 }
 
 export class Drain implements Disposable {
-  readonly #census = new Census();
+  readonly #kernelReader = new FloatingKernelReader();
   readonly #context: CutContext;
   readonly #addresses: readonly FloatingAddress[];
   readonly #history: HistoryFile;
@@ -56,7 +56,7 @@ export class Drain implements Disposable {
   /** Only the agent notes that this host holds an address, because it notices a bypass sooner. */
   look(): Progress {
     const time = lookTime();
-    this.#progress = lookAtDrain(this.#census, this.#reader, this.#addresses, time.atMs, this.#progress);
+    this.#progress = lookAtDrain(this.#kernelReader, this.#reader, this.#addresses, time.atMs, this.#progress);
     const { draining, listed } = this.#progress;
     const fresh = [...draining].filter(([address]) => listed.includes(address));
     this.#noteCounts(
@@ -89,7 +89,7 @@ export class Drain implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    this.#census[Symbol.dispose]();
+    this.#kernelReader[Symbol.dispose]();
   }
 
   #needsListing(cuts: readonly DrainCuts[], { overMs }: DrainOrders): boolean {
@@ -106,7 +106,7 @@ export class Drain implements Disposable {
     const time = lookTime();
     const beganMs = clock.monotonicMs();
     for (const each of cuts) each.beginListing(orders);
-    this.#pace.measure(() => atOnce(walkConnections(this.#census, cuts, { withInfo: orders.overMs !== 0 })));
+    this.#pace.measure(() => atOnce(walkConnections(this.#kernelReader, cuts, { withInfo: orders.overMs !== 0 })));
     const endedMs = clock.monotonicMs();
     this.#listing = { endedMs, tookMs: endedMs - beganMs, hasAll: orders.overMs !== undefined };
     this.#noteCounts(
@@ -119,8 +119,8 @@ export class Drain implements Disposable {
   async #cutSockets(cuts: readonly DrainCuts[], orders: DrainOrders): Promise<number> {
     const before = this.cut;
     for (const each of cuts)
-      for (const sockets of each.dueSockets(this.#census.diag, orders)) {
-        this.#canReset &&= sockets.length === 0 || canDestroyTcpSockets(this.#census.diag);
+      for (const sockets of each.dueSockets(this.#kernelReader.diag, orders)) {
+        this.#canReset &&= sockets.length === 0 || canDestroyTcpSockets(this.#kernelReader.diag);
         await this.#cutChosen([[each, { sockets, translated: [], udp: [] }]]);
       }
     return this.cut - before;
@@ -144,9 +144,11 @@ export class Drain implements Disposable {
   }
 
   #noteCounts(counts: readonly Pick<Look, "address" | "remaining">[], time: Pick<Look, "atMs" | "uptimeMs">): void {
-    const peers = holdingPeers(this.#census, this.#addresses);
+    const peers = holdingPeers(this.#kernelReader, this.#addresses);
     const looks = counts.map(({ address, remaining }): Look => {
-      const isResting = this.#addresses.some((entry) => entry.address === address && this.#census.isResting(entry));
+      const isResting = this.#addresses.some(
+        (entry) => entry.address === address && this.#kernelReader.isResting(entry),
+      );
       return { kind: "look", address, holds: false, isResting, peer: peers.get(address), remaining, ...time };
     });
     this.#history.note(looks);

@@ -1,8 +1,8 @@
-/** Presents what a census has listed as flows. Pure. */
+/** Presents what a kernel reader has listed as flows. Pure. */
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { Flow, FlowKey } from "../../core/flow/flow.ts";
 import { flowStateOfConntrack, flowStateOfSocket } from "../../core/flow/observe.ts";
-import type { Connections, UdpFlow } from "../census.ts";
+import type { Connections, UdpFlow } from "../kernel-reader.ts";
 
 /** The kernel does not say when a connection has opened. */
 export type HostFlow = Pick<Flow, "key" | "state">;

@@ -4,9 +4,9 @@ import { familyOf, type IpAddress } from "../../core/flow/address.ts";
 import { largestGroups } from "../../core/flow/flow-summary.ts";
 import { estimateEnd, withSample } from "../../core/remap/drain-estimate.ts";
 import type { FloatingAddress } from "../../host/dataplane/floating/layout.ts";
-import type { Census } from "../census.ts";
 import type { CountReader } from "../counting/count-reader.ts";
 import { type Counts, sumOf } from "../counting/counts-file.ts";
+import type { FloatingKernelReader } from "../kernel-reader.ts";
 
 /** Why an address keeps this host busy. */
 export type Busy = { address: IpAddress; holdsHere: boolean; tcp: number; udp: number; stillAddressed: boolean };
@@ -28,18 +28,18 @@ export interface Progress {
 
 /** @param nowMs milliseconds since the Unix epoch */
 export function lookAtDrain(
-  census: Census,
+  kernelReader: FloatingKernelReader,
   reader: CountReader,
   addresses: readonly FloatingAddress[],
   nowMs: number,
   before?: Progress,
 ): Progress {
   // Before the count, which would otherwise lack the connections that the host has accepted last.
-  const bypassed = census.bypassed(addresses, "sure");
+  const bypassed = kernelReader.bypassed(addresses, "sure");
   const held = addresses.flatMap((each) =>
-    census.holds(each.address) && !bypassed.includes(each) ? each.address : [],
+    kernelReader.holds(each.address) && !bypassed.includes(each) ? each.address : [],
   );
-  const { counts, listed } = reader.read(census, addresses);
+  const { counts, listed } = reader.read(kernelReader, addresses);
   const all = [...counts];
   const busy = all
     .map(([address, own]) => ({
@@ -47,7 +47,7 @@ export function lookAtDrain(
       holdsHere: held.includes(address),
       tcp: own.tcp,
       udp: own.udp,
-      stillAddressed: census.addressesIn(familyOf(address), "strays")?.has(address) === true,
+      stillAddressed: kernelReader.addressesIn(familyOf(address), "strays")?.has(address) === true,
     }))
     .filter(({ holdsHere, tcp, udp, stillAddressed }) => holdsHere || tcp + udp > 0 || stillAddressed);
   const draining = new Map(all.filter(([address]) => !held.includes(address)));

@@ -8,14 +8,14 @@ import { announcements } from "../../host/dataplane/packets/announcement.ts";
 import { listDevices } from "../../host/kernel/devices/device.ts";
 import { FrameSocket } from "../../host/kernel/sockets/frame-socket.ts";
 import type { Clock } from "../../runtime/clock.ts";
-import { Census } from "../census.ts";
+import { FloatingKernelReader } from "../kernel-reader.ts";
 import { commandMover, type MoverCommands } from "../movers/commands.ts";
 import { keepalivedMover, setVrrpRules } from "../movers/keepalived.ts";
 import type { Mover } from "../movers/mover.ts";
 import type { Trouble } from "../peer-paths.ts";
+import { DrainRequestFile, prioritiesPort, type Service, servicesMax } from "../planned/drain-request.ts";
 import { floorsOf } from "../planned/priorities.ts";
 import { type PeerReadiness, readReadiness } from "../planned/readiness.ts";
-import { prioritiesPort, type Service, servicesMax, WishFile } from "../planned/wish.ts";
 import { HandoverFile } from "./record.ts";
 import { findServices, withConnections } from "./services.ts";
 import { hasHealthyPeers, lacksAll, objectionTo, warningsOf } from "./verdict.ts";
@@ -54,8 +54,8 @@ const resumed: Trouble = { found: "another command has ended the drain", next: "
 export class Handover implements Disposable {
   readonly file: HandoverFile;
   readonly mover: Mover;
-  readonly #census = new Census();
-  readonly #wishes: WishFile;
+  readonly #kernelReader = new FloatingKernelReader();
+  readonly #drainRequests: DrainRequestFile;
   readonly #addresses: readonly FloatingAddress[];
   readonly #context: Context;
   readonly #atShutdown: boolean;
@@ -65,7 +65,7 @@ export class Handover implements Disposable {
     this.file = new HandoverFile(settings);
     this.mover = moverOf(settings);
     this.#atShutdown = settings.atShutdown === true;
-    this.#wishes = new WishFile(settings);
+    this.#drainRequests = new DrainRequestFile(settings);
     this.#addresses = settings.served;
     this.#context = context;
     this.#overrides = settings;
@@ -73,16 +73,16 @@ export class Handover implements Disposable {
 
   /** The addresses that this host has, unless clients send to a peer that has them too. One that the mover removes counts until it has left. */
   held(): FloatingAddress[] {
-    const found = this.#census.bypassed(this.#addresses, "sure");
+    const found = this.#kernelReader.bypassed(this.#addresses, "sure");
     const bypassed =
       found.length === 0 || this.mover.overlapMs() > 0
         ? []
         : found.filter(({ address }) => !this.mover.addresses().includes(address));
-    return this.#addresses.filter((entry) => this.#census.holds(entry.address) && !bypassed.includes(entry));
+    return this.#addresses.filter((entry) => this.#kernelReader.holds(entry.address) && !bypassed.includes(entry));
   }
 
   holdersOf({ address, peers }: FloatingAddress): IpAddress[] {
-    return peers.filter((peer) => this.#census.ofPeer("holding", peer)?.has(address));
+    return peers.filter((peer) => this.#kernelReader.ofPeer("holding", peer)?.has(address));
   }
 
   /** Tells the peers that this host wants to drain. */
@@ -91,14 +91,20 @@ export class Handover implements Disposable {
     const asked = new Set(peersOf(this.#addresses).flatMap((peer) => sharedWith(peer, this.#addresses).slice(0, 1)));
     const services = [
       ...Array.from(asked, (address): Service => ({ address, protocol: "tcp", port: prioritiesPort })),
-      ...findServices(this.#census, held, { ignored: this.#overrides.ignorePorts ?? [], isUrgent: this.#atShutdown }),
+      ...findServices(this.#kernelReader, held, {
+        ignored: this.#overrides.ignorePorts ?? [],
+        isUrgent: this.#atShutdown,
+      }),
     ];
     if (services.length > servicesMax)
       warn(
         `baton asks the peers about only ${servicesMax - asked.size} of this host's ${services.length - asked.size} ports`,
       );
     this.file.update({ atShutdown: this.#atShutdown });
-    this.#wishes.announce({ held: held.map(({ address }) => address), services: services.slice(0, servicesMax) });
+    this.#drainRequests.announce({
+      held: held.map(({ address }) => address),
+      services: services.slice(0, servicesMax),
+    });
   }
 
   /** Returns why this host must not give up its addresses. */
@@ -114,13 +120,13 @@ export class Handover implements Disposable {
     // The drain at shutdown has checked the peers before its announcement.
     let wasHealthy = this.#atShutdown;
     for (;;) {
-      const wish = this.#wishes.read();
-      if (wish?.phase !== "leaving") return resumed;
-      const readiness = readReadiness(this.#census, this.#addresses, wish);
+      const drainRequest = this.#drainRequests.read();
+      if (drainRequest?.phase !== "leaving") return resumed;
+      const readiness = readReadiness(this.#kernelReader, this.#addresses, drainRequest);
       // A shutdown moves the addresses anyway, so one missing port is no reason to break the connections of the others.
       const lacksTooMuch = (peer: PeerReadiness): boolean => {
         if (!this.#atShutdown) return true;
-        inUse ??= withConnections(this.#census, wish.services);
+        inUse ??= withConnections(this.#kernelReader, drainRequest.services);
         return inUse.length > 0 && lacksAll(readiness, peer, inUse);
       };
       wasHealthy ||= hasHealthyPeers(readiness);
@@ -135,14 +141,14 @@ export class Handover implements Disposable {
   async giveUp(warn: (text: string) => void): Promise<Trouble | undefined> {
     let unproven = this.#needingProof(warn);
     const floors = this.#floors(warn);
-    this.#wishes.endQuestions();
+    this.#drainRequests.endQuestions();
     this.file.update({ mover: this.mover.kind, floors });
-    if (this.mover.kind === "commands") this.#wishes.keepAcrossBoots();
+    if (this.mover.kind === "commands") this.#drainRequests.keepAcrossBoots();
     await this.mover.drain(this.#context.signal, floors);
     return await this.#untilNone(
       () => {
         unproven = unproven.filter(
-          ({ address, peers }) => !peers.some((peer) => this.#census.ofPeer("serving", peer)?.has(address)),
+          ({ address, peers }) => !peers.some((peer) => this.#kernelReader.ofPeer("serving", peer)?.has(address)),
         );
         return this.held()[0] ?? this.#withoutHolder() ?? unproven[0];
       },
@@ -178,12 +184,12 @@ export class Handover implements Disposable {
     if (record?.mover === "keepalived") this.file.update({ mover: undefined });
     else if (record?.mover !== undefined) await this.mover.resume();
     setVrrpRules(false);
-    this.#wishes.withdraw();
+    this.#drainRequests.withdraw();
     this.file.remove();
   }
 
   [Symbol.dispose](): void {
-    this.#census[Symbol.dispose]();
+    this.#kernelReader[Symbol.dispose]();
   }
 
   /** The neighbours have learnt the peer. If it has died, the mover has never left the addresses, and does not announce them. */
@@ -193,7 +199,7 @@ export class Handover implements Disposable {
     if (waitMs === 0 || this.mover.overlapMs() === 0) return;
     using socket = new FrameSocket();
     const held = this.held().map(({ address }) => address);
-    for (const { index, linkAddress, addresses } of listDevices(this.#census.routes)) {
+    for (const { index, linkAddress, addresses } of listDevices(this.#kernelReader.routes)) {
       const own = addresses.filter(({ address }) => linkAddress !== "" && held.includes(address));
       for (const frame of own.flatMap(({ address }) => announcements(address, linkAddress))) socket.send(frame, index);
     }
@@ -203,7 +209,7 @@ export class Handover implements Disposable {
   #floors(warn: (text: string) => void): readonly PriorityFloor[] {
     if (this.#atShutdown || this.#overrides.ignoreChecks) return [];
     const answers = new Map(
-      peersOf(this.#addresses).map((peer) => [peer, new Set(this.#census.numbersOfPeer("answers", peer))]),
+      peersOf(this.#addresses).map((peer) => [peer, new Set(this.#kernelReader.numbersOfPeer("answers", peer))]),
     );
     const { floors, unknown } = floorsOf(this.mover.instances(), ({ advertised }) => {
       const entry = this.#addresses.find(({ address }) => advertised.includes(address)) ?? this.#addresses[0];
@@ -222,8 +228,8 @@ export class Handover implements Disposable {
     // Version 0.3.0 does not report clients' packets.
     const provable = shared.filter(
       ({ address, peers }) =>
-        this.#census.addressesIn(familyOf(address), "addressed")?.has(address) &&
-        peers.some((peer) => this.#census.ofPeer("extended", peer)?.has(address)),
+        this.#kernelReader.addressesIn(familyOf(address), "addressed")?.has(address) &&
+        peers.some((peer) => this.#kernelReader.ofPeer("extended", peer)?.has(address)),
     );
     for (const { address } of shared.filter((entry) => !provable.includes(entry)))
       warn(`baton sees no client's packet for ${address}, so it can't check that a peer announces the address`);
@@ -232,7 +238,7 @@ export class Handover implements Disposable {
 
   /** Of the addresses that this host has given up. */
   #withoutHolder(): FloatingAddress | undefined {
-    const given = this.#wishes.read()?.held ?? [];
+    const given = this.#drainRequests.read()?.held ?? [];
     return this.#addresses.find((entry) => given.includes(entry.address) && this.holdersOf(entry).length === 0);
   }
 
@@ -243,7 +249,7 @@ export class Handover implements Disposable {
   ): Promise<Trouble | undefined> {
     const { clock, signal } = this.#context;
     const beganMs = clock.monotonicMs();
-    while (this.#wishes.read()?.phase === "leaving") {
+    while (this.#drainRequests.read()?.phase === "leaving") {
       const failure = this.mover.failure();
       if (failure !== undefined) return failure;
       const found = find();

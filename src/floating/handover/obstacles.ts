@@ -2,21 +2,21 @@
 
 import { familyOf, type IpAddress, networkOf } from "../../core/flow/address.ts";
 import { listDevices, type NetworkDevice } from "../../host/kernel/devices/device.ts";
-import type { Census } from "../census.ts";
 import { entryOf } from "../draining.ts";
+import type { FloatingKernelReader } from "../kernel-reader.ts";
 import type { Mover, Obstacle } from "../movers/mover.ts";
 import { type HandoverSettings, moverOf } from "./handover.ts";
 
 export type { Obstacle };
 
 /** It needs no agent. */
-export function findObstacles(census: Census, settings: HandoverSettings): Obstacle[] {
+export function findObstacles(kernelReader: FloatingKernelReader, settings: HandoverSettings): Obstacle[] {
   const mover = moverOf(settings);
   const addresses = settings.served.map(({ address }) => address);
   return [
-    ...findInVrf(addresses, listDevices(census.routes)),
-    ...mover.obstacles(addresses.some((address) => census.holds(address))),
-    ...findUnkept(mover, census, settings),
+    ...findInVrf(addresses, listDevices(kernelReader.routes)),
+    ...mover.obstacles(addresses.some((address) => kernelReader.holds(address))),
+    ...findUnkept(mover, kernelReader, settings),
   ];
 }
 
@@ -37,11 +37,17 @@ export function findInVrf(floating: readonly IpAddress[], devices: readonly Netw
 }
 
 /** The addresses that the mover holds here, and that baton lacks. An inner gateway's has no connections, and may move. */
-function findUnkept(mover: Mover, census: Census, { served, atShutdown }: HandoverSettings): Obstacle[] {
-  const unkept = mover.addresses().filter((address) => entryOf(address, served) === undefined && census.holds(address));
+function findUnkept(
+  mover: Mover,
+  kernelReader: FloatingKernelReader,
+  { served, atShutdown }: HandoverSettings,
+): Obstacle[] {
+  const unkept = mover
+    .addresses()
+    .filter((address) => entryOf(address, served) === undefined && kernelReader.holds(address));
   if (unkept.length === 0) return [];
   const hasConnections = (): boolean =>
-    [...census.count(unkept.map((address) => ({ address, peers: [] }))).values()].some(({ total }) => total > 0);
+    [...kernelReader.count(unkept.map((address) => ({ address, peers: [] }))).values()].some(({ total }) => total > 0);
   return [
     {
       found: `a drain also moves ${unkept.join(", ")}, whose connections baton does not keep`,

@@ -13,8 +13,8 @@ import { isFollowed } from "../../host/dataplane/floating/ports.ts";
 import { isTunnelPort } from "../../host/dataplane/floating/tunnel.ts";
 import { conntrackUsage } from "../../host/kernel/conntrack/conntrack.ts";
 import { readDurableFile } from "../../runtime/durable-file.ts";
-import type { Census } from "../census.ts";
-import type { Service } from "../planned/wish.ts";
+import type { FloatingKernelReader } from "../kernel-reader.ts";
+import type { Service } from "../planned/drain-request.ts";
 
 /** DNS and DHCP have no lasting flows. */
 const flowlessUdpPorts = [53, 67, 547];
@@ -38,10 +38,10 @@ function isBusyHost(): boolean {
  * It lists no connections on a busy holder. With `keep: planned`, baton learns UDP flows only during a drain. Until then, a UDP server
  * counts in their place.
  */
-export function mayHaveConnections(census: Census, addresses: readonly FloatingAddress[]): boolean {
-  const held = addresses.filter(({ address }) => census.holds(address));
+export function mayHaveConnections(kernelReader: FloatingKernelReader, addresses: readonly FloatingAddress[]): boolean {
+  const held = addresses.filter(({ address }) => kernelReader.holds(address));
   if (held.length > 0 && isBusyHost()) return true;
-  const servers = serversOf(listListeners(census));
+  const servers = serversOf(listListeners(kernelReader));
   const mayHaveFlows = (entry: FloatingAddress, server: HostListener): boolean =>
     entry.keep === "planned" &&
     server.protocol === "udp" &&
@@ -52,7 +52,7 @@ export function mayHaveConnections(census: Census, addresses: readonly FloatingA
       servers.some(
         (server) => listensAt(server, entry.address) && (server.via === "ipvs" || mayHaveFlows(entry, server)),
       ),
-    ) || [...census.count(addresses).values()].some(({ total }) => total > 0)
+    ) || [...kernelReader.count(addresses).values()].some(({ total }) => total > 0)
   );
 }
 
@@ -67,11 +67,11 @@ interface Search {
  * a connection. Each port comes once before any comes for a second address.
  */
 export function findServices(
-  census: Census,
+  kernelReader: FloatingKernelReader,
   addresses: readonly FloatingAddress[],
   { ignored, isUrgent }: Search,
 ): Service[] {
-  const listeners = listListeners(census).filter(
+  const listeners = listListeners(kernelReader).filter(
     ({ protocol, port }) => port !== everyPort && !includesPort(ignored, protocol, port),
   );
   const servicesOf = (some: readonly HostListener[]): Service[] =>
@@ -87,7 +87,7 @@ export function findServices(
     );
   const servers = new Set(serversOf(listeners));
   const others = isUrgent ? [] : listeners.filter((listener) => listener.protocol === "tcp" && !servers.has(listener));
-  const all = [...servicesOf([...servers]), ...withConnections(census, servicesOf(others))];
+  const all = [...servicesOf([...servers]), ...withConnections(kernelReader, servicesOf(others))];
   const unique = new Map(all.map((service) => [`${service.address} ${service.protocol} ${service.port}`, service]));
   return [...Map.groupBy(unique.values(), ({ protocol, port }) => `${protocol} ${port}`).values()]
     .flatMap((ofPort) => ofPort.map((service, rank) => ({ service, rank })))
@@ -96,9 +96,9 @@ export function findServices(
 }
 
 /** It lists all connections of the services' addresses. */
-export function withConnections(census: Census, services: readonly Service[]): Service[] {
+export function withConnections(kernelReader: FloatingKernelReader, services: readonly Service[]): Service[] {
   const addresses = new Set(services.map(({ address }) => address));
   if (addresses.size === 0) return [];
-  const all = census.count(Array.from(addresses, (address) => ({ address, peers: [] })));
+  const all = kernelReader.count(Array.from(addresses, (address) => ({ address, peers: [] })));
   return services.filter(({ address, protocol, port }) => all.get(address)?.ports[protocol].has(port));
 }

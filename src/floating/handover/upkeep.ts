@@ -4,7 +4,7 @@ import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
 import { listObjects } from "../../host/kernel/nftables/nft-objects.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { failedCheck, readElection, setVrrpRules } from "../movers/keepalived.ts";
-import { WishFile } from "../planned/wish.ts";
+import { DrainRequestFile } from "../planned/drain-request.ts";
 import { HandoverFile, isOfThisBoot } from "./record.ts";
 
 /**
@@ -31,6 +31,6 @@ export function endFailedDrain(directory: { readonly stateDirectory: string }, l
   if (!file.read()?.floors?.length || readElection().failure !== "old") return;
   file.remove();
   setVrrpRules(false);
-  new WishFile(directory).withdraw();
+  new DrainRequestFile(directory).withdraw();
   log.warn(`this host is no longer drained: ${failedCheck.found}`);
 }

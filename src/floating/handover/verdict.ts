@@ -1,10 +1,10 @@
 /** Decides whether this host may give up its addresses. Pure. */
 import type { Trouble } from "../peer-paths.ts";
+import type { Service } from "../planned/drain-request.ts";
 import type { PeerReadiness, Readiness } from "../planned/readiness.ts";
-import type { Service } from "../planned/wish.ts";
 
 export interface Objection extends Trouble {
-  /** The host gives up its wish if the objection still holds this long after the announcement. */
+  /** The host gives up its drain request if the objection still holds this long after the announcement. */
   readonly patienceMs: number;
 }
 

@@ -51,7 +51,8 @@ export class HistoryFile {
 
   #isNew(seen: Observation): boolean {
     if (seen.kind !== "look") return seen.count > 0;
-    const [last, text] = [this.#looks.get(seen.address), `${seen.holds} ${seen.peer} ${seen.remaining}`];
+    const last = this.#looks.get(seen.address);
+    const text = `${seen.holds} ${seen.peer} ${seen.remaining}`;
     this.#looks.set(seen.address, text);
     return text !== last;
   }

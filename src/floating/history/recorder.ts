@@ -2,43 +2,47 @@
 import type { IpAddress } from "../../core/flow/address.ts";
 import { type FloatingAddress, peersOf } from "../../host/dataplane/floating/layout.ts";
 import type { Clock } from "../../runtime/clock.ts";
-import type { Census } from "../census.ts";
+import type { FloatingKernelReader } from "../kernel-reader.ts";
 import type { Loss } from "../letting-go/causes.ts";
 import type { Roles } from "../roles.ts";
 import { type HistoryFile, lookTime } from "./history-file.ts";
 import type { Look } from "./moves.ts";
 
 /** A peer for each address that one has reported to hold. */
-export function holdingPeers(census: Census, addresses: readonly FloatingAddress[]): ReadonlyMap<IpAddress, IpAddress> {
+export function holdingPeers(
+  kernelReader: FloatingKernelReader,
+  addresses: readonly FloatingAddress[],
+): ReadonlyMap<IpAddress, IpAddress> {
   return new Map(
     peersOf(addresses).flatMap((peer) =>
-      Array.from(census.ofPeer("holding", peer) ?? [], (address) => [address, peer]),
+      Array.from(kernelReader.ofPeer("holding", peer) ?? [], (address) => [address, peer]),
     ),
   );
 }
 
 export class MoveRecorder {
   readonly #file: HistoryFile;
-  readonly #census: Census;
+  readonly #kernelReader: FloatingKernelReader;
   readonly #roles: Roles;
   readonly #clock: Clock;
 
-  constructor(file: HistoryFile, census: Census, roles: Roles, clock: Clock) {
+  constructor(file: HistoryFile, kernelReader: FloatingKernelReader, roles: Roles, clock: Clock) {
     this.#clock = clock;
     this.#file = file;
-    this.#census = census;
+    this.#kernelReader = kernelReader;
     this.#roles = roles;
   }
 
   /** @param countedMs the monotonic time before the roles' last update */
   noteRoles(addresses: readonly FloatingAddress[], countedMs: number): void {
-    const [roles, { atMs, uptimeMs }] = [this.#roles, lookTime()];
+    const roles = this.#roles;
+    const { atMs, uptimeMs } = lookTime();
     const time = { atMs, uptimeMs: Math.floor(uptimeMs - (this.#clock.monotonicMs() - countedMs)) };
-    const peers = holdingPeers(this.#census, addresses);
+    const peers = holdingPeers(this.#kernelReader, addresses);
     const lookAt = (entry: FloatingAddress): Look => {
       const { address } = entry;
       const holds = roles.of(address) === "holder" && !roles.isBypassed(address);
-      const isResting = !holds && this.#census.isResting(entry);
+      const isResting = !holds && this.#kernelReader.isResting(entry);
       return {
         kind: "look",
         address,

@@ -1,7 +1,13 @@
 /** Decides which TCP connections in the table of IPVS depend on this host. Pure. */
 import { createHash } from "node:crypto";
 import type { IpAddress } from "../../core/flow/address.ts";
-import { type ConntrackRecord, innerEnds, isBalanced, socketEnds, type Tuple } from "../../core/flow/observe.ts";
+import {
+  type ConntrackRecord,
+  innerEnds,
+  isTranslatedByIpvs,
+  socketEnds,
+  type Tuple,
+} from "../../core/flow/observe.ts";
 import type { TcpConnections } from "../../host/connections/open-connections.ts";
 import type { IpvsService } from "../../host/dataplane/nft/virtual-services.ts";
 import { type IpvsConnection, realServerOf } from "../../host/kernel/ipvs.ts";
@@ -36,18 +42,18 @@ export function dependsOnHost(entry: IpvsConnection, facts: IpvsFacts): boolean 
  * The translated connections of an address with those of IPVS, each of them once. A tracking entry of IPVS outlives its
  * connection, so it does not count by itself. But only that entry knows whether the host masquerades.
  */
-export function withBalanced(
+export function withIpvs(
   { sockets, translated }: TcpConnections,
   entries: readonly IpvsConnection[],
-): Record<"others" | "balanced", readonly ConntrackRecord[]> {
-  const others = translated.filter((record) => !isBalanced(record));
-  if (entries.length === 0) return { others, balanced: [] };
-  const tracked = new Map(translated.filter(isBalanced).map((record) => [tcpElement(record.original), record]));
+): Record<"others" | "ofIpvs", readonly ConntrackRecord[]> {
+  const others = translated.filter((record) => !isTranslatedByIpvs(record));
+  if (entries.length === 0) return { others, ofIpvs: [] };
+  const tracked = new Map(translated.filter(isTranslatedByIpvs).map((record) => [tcpElement(record.original), record]));
   const ofSockets = new Set(sockets.map(socketEnds));
   // A listing may have an entry twice.
   const unique = new Map(entries.map((entry) => [tcpElement(entry.original), entry]));
   const records = Array.from(unique, ([element, entry]) => tracked.get(element) ?? recordOf(entry));
-  return { others, balanced: records.filter((record) => !ofSockets.has(innerEnds(record, "in"))) };
+  return { others, ofIpvs: records.filter((record) => !ofSockets.has(innerEnds(record, "in"))) };
 }
 
 export function recordOf({ protocol, original, reply, tcpState, expiresSeconds }: IpvsConnection): ConntrackRecord {

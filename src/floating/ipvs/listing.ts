@@ -13,8 +13,8 @@ import { addressFromRaw } from "../../host/kernel/routing/rtnetlink.ts";
 import { readSysctl } from "../../host/kernel/sysctl.ts";
 import { dependsOnHost, type IpvsFacts, tcpElement } from "./connections.ts";
 
-/** A part of the census. */
-export interface IpvsCensus {
+/** A part of the kernel reader. */
+export interface IpvsReader {
   holds(address: IpAddress): boolean;
   keysIn(family: 4 | 6, set: IpvsSet): Uint8Array[] | undefined;
   addressesIn(family: 4 | 6, set: IpvsSet): ReadonlySet<IpAddress> | undefined;
@@ -34,22 +34,22 @@ export function readIpvsLayout(addresses: readonly IpAddress[]): FloatingLayout[
  * The TCP connections that depend on this host, by floating address. Linux 6.1 searches its table from the start for each page
  * of the listing, so the time grows with the square of the table's size.
  */
-export function listBalanced(
-  census: IpvsCensus,
+export function listIpvsOwned(
+  kernelReader: IpvsReader,
   addresses: readonly IpAddress[],
 ): ReadonlyMap<IpAddress, readonly IpvsConnection[]> {
   const services = servicesOf(addresses);
   if (services.length === 0) return new Map();
   const servers = new Set(services.flatMap((each) => each.servers.map(({ address }) => address)));
-  const localServers = new Set([...servers].filter((server) => census.holds(server)));
+  const localServers = new Set([...servers].filter((server) => kernelReader.holds(server)));
   const facts = new Map<IpAddress, IpvsFacts>();
   for (const [family, own] of Map.groupBy(addresses, familyOf)) {
     // The agent writes the address after its copies, so the address is read first.
-    const listed = census.addressesIn(family, "ipvs_listed");
-    const copies = elementsIn(census, family, "ipvs_inherited");
-    const disowned = elementsIn(census, family, "ipvs_disowned");
+    const listed = kernelReader.addressesIn(family, "ipvs_listed");
+    const copies = elementsIn(kernelReader, family, "ipvs_inherited");
+    const disowned = elementsIn(kernelReader, family, "ipvs_disowned");
     for (const address of own) {
-      const hasAll = listed === undefined ? census.holds(address) : !listed.has(address);
+      const hasAll = listed === undefined ? kernelReader.holds(address) : !listed.has(address);
       facts.set(address, { services, localServers, disowned, inherited: hasAll ? "all" : copies });
     }
   }
@@ -64,10 +64,10 @@ export function listBalanced(
 }
 
 /** The elements of a set of flows, as {@link tcpElement} writes them. */
-export function elementsIn(census: IpvsCensus, family: 4 | 6, set: IpvsSet): ReadonlySet<string> {
+export function elementsIn(kernelReader: IpvsReader, family: 4 | 6, set: IpvsSet): ReadonlySet<string> {
   // Each field of a key takes a multiple of four bytes.
   const size = family === 4 ? 4 : 16;
-  const elements = census.keysIn(family, set)?.flatMap((key) => {
+  const elements = kernelReader.keysIn(family, set)?.flatMap((key) => {
     const [destination, source] = [0, size].map((at) => addressFromRaw(key.subarray(at, at + size)));
     const portAt = (at: number): number => Buffer.from(key).readUInt16BE(2 * size + at);
     if (destination === undefined || source === undefined) return [];

@@ -19,7 +19,7 @@ import { Nftables } from "../../host/kernel/nftables/nftables.ts";
 import { TableWatch } from "../../host/kernel/nftables/table-watch.ts";
 import { RawIpSocket } from "../../host/kernel/sockets/raw-socket.ts";
 import type { Clock } from "../../runtime/clock.ts";
-import type { Census } from "../census.ts";
+import type { FloatingKernelReader } from "../kernel-reader.ts";
 import type { Roles } from "../roles.ts";
 import { isOpenEntry, tcpElement } from "./connections.ts";
 import { elementsIn } from "./listing.ts";
@@ -40,14 +40,14 @@ interface Round {
 }
 
 export class IpvsTakeover {
-  readonly #census: Census;
+  readonly #kernelReader: FloatingKernelReader;
   readonly #roles: Roles;
   readonly #clock: Clock;
   readonly #rounds = new Map<IpAddress, Round>();
 
-  constructor(census: Census, roles: Roles, clock: Clock) {
+  constructor(kernelReader: FloatingKernelReader, roles: Roles, clock: Clock) {
     this.#clock = clock;
-    this.#census = census;
+    this.#kernelReader = kernelReader;
     this.#roles = roles;
   }
 
@@ -57,7 +57,7 @@ export class IpvsTakeover {
     if (layout?.ipvs === undefined) return;
     for (const { address } of layout.addresses) {
       if (!layout.ipvs.services.some(({ service }) => mayServe(service, address))) continue;
-      const isListed = this.#census.addressesIn(familyOf(address), "ipvs_listed")?.has(address);
+      const isListed = this.#kernelReader.addressesIn(familyOf(address), "ipvs_listed")?.has(address);
       if (isListed === undefined) continue;
       const isServing = this.#roles.of(address) === "holder" && !this.#roles.isBypassed(address);
       if (!isServing && !isListed) this.#inherit(address);
@@ -78,7 +78,7 @@ export class IpvsTakeover {
   #forget(address: IpAddress): void {
     change("delete", "ipvs_listed", address, [address]);
     for (const set of ["ipvs_inherited", "ipvs_disowned"] as const) {
-      const own = [...elementsIn(this.#census, familyOf(address), set)].filter((each) =>
+      const own = [...elementsIn(this.#kernelReader, familyOf(address), set)].filter((each) =>
         each.startsWith(`${address} `),
       );
       change("delete", set, address, own);
@@ -86,7 +86,7 @@ export class IpvsTakeover {
   }
 
   #ask({ peers, marks }: FloatingLayout, address: IpAddress): void {
-    const holders = peers.filter((peer) => this.#census.ofPeer("holding", peer.address)?.has(address));
+    const holders = peers.filter((peer) => this.#kernelReader.ofPeer("holding", peer.address)?.has(address));
     const last = this.#rounds.get(address);
     if (last !== undefined) this.#takeAnswers(address, last);
     // Each of several holders may get the connection's packets.
@@ -116,7 +116,7 @@ export class IpvsTakeover {
   }
 
   #takeAnswers(address: IpAddress, { connections, first, answered }: Round): void {
-    const positions = (this.#census.keysIn(familyOf(address), "ipvs_answers") ?? [])
+    const positions = (this.#kernelReader.keysIn(familyOf(address), "ipvs_answers") ?? [])
       .map((key) => Buffer.from(key).readUInt32BE() - first)
       .filter((position) => !answered.has(position));
     disown(

@@ -54,7 +54,7 @@ export function describeLoss(loss: Loss): Trouble {
   return { found: `baton let go of ${counted(loss.count, "connection")} of ${loss.address}: ${found}`, next };
 }
 
-export function describeDoubt(doubt: Loss): Trouble {
+export function describeStallWarning(doubt: Loss): Trouble {
   const { found, next } = table[doubt.cause](doubt);
   return {
     found: `connections of ${doubt.address} stalled, and baton kept them because the drain is planned: ${found}`,

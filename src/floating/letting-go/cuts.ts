@@ -2,15 +2,15 @@
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
-import { type Connections, countOf } from "../census.ts";
 import { cutConnections } from "../cut.ts";
+import { type Connections, countOf } from "../kernel-reader.ts";
 import { udpElement } from "../tables.ts";
 import type { Loss } from "./causes.ts";
-import type { Ledger } from "./ledger.ts";
+import type { LossLog } from "./loss-log.ts";
 
 export interface CutsParts {
-  readonly ledger: Ledger;
-  readonly doubts: Ledger;
+  readonly lossLog: LossLog;
+  readonly stallWarnings: LossLog;
   /** This host wants to drain. Any other move may be a failover, even while the hosts are still prepared. */
   isPlanned(address: IpAddress): boolean;
   readonly log: Logger;
@@ -47,7 +47,7 @@ export class Cuts {
     const count = countOf(fresh);
     if (count === 0) return;
     // First, so that `baton floating wait` finds the record when the connections are gone.
-    if (reason !== undefined) this.#parts.ledger.note([{ address, ...reason, count }]);
+    if (reason !== undefined) this.#parts.lossLog.note([{ address, ...reason, count }]);
     void this.#cut(address, fresh);
   }
 
@@ -56,7 +56,7 @@ export class Cuts {
     const count = countOf({ sockets: [], translated: [], udp: [], ...chosen });
     if (!this.#parts.isPlanned(address)) this.start(address, chosen, reason);
     else if (count > 0 && this.#choose(`${address} ${reason.cause} ${reason.port}`))
-      this.#parts.doubts.note([{ address, ...reason, count }]);
+      this.#parts.stallWarnings.note([{ address, ...reason, count }]);
   }
 
   /** A connection that has survived its cut can then be chosen again. */
@@ -74,7 +74,9 @@ export class Cuts {
   }
 
   async #cut(address: IpAddress, chosen: Connections): Promise<void> {
-    const [{ log }, signal, translates] = [this.#parts, this.#signal, Number(chosen.translated.length > 0)];
+    const { log } = this.#parts;
+    const signal = this.#signal;
+    const translates = Number(chosen.translated.length > 0);
     this.#translating += translates;
     try {
       const { unresettable } = await cutConnections(new Map([[address, chosen]]), {

@@ -11,7 +11,7 @@ import { flowsMax } from "../../host/dataplane/nft/kernel-set.ts";
 import { viewOf } from "../../host/kernel/netlink/attributes.ts";
 import { addressFromRaw } from "../../host/kernel/routing/rtnetlink.ts";
 import type { BusyPeer } from "../busy-peers.ts";
-import type { Census } from "../census.ts";
+import type { FloatingKernelReader } from "../kernel-reader.ts";
 import type { Loss } from "./causes.ts";
 
 export interface Notice extends BusyPeer {
@@ -34,11 +34,11 @@ interface PeerLosses {
 }
 
 export class LostFlows {
-  readonly #census: Census;
+  readonly #kernelReader: FloatingKernelReader;
   #byPeer = new Map<IpAddress, PeerLosses>();
 
-  constructor(census: Census) {
-    this.#census = census;
+  constructor(kernelReader: FloatingKernelReader) {
+    this.#kernelReader = kernelReader;
   }
 
   /** Returns the losses since the last call, and the notices to send now. */
@@ -49,8 +49,8 @@ export class LostFlows {
     for (const peer of peers) {
       const state = before.get(peer.address) ?? { seen: new Set(), unsent: [] };
       this.#byPeer.set(peer.address, state);
-      if (this.#census.ofPeer("losing", peer.address)?.size) losses.push(...this.#read(peer.address, state));
-      if (state.unsent.length > 0 && this.#census.ofPeer("answering", peer.address)?.size)
+      if (this.#kernelReader.ofPeer("losing", peer.address)?.size) losses.push(...this.#read(peer.address, state));
+      if (state.unsent.length > 0 && this.#kernelReader.ofPeer("answering", peer.address)?.size)
         notices.push(...state.unsent.splice(0, noticesMax).map((notice) => ({ ...notice, peer })));
     }
     return { losses, notices };
@@ -59,7 +59,7 @@ export class LostFlows {
   #read(peer: IpAddress, state: PeerLosses): Loss[] {
     // Each field of a key takes a multiple of four bytes.
     const size = familyOf(peer) === 4 ? 4 : 16;
-    const flows = (this.#census.keysIn(familyOf(peer), peerSet("lost", peer)) ?? []).flatMap((key) => {
+    const flows = (this.#kernelReader.keysIn(familyOf(peer), peerSet("lost", peer)) ?? []).flatMap((key) => {
       const [address, client] = [0, size].map((at) => addressFromRaw(key.subarray(at, at + size)));
       const rest = viewOf(key.subarray(2 * size));
       if (address === undefined || client === undefined) return [];
@@ -78,15 +78,15 @@ export class LostFlows {
   }
 
   #causeOf(address: IpAddress, peer: IpAddress): Loss["cause"] {
-    if (!this.#census.ofPeer("answering", peer)?.has(address)) return "peer-dead";
-    if (this.#census.ofPeer("probe_back", peer)?.has(address)) return "peer-filter";
-    return this.#census.ofPeer("probe_left", peer)?.has(address) ? "network" : "own-firewall";
+    if (!this.#kernelReader.ofPeer("answering", peer)?.has(address)) return "peer-dead";
+    if (this.#kernelReader.ofPeer("probe_back", peer)?.has(address)) return "peer-filter";
+    return this.#kernelReader.ofPeer("probe_left", peer)?.has(address) ? "network" : "own-firewall";
   }
 }
 
 /** The hashes of the flows that a holder has named in its notices. */
-export function readNotices(census: Census, address: IpAddress): number[] {
-  return census.keysIn(familyOf(address), "notices")?.map((key) => viewOf(key).getUint32(0)) ?? [];
+export function readNotices(kernelReader: FloatingKernelReader, address: IpAddress): number[] {
+  return kernelReader.keysIn(familyOf(address), "notices")?.map((key) => viewOf(key).getUint32(0)) ?? [];
 }
 
 export function noticeOf({ protocol, address, port, peer, peerPort }: FlowKey): number {

@@ -12,8 +12,8 @@ import { progressStates } from "../../host/kernel/sockets/tcp-progress.ts";
 import { nextTurn } from "../../runtime/clock.ts";
 import type { Account, ProcessorBudget } from "../../runtime/processor-budget.ts";
 import { inSlices } from "../../runtime/slices.ts";
-import type { Census } from "../census.ts";
 import type { Tally } from "../counting/tally.ts";
+import type { FloatingKernelReader } from "../kernel-reader.ts";
 import type { Roles } from "../roles.ts";
 import { drainBudget } from "../schedule.ts";
 import { type Confirmation, confirmHung, confirmLost } from "./confirmations.ts";
@@ -27,7 +27,7 @@ import { TranslatedSamples } from "./translated-samples.ts";
 import { UdpServers } from "./udp-servers.ts";
 
 interface Parts extends CutsParts {
-  readonly census: Census;
+  readonly kernelReader: FloatingKernelReader;
   readonly roles: Roles;
   readonly budget: ProcessorBudget;
   readonly hungMs?: number | undefined;
@@ -173,12 +173,12 @@ export class StallWatch implements Disposable {
 
   /** Ends the connections that the holder has let go. */
   async #followNotices(entry: FloatingAddress, { notices }: Drain): Promise<void> {
-    const { census, clock } = this.#parts;
-    for (const hash of readNotices(census, entry.address)) if (notices.size < flowsMax) notices.add(hash);
+    const { kernelReader, clock } = this.#parts;
+    for (const hash of readNotices(kernelReader, entry.address)) if (notices.size < flowsMax) notices.add(hash);
     if (notices.size === 0 || this.#searches.waitMs() > 0) return;
     using _cost = this.#searches.measure();
     const named = await inSlices(
-      census.selecting([entry], (key) => notices.has(noticeOf(key))),
+      kernelReader.selecting([entry], (key) => notices.has(noticeOf(key))),
       clock,
       this.#closed.signal,
     );
@@ -206,9 +206,9 @@ export class StallWatch implements Disposable {
 
   /** Whether a peer holds the address and returns all reports. */
   #isSteady({ address, peers }: FloatingAddress): boolean {
-    const { census } = this.#parts;
-    const holders = peers.filter((peer) => census.ofPeer("holding", peer)?.has(address));
-    return holders.length > 0 && !holders.some((peer) => census.ofPeer("lossy", peer)?.has(address));
+    const { kernelReader } = this.#parts;
+    const holders = peers.filter((peer) => kernelReader.ofPeer("holding", peer)?.has(address));
+    return holders.length > 0 && !holders.some((peer) => kernelReader.ofPeer("lossy", peer)?.has(address));
   }
 }
 

@@ -72,7 +72,8 @@ export class TranslatedSamples {
     const [signs, entries]: [TranslatedSigns[], Map<number, Queues>] = [[], new Map()];
     const take = (record: ConntrackRecord): void => {
       const { id, original, reply, unacknowledged, timeoutSeconds = 0 } = record;
-      const [isIn, before] = [isAccepted(record), this.#entries.get(id)];
+      const isIn = isAccepted(record);
+      const before = this.#entries.get(id);
       const socket = inner.get(innerEnds(record, isIn ? "in" : "out")) ?? guessSocket(record, isIn, before, timeouts);
       // The kernel rounds the timeout down.
       const silentMs =
@@ -90,7 +91,8 @@ export class TranslatedSamples {
 
   /** By their ends. */
   async #innerSockets(addresses: readonly IpAddress[]): Promise<ReadonlyMap<string, InnerSocket>> {
-    const [inner, segments] = [new Map<string, InnerSocket>(), new Map<number, SegmentCounts>()];
+    const inner = new Map<string, InnerSocket>();
+    const segments = new Map<number, SegmentCounts>();
     const read = async (pid: number): Promise<void> => {
       const [sockets, now] = await Promise.all([socketsBeside(pid, "tcp", this.#slices), segmentsBeside(pid)]);
       const before = this.#segments.get(pid) ?? now;

@@ -78,7 +78,8 @@ export class UdpServers {
 
   async #servers(flows: readonly UdpFlow[]): Promise<Server[]> {
     if (this.#translations?.flows !== flows) this.#translations = { flows, ends: await this.#innerEnds() };
-    const [{ ends }, servers] = [this.#translations, new Map<string, Server>()];
+    const { ends } = this.#translations;
+    const servers = new Map<string, Server>();
     const add = (flow: UdpFlow): void => {
       const { address, port } =
         ends.get(`${flow.client} ${flow.clientPort} ${flow.port}`) ?? this.#published.get(flow.port) ?? flow;
@@ -114,7 +115,8 @@ export class UdpServers {
   /** The queue of an overloaded server does not shrink either, but its replies renew its flows. */
   async #replyingPorts(hungMs: number): Promise<ReadonlySet<number>> {
     using netfilter = openConntrack();
-    const [family, ports] = [familyOf(this.#address), new Set<number>()];
+    const family = familyOf(this.#address);
+    const ports = new Set<number>();
     const take = ({ key, ageMs }: SetElement): void => {
       const flow = ageMs < hungMs ? udpFlowOf(family, key) : undefined;
       if (flow?.address === this.#address) ports.add(flow.port);

@@ -1,5 +1,5 @@
 /**
- * Decides which addresses are in a planned drain. One begins with a host's wish. It lasts through the address's return, until no
+ * Decides which addresses are in a planned drain. One begins with a host's drain request. It lasts through the address's return, until no
  * host has followed connections. Outside it, an address with `keep: planned` *rests*: no rule applies to its clients.
  */
 import { join } from "node:path";
@@ -11,14 +11,14 @@ import { removeBootFile, writeBootFile } from "../../runtime/boot-file.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import { addressField } from "../../runtime/config-fields.ts";
 import type { Logger } from "../../runtime/log.ts";
-import type { Census } from "../census.ts";
+import type { FloatingKernelReader } from "../kernel-reader.ts";
 import type { Roles } from "../roles.ts";
+import { ageMsOf, type DrainRequest, DrainRequestFile, type Service } from "./drain-request.ts";
 import { readRecord } from "./record.ts";
 import { isPlannedReturn, nextReturnState, type ReturnState } from "./returns.ts";
-import { ageMsOf, type Service, type Wish, WishFile } from "./wish.ts";
 
 type Directory = { readonly stateDirectory: string };
-type Kernel = Pick<Census, "ofPeer" | "addressesIn">;
+type Kernel = Pick<FloatingKernelReader, "ofPeer" | "addressesIn">;
 type OwnRoles = Pick<Roles, "of" | "isDraining">;
 
 /** An address does not come back if its mover does not preempt. */
@@ -31,7 +31,7 @@ const askingMs = 60_000;
 
 const stateSchema = z.object({
   planned: z.array(addressField),
-  /** The ticket of the last wish whose addresses have come back. */
+  /** The id of the last drain request whose addresses have come back. */
   returned: z.int().optional(),
   /** All addresses rest. baton-agent-gate.service reads this. */
   isResting: z.boolean(),
@@ -41,7 +41,7 @@ export const plansFile = ({ stateDirectory }: Directory): string => join(stateDi
 
 export class Plans {
   readonly #file: string;
-  readonly #wishes: WishFile;
+  readonly #drainRequests: DrainRequestFile;
   readonly #kernel: Kernel;
   readonly #clock: Clock;
   readonly #log: Pick<Logger, "info" | "error">;
@@ -51,9 +51,9 @@ export class Plans {
   #returns: ReadonlyMap<IpAddress, ReturnState> = new Map();
   #addresses: readonly FloatingAddress[] = [];
   #resting: readonly IpAddress[] = [];
-  #wish: Wish | undefined;
+  #drainRequest: DrainRequest | undefined;
   #returned: number | undefined;
-  #wishedMs = 0;
+  #requestedMs = 0;
   #begunMs: number;
   #saved: string | undefined;
 
@@ -61,7 +61,7 @@ export class Plans {
     this.#begunMs = clock.monotonicMs();
     this.#clock = clock;
     this.#file = plansFile(directory);
-    this.#wishes = new WishFile(directory);
+    this.#drainRequests = new DrainRequestFile(directory);
     this.#kernel = kernel;
     this.#log = log;
     const saved = readRecord(this.#file, stateSchema);
@@ -80,12 +80,12 @@ export class Plans {
 
   /** Defined while this host wants to drain. */
   get ticket(): number | undefined {
-    return this.#wish?.phase === "leaving" ? this.#wish.ticket : undefined;
+    return this.#drainRequest?.phase === "leaving" ? this.#drainRequest.ticket : undefined;
   }
 
   /** What to ask the peers about. */
   get services(): readonly Service[] {
-    return this.#clock.monotonicMs() - this.#wishedMs < askingMs ? (this.#wish?.services ?? []) : [];
+    return this.#clock.monotonicMs() - this.#requestedMs < askingMs ? (this.#drainRequest?.services ?? []) : [];
   }
 
   has(address: IpAddress): boolean {
@@ -109,9 +109,10 @@ export class Plans {
   /** Call it twice a second. Returns whether a planned drain has begun or ended. */
   update(addresses: readonly FloatingAddress[], roles: OwnRoles): boolean {
     const before = this.#ages;
-    const isWished = this.#readWish(addresses, roles);
+    const isRequested = this.#readDrainRequest(addresses, roles);
     const planning = new Map(peersOf(addresses).map((peer) => [peer, this.#kernel.ofPeer("plans", peer)]));
-    const [ages, ownNeeds] = [new Map<IpAddress, number>(), new Set<IpAddress>()];
+    const ages = new Map<IpAddress, number>();
+    const ownNeeds = new Set<IpAddress>();
     for (const entry of addresses) {
       const { address, peers } = entry;
       const age = this.#hasNewKeep(entry) ? 0 : before.get(address);
@@ -120,7 +121,7 @@ export class Plans {
       const isNeededBy = (peer: IpAddress): boolean =>
         (planning.get(peer)?.has(address) === true && isIn(peer, "leaves", "answering", "pausing")) ||
         (age !== undefined && isIn(peer, "survived"));
-      if (isWished || (age !== undefined && (roles.isDraining(address) || this.#isShared(entry))))
+      if (isRequested || (age !== undefined && (roles.isDraining(address) || this.#isShared(entry))))
         ownNeeds.add(address);
       if (ownNeeds.has(address) || peers.some(isNeededBy)) ages.set(address, 0);
       else if (age !== undefined && age < lingerUpdates) ages.set(address, age + 1);
@@ -149,18 +150,18 @@ export class Plans {
   }
 
   /** Returns whether this host wants to drain, or waits for its addresses. */
-  #readWish(addresses: readonly FloatingAddress[], roles: OwnRoles): boolean {
-    const wish = this.#wishes.read();
-    if (wish?.ticket !== this.#wish?.ticket) this.#wishedMs = this.#clock.monotonicMs();
-    this.#wish = wish;
-    if (wish?.phase !== "returning") return wish !== undefined;
-    if (wish.ticket === this.#returned) return false;
+  #readDrainRequest(addresses: readonly FloatingAddress[], roles: OwnRoles): boolean {
+    const drainRequest = this.#drainRequests.read();
+    if (drainRequest?.ticket !== this.#drainRequest?.ticket) this.#requestedMs = this.#clock.monotonicMs();
+    this.#drainRequest = drainRequest;
+    if (drainRequest?.phase !== "returning") return drainRequest !== undefined;
+    if (drainRequest.ticket === this.#returned) return false;
     const isBack = (entry: FloatingAddress): boolean =>
       roles.of(entry.address) === "holder" &&
       (this.#isAddressed(entry) || (this.#anyPeer("released", entry) && !this.#anyPeer("holding", entry)));
-    const isLate = ageMsOf(wish) > returnMs;
-    if (isLate || addresses.filter(({ address }) => wish.held.includes(address)).every(isBack))
-      this.#returned = wish.ticket;
+    const isLate = ageMsOf(drainRequest) > returnMs;
+    if (isLate || addresses.filter(({ address }) => drainRequest.held.includes(address)).every(isBack))
+      this.#returned = drainRequest.ticket;
     return !isLate;
   }
 
@@ -188,7 +189,7 @@ export class Plans {
     if (text === this.#saved) return;
     this.#saved = text;
     try {
-      if (isResting || this.isActive || this.#wish !== undefined) writeBootFile(this.#file, `${text}\n`);
+      if (isResting || this.isActive || this.#drainRequest !== undefined) writeBootFile(this.#file, `${text}\n`);
       else removeBootFile(this.#file);
     } catch (error) {
       this.#log.error({ error }, `could not write ${this.#file}, so a restart of the agent may end a planned drain`);

@@ -8,12 +8,12 @@ import { type HostListener, listListeners, serves } from "../../host/connections
 import { type FloatingLayout, sharedWith } from "../../host/dataplane/floating/layout.ts";
 import type { Message } from "../../host/dataplane/floating/reports.ts";
 import type { BusyPeer } from "../busy-peers.ts";
-import type { Census } from "../census.ts";
 import { findKeepalived, readKeepalived } from "../keepalived/host-source.ts";
+import type { FloatingKernelReader } from "../kernel-reader.ts";
+import { prioritiesPort, type Service, servicesMax } from "./drain-request.ts";
 import { priorityAnswerOf } from "./priorities.ts";
-import { prioritiesPort, type Service, servicesMax } from "./wish.ts";
 
-export type Letter = BusyPeer & { readonly message: Message };
+export type PeerMessage = BusyPeer & { readonly message: Message };
 
 /** A question has 15 bits of the address's hash, this bit and the port. */
 const udpBit = 1 << 16;
@@ -27,7 +27,11 @@ export const answerOf = ({ address, protocol, port }: Service, listens: boolean)
   fnv1a32(`${address} ${protocol} ${port} ${listens}`);
 
 /** This host's questions about the services, and its answers to the peers' recent questions. */
-export function lettersOf(census: Census, layout: FloatingLayout, services: readonly Service[]): Letter[] {
+export function peerMessagesOf(
+  kernelReader: FloatingKernelReader,
+  layout: FloatingLayout,
+  services: readonly Service[],
+): PeerMessage[] {
   let listeners: HostListener[] | undefined;
   let priorities: number[] | undefined;
   const answersTo = (service: Service): number[] => {
@@ -36,7 +40,7 @@ export function lettersOf(census: Census, layout: FloatingLayout, services: read
       // The last answer says that the others are complete.
       return [...priorities, answerOf(service, true)];
     }
-    listeners ??= listListeners(census);
+    listeners ??= listListeners(kernelReader);
     return [
       answerOf(
         service,
@@ -47,16 +51,22 @@ export function lettersOf(census: Census, layout: FloatingLayout, services: read
   return layout.peers.flatMap((peer) => {
     const shared = sharedWith(peer.address, layout.addresses);
     const tagged = Map.groupBy(shared, tagOf);
-    const asked = census.numbersOfPeer("questions", peer.address).slice(0, servicesMax);
+    const asked = kernelReader.numbersOfPeer("questions", peer.address).slice(0, servicesMax);
     const answers = asked.flatMap((question) =>
-      (tagged.get(question >>> addressShift) ?? []).flatMap((address): Letter[] => {
+      (tagged.get(question >>> addressShift) ?? []).flatMap((address): PeerMessage[] => {
         const service: Service = { address, protocol: question & udpBit ? "udp" : "tcp", port: question % udpBit };
         return answersTo(service).map((value) => ({ peer, address, message: { kind: "answer", value } }));
       }),
     );
     const questions = services
       .filter(({ address }) => shared.includes(address))
-      .map((each): Letter => ({ peer, address: each.address, message: { kind: "question", value: questionOf(each) } }));
+      .map(
+        (each): PeerMessage => ({
+          peer,
+          address: each.address,
+          message: { kind: "question", value: questionOf(each) },
+        }),
+      );
     return [...answers, ...questions];
   });
 }

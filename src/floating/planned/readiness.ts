@@ -1,29 +1,29 @@
 /**
  * Reads from this host's kernel whether the hosts are ready for its drain.
  *
- * A peer's kernel notes a wish before it returns the report. A host looks for the peer's wish only after its own has come back.
- * So if two hosts begin at once, at least one of them finds the other's wish.
+ * A peer's kernel notes a drain request before it returns the report. A host looks for the peer's drain request only after its own has come back.
+ * So if two hosts begin at once, at least one of them finds the other's drain request.
  */
 import type { IpAddress } from "../../core/flow/address.ts";
 import { type FloatingAddress, peersOf, sharedWith } from "../../host/dataplane/floating/layout.ts";
-import { reportFlags, ticketOf } from "../../host/dataplane/floating/reports.ts";
-import type { Census } from "../census.ts";
+import { reportFlags, requestIdOf } from "../../host/dataplane/floating/reports.ts";
+import type { FloatingKernelReader } from "../kernel-reader.ts";
 import { pathToPeer, type Trouble } from "../peer-paths.ts";
 import { readHostNetwork } from "../peers.ts";
 import { surveyPeers } from "../survey.ts";
+import { type DrainRequest, prioritiesPort, type Service } from "./drain-request.ts";
 import { answerOf } from "./questions.ts";
-import { prioritiesPort, type Service, type Wish } from "./wish.ts";
 
 export interface PeerReadiness {
   readonly address: IpAddress;
   readonly peer: IpAddress;
-  /** Its kernel has noted this wish. */
+  /** Its kernel has noted this drain request. */
   readonly hasHeard: boolean;
   /** It has heard, its agent runs and has the rules of a drain, and the path to it has no trouble. */
   readonly isPrepared: boolean;
   /** Stays true while the peer's agent does not run. */
   readonly wantsToDrain: boolean;
-  /** If both want to drain, this host should withdraw its wish. */
+  /** If both want to drain, this host should withdraw its drain request. */
   readonly goesFirst: boolean;
   /** Version 0.3.0 follows all moves, and answers no question. */
   readonly isOlder: boolean;
@@ -35,23 +35,30 @@ export interface PeerReadiness {
 }
 
 export interface Readiness {
-  /** This host's agent announces the wish, and has the rules of a drain. Only a returned report shows that. */
+  /** This host's agent announces the drain request, and has the rules of a drain. Only a returned report shows that. */
   readonly isPrepared: boolean;
   /** One for each address and peer. */
   readonly peers: readonly PeerReadiness[];
 }
 
-export function readReadiness(census: Census, addresses: readonly FloatingAddress[], wish: Wish): Readiness {
-  const [views, host] = [surveyPeers(census, addresses), readHostNetwork(census.routes)];
+export function readReadiness(
+  kernelReader: FloatingKernelReader,
+  addresses: readonly FloatingAddress[],
+  drainRequest: DrainRequest,
+): Readiness {
+  const views = surveyPeers(kernelReader, addresses);
+  const host = readHostNetwork(kernelReader.routes);
   let isPrepared = false;
   const peers = peersOf(addresses).flatMap((peer) => {
-    const echoes = census.numbersOfPeer("echoes", peer).filter((bits) => ticketOf(bits) === wish.ticket);
+    const echoes = kernelReader
+      .numbersOfPeer("echoes", peer)
+      .filter((bits) => requestIdOf(bits) === drainRequest.ticket);
     isPrepared ||= echoes.some((bits) => bits & reportFlags.prepared);
-    // The order matters: the peer's wish comes last.
+    // The order matters: the peer's drain request comes last.
     const kinds = ["prepared", "holding", "released", "negotiates", "leaves"] as const;
-    const [prepared, holding, released, negotiates, leaves] = kinds.map((kind) => census.ofPeer(kind, peer));
-    const answers = new Set(census.numbersOfPeer("answers", peer));
-    const knowsPublishedUdp = wish.services.some(
+    const [prepared, holding, released, negotiates, leaves] = kinds.map((kind) => kernelReader.ofPeer(kind, peer));
+    const answers = new Set(kernelReader.numbersOfPeer("answers", peer));
+    const knowsPublishedUdp = drainRequest.services.some(
       (each) => each.port === prioritiesPort && answers.has(answerOf(each, true)),
     );
     const lacks = (service: Service): boolean =>
@@ -63,7 +70,7 @@ export function readReadiness(census: Census, addresses: readonly FloatingAddres
       const trouble = views.get(address)?.find((view) => view.address === peer)?.trouble;
       const hasHeard = echoes.length > 0 && leaves !== undefined;
       const isOlder = [holding, released].some((set) => set?.has(address)) && negotiates?.has(address) === false;
-      const own = wish.services.filter((service) => service.address === address);
+      const own = drainRequest.services.filter((service) => service.address === address);
       return {
         address,
         peer,

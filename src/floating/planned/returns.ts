@@ -3,7 +3,7 @@
 /** For how many updates this host has drained although the peer wanted to drain. Undefined if no peer has drained. */
 export type ReturnState = number | undefined;
 
-/** A quick mover returns the address before the peer's agent has reported the end of its wish. */
+/** A quick mover returns the address before the peer's agent has reported the end of its drain request. */
 const lateUpdatesMax = 2;
 
 export function nextReturnState(state: ReturnState, seen: { peerLeaves: boolean; isDraining: boolean }): ReturnState {

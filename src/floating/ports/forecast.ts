@@ -4,7 +4,7 @@ import { type Port, partsOfPort } from "../../core/flow/port.ts";
 import { everyPort, listensAt, listListeners, serversAmong } from "../../host/connections/listeners.ts";
 import type { FloatingAddress } from "../../host/dataplane/floating/layout.ts";
 import { isFollowed } from "../../host/dataplane/floating/ports.ts";
-import type { Census } from "../census.ts";
+import type { FloatingKernelReader } from "../kernel-reader.ts";
 
 /** Connections and UDP flows by local port. */
 export type PortCounts = ReadonlyMap<Port, number>;
@@ -26,12 +26,12 @@ const dnsPort = 53;
 
 /** Reads the kernel's connections once. @param held the addresses that the drain moves */
 export function forecastDrain(
-  census: Census,
+  kernelReader: FloatingKernelReader,
   served: readonly FloatingAddress[],
   held: readonly FloatingAddress[],
 ): Forecast[] {
-  const counts = countAllPorts(census, served);
-  const udpServers = serversAmong(listListeners(census)).filter(
+  const counts = countAllPorts(kernelReader, served);
+  const udpServers = serversAmong(listListeners(kernelReader)).filter(
     ({ protocol, port }) => protocol === "udp" && port !== dnsPort && port !== everyPort,
   );
   return served.map((entry) => {
@@ -44,18 +44,18 @@ export function forecastDrain(
       moves,
       kept: new Map(open.filter(([port]) => isKept(entry, port))),
       broken: new Map(open.filter(([port]) => moves && !isKept(entry, port))),
-      udpToLearn: census.isResting(entry) ? udp.filter((port) => isKept(entry, port)) : [],
+      udpToLearn: kernelReader.isResting(entry) ? udp.filter((port) => isKept(entry, port)) : [],
       udpLeftOut: udp.filter((port) => !isKept(entry, port)),
     };
   });
 }
 
 /** Call it just after the move. The clients' resets go to the new holder, so this host still has the broken connections. */
-export function countNotKept(census: Census, moved: readonly FloatingAddress[]): PortCounts {
+export function countNotKept(kernelReader: FloatingKernelReader, moved: readonly FloatingAddress[]): PortCounts {
   const partial = moved.filter(({ ports, except }) => ports !== undefined || except !== undefined);
   const sums = new Map<Port, number>();
   if (partial.length === 0) return sums;
-  const counts = countAllPorts(census, partial);
+  const counts = countAllPorts(kernelReader, partial);
   for (const entry of partial)
     for (const [port, count] of counts.get(entry.address) ?? [])
       if (!isKept(entry, port)) sums.set(port, (sums.get(port) ?? 0) + count);
@@ -71,8 +71,11 @@ function isKept(entry: FloatingAddress, port: Port): boolean {
   return isFollowed(entry, protocol, number);
 }
 
-function countAllPorts(census: Census, entries: readonly FloatingAddress[]): ReadonlyMap<IpAddress, PortCounts> {
-  const tallies = census.count(entries.map(({ address, peers }) => ({ address, peers })));
+function countAllPorts(
+  kernelReader: FloatingKernelReader,
+  entries: readonly FloatingAddress[],
+): ReadonlyMap<IpAddress, PortCounts> {
+  const tallies = kernelReader.count(entries.map(({ address, peers }) => ({ address, peers })));
   return new Map(
     Array.from(tallies, ([address, { ports }]) => {
       const counts = new Map<Port, number>();

@@ -37,7 +37,7 @@ import { openRouteSocket } from "../kernel/routing/rtnetlink.ts";
 export interface IpvsKernel {
   readonly marks: MarkLayout;
   /** The private addresses that IPVS may serve. */
-  balancedAddresses(): readonly IpAddress[];
+  ipvsAddresses(): readonly IpAddress[];
   /** Whether IPVS would bypass connection tracking without baton. */
   ipvsWasUntracked(): boolean;
 }
@@ -80,7 +80,7 @@ export class IpvsEntries implements Disposable {
 
   /** Starts a comparison if one is due. */
   tick({ isMoving, key }: MoveStep): void {
-    const addresses = this.#kernel.balancedAddresses();
+    const addresses = this.#kernel.ipvsAddresses();
     if (addresses.length === 0) return;
     const startMs = this.#clock.monotonicMs();
     // Each step of a remap gets a comparison, however long the last one has taken.
@@ -135,7 +135,9 @@ export class IpvsEntries implements Disposable {
     // On other hosts the entry may have had a source translation, which IPVS does not know.
     const adopts = this.#kernel.ipvsWasUntracked();
     let added = 0;
-    const [services, expiries, nowMs] = [listIpvsServices(), new Map<string, number>(), this.#clock.monotonicMs()];
+    const services = listIpvsServices();
+    const expiries = new Map<string, number>();
+    const nowMs = this.#clock.monotonicMs();
     const { established } = entryTimeouts();
     const local = localServers(services);
     const match = (connection: IpvsConnection): void => {

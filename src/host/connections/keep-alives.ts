@@ -49,7 +49,8 @@ export async function sendKeepAlives(
   const signal = AbortSignal.any([context.signal, failed.signal]);
   const raw = resources.use(new RawIpSocket());
   const onAnswer = (answer: Uint8Array): void => {
-    const [packet, peer] = [keepAliveFrom(answer), parseTcpPacket(answer)?.destination];
+    const packet = keepAliveFrom(answer);
+    const peer = parseTcpPacket(answer)?.destination;
     if (packet !== undefined && peer !== undefined) raw.send(packet, peer);
   };
   const group = await subscribeToFreeGroup(

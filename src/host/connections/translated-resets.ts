@@ -6,7 +6,7 @@
  */
 import { randomInt } from "node:crypto";
 import type { IpAddress } from "../../core/flow/address.ts";
-import { type ConntrackRecord, isBalanced, openerEnds, reversed, type Tuple } from "../../core/flow/observe.ts";
+import { type ConntrackRecord, isTranslatedByIpvs, openerEnds, reversed, type Tuple } from "../../core/flow/observe.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 import { buildTcpPacket, parseTcpPacket, type TcpPacket } from "../dataplane/packets/packet.ts";
@@ -160,7 +160,7 @@ export class TranslatedResets implements Disposable {
   /** The entry stays for some seconds, so that the rules still catch the packets of an end that has missed its reset. */
   #close({ record }: Connection): void {
     this.#parts.close(record);
-    if (isBalanced(record)) this.#sendPacket(resetAsSent(record), "backend");
+    if (isTranslatedByIpvs(record)) this.#sendPacket(resetAsSent(record), "backend");
   }
 
   #send({ backend }: Connection, { to, packet }: Segment): void {

@@ -82,7 +82,9 @@ function ownListeners(
 ): TcpListener[] {
   const inodes = socketInodesOf(pid);
   if (inodes !== undefined) return listeners.filter(({ inode }) => inodes.has(inode));
-  const [uid, cgroup, network] = [uidOf(pid), cgroupOf(pid), networkIdOf(pid)];
+  const uid = uidOf(pid);
+  const cgroup = cgroupOf(pid);
+  const network = networkIdOf(pid);
   const alike = listeners.filter((each) => each.uid === uid && (!cgroup || !each.cgroup || each.cgroup === cgroup));
   const isShared = processes
     .filter((other) => other.pid !== pid && !(other.parent === pid && other.program === program))

@@ -5,7 +5,7 @@ import { type IpAddress, ipAddressFromBytes } from "../../core/flow/address.ts";
 import {
   type ConntrackRecord,
   type ConntrackTcpState,
-  isBalanced,
+  isTranslatedByIpvs,
   reversed,
   type Tuple,
 } from "../../core/flow/observe.ts";
@@ -85,7 +85,7 @@ export function directReply(original: Tuple): Tuple {
 export function directRouting(): (record: ConntrackRecord) => boolean {
   let services: readonly IpvsService[] | undefined;
   return (record) => {
-    if (!isBalanced(record)) return false;
+    if (!isTranslatedByIpvs(record)) return false;
     const { source, sourcePort } = directReply(record.original);
     if (record.reply.source === source && record.reply.sourcePort === sourcePort) return true;
     services ??= listIpvsServices();

@@ -41,7 +41,8 @@ export class Removals {
     for (const thing of things)
       this.#removed.set(thing, { times: (this.#removed.get(thing)?.times ?? 0) + 1, lastMs: nowMs });
     const after = (times: number) => things.filter((thing) => this.#removed.get(thing)?.times === times).join(", ");
-    const [first, repeated] = [after(1), after(repeatedRemovals)];
+    const first = after(1);
+    const repeated = after(repeatedRemovals);
     if (first !== "")
       log.error({ removed: first }, `another program removed ${first} from the kernel: writing them again`);
     if (repeated === "") return;

@@ -117,7 +117,9 @@ export async function whoAnswers(place: Place, signal: AbortSignal): Promise<str
 
 function holdConnection(place: Place, source: string, record: Sightings, receives = false): Holding {
   const socket = connect(place).setEncoding("latin1");
-  let [sent, lines, expected] = [0, 0, `${source}\n`];
+  let sent = 0;
+  let lines = 0;
+  let expected = `${source}\n`;
   let rest = "";
   socket.on("error", (error: NodeJS.ErrnoException) =>
     record.fail(error.code === "ECONNRESET" ? "reset" : error.message),

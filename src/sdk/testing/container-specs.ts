@@ -75,7 +75,8 @@ function host(
   environment: Readonly<Record<string, string>>,
   application: readonly string[] = [],
 ): ContainerSpec {
-  const [name, command] = [`${network.hostname}.host`, ["baton-host", ...application]];
+  const name = `${network.hostname}.host`;
+  const command = ["baton-host", ...application];
   return { image, name, command, user: "root", capabilities: hostCapabilities, environment, network };
 }
 

@@ -128,10 +128,8 @@ export class Engine implements AsyncDisposable {
     const filters = { label: [`${clusterLabel}=${this.#id}`] };
     const containers = await this.#docker.listContainers({ all: true, filters });
     await allSettled(containers.map(({ Id }) => this.container(Id).remove({ force: true })));
-    const [networks, { Volumes }] = [
-      await this.#docker.listNetworks({ filters }),
-      await this.#docker.listVolumes({ filters }),
-    ];
+    const networks = await this.#docker.listNetworks({ filters });
+    const { Volumes } = await this.#docker.listVolumes({ filters });
     await allSettled([
       ...networks.map(({ Id }) => this.#docker.getNetwork(Id).remove()),
       ...(Volumes ?? []).map(({ Name }) => this.#docker.getVolume(Name).remove()),

@@ -85,7 +85,8 @@ export function checkedSpec(spec: unknown): ClusterSpec {
 
 /** Throws a RangeError if a network is too small, or is no IPv4 prefix. */
 export function planCluster(spec: ClusterSpec, networks: { fabric: string; outside: string }): ClusterPlan {
-  const [fabric, outside] = [networkOf(networks.fabric), networkOf(networks.outside)];
+  const fabric = networkOf(networks.fabric);
+  const outside = networkOf(networks.outside);
   const numbered = (service: ServiceKind, count: number): PlannedMachine[] =>
     Array.from({ length: count }, (_, index) => ({
       name: `${service}-${index + 1}`,

@@ -27,10 +27,8 @@ export async function startCluster(spec: ClusterSpec, options: StartOptions): Pr
   await using resources = new AsyncDisposableStack();
   const engine = resources.use(await Engine.connect());
   await engine.provideImage(image);
-  const [fabric, outside] = [
-    await engine.createNetwork("fabric", signal),
-    await engine.createNetwork("outside", signal),
-  ];
+  const fabric = await engine.createNetwork("fabric", signal);
+  const outside = await engine.createNetwork("outside", signal);
   const plan = planCluster({ ...spec, natsNames: [engine.host] }, { fabric: fabric.prefix, outside: outside.prefix });
   const site: Site = { plan, image, fabric, outside, hasDemoApplication };
   await allSettled(volumesOf(plan).map((name) => engine.createVolume(name)));

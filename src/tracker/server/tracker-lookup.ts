@@ -71,7 +71,8 @@ interface ShardsOfKeys {
 }
 
 function shardsOfKeys({ addresses, places, words }: AskedKeys, layouts: LayoutMap, shards: number): ShardsOfKeys {
-  const [now, before] = [new Int32Array(places.length), new Int32Array(places.length).fill(none)];
+  const now = new Int32Array(places.length);
+  const before = new Int32Array(places.length).fill(none);
   const known = addresses.map((address) => ({
     address,
     layout: layoutOf(layouts, address),

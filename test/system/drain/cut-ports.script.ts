@@ -1,13 +1,13 @@
 /** Cuts the TCP connections to some ports of a floating address, with one cut for each port at the same time. */
 import type { IpAddress } from "../../../src/core/flow/address.ts";
-import { Census } from "../../../src/floating/census.ts";
 import { cutConnections } from "../../../src/floating/cut.ts";
+import { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
 import { serveCalls } from "../kernel/actor.ts";
 
 async function cutPort(address: IpAddress, port: number): Promise<void> {
-  using census = new Census();
-  const { sockets = [], translated = [] } = census.connections([{ address, peers: [] }]).get(address) ?? {};
+  using kernelReader = new FloatingKernelReader();
+  const { sockets = [], translated = [] } = kernelReader.connections([{ address, peers: [] }]).get(address) ?? {};
   const chosen = {
     sockets: sockets.filter(({ localPort }) => localPort === port),
     translated: translated.filter(({ original }) => original.destinationPort === port),

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { describe, expect, it, vi } from "vitest";
 import { serverProgram } from "../../../services/lab/traffic/driver.ts";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
-import { type Service, WishFile } from "../../../src/floating/planned/wish.ts";
+import { DrainRequestFile, type Service } from "../../../src/floating/planned/drain-request.ts";
 import { repositoryRoot } from "../../check/files.ts";
 import { until } from "../lab-fixture.ts";
 import { patiently } from "./databases.ts";
@@ -12,7 +12,7 @@ import { configOf, untilReadiness } from "./readiness.ts";
 import { withinMs } from "./site.ts";
 import { Traffic } from "./traffic.ts";
 
-const wishes = (lan: Lan, host: string) => new WishFile(configOf(lan, host));
+const drainRequests = (lan: Lan, host: string) => new DrainRequestFile(configOf(lan, host));
 const ready = { isPrepared: true, peers: [{ isPrepared: true, wantsToDrain: false, isOlder: false }] };
 
 const hooksOf = (lan: Lan, host: string) => lan.sh(host, "nft list chains").match(/hook \w+/g) ?? [];
@@ -52,7 +52,7 @@ describe.concurrent("a planned drain", { timeout: 240_000 }, () => {
 
       const at = (tcp: number, udp = tcp): Service[] =>
         (["tcp", "udp"] as const).map((protocol) => ({ address, protocol, port: { tcp, udp }[protocol] }));
-      wishes(lan, "lb1").announce({ held: [address], services: [...at(7000, 7003), ...at(65_535)] });
+      drainRequests(lan, "lb1").announce({ held: [address], services: [...at(7000, 7003), ...at(65_535)] });
       await untilReadiness(lan, "lb1", {
         ...ready,
         peers: [{ ...ready.peers[0], missing: at(65_535), unanswered: [] }],
@@ -64,7 +64,7 @@ describe.concurrent("a planned drain", { timeout: 240_000 }, () => {
       await lan.kill("agent-lb1", "SIGKILL");
       lan.sh("lb1", "nft flush ruleset");
       expect(await needsGate(lan, "lb1")).toBe(true);
-      wishes(lan, "lb1").withdraw();
+      drainRequests(lan, "lb1").withdraw();
       lan.startAgent("lb1");
       await lan.untilHealthy("lb1");
       lan.move("lb1");
@@ -93,13 +93,13 @@ describe.concurrent("a planned drain", { timeout: 240_000 }, () => {
     const traffic = new Traffic(lan, { from: ["far"] });
     await traffic.open("old", "lb1");
 
-    for (const host of lan.hosts) wishes(lan, host).announce({ held: [], services: [] });
+    for (const host of lan.hosts) drainRequests(lan, host).announce({ held: [], services: [] });
     await untilReadiness(lan, "lb2", { peers: [{ isPrepared: true, wantsToDrain: true, goesFirst: true }] });
     await lan.kill("agent-lb2", "SIGKILL");
     await untilReadiness(lan, "lb1", {
       peers: [{ hasHeard: true, isPrepared: false, wantsToDrain: true, goesFirst: false }],
     });
-    wishes(lan, "lb2").withdraw();
+    drainRequests(lan, "lb2").withdraw();
     lan.startAgent("lb2");
     await untilReadiness(lan, "lb1", ready);
 

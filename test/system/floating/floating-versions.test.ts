@@ -1,7 +1,7 @@
 /** A pair whose agents change between a released version and this one, under live connections. */
 import { join } from "node:path";
 import { beforeAll, describe, expect, it } from "vitest";
-import { WishFile } from "../../../src/floating/planned/wish.ts";
+import { DrainRequestFile } from "../../../src/floating/planned/drain-request.ts";
 import { repositoryRoot } from "../../check/files.ts";
 import { unpackCheckout } from "../../support/checkout.ts";
 import { until } from "../lab-fixture.ts";
@@ -75,12 +75,12 @@ describe("a pair with a released version", { timeout: 300_000 }, () => {
       await moveTo("lb1");
       await moveTo("lb2");
       await change(first, current);
-      new WishFile(configOf(lan, first)).announce({ held: [], services: [] });
+      new DrainRequestFile(configOf(lan, first)).announce({ held: [], services: [] });
       await untilReadiness(lan, first, {
         isPrepared: true,
         peers: [{ isOlder: version === "0.3.0", isPrepared: true, wantsToDrain: false }],
       });
-      new WishFile(configOf(lan, first)).withdraw();
+      new DrainRequestFile(configOf(lan, first)).withdraw();
       await moveTo("lb1");
       await moveTo("lb2");
       await change(second, current);

@@ -1,10 +1,10 @@
 /** Reads what `baton floating drain` reads at a host. */
 import { join } from "node:path";
 import { expect, vi } from "vitest";
-import { Census } from "../../../src/floating/census.ts";
 import { type FloatingConfig, floatingConfigSchema } from "../../../src/floating/config.ts";
+import { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
+import { DrainRequestFile } from "../../../src/floating/planned/drain-request.ts";
 import { readReadiness } from "../../../src/floating/planned/readiness.ts";
-import { WishFile } from "../../../src/floating/planned/wish.ts";
 import { loadConfig } from "../../../src/runtime/config.ts";
 import { within } from "../../bench/cost/system-calls.ts";
 import { patiently } from "./databases.ts";
@@ -18,10 +18,10 @@ export function configOf(site: Site, host: string): FloatingConfig {
 
 export async function untilReadiness(site: Site, host: string, expected: object): Promise<void> {
   const config = configOf(site, host);
-  const wish = new WishFile(config).read();
-  using census = within(site.inside(host).at(-1) ?? "", () => new Census());
+  const drainRequest = new DrainRequestFile(config).read();
+  using kernelReader = within(site.inside(host).at(-1) ?? "", () => new FloatingKernelReader());
   await vi.waitFor(() => {
-    const readiness = wish && readReadiness(census, config.floating, wish);
+    const readiness = drainRequest && readReadiness(kernelReader, config.floating, drainRequest);
     expect(readiness, JSON.stringify(readiness)).toMatchObject(expected);
   }, patiently);
 }

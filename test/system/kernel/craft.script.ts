@@ -1,7 +1,8 @@
 /** Sends crafted packets from the namespace in which it runs. The argument is a JSON array of {@link CraftedPacket}. */
-import { internetChecksum } from "../../../services/lab/traffic/packets.ts";
+
 import { type IpAddress, ipAddressToBytes, parseIpAddress } from "../../../src/core/flow/address.ts";
 import { RawIpSocket } from "../../../src/host/kernel/sockets/raw-socket.ts";
+import { internetChecksum } from "../../support/capture/packets.ts";
 
 export interface CraftedPacket {
   readonly source: string;

@@ -1,10 +1,10 @@
 /** An actor that advertises itself as a router, or enables IPv6 forwarding on eth0 as baton does. */
 import { readHostFacts } from "../../../services/cli/config/host-facts.ts";
-import { internetChecksum } from "../../../services/lab/traffic/packets.ts";
 import { ipAddressToBytes } from "../../../src/core/flow/address.ts";
 import { ipv6Forwarding } from "../../../src/host/dataplane/nft/ipv6-forwarding.ts";
 import { RawIpSocket } from "../../../src/host/kernel/sockets/raw-socket.ts";
 import { SavedSysctls } from "../../../src/host/kernel/sysctl.ts";
+import { internetChecksum } from "../../support/capture/packets.ts";
 import { ip } from "../../unit/host/dataplane/agent-states.ts";
 import { serveCalls } from "./actor.ts";
 

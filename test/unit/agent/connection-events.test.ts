@@ -57,13 +57,13 @@ async function start(addresses: readonly FloatingAddress[] = []) {
       prepare() {},
     },
   });
-  const census = { *udpFlows() {}, holds: () => true, keysIn: () => undefined, addressesIn: () => undefined };
+  const kernelReader = { *udpFlows() {}, holds: () => true, keysIn: () => undefined, addressesIn: () => undefined };
   const sink = { adopt: nothing, snapshot: none, snapshotShard: none, barrier: none, forwards() {}, speakFor() {} };
   const observer = new FlowObserver({
     ...common,
     ...{ shards: 1, layouts: new Layouts(1), flowsMax: 1, marks, connections },
     listings: { walk: nothing },
-    listed: new FloatingFlows(() => addresses, { walk: nothing }, census),
+    listed: new FloatingFlows(() => addresses, { walk: nothing }, kernelReader),
     sink: { ...sink, change: (flow) => tracked.push(flow) },
   });
   observer.watch(stateOf(2n));

@@ -103,8 +103,8 @@ describe("the flows of a floating address", () => {
       yield { address, client, clientPort: 6, port: 80 };
     };
     const found: string[] = [];
-    const census = { udpFlows, holds: () => true, keysIn: () => undefined, addressesIn: () => undefined };
-    const flows = new FloatingFlows(() => [{ address, peers: [lb2] }], { walk }, census);
+    const kernelReader = { udpFlows, holds: () => true, keysIn: () => undefined, addressesIn: () => undefined };
+    const flows = new FloatingFlows(() => [{ address, peers: [lb2] }], { walk }, kernelReader);
     await flows.list(({ key }) => found.push(`${key.protocol} ${key.peerPort}`));
     expect(found).toEqual(["tcp 1", "tcp 4", "udp 6"]);
   });

@@ -6,7 +6,7 @@ import {
   type IpvsFacts,
   recordOf,
   tcpElement,
-  withBalanced,
+  withIpvs,
 } from "../../../src/floating/ipvs/connections.ts";
 import { PartialCuts } from "../../../src/host/connections/partial-cuts.ts";
 import { type IpvsConnection, parseIpvsConnections, parseIpvsServices } from "../../../src/host/kernel/ipvs.ts";
@@ -67,15 +67,15 @@ describe("the connections of IPVS", () => {
   const tracked: ConntrackRecord = { ...first, event: "update", status: 0, mark: 0, id: 7 };
 
   test("keep their ids from one listing to the next", () => {
-    const ids = (...entries: IpvsConnection[]) => withBalanced(none, entries).balanced.map(({ id }) => id);
+    const ids = (...entries: IpvsConnection[]) => withIpvs(none, entries).ofIpvs.map(({ id }) => id);
     expect(new Set(ids(first, second)).size).toBe(2);
     expect(ids(second, first, second)).toEqual(ids(first, second).reverse());
   });
 
   test("count once if they have a tracking entry or a socket", () => {
-    expect(withBalanced({ ...none, translated: [tracked] }, [first])).toEqual({ others: [], balanced: [tracked] });
+    expect(withIpvs({ ...none, translated: [tracked] }, [first])).toEqual({ others: [], ofIpvs: [tracked] });
     const socket = { local: ip("10.0.1.50"), localPort: 80, remote: ip("10.0.2.2"), remotePort: 0xd431 } as TcpSocket;
-    expect(withBalanced({ ...none, sockets: [socket] }, [first]).balanced).toEqual([]);
+    expect(withIpvs({ ...none, sockets: [socket] }, [first]).ofIpvs).toEqual([]);
   });
 
   test("are idle when their time has run down", () => {
@@ -87,6 +87,6 @@ describe("the connections of IPVS", () => {
 
   test("end with their entries in IPVS, unlike those of the host's NAT", () => {
     const ofNat = { ...tracked, status: 0x20 };
-    expect(withBalanced({ ...none, translated: [tracked, ofNat] }, [])).toEqual({ others: [ofNat], balanced: [] });
+    expect(withIpvs({ ...none, translated: [tracked, ofNat] }, [])).toEqual({ others: [ofNat], ofIpvs: [] });
   });
 });

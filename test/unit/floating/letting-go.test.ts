@@ -5,7 +5,7 @@ import { describe, expect, it, onTestFinished, vi } from "vitest";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { HungServers } from "../../../src/core/flow/hung-servers.ts";
 import { changesOfSocket, noChanges, type Signs } from "../../../src/core/flow/signs.ts";
-import { Ledger, ledgerFile, recentLosses } from "../../../src/floating/letting-go/ledger.ts";
+import { LossLog, lossLogFile, recentLosses } from "../../../src/floating/letting-go/loss-log.ts";
 import { LostReplies } from "../../../src/floating/letting-go/lost-replies.ts";
 
 type Behaviour = (nowMs: number) => Partial<Signs>;
@@ -105,16 +105,16 @@ it.each([
 it("the ledger replaces a damaged file, stays small, limits its log and outlasts its agent for ten minutes", () => {
   const directory = { stateDirectory: mkdtempSync(join(tmpdir(), "baton-ledger-")) };
   onTestFinished(() => rmSync(directory.stateDirectory, { recursive: true }));
-  writeFileSync(ledgerFile(directory), "[{");
+  writeFileSync(lossLogFile(directory), "[{");
   const [loss, warn] = [{ address: "10.0.1.100" as IpAddress, cause: "server-hung", count: 1 } as const, vi.fn()];
-  const ledger = new Ledger(directory, { warn });
+  const lossLog = new LossLog(directory, { warn });
   for (let port = 0; port <= 100; port++) {
-    ledger.note([{ ...loss, port }], 0);
-    ledger.flush([loss], 100 * port);
+    lossLog.note([{ ...loss, port }], 0);
+    lossLog.flush([loss], 100 * port);
   }
   expect(warn.mock.calls.map(([{ count }]) => count)).toEqual([1, 100]);
-  expect(ledger.total(loss.address, loss.cause)).toBe(101);
+  expect(lossLog.total(loss.address, loss.cause)).toBe(101);
   expect(recentLosses(directory, [loss], 0)).toHaveLength(64);
-  new Ledger(directory, { warn }).note([{ ...loss, port: 100 }], 1_000);
+  new LossLog(directory, { warn }).note([{ ...loss, port: 100 }], 1_000);
   expect(recentLosses(directory, [loss], 600_500)).toMatchObject([{ port: 100, count: 2 }]);
 });

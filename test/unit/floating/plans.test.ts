@@ -3,9 +3,9 @@ import { tmpdir, uptime } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
+import { DrainRequestFile } from "../../../src/floating/planned/drain-request.ts";
 import { Plans } from "../../../src/floating/planned/plans.ts";
 import { isPlannedReturn, nextReturnState, type ReturnState } from "../../../src/floating/planned/returns.ts";
-import { WishFile } from "../../../src/floating/planned/wish.ts";
 import type { Role } from "../../../src/host/dataplane/floating/reports.ts";
 import type { PeerSet } from "../../../src/host/dataplane/floating/sets.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
@@ -28,18 +28,18 @@ function newHost() {
     for (let update = 0; update < 120; update++) plans.update([{ address, peers: [peer], keep: "planned" }], roles);
     return plans.resting.includes(address);
   };
-  return { wishes: new WishFile(directory), rests };
+  return { drainRequests: new DrainRequestFile(directory), rests };
 }
 
 test("a host stays prepared through its reboot and the address's return, until its peer has drained (Z11)", () => {
-  const { wishes, rests } = newHost();
+  const { drainRequests, rests } = newHost();
   expect(rests("holder", "released")).toBe(true);
-  const wish = wishes.announce({ held: [address], services: [] });
+  const drainRequest = drainRequests.announce({ held: [address], services: [] });
   expect(rests("holder", "released")).toBe(false);
-  writeFileSync(wishes.path, JSON.stringify({ ...wish, boot: "earlier" }));
-  expect(wishes.read()?.phase).toBe("returning");
+  writeFileSync(drainRequests.path, JSON.stringify({ ...drainRequest, boot: "earlier" }));
+  expect(drainRequests.read()?.phase).toBe("returning");
   // The phase begins with the boot, and this machine may have run for long.
-  writeFileSync(wishes.path, JSON.stringify({ ...wishes.read(), sinceUptimeMs: uptime() * 1_000 }));
+  writeFileSync(drainRequests.path, JSON.stringify({ ...drainRequests.read(), sinceUptimeMs: uptime() * 1_000 }));
   expect(rests("idle", "holding")).toBe(false);
   expect(rests("holder", "released", "plans", "answering")).toBe(false);
   expect(rests("holder", "released")).toBe(true);
@@ -54,29 +54,29 @@ test("a peer stays prepared while the host is off and while it drains itself, bu
 });
 
 test("a host stops waiting for an address that does not come back", () => {
-  const { wishes, rests } = newHost();
-  wishes.announce({ held: [address], services: [] });
-  wishes.withdraw();
+  const { drainRequests, rests } = newHost();
+  drainRequests.announce({ held: [address], services: [] });
+  drainRequests.withdraw();
   expect(rests("idle", "holding")).toBe(false);
   // The clock has been set.
-  writeFileSync(wishes.path, JSON.stringify({ ...wishes.read(), since: new Date(Date.now() - 601_000) }));
+  writeFileSync(drainRequests.path, JSON.stringify({ ...drainRequests.read(), since: new Date(Date.now() - 601_000) }));
   expect(rests("idle", "holding")).toBe(false);
   // Version 0.4.0 has written only the date.
-  writeFileSync(wishes.path, JSON.stringify({ ...wishes.read(), sinceUptimeMs: undefined }));
+  writeFileSync(drainRequests.path, JSON.stringify({ ...drainRequests.read(), sinceUptimeMs: undefined }));
   expect(rests("idle", "holding")).toBe(true);
 });
 
 test("a wish that is kept across boots ends only when it is withdrawn", () => {
-  const { wishes } = newHost();
+  const { drainRequests } = newHost();
   const phaseAfterBoot = () => {
-    const wish = wishes.announce({ held: [address], services: [] });
-    writeFileSync(wishes.path, JSON.stringify({ ...wish, boot: "earlier" }));
-    return wishes.read()?.phase;
+    const drainRequest = drainRequests.announce({ held: [address], services: [] });
+    writeFileSync(drainRequests.path, JSON.stringify({ ...drainRequest, boot: "earlier" }));
+    return drainRequests.read()?.phase;
   };
-  wishes.announce({ held: [address], services: [] });
-  wishes.keepAcrossBoots();
+  drainRequests.announce({ held: [address], services: [] });
+  drainRequests.keepAcrossBoots();
   expect(phaseAfterBoot()).toBe("leaving");
-  wishes.withdraw();
+  drainRequests.withdraw();
   expect(phaseAfterBoot()).toBe("returning");
 });
 

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
-import type { UdpFlow } from "../../../src/floating/census.ts";
 import { Tally } from "../../../src/floating/counting/tally.ts";
+import type { UdpFlow } from "../../../src/floating/kernel-reader.ts";
 import { Roles } from "../../../src/floating/roles.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
 

@@ -1,8 +1,8 @@
 import { expect, it } from "vitest";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { lacksAll, objectionTo } from "../../../src/floating/handover/verdict.ts";
+import type { Service } from "../../../src/floating/planned/drain-request.ts";
 import type { PeerReadiness } from "../../../src/floating/planned/readiness.ts";
-import type { Service } from "../../../src/floating/planned/wish.ts";
 
 const [first, second, peer] = ["10.0.1.100", "10.0.1.101", "10.0.1.12"] as [IpAddress, IpAddress, IpAddress];
 const serviceAt = (address: IpAddress): Service => ({ address, protocol: "tcp", port: 443 });

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { internetChecksum, tcpPacketBytes } from "../../../services/lab/traffic/packets.ts";
+import { internetChecksum, tcpPacketBytes } from "../../support/capture/packets.ts";
 
 const packet = {
   source: "198.51.100.2",

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { type CapturedPacket, readPcap } from "../../../services/lab/traffic/pcap.ts";
+import { type CapturedPacket, readPcap } from "../../support/capture/pcap.ts";
 
 /** An Ethernet frame with an IPv4 packet and a TCP segment. */
 function frame(options: { flags: number; payloadBytes: number }): Buffer {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
-import type { CapturedPacket } from "../../../services/lab/traffic/pcap.ts";
-import { flowDelays } from "../../../services/lab/traffic/silence.ts";
+import type { CapturedPacket } from "../../support/capture/pcap.ts";
+import { flowDelays } from "../../support/capture/silence.ts";
 
 const ownerPrivate = "10.77.0.11";
 const publicAddress = "203.0.113.10";

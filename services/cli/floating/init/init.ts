@@ -1,10 +1,10 @@
 /** `baton floating init`: adds keepalived's addresses for planned drains, with the ports that are safe to keep. */
 import type { IpAddress } from "../../../../src/core/flow/address.ts";
 import { portsPerAddressMax } from "../../../../src/core/flow/port.ts";
-import { Census } from "../../../../src/floating/census.ts";
 import { entryOf } from "../../../../src/floating/draining.ts";
 import { findObstacles } from "../../../../src/floating/handover/obstacles.ts";
 import { findKeepalived } from "../../../../src/floating/keepalived/host-source.ts";
+import { FloatingKernelReader } from "../../../../src/floating/kernel-reader.ts";
 import { readPortUses } from "../../../../src/floating/ports/port-uses.ts";
 import { type ExitCode, exitCodes } from "../../exit-code.ts";
 import { CommandFailed } from "../../failure.ts";
@@ -27,10 +27,10 @@ export async function init(shell: Shell, address: IpAddress | undefined, given: 
   const config = await readFloating(given);
   const hasOtherMover = address !== undefined && findKeepalived(given).length === 0;
   const options: InitOptions = hasOtherMover ? given : { ...given, from: "keepalived" };
-  using census = new Census();
-  const usesOf = readPortUses(census);
+  using kernelReader = new FloatingKernelReader();
+  const usesOf = readPortUses(kernelReader);
   const proposals = readProposals(options);
-  const addition = await planAddition({ terminal, census, config }, address, options, {
+  const addition = await planAddition({ terminal, kernelReader, config }, address, options, {
     portOptionsOf(entry) {
       const last = entryOf(entry.address, config?.served ?? []) && proposals.get(entry.address);
       const choice = chooseOptions(entry, last, usesOf(entry.address), options);
@@ -47,7 +47,8 @@ export async function init(shell: Shell, address: IpAddress | undefined, given: 
   const ports = addition.entries.map((entry) => describePorts(entry, usesOf(entry.address)));
   if (!options.json) terminal.lines(portLines(ports));
   const settings = { stateDirectory: defaultStateDirectory(options), ...config, served: addition.floating };
-  for (const { found, next } of findObstacles(census, settings)) terminal.note(`warning: ${found}\nnext: ${next}`);
+  for (const { found, next } of findObstacles(kernelReader, settings))
+    terminal.note(`warning: ${found}\nnext: ${next}`);
   if (!options.dryRun && addition.changed && !(await isConfirmed(shell, options))) {
     terminal.note("Nothing was changed.");
     return exitCodes.failed;

@@ -67,7 +67,8 @@ async function upgrade(
 
   screen.title(`\n${away.title}`);
   screen.say(`  Without baton, keepalived stops. With it: ${away.from}# baton ${drainArguments.join(" ")}`);
-  const [counted, output] = [Promise.withResolvers<void>(), [] as string[]];
+  const counted = Promise.withResolvers<void>();
+  const output = [] as string[];
   const onLine = (line: string): void => {
     screen.say(`    ${line}`);
     output.push(line);

@@ -32,8 +32,10 @@ async function* joinedChanges(calls: LeaderCalls, options: CallOptions): Changes
   let isFirst = false;
   const terms = { ...options, resumable: true, hasHeartbeats: true };
   for await (const message of calls.stream(WatchServiceClient, "watchCluster", {}, terms)) {
-    if (message.first) [parts.length, isFirst] = [0, true];
-    else if (parts.push(message) > partsMax) throw new Error(`a change has more than ${partsMax} messages`);
+    if (message.first) {
+      parts.length = 0;
+      isFirst = true;
+    } else if (parts.push(message) > partsMax) throw new Error(`a change has more than ${partsMax} messages`);
     else if (!message.more) {
       yield { ...valid(changeFromProto(parts.splice(0))), ...(isFirst && { isFirst }) };
       isFirst = false;

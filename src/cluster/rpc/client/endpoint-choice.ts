@@ -86,12 +86,18 @@ export class EndpointChoice {
   /** `withinMs`: the time within which all nodes should reconnect, if the coordinator of this connection has told one. */
   after(end: ConnectionEnd, withinMs = 0): EndpointTry {
     this.#rest(end);
-    if (withinMs > 0) [this.#spreadMs, this.#timeouts] = [withinMs, 0];
+    if (withinMs > 0) {
+      this.#spreadMs = withinMs;
+      this.#timeouts = 0;
+    }
     if (end.kind === "not-leader") this.#timeouts = 0;
     if (end.kind === "not-leader" && end.leader !== undefined && this.#hinted < hintsMax)
       return this.#afterHint(end.leader, withinMs);
     const lostLeader = end.kind === "silent" || (end.kind === "lost" && end.served);
-    if (lostLeader) [this.#failures, this.#silent] = [0, end.kind === "silent" ? this.#last : undefined];
+    if (lostLeader) {
+      this.#failures = 0;
+      this.#silent = end.kind === "silent" ? this.#last : undefined;
+    }
     // The coordinator that named the lost leader is asked again, because the next in turn may be that leader.
     if (!lostLeader || this.#hinted === 0) this.#index++;
     this.#hinted = 0;

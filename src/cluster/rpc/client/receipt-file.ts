@@ -56,7 +56,9 @@ export class ReceiptFile extends ReceiptBook implements AsyncDisposable {
   }
 
   async #write(): Promise<void> {
-    const [roomBytes, resets, appends] = [this.#roomBytes, this.#resets, this.#roomBytes > 0];
+    const roomBytes = this.#roomBytes;
+    const resets = this.#resets;
+    const appends = this.#roomBytes > 0;
     const parts = this.parts(appends ? this.#unwritten : undefined);
     this.#unwritten = new Set();
     // If this write fails, the next one must not rest on it.

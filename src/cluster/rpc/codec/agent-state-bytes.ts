@@ -33,7 +33,8 @@ export function agentStateBytes(state: AgentState): Uint8Array {
 
 /** The NodeDirective with this state. */
 export function agentDirectiveBytes(fence: Fence, state: AgentState): Uint8Array {
-  const [fenceMessage, agent] = [fenceToProto(fence), agentStateBytes(state)];
+  const fenceMessage = fenceToProto(fence);
+  const agent = agentStateBytes(state);
   const writer = emptyWriter().tag(field.state, WireType.LengthDelimited).fork();
   FenceMessage.encode(fenceMessage, writer.tag(field.fence, WireType.LengthDelimited).fork()).join();
   return writer.tag(field.agent, WireType.LengthDelimited).bytes(agent).join().finish();

@@ -94,7 +94,8 @@ export function rowsFromColumns(
   if (base < 0n || base > BigInt(timeMsMax)) throw new FieldFault("base_ms", `0 to ${timeMsMax}`, base);
   const baseMs = Number(base);
   const words = new Uint32Array(rowWords * n);
-  const [peers, ports] = [viewOf(columns.peer), viewOf(columns.ports)];
+  const peers = viewOf(columns.peer);
+  const ports = viewOf(columns.ports);
   for (let row = 0; row < n; row++) {
     const place = columns.addressIndex[row] ?? -1;
     const protocol = protocolsByNumber[columns.protocol[row] ?? 0];

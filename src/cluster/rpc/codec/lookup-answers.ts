@@ -142,7 +142,9 @@ export function readAnswerColumns(keys: readonly FlowKey[], sent: FlowAnswerColu
   const names = new Names(columns.texts);
   const numbers = viewOf(columns.numbers);
   // Reuses the last bigint, because thousands of rows share a handful of generations.
-  let [generation, generationHigh, generationLow] = [0n, 0, 0];
+  let generation = 0n;
+  let generationHigh = 0;
+  let generationLow = 0;
   return keys.map((key, row): FlowAnswer => {
     const at = numbersBytes * row;
     const place = columns.textIndex[row] ?? 0;
@@ -150,10 +152,12 @@ export function readAnswerColumns(keys: readonly FlowKey[], sent: FlowAnswerColu
       case kinds.owned: {
         const state = statesByNumber[columns.state[row] ?? 0];
         if (state === undefined) throw new FieldFault(`columns.state[${row}]`, "1 to 4", columns.state[row]);
-        const [high, low] = [numbers.getUint32(at + 8), numbers.getUint32(at + 12)];
+        const high = numbers.getUint32(at + 8);
+        const low = numbers.getUint32(at + 12);
         if (high !== generationHigh || low !== generationLow) {
           generation = numbers.getBigUint64(at + 8);
-          [generationHigh, generationLow] = [high, low];
+          generationHigh = high;
+          generationLow = low;
         }
         const via = columns.viaIndex[row] ?? 0;
         const flow = { key, owner: names.at(place), state, openedAtMs: readTime(numbers, at), generation };

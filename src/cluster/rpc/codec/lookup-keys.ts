@@ -41,7 +41,9 @@ export function keysToColumns(keys: readonly FlowKey[]): FlowKeyColumns {
     peer: Buffer.allocUnsafe(mappedBytes * n),
     ports: Buffer.allocUnsafe(portsBytes * n),
   };
-  const [peers, ports, words] = [viewOf(columns.peer), viewOf(columns.ports), new Uint32Array(wordsPerAddress)];
+  const peers = viewOf(columns.peer);
+  const ports = viewOf(columns.ports);
+  const words = new Uint32Array(wordsPerAddress);
   for (let row = 0; row < n; row++) {
     const { address, protocol, peer, peerPort, port } = keys[row] as FlowKey;
     columns.addressIndex[row] = index.of(address);
@@ -83,7 +85,9 @@ function wordsOfColumns(columns: FlowKeyColumns): AskedKeys {
   const addresses = readList("columns.addresses", columns.addresses, lookupKeysMax, (text, field) =>
     readAddress(field, text),
   );
-  const [peers, ports, words] = [viewOf(columns.peer), viewOf(columns.ports), new Uint32Array(keyWords * n)];
+  const peers = viewOf(columns.peer);
+  const ports = viewOf(columns.ports);
+  const words = new Uint32Array(keyWords * n);
   for (let row = 0; row < n; row++) {
     const place = columns.addressIndex[row] ?? -1;
     const protocol = protocolsByNumber[columns.protocol[row] ?? 0];

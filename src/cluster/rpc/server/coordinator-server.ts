@@ -357,6 +357,7 @@ function readGroup({ remaps, idempotencyKey, requestedBy }: CreateRemapsRequest)
   const seen = new Set<IpAddress>();
   const twice = requests.find(({ address }) => seen.size === seen.add(address).size);
   if (twice !== undefined) throw new FieldFault("remaps", "each address once", `${twice.address} twice`);
-  const [key, by] = [readIdempotencyKey(idempotencyKey), readText("requested_by", requestedBy)];
+  const key = readIdempotencyKey(idempotencyKey);
+  const by = readText("requested_by", requestedBy);
   return requests.map((request, index) => ({ ...request, idempotencyKey: keyInGroup(key, index), requestedBy: by }));
 }

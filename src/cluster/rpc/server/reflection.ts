@@ -122,7 +122,8 @@ const descriptorFields = { file: { messages: 4, reserved: undefined }, message: 
 /** The proto loader writes the end of a reserved range one too low, so that Go's library refuses the whole file. */
 function withoutReserved(descriptor: Uint8Array, kind: keyof typeof descriptorFields): Uint8Array {
   const { messages, reserved } = descriptorFields[kind];
-  const [reader, writer] = [new BinaryReader(descriptor), new BinaryWriter()];
+  const reader = new BinaryReader(descriptor);
+  const writer = new BinaryWriter();
   while (reader.pos < reader.len) {
     const [field, wireType] = reader.tag();
     if (field === messages) writer.tag(field, wireType).bytes(withoutReserved(reader.bytes(), "message"));

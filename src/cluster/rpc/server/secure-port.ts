@@ -49,7 +49,8 @@ export class SecurePort implements AsyncDisposable {
   constructor(server: Server, identity: Identity, clocks?: ClockReadings) {
     this.#identity = identity;
     const newInjector = () => server.createConnectionInjector(ServerCredentials.createInsecure());
-    let [injector, { oldest }] = [newInjector(), generationsIn(identity.content.authority)];
+    let injector = newInjector();
+    let { oldest } = generationsIn(identity.content.authority);
     const options = { requestCert: true, rejectUnauthorized: false, ALPNProtocols: ["h2", clockProtocol] };
     const tls = createTlsServer({ ...identity.pem, ...options, handshakeTimeout: handshakeTimeoutMs });
     tls.on("secureConnection", (socket) => {

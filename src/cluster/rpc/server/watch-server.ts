@@ -62,7 +62,8 @@ class Reader {
 
   next(): Batch | undefined {
     if (this.#unread === undefined) {
-      [this.#unread, this.#unreadBytes] = [[], 0];
+      this.#unread = [];
+      this.#unreadBytes = 0;
       return this.#state.whole();
     }
     const batch = this.#unread.shift();

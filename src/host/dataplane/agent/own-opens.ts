@@ -110,7 +110,8 @@ export function learnTranslated(scope: RuleScope, address: AgentAddress): string
   const astray = `meta mark & ${formatMark(marks.mask)} == 0`;
   if (egress.kind === "armed") return [`${astray} ${opens} ${scope.setConnectionMark(old)}`];
   if (!mayTranslate(scope)) return [];
-  const [ends, set] = [`ct original ${saddr} . ${daddr}`, `@${setName.ofLink("translated", egress.link)}`];
+  const ends = `ct original ${saddr} . ${daddr}`;
+  const set = `@${setName.ofLink("translated", egress.link)}`;
   return [
     `${astray} ${opens} ct status snat ${scope.connectionHas("!=", old)} ${ends} != ${set} goto ${chainFor.resend(address.private)}`,
     `${astray} ${firstDatagram} ct status snat ${ends} != ${set} goto ${chainFor.resend(address.private)}`,

@@ -60,7 +60,8 @@ export function handOver(scope: RuleScope, link: Link): string[] {
 export function restorePort(match: string, port: "sport" | "dport"): string[] {
   const original = `ct original ${port === "sport" ? "proto-src" : "proto-dst"}`;
   return protocols.flatMap((protocol) => {
-    const [packet, restore] = [`${match} meta l4proto ${protocol}`, `${protocol} ${port} set ${original}`];
+    const packet = `${match} meta l4proto ${protocol}`;
+    const restore = `${protocol} ${port} set ${original}`;
     if (protocol === "tcp") return [`${packet} ${restore}`];
     // nft would adjust the checksum 0, which means that the datagram has none.
     return [`${packet} udp checksum != 0 ${restore}`, `${packet} udp checksum 0 ${restore} udp checksum set 0`];
@@ -104,7 +105,8 @@ export function untrackSegments(scope: RuleScope): string[] {
 export function routeSegments(scope: RuleScope): string[] {
   if (!isCutting(scope)) return [];
   const outward = throughGateway(scope);
-  const [toPeer, toBackend] = [isSegment(scope, "peer"), isSegment(scope, "backend")];
+  const toPeer = isSegment(scope, "peer");
+  const toBackend = isSegment(scope, "backend");
   return [
     `${toPeer} ct state untracked ${scope.setMark(0)}`,
     ...(outward === undefined ? [] : [`${toBackend} ct state untracked ${outward} ${scope.setMark(0)}`]),

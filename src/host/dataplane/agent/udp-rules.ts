@@ -99,7 +99,8 @@ function unknown(scope: RuleScope, address: AgentAddress): string[] {
  */
 function movedPeers(scope: RuleScope, match: string, link: LinkId, forward: string): string[] {
   const { inboundDatagram } = scope.words;
-  const [trying, tried] = [`@${setName.ofLink("quic_trying", link)}`, `@${setName.ofLink("quic_tried", link)}`];
+  const trying = `@${setName.ofLink("quic_trying", link)}`;
+  const tried = `@${setName.ofLink("quic_tried", link)}`;
   const first = `add ${trying} { ${inboundDatagram} timeout ${tryingMs}ms } add ${tried} { ${inboundDatagram} timeout ${triedSeconds}s }`;
   return [
     `${match} ${inboundDatagram} ${trying} ${forward}`,

@@ -27,7 +27,8 @@ export function toUntracked(scope: RuleScope): string[] {
 /** Only ports with a socket count, and no SYN, because a SYN proxy exempts only handshakes. */
 export function untrackedChains(scope: RuleScope, { private: own }: AgentAddress, first: readonly string[]): Chain[] {
   if (!mayMeetUntracked(scope)) return [];
-  const [port, set] = ["meta l4proto . th dport", `@${setName.ofAddress("untracked", own)}`];
+  const port = "meta l4proto . th dport";
+  const set = `@${setName.ofAddress("untracked", own)}`;
   const note = `${lookupLimit} socket transparent { 0, 1 } add ${set} { ${port} }`;
   const rules = [
     `${scope.words.saddr} ${scope.state.probeSource} return`,

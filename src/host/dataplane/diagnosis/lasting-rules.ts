@@ -6,7 +6,8 @@ export const dockerChain = "DOCKER-USER";
 
 export function keptByUfw(family: Family, rules: readonly string[]): string {
   const six = family === "ip6" ? "6" : "";
-  const [chain, file] = [`ufw${six}-before-forward`, `/etc/ufw/before${six}.rules`];
+  const chain = `ufw${six}-before-forward`;
+  const file = `/etc/ufw/before${six}.rules`;
   const commands = rules.flatMap((rule) => {
     const isSaved = `grep -qF -e '-I ${chain} ${rule}' ${file}`;
     const save = `sed -i --follow-symlinks '/^:${chain} /a -I ${chain} ${rule}' ${file}`;

@@ -12,7 +12,7 @@ import { anonymousSources, hops, type ReportFlag, reportFlags, roleNumbers, sour
 import { chainOf, copyTo, type FeatureRules, type RuledPeer, type Scope } from "./scope.ts";
 
 const messageWindows = `${windows.notice}-${windows.answer}`;
-/** A reader that finds a peer prepared, or finds its role, must also find the wish from the same report. */
+/** A reader that finds a peer prepared, or finds its role, must also find the drain request from the same report. */
 const notedFlags = [
   "leaves",
   "negotiates",

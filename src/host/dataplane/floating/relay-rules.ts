@@ -30,7 +30,8 @@ export function relayRules({ words: { saddr }, layout, peers, floating, sets }: 
 
 /** A container's reply gets the floating address only after routing. So it has a mark meanwhile, by which routing rules know it. */
 export function translatedReplyRules({ words: { ip }, layout, sets }: Scope): FeatureRules {
-  const [reply, none] = [formatMark(keptMark(layout.marks)), formatMark(0)];
+  const reply = formatMark(keptMark(layout.marks));
+  const none = formatMark(0);
   const replace = (from: string, to: string): string[] =>
     [
       ["reply", "original"],

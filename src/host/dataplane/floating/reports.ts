@@ -39,7 +39,7 @@ export const reportFlags = {
   drains: 16,
   /** It knows the following flags. */
   negotiates: 32,
-  /** It wants to drain. The upper half of the number is the ticket of that wish. */
+  /** It wants to drain. The upper half of the number is the id of that drain request. */
   leaves: 64,
   /** It needs its peers to be prepared for a planned drain. */
   plans: 128,
@@ -50,8 +50,8 @@ export const reportFlags = {
 } as const;
 export type ReportFlag = keyof typeof reportFlags;
 
-export const ticketsMax = 65_536;
-export const ticketOf = (acknowledgement: number): number => Math.floor(acknowledgement / ticketsMax);
+export const requestIdsMax = 65_536;
+export const requestIdOf = (acknowledgement: number): number => Math.floor(acknowledgement / requestIdsMax);
 
 /** The time to live with which a packet arrives from a peer says what the peer wants. In other packets it means nothing. */
 export const hops = {
@@ -120,7 +120,7 @@ export function buildReport(
       sourcePort: sourcePortOf(peer.index),
       destinationPort: reportPort,
       sequence: roleNumbers[role],
-      acknowledgement: message?.value ?? ticket * ticketsMax + bits,
+      acknowledgement: message?.value ?? ticket * requestIdsMax + bits,
       flags: tcpFlags.syn,
       payload: new Uint8Array(isFullSize ? room : 0),
     },

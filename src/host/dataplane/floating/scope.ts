@@ -151,7 +151,9 @@ export const invertDestination = ({ words: { daddr, family } }: Scope): string =
 
 /** In the input hook: accepts a packet within a TCP connection if this host has its socket, and asks the peers otherwise. */
 export function findSocket(scope: Scope): string[] {
-  const [{ saddr }, { floating }, invert] = [scope.words, scope, invertDestination(scope)];
+  const { saddr } = scope.words;
+  const { floating } = scope;
+  const invert = invertDestination(scope);
   return [
     `iif lo ${saddr} ${floating} accept`,
     // Finds sockets without an owner, such as closed ones that still send. If the kernel has found none, `socket` searches

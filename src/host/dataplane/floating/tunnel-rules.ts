@@ -32,7 +32,8 @@ function detourPeers(scope: Scope): RuledPeer[] {
 export function tunnelRules(scope: Scope): FeatureRules {
   const { words, layout, floating } = scope;
   const { saddr, daddr } = words;
-  const [peers, detours] = [tunnelled(scope), detourPeers(scope)];
+  const peers = tunnelled(scope);
+  const detours = detourPeers(scope);
   if (peers.length === 0) return {};
   const relayed = relayedReplyMark(layout.marks);
   const foreign = [`${saddr} ${floating} goto relay`, `iifname ${devicesOf(peers)} drop`];

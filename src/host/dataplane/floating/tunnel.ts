@@ -58,7 +58,8 @@ export function planTunnel(
   ends: TunnelEnds & { readonly index: number },
   pathMtu: number,
 ): { readonly device: string; readonly mtu: number; readonly tunnel: Tunnel } {
-  const [id, family] = [idOf(ends), familyOf(ends.address)];
+  const id = idOf(ends);
+  const family = familyOf(ends.address);
   const roomBytes = Math.min(pathMtu, 65_535) - overheadBytes[kind][family];
   const linkLocal = family === 4 ? [169, 254, 68] : [0xfe, 0x80, ...new Uint8Array(12), 0xba];
   const nextHop = ipAddressFromBytes(Uint8Array.of(...linkLocal, ends.index + 1));

@@ -51,15 +51,18 @@ export function canChange(previous: FastPathPlan, next: FastPathPlan): boolean {
 }
 
 export function fastChange(previous: FastTable, next: FastTable): { deleted: MapElements; added: MapElements } {
-  const [was, is] = [copies(previous), copies(next)];
-  const [before, after] = [leftOut(previous), leftOut(next)];
+  const was = copies(previous);
+  const is = copies(next);
+  const before = leftOut(previous);
+  const after = leftOut(next);
   const turned = new Set([...before, ...after].filter((own) => before.has(own) !== after.has(own)));
   const turnedOf = (entries: readonly Entry[]): readonly Entry[] =>
     turned.size === 0 ? [] : entries.filter((entry) => turned.has(entry.private));
   const { mappings } = gatewayChange({ ...previous.main.state, proofs: [] }, { ...next.main.state, proofs: [] });
   const { toPublic } = translationChange(previous.main, next.main);
 
-  const [oldMappings, newMappings] = [turnedOf(previous.main.state.mappings), turnedOf(next.main.state.mappings)];
+  const oldMappings = turnedOf(previous.main.state.mappings);
+  const newMappings = turnedOf(next.main.state.mappings);
   const goneAddresses = [...mappings.gone, ...oldMappings].flatMap((entry) =>
     was(entry.private) ? entry.address : [],
   );

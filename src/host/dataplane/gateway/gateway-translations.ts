@@ -27,11 +27,13 @@ export interface TranslationChange {
 
 export function translationChange(before: Translations, after: Translations): TranslationChange {
   const { mappings, accepts } = gatewayChange({ ...before.state, proofs: [] }, { ...after.state, proofs: [] });
-  const [gone, set] = [byAddress(mappings.gone), byAddress(mappings.set)];
+  const gone = byAddress(mappings.gone);
+  const set = byAddress(mappings.set);
   const changed = new Set([...gone.keys(), ...set.keys()]);
   const toPrivate: { deleted: IpAddress[]; added: [IpAddress, IpAddress][] } = { deleted: [], added: [] };
   for (const address of changed) {
-    const [old, fresh] = [gone.get(address)?.private, set.get(address)?.private];
+    const old = gone.get(address)?.private;
+    const fresh = set.get(address)?.private;
     if (old === fresh) continue;
     if (old !== undefined) toPrivate.deleted.push(address);
     if (fresh !== undefined) toPrivate.added.push([address, fresh]);

@@ -3,7 +3,7 @@
  * so it needs no marks and no other table. The kernel removes it when the process closes its socket or dies.
  */
 import { addressFamilies, familyOf } from "../../../core/flow/address.ts";
-import { type ConntrackRecord, isBalanced, type Tuple } from "../../../core/flow/observe.ts";
+import { type ConntrackRecord, isTranslatedByIpvs, type Tuple } from "../../../core/flow/observe.ts";
 import { familyWords } from "./rule-family.ts";
 
 /** Each cut that runs on a host, and each round of keep-alive packets, takes one of these nflog groups. */
@@ -23,7 +23,9 @@ export function cutTable(group: number): string {
   const hooks = ["prerouting", "output"];
   const rules = addressFamilies.flatMap((family) => {
     const { saddr, daddr, addressType } = familyWords[family];
-    const [source, destination, set] = [`${saddr} . tcp sport`, `${daddr} . tcp dport`, `ends${family}`];
+    const source = `${saddr} . tcp sport`;
+    const destination = `${daddr} . tcp dport`;
+    const set = `ends${family}`;
     return [
       ...[set, `balanced${family}`].map(
         (name) => `add set ${table} ${name} { type ${addressType} . inet_service . ${addressType} . inet_service; }`,
@@ -40,8 +42,8 @@ export function cutTable(group: number): string {
 /** Adds connections to the group's table. */
 export function catchConnections(group: number, connections: readonly ConntrackRecord[]): string {
   const ends = connections.flatMap(({ original, reply }) => [original, reply]);
-  const balanced = connections.filter(isBalanced).map(({ original }) => original);
-  return addTuples(group, "ends", ends) + addTuples(group, "balanced", balanced);
+  const ofIpvs = connections.filter(isTranslatedByIpvs).map(({ original }) => original);
+  return addTuples(group, "ends", ends) + addTuples(group, "balanced", ofIpvs);
 }
 
 function addTuples(group: number, set: string, tuples: readonly Tuple[]): string {

@@ -17,7 +17,9 @@ export function announcements(address: IpAddress, linkAddress: string): Frame[] 
   const own = linkAddress.split(":").map((byte) => Number.parseInt(byte, 16));
   const bytes = ipAddressToBytes(address);
   if (familyOf(address) === 6) {
-    const [advertisement, override, targetLinkAddress] = [136, 0x20, 2];
+    const advertisement = 136;
+    const override = 0x20;
+    const targetLinkAddress = 2;
     const message = Uint8Array.of(advertisement, 0, 0, 0, override, 0, 0, 0, ...bytes, targetLinkAddress, 1, ...own);
     const payload = buildIcmpv6Packet({ source: address, destination: allNodes, timeToLive: 255 }, message);
     return [{ etherType: 0x86dd, destination: Uint8Array.of(0x33, 0x33, 0, 0, 0, 1), payload }];

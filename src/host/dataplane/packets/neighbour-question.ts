@@ -35,7 +35,9 @@ const startsWith = (bytes: Uint8Array, start: readonly number[]): boolean =>
   start.every((byte, at) => bytes[at] === byte);
 
 export function questionFrame({ address, hostAddress, to, claim }: Question, linkAddress: string): Frame {
-  const [own, target, ending] = [bytesOf(linkAddress), ipAddressToBytes(address), claim ? encodeClaim(claim) : []];
+  const own = bytesOf(linkAddress);
+  const target = ipAddressToBytes(address);
+  const ending = claim ? encodeClaim(claim) : [];
   if (familyOf(address) === 4) {
     const sender = [...own, ...ipAddressToBytes(hostAddress).subarray(12)];
     const payload = Uint8Array.of(
@@ -75,7 +77,8 @@ function readArp(arp: Uint8Array): Sighting | undefined {
 function readDiscovery(frame: Uint8Array): Sighting | undefined {
   const message = frame.subarray(frameOffsets.icmp);
   if (message.length < messageBytes || frame[frameOffsets.hopLimit] !== 255) return undefined;
-  const [address, options] = [ipAddressFromBytes(message.subarray(8, messageBytes)), message.subarray(messageBytes)];
+  const address = ipAddressFromBytes(message.subarray(8, messageBytes));
+  const options = message.subarray(messageBytes);
   const hasLink = options.length >= 8 && Object.values(option).some((type) => startsWith(options, [type, 1]));
   const from = hasLink ? linkAddressAt(options, 2) : linkAddressAt(frame, frameOffsets.source);
   if (message[0] === discovery.advertisement) return { address, from, holds: true };

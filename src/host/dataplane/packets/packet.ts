@@ -178,7 +178,8 @@ export function withChecksum(original: Uint8Array): { packet: Uint8Array; destin
 
 /** `message`: type, code, two zeros for the checksum, and the body. */
 export function buildIcmpv6Packet(header: Omit<IpHeader, "protocol">, message: Uint8Array): Uint8Array {
-  const [start, { protocol }] = [ipHeaderBytes[6], echo[6]];
+  const start = ipHeaderBytes[6];
+  const { protocol } = echo[6];
   const bytes = new Uint8Array(start + message.length);
   writeIpHeader(bytes, { ...header, protocol });
   bytes.set(message, start);

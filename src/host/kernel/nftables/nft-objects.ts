@@ -47,7 +47,8 @@ export function listObjects(netlink: NetlinkSocket, table: string): TableObjects
 export function readCounters(netlink: NetlinkSocket, table: string): ReadonlyMap<string, Counter> {
   const counters = new Map<string, Counter>();
   for (const object of dumpTable(netlink, nftMessage.getObject, table)) {
-    const [name, data] = [object.text(objectField.name), object.nested(objectField.data)];
+    const name = object.text(objectField.name);
+    const data = object.nested(objectField.data);
     if (name === undefined || data === undefined || object.be32(objectField.type) !== counterType) continue;
     counters.set(name, { packets: be64(data, counterField.packets), bytes: be64(data, counterField.bytes) });
   }

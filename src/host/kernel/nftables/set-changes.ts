@@ -53,7 +53,8 @@ export function* transactionsOf<T extends FlowTuple>(
       const needed = messages.reduce((sum, { payload }) => sum + payload.length, 0);
       if (bytes + needed > transactionBytesMax) {
         yield transaction;
-        [transaction, bytes] = [[], 0];
+        transaction = [];
+        bytes = 0;
       }
       transaction.push(...messages);
       bytes += needed;

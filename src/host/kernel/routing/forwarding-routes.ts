@@ -29,7 +29,8 @@ const everything: Readonly<Record<AddressFamily, Prefix>> = {
  * @throws KernelError
  */
 export function readForwardingRoutes(family: AddressFamily): readonly HostRoute[] | undefined {
-  const [local, main] = [readTable(family, routeTables.local), readTable(family, routeTables.main)];
+  const local = readTable(family, routeTables.local);
+  const main = readTable(family, routeTables.main);
   if (local.length + main.length > routesMax) return undefined;
   const destinationOf = ({ route }: DumpedRoute): Prefix => route.destination ?? everything[family];
   main.sort((a, b) => destinationOf(b).length - destinationOf(a).length || a.route.metric - b.route.metric);

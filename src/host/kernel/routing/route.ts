@@ -1,7 +1,7 @@
 /**
  * Routes in baton's own routing tables.
  *
- * Every call names a table. Only baton's routes are changed (ownership.ts), except by {@link deleteLocalRoute}.
+ * Every call names a table. Only baton's routes are changed (ownership.ts).
  */
 import { type AddressFamily, familyOf, type IpAddress, type Prefix, parsePrefix } from "../../../core/flow/address.ts";
 import { listBareDevices, requireDevice } from "../devices/device.ts";
@@ -50,7 +50,6 @@ const kindNumber: Readonly<Record<RouteKind, number>> = {
   throw: 9,
 };
 const scope = { universe: 0, link: 253, host: 254, nowhere: 255 } as const;
-const localTable = 255;
 const onLinkFlag = 4;
 const routeHeaderBytes = 12;
 
@@ -147,20 +146,6 @@ export function sourceTowards(socket: NetlinkSocket, destination: IpAddress): Ip
 /** Whether this host delivers packets for the address to itself. */
 export function isLocal(socket: NetlinkSocket, address: IpAddress): boolean {
   return routeTowards(socket, address)?.[7] === kindNumber.local;
-}
-
-/** Removes the route that the kernel has added for an IPv4 address of a device. Returns false if there is none. */
-export function deleteLocalRoute(socket: NetlinkSocket, address: IpAddress, device: string): boolean {
-  const header = Uint8Array.of(familyNumber[4], 32, 0, 0, localTable, 0, scope.nowhere, kindNumber.local, 0, 0, 0, 0);
-  const { index } = requireDevice(socket, device);
-  const payload = concatBytes([
-    header,
-    attribute(field.destination, rawAddress(address)),
-    u32Attribute(field.output, index),
-  ]);
-  const outcome = socket.tryRequest(message.remove, 0, payload, `delete the local route to ${address}`);
-  if (outcome.ok || outcome.error.errno === "ESRCH") return outcome.ok;
-  throw outcome.error;
 }
 
 function routeTowards(socket: NetlinkSocket, destination: IpAddress, source?: IpAddress): Uint8Array | undefined {

@@ -3,8 +3,8 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { readCardWatch, startCardWatch } from "../../../../services/lab/demo/watch.ts";
 import type { Client } from "../../../../services/lab/traffic/driver.ts";
-import type { TcpPacket } from "../../../../services/lab/traffic/packets.ts";
 import { ports } from "../../../../services/lab/traffic/protocol.ts";
+import type { TcpPacket } from "../../../support/capture/packets.ts";
 import { none } from "../../../support/none.ts";
 import { setEntries, trackedConnections } from "../../kernel-state.ts";
 import { clientAddress, LabFixture, privateOf, publicAddress } from "../../lab-fixture.ts";

@@ -5,7 +5,7 @@
  * A keep-alive packet makes the client send one. A client that has closed the connection meanwhile answers with a reset.
  */
 import type { IpAddress } from "../../core/flow/address.ts";
-import { hasTrackingEntry, isBalanced } from "../../core/flow/observe.ts";
+import { hasTrackingEntry, isTranslatedByIpvs } from "../../core/flow/observe.ts";
 import { type Clock, nextTurn } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { Account } from "../../runtime/processor-budget.ts";
@@ -27,7 +27,7 @@ export interface NewPath {
   translated(signal: AbortSignal): Promise<TcpConnections["translated"]>;
 }
 
-export interface IntroductionsParts {
+export interface FirewallKeepAlivesParts {
   readonly clock: Clock;
   readonly log: Logger;
   /** Slows the rounds down if they take too much processor time. */
@@ -52,13 +52,13 @@ interface Progress {
   dueMs: number;
 }
 
-export class Introductions implements Disposable {
-  readonly #parts: IntroductionsParts;
+export class FirewallKeepAlives implements Disposable {
+  readonly #parts: FirewallKeepAlivesParts;
   readonly #paths = new Map<string, Progress>();
   /** One round runs at a time, so the limit of the rate holds for all addresses together. */
   #running: Promise<void> | undefined;
 
-  constructor(parts: IntroductionsParts) {
+  constructor(parts: FirewallKeepAlivesParts) {
     this.#parts = parts;
     removeLeftKeepAlives();
   }
@@ -138,6 +138,6 @@ async function translatedOf({ path, rounds, ended }: Progress): Promise<TcpConne
   const records = rounds < translatedRounds ? await path.translated(ended.signal) : [];
   // The real server of IPVS may reply past this host, or have the address itself.
   return records.filter(
-    (record) => hasTrackingEntry(record) && !isBalanced(record) && !record.tcpState?.startsWith("SYN_"),
+    (record) => hasTrackingEntry(record) && !isTranslatedByIpvs(record) && !record.tcpState?.startsWith("SYN_"),
   );
 }

@@ -4,7 +4,7 @@ import { uptime } from "node:os";
 import { join } from "node:path";
 import { z } from "zod";
 import type { IpAddress } from "../../core/flow/address.ts";
-import { ticketsMax } from "../../host/dataplane/floating/reports.ts";
+import { requestIdsMax } from "../../host/dataplane/floating/reports.ts";
 import { systemBootId } from "../../host/kernel/network-identity.ts";
 import { writeBootFile } from "../../runtime/boot-file.ts";
 import { addressField } from "../../runtime/config-fields.ts";
@@ -21,8 +21,8 @@ const serviceSchema = z.object({
   /** A DNAT rule publishes this UDP port. Version 0.4.0 does not know such rules. */
   isPublishedUdp: z.boolean().optional(),
 });
-const wishSchema = z.object({
-  /** `returning`: the wish is withdrawn, and the addresses may come back. */
+const drainRequestSchema = z.object({
+  /** `returning`: the drain request is withdrawn, and the addresses may come back. */
   phase: z.enum(["leaving", "returning"]),
   /** When the phase began. */
   since: z.string(),
@@ -30,8 +30,8 @@ const wishSchema = z.object({
   sinceUptimeMs: z.number().optional(),
   boot: z.string(),
   outlastsBoot: z.boolean().optional(),
-  /** Tells the answers to this wish from those to an earlier one. */
-  ticket: z.int().min(0).lt(ticketsMax),
+  /** Tells the answers to this drain request from those to an earlier one. */
+  ticket: z.int().min(0).lt(requestIdsMax),
   /** The addresses that this host held before the drain. */
   held: z.array(addressField),
   /** The agent asks whether the peers listen there. */
@@ -39,27 +39,28 @@ const wishSchema = z.object({
 });
 
 export type Service = Readonly<z.infer<typeof serviceSchema>>;
-export type Wish = Readonly<z.infer<typeof wishSchema>>;
+export type DrainRequest = Readonly<z.infer<typeof drainRequestSchema>>;
 
-/** How long the wish has been in its phase. */
-export function ageMsOf({ boot, since, sinceUptimeMs }: Wish): number {
+/** How long the drain request has been in its phase. */
+export function ageMsOf({ boot, since, sinceUptimeMs }: DrainRequest): number {
   if (sinceUptimeMs === undefined || boot !== systemBootId()) return Date.now() - Date.parse(since);
   return uptime() * 1_000 - sinceUptimeMs;
 }
 
-export class WishFile {
+export class DrainRequestFile {
   readonly path: string;
 
   constructor({ stateDirectory }: { readonly stateDirectory: string }) {
     this.path = join(stateDirectory, "floating-wish.json");
   }
 
-  /** A reboot withdraws the wish, except after {@link keepAcrossBoots}. */
-  read(): Wish | undefined {
-    const wish = readRecord(this.path, wishSchema);
-    if (wish?.phase !== "leaving" || wish.outlastsBoot || wish.boot === systemBootId()) return wish;
+  /** A reboot withdraws the drain request, except after {@link keepAcrossBoots}. */
+  read(): DrainRequest | undefined {
+    const drainRequest = readRecord(this.path, drainRequestSchema);
+    if (drainRequest?.phase !== "leaving" || drainRequest.outlastsBoot || drainRequest.boot === systemBootId())
+      return drainRequest;
     return {
-      ...wish,
+      ...drainRequest,
       phase: "returning",
       services: [],
       boot: systemBootId(),
@@ -69,12 +70,18 @@ export class WishFile {
   }
 
   /** @throws RangeError for more than {@link servicesMax} services */
-  announce({ held, services }: { readonly held: readonly IpAddress[]; readonly services: readonly Service[] }): Wish {
+  announce({
+    held,
+    services,
+  }: {
+    readonly held: readonly IpAddress[];
+    readonly services: readonly Service[];
+  }): DrainRequest {
     if (services.length > servicesMax) throw new RangeError(`baton can ask a peer about at most ${servicesMax} ports`);
     const earlier = this.read();
     return this.#write({
       phase: "leaving",
-      ticket: earlier === undefined ? randomInt(ticketsMax) : (earlier.ticket + 1) % ticketsMax,
+      ticket: earlier === undefined ? randomInt(requestIdsMax) : (earlier.ticket + 1) % requestIdsMax,
       held: [...new Set([...(earlier?.phase === "leaving" ? earlier.held : []), ...held])],
       services: [...services],
       ...(earlier?.phase === "leaving" && earlier.outlastsBoot && { outlastsBoot: true }),
@@ -83,24 +90,29 @@ export class WishFile {
 
   /** For a mover that may still avoid this host after a reboot. */
   keepAcrossBoots(): void {
-    const wish = this.read();
-    if (wish?.phase === "leaving") this.#write({ ...wish, outlastsBoot: true });
+    const drainRequest = this.read();
+    if (drainRequest?.phase === "leaving") this.#write({ ...drainRequest, outlastsBoot: true });
   }
 
   /** The peers have answered. */
   endQuestions(): void {
-    const wish = this.read();
-    if (wish?.phase === "leaving") this.#write({ ...wish, services: [] });
+    const drainRequest = this.read();
+    if (drainRequest?.phase === "leaving") this.#write({ ...drainRequest, services: [] });
   }
 
   withdraw(): void {
-    const wish = this.read();
-    if (wish?.phase === "leaving") this.#write({ ...wish, phase: "returning", services: [] });
+    const drainRequest = this.read();
+    if (drainRequest?.phase === "leaving") this.#write({ ...drainRequest, phase: "returning", services: [] });
   }
 
-  #write(fields: Omit<Wish, "since" | "boot">): Wish {
-    const wish = { ...fields, boot: systemBootId(), since: new Date().toISOString(), sinceUptimeMs: uptime() * 1_000 };
-    writeBootFile(this.path, `${JSON.stringify(wish)}\n`);
-    return wish;
+  #write(fields: Omit<DrainRequest, "since" | "boot">): DrainRequest {
+    const drainRequest = {
+      ...fields,
+      boot: systemBootId(),
+      since: new Date().toISOString(),
+      sinceUptimeMs: uptime() * 1_000,
+    };
+    writeBootFile(this.path, `${JSON.stringify(drainRequest)}\n`);
+    return drainRequest;
   }
 }

@@ -7,7 +7,7 @@ import { addressField } from "../../runtime/config-fields.ts";
 import { readDurableFile } from "../../runtime/durable-file.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { Trouble } from "../peer-paths.ts";
-import { type Cause, causes, describeDoubt, describeLoss, type Loss } from "./causes.ts";
+import { type Cause, causes, describeLoss, describeStallWarning, type Loss } from "./causes.ts";
 
 type Directory = { readonly stateDirectory: string };
 type Addresses = readonly { readonly address: IpAddress }[];
@@ -29,17 +29,17 @@ const entriesSchema = z.array(
   }),
 );
 
-const descriptions = { "let-go": describeLoss, doubts: describeDoubt } as const;
+const descriptions = { "let-go": describeLoss, doubts: describeStallWarning } as const;
 type Kind = keyof typeof descriptions;
 
-export const ledgerFile = ({ stateDirectory }: Directory, kind: Kind = "let-go"): string =>
+export const lossLogFile = ({ stateDirectory }: Directory, kind: Kind = "let-go"): string =>
   join(stateDirectory, `floating-${kind}.json`);
 const isRecent = ({ lastAt }: Entry, nowMs: number): boolean => nowMs - Date.parse(lastAt) < recentMs;
 
 /** A crash of the host may leave the file empty. */
 function readEntries(directory: Directory, kind: Kind): Entry[] {
   try {
-    return entriesSchema.parse(JSON.parse(readDurableFile(ledgerFile(directory, kind)) ?? "[]"));
+    return entriesSchema.parse(JSON.parse(readDurableFile(lossLogFile(directory, kind)) ?? "[]"));
   } catch {
     return [];
   }
@@ -54,7 +54,7 @@ export function recentLosses(
 }
 
 /** What baton would have let go outside a planned drain. */
-export function recentDoubts(directory: Directory, addresses: Addresses, nowMs = Date.now()): Trouble[] {
+export function recentStallWarnings(directory: Directory, addresses: Addresses, nowMs = Date.now()): Trouble[] {
   return recentEntries("doubts", directory, addresses, nowMs).map(({ found, next }) => ({ found, next }));
 }
 
@@ -71,12 +71,12 @@ interface Tally {
   logDueMs: number;
 }
 
-interface LedgerOptions {
+interface LossLogOptions {
   readonly kind?: Kind;
   readonly onLosses?: (losses: readonly Loss[]) => void;
 }
 
-export class Ledger {
+export class LossLog {
   readonly #kind: Kind;
   readonly #file: string;
   readonly #log: Pick<Logger, "warn">;
@@ -85,10 +85,10 @@ export class Ledger {
   #entries: readonly Entry[];
   #isSaved = true;
 
-  constructor(directory: Directory, log: Pick<Logger, "warn">, { kind = "let-go", onLosses }: LedgerOptions = {}) {
+  constructor(directory: Directory, log: Pick<Logger, "warn">, { kind = "let-go", onLosses }: LossLogOptions = {}) {
     this.#onLosses = onLosses;
     this.#kind = kind;
-    this.#file = ledgerFile(directory, kind);
+    this.#file = lossLogFile(directory, kind);
     this.#log = log;
     this.#entries = readEntries(directory, kind);
   }

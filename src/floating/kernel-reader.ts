@@ -26,7 +26,7 @@ export interface Connections extends TcpConnections {
 export const countOf = ({ sockets, translated, udp }: Connections): number =>
   sockets.length + translated.length + udp.length;
 
-export class Census implements Disposable {
+export class FloatingKernelReader implements Disposable {
   readonly #resources = new DisposableStack();
   readonly routes = this.#resources.use(openRouteSocket());
   readonly netfilter = this.#resources.use(openConntrack());
@@ -41,7 +41,7 @@ export class Census implements Disposable {
     return atOnce(this.counting(addresses));
   }
 
-  /** Counts in steps, between which the caller may use this census. */
+  /** Counts in steps, between which the caller may use this kernel reader. */
   *counting(addresses: readonly FloatingAddress[]): Generator<void, ReadonlyMap<IpAddress, Tally>> {
     const tallies = addresses.map((entry) => new Tally(entry));
     yield* walkConnections(this, tallies);
@@ -66,7 +66,7 @@ export class Census implements Disposable {
     return new Map(selections.map((selection) => [selection.entry.address, selection]));
   }
 
-  /** Use nothing else of this census until the generator ends. */
+  /** Use nothing else of this kernel reader until the generator ends. */
   udpFlows(family: AddressFamily): Generator<UdpFlow> {
     return streamUdpFlows(this.netfilter, family);
   }
