@@ -43,6 +43,6 @@ function* findRisks(settings: Settings, mapped: readonly Mapped[]): Generator<st
   for (const each of mapped) {
     const open = openAt(each.private);
     if (open)
-      yield `this host serves ${each.address} and has ${open} at ${each.private}, which may break. Move the address with  baton remap`;
+      yield `this host serves ${each.address} and has ${open} at ${each.private}. Without baton, connections may break, and the address may be unreachable until it is remapped`;
   }
 }

@@ -9,8 +9,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { stringify } from "yaml";
+import { desiredStateCodec } from "../../../src/cluster/rpc/codec/desired-state.ts";
 import { rewritingTrial } from "../../../src/host/kernel/user-namespace.ts";
+import { writeStateFile } from "../../../src/runtime/state-file.ts";
 import { untilWithin } from "../../support/until.ts";
+import { agentState, ip, plain } from "../../unit/host/dataplane/agent-states.ts";
 import { runToEnd, Service } from "../bad-service.ts";
 import { Hosts } from "../gateway/hosts.ts";
 
@@ -67,6 +70,20 @@ function withMounts(kind: Kind, script: string, ...args: readonly string[]): str
 function tables(kind: Kind): string {
   return hosts.exec(place[kind], "nft", "list", "tables");
 }
+
+test("a clean-up warns if the agent's address has a connection", async () => {
+  const fence = { term: 1n, leader: "c1", generation: 1n, digest: "00".repeat(32) };
+  const state = agentState([{ ...plain, private: ip("10.77.0.11") }], []);
+  await writeStateFile(join(stateDirectory(), "state"), { kind: "agent", fence, state }, desiredStateCodec("agent"));
+  await using _server = hosts.launch("a", process.execPath, "-e", "net.createServer().listen(9101)");
+  await until("the server", () => hosts.exec("a", "ss", "-Htln").includes(":9101"));
+  await using _client = hosts.launch("gw", process.execPath, "-e", "net.connect(9101, '10.77.0.11')");
+  await until("the connection", () => hosts.exec("a", "ss", "-Htn").includes(":9101"));
+  expect(await runToEnd(inside("agent"), "agent", "--config", write("agent"), "--cleanup")).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining("warning: this host serves 203.0.113.10 and has 1 connection at 10.77.0.11"),
+  });
+});
 
 describe.each(kinds)("%s", (kind) => {
   test("without CAP_NET_ADMIN names the missing capability, and changes nothing", async () => {

@@ -180,7 +180,7 @@ describe("the parser", () => {
 
   it.each([
     ["floating ad 10.0.1.100 --peer lb2", /^error: unknown command 'ad'\n\(Did you mean add\?\)/],
-    ["floating status", /Did you mean baton status.*are list, add, drain/s],
+    ["floating status", /Did you mean baton status.*are list, init, add, drain/s],
     ["cluster shard", /Did you mean shards/],
     ["edges tset", /Did you mean test/],
     ["stauts", /Did you mean status/],
