@@ -3,6 +3,9 @@ import { execFileSync } from "node:child_process";
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, vi } from "vitest";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
+import { RawIpSocket } from "../../../src/host/kernel/sockets/raw-socket.ts";
+import { within } from "../../bench/cost/system-calls.ts";
 import { failure, handOver, resume, setCheck, startPair, weighted } from "../../system/floating/draining.ts";
 import { Lan } from "../../system/floating/lan.ts";
 import { withinMs } from "../../system/floating/site.ts";
@@ -47,15 +50,12 @@ it("refuses by the packets if it can't read the configuration (Z16)", async () =
   for (const host of lan.hosts) rmSync(`${lan.directory(host)}.conf`);
   expect(await lan.floating("lb1", "drain")).toMatchObject(failure(3, /can't read keepalived's.*priority 255/s));
   // Version 2 with the address 10.0.1.100, and the trailer of keepalived 2.4.
-  const signed = `${lan.directory("lb1")}.packet`;
-  writeFileSync(signed, Buffer.from(`21336401000100000a000164${"00".repeat(8)}01010000${"ab".repeat(24)}`, "hex"));
-  lan.start(
-    "signer",
-    "lb1",
-    "sh",
-    "-c",
-    `while socat -u ${signed} IP4-SENDTO:${lan.own("lb2")}:112; do sleep 0.2; done`,
-  );
+  const ipHeader = "4500004400000000ff7000000a00010b0a00010c";
+  const signed = Buffer.from(`${ipHeader}21336401000100000a000164${"00".repeat(8)}01010000${"ab".repeat(24)}`, "hex");
+  using socket = within(lan.namespaceOf("lb1"), () => new RawIpSocket());
+  const send = () => within(lan.namespaceOf("lb1"), () => socket.send(signed, lan.own("lb2") as IpAddress));
+  expect(send()).toEqual({ ok: true });
+  using _sending = setInterval(send, 200);
   expect(await lan.floating("lb2", "drain")).toMatchObject(failure(3, /keepalived at 10.0.1.11 signs/));
   expect(lan.log("keepalived-lb1")).not.toMatch(/Entering MASTER.*Entering BACKUP/s);
 });
