@@ -19,7 +19,10 @@ export class AddressList {
   readonly #log: Logger;
   #wanted: Addresses;
   #served: Addresses;
-  /** The result of the last check. Rules go after two checks, because a peer's report may be late. Undefined before the first. */
+  /**
+   * The addresses and peers that the last check found needed; undefined before the first check. The agent removes rules only after
+   * two checks, because a peer's report may be late.
+   */
   #needed: Addresses | undefined;
   #numbers: PeerNumbers;
   #sourceFault: string | undefined;

@@ -11,7 +11,7 @@ export interface AddressState {
   readonly pid: number;
   /** The source's last list. */
   readonly wanted: readonly FloatingAddress[];
-  /** The same, with the removed addresses and peers that still drain. */
+  /** `wanted`, with the removed addresses and peers that still drain. */
   readonly served: readonly FloatingAddress[];
   readonly numbers: readonly (readonly [IpAddress, number])[];
   /** The kernel has the rules for `served`, and the agent has found all of them needed. */
@@ -32,7 +32,7 @@ const stateSchema = z.object({
 
 export class AddressStateFiles {
   readonly #file: string;
-  /** Has an empty file for each address that must go without a drain. */
+  /** A directory with an empty file for each address that the agent must remove without a drain. */
   readonly #forced: string;
   #written: string | undefined;
 
@@ -67,7 +67,7 @@ export class AddressStateFiles {
     return addresses.filter(({ address }) => !existsSync(join(this.#forced, address)));
   }
 
-  /** Without an address it withdraws all requests. */
+  /** Undoes {@link force} for the address, or for all addresses if none is given. */
   clearForced(address?: IpAddress): void {
     rmSync(join(this.#forced, address ?? ""), { recursive: true, force: true });
   }

@@ -31,7 +31,7 @@ export class ArpSenders {
     this.#written = commands;
   }
 
-  /** Undefined without the table. */
+  /** Counts the announcements that are older than {@link overlapMs}. Undefined if the kernel lacks the table. */
   #countStale(): number | undefined {
     try {
       return [...streamSetElements(this.#netfilter, arpTable, announcedSet)].filter(({ ageMs }) => ageMs > overlapMs)

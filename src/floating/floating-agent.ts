@@ -60,7 +60,7 @@ export class FloatingAgent implements Disposable {
     return this.#parts.plans.resting.length === this.addresses.length;
   }
 
-  /** With one peer for each address there is no search to save. */
+  /** Whether the rules have sets that name each flow's owner. They shorten the search only if an address has several peers. */
   get hasOwnerSets(): boolean {
     return this.#parts.config.hasOwnerSets === true && this.addresses.some(({ peers }) => peers.length > 1);
   }

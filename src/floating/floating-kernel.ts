@@ -49,7 +49,10 @@ export interface WantedKernel extends Pick<FloatingLayout, "addresses" | "hasOwn
   readonly doubtedReplies: ReadonlySet<IpAddress>;
 }
 
-/** Longer than the time between two complete checks. One look at the sets may meet those of a saved ruleset. */
+/**
+ * How long the rules of a drain stay after the last peer was busy. One reading of the sets is not enough, because a firewall may
+ * just have loaded a saved copy of them. The time is longer than that between two complete checks.
+ */
 const lingerMs = 3_000;
 
 export class FloatingKernel implements Disposable {
@@ -60,7 +63,7 @@ export class FloatingKernel implements Disposable {
   readonly #arpSenders: ArpSenders;
   /** What the rules in the kernel were rendered from. */
   layout: FloatingLayout | undefined;
-  /** As of the last call of {@link set}. */
+  /** The peers that were busy at the last call of {@link set}. */
   busy: readonly BusyPeer[] = [];
   tunnelFaults: readonly string[] = [];
   #followsUntilMs = 0;

@@ -36,7 +36,10 @@ export class FloatingKernelReader implements Disposable {
     return isLocal(this.routes, address);
   }
 
-  /** Omits the ports that are left out, like the next methods. It takes about a second for a million connections. */
+  /**
+   * Counts each address's connections, which takes about a second for a million. This method and the next three omit the ports that
+   * are left out.
+   */
   count(addresses: readonly FloatingAddress[]): ReadonlyMap<IpAddress, Tally> {
     return atOnce(this.counting(addresses));
   }
@@ -114,7 +117,7 @@ export class FloatingKernelReader implements Disposable {
   }
 
   /**
-   * Those of the addresses that a peer holds too, and for which clients have lately sent only to a peer.
+   * Returns the addresses that a peer holds too, and for which clients have lately sent only to a peer.
    * @param proof `quick`: half a second is enough if the peer hands packets to this host meanwhile
    */
   bypassed(addresses: readonly FloatingAddress[], proof: "quick" | "sure"): FloatingAddress[] {

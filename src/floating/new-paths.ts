@@ -14,7 +14,10 @@ interface Host {
   readonly kernelReader: Pick<FloatingKernelReader, "ofPeer" | "passesAnyPort" | "selecting">;
 }
 
-/** Leaves out a holder that may not hand packets on. It would reset an idle connection that survives if the address returns. */
+/**
+ * Leaves out an address whose holder may not hand packets on. After a keep-alive packet, that holder would reset an idle connection
+ * that otherwise survives if the address returns.
+ */
 export function newPaths({ addresses, roles, kernelReader }: Host, clock: Clock): NewPath[] {
   return addresses.flatMap((entry): NewPath[] => {
     const { address, peers } = entry;

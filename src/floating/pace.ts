@@ -43,7 +43,7 @@ export class Pace implements Disposable {
     this.#closed.abort();
   }
 
-  /** One wait serves many pauses. An abort ends the pause too. */
+  /** Ends the pause at the next change of addresses or routes, or at an abort. One listener serves many pauses. */
   #listen(signal: AbortSignal): void {
     if (this.#isListening) return;
     this.#isListening = true;

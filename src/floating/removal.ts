@@ -39,7 +39,7 @@ export function removeFloating(
 ): void {
   using nftables = new Nftables();
   using routes = openRouteSocket();
-  // These fail if the kernel has no such table or family.
+  // The next two commands may fail harmlessly, if the kernel has no such table or family.
   nftables.run(`delete table ${fastTable}\n`);
   nftables.run(removeArpTable);
   nftables.apply(addressFamilies.map(removeTable).join("") + (leavesGate ? "" : removeGate));

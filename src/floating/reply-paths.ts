@@ -28,7 +28,7 @@ export class ReplyPaths {
     this.#kernelReader = kernelReader;
   }
 
-  /** @param doubted addresses whose direct replies don't seem to arrive */
+  /** @param doubted the addresses whose direct replies don't seem to reach the clients */
   choose({ addresses, peers }: FloatingLayout, roles: Roles, doubted: ReadonlySet<IpAddress>): readonly ReplyPath[] {
     const kernelReader = this.#kernelReader;
     for (const known of this.#exits.keys())
@@ -38,7 +38,8 @@ export class ReplyPaths {
       const exit = pathTowards(kernelReader.routes, anyClient[familyOf(address)], address)?.device;
       const exits = this.#exits.get(address) ?? [];
       if (kernelReader.holds(address) && !roles.isBypassed(address)) {
-        // A route may leave just before its address.
+        // The mover may remove a route just before it removes the address. The newest device is then wrong, so the previous one is
+        // kept too.
         this.#exits.set(address, [...exits.slice(-1), exit]);
         return [];
       }

@@ -6,7 +6,7 @@
  */
 import type { IpAddress } from "../core/flow/address.ts";
 
-/** The pauses between those. Detectors of port scans commonly allow ten packets in five minutes. */
+/** The pauses between the reports that name this host. Detectors of port scans commonly allow ten packets in five minutes. */
 const pausesMs = { first: 2_000, factor: 8, max: 600_000 } as const;
 
 export class ReportSources {

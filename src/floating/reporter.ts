@@ -15,9 +15,12 @@ import type { Roles } from "./roles.ts";
 
 /** Reports for each call of {@link Reporter.sendToBusy}. With more busy peers and addresses, these take turns. */
 const busyReportsMax = 16;
-/** For each peer and call of {@link Reporter.sendMessages}. */
+/** The most messages for each peer in one call of {@link Reporter.sendMessages}. */
 const peerMessagesMax = 128;
-/** One and a half times the pause between two reports. */
+/**
+ * A peer has shown its rules if it has sent or returned a report within this time, which is one and a half times the pause between
+ * two reports.
+ */
 const heardMs = 750;
 
 interface Built {
@@ -92,7 +95,7 @@ export class Reporter implements Disposable {
       extended: !rests,
       confirms: layout.isFollowing && !rests,
       no_udp: role !== "idle" && roles.tally(address)?.udp === 0,
-      // Also for an idle address, because the servers reply through another address than the one that clients use.
+      // This flag is also set for an idle address, because the servers reply through another address than the one that clients use.
       proxies: layout.isTransparent && layout.served.length > 0 && !rests,
       drains: role === "holder" && roles.isDraining(address),
       negotiates: true,

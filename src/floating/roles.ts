@@ -13,7 +13,7 @@ type Kernel = Pick<FloatingKernelReader, "holds" | "bypassed" | "counting" | "ad
 /** Time for the peers' reports after this host has taken an address. */
 const settlingMs = 2_000;
 
-/** About 30,000 sockets, or 30 ms. The agent sends its reports between two updates. */
+/** The steps of a count that one update takes: about 30,000 sockets, or 30 ms. The agent sends its reports between two updates. */
 const stepsPerUpdate = 128;
 
 interface Count {
@@ -36,7 +36,7 @@ export class Roles {
   /** The monotonic time at which the last count began. */
   countedMs = 0;
 
-  /** @param isResting such an address never drains */
+  /** @param isResting whether baton follows no move of the address now. Such an address never drains. */
   constructor(
     kernelReader: Kernel,
     addresses: () => readonly FloatingAddress[],
@@ -65,7 +65,7 @@ export class Roles {
     return this.of(address) === "holder" && this.#left.has(address);
   }
 
-  /** Whether the next update would find a further such address. */
+  /** Whether the next update would find a further address for which {@link isBypassed} holds. */
   hasNewBypass(): boolean {
     const addressed = this.#addresses().filter(
       ({ address }) => this.of(address) === "holder" && !this.isBypassed(address),
@@ -78,7 +78,7 @@ export class Roles {
     return this.of(address) === "draining" || this.left(address) > 0;
   }
 
-  /** As of the last count. Undefined if they were not counted, as at the host to which clients send. */
+  /** The address's connections at the last count. Undefined if they were not counted, as at the host to which clients send. */
   tally(address: IpAddress): Tally | undefined {
     return this.#left.get(address);
   }
@@ -98,7 +98,7 @@ export class Roles {
     return this.of(address) === "draining" && !this.#left.has(address);
   }
 
-  /** As of the last count. */
+  /** The UDP flows of all addresses at the last count. */
   get udpFlows(): UdpFlow[] {
     return [...this.#left.values()].flatMap(({ udpFlows }) => udpFlows);
   }
@@ -130,7 +130,8 @@ export class Roles {
       ),
     ];
     const counted = this.#advance(doubtful.filter(({ address }) => mayRecount || this.left(address) === 0));
-    // Another program has just removed the rules, so this count may lack the UDP flows. The last one restores them.
+    // Another program has just removed the rules, so this count may lack the UDP flows. The previous count stays, because the agent
+    // restores the flows from it.
     if (familiesOf(doubtful).some((family) => this.#kernelReader.addressesIn(family, "strays") === undefined)) {
       this.stopCounting();
       return [];

@@ -33,13 +33,13 @@ export const isFloatingDevice = (name: string): boolean => name === sourceDevice
 export interface ReplyPath {
   readonly address: IpAddress;
   readonly holder: Peer;
-  /** Otherwise only replies without any other route take this path. */
+  /** All replies take this path. If false, only replies without any other route take it. */
   readonly isPreferred: boolean;
 }
 
 type Wanted = Pick<FloatingLayout, "addresses" | "peers" | "marks" | "served">;
 
-/** After the rules for the tables main and default. */
+/** The preference of a routing rule that comes after the rules for the tables main and default. */
 const lastResort = 40_000;
 const hostPrefix = (address: IpAddress): Prefix => ({ address, length: familyOf(address) === 4 ? 32 : 128 });
 

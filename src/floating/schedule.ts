@@ -5,7 +5,10 @@ export const tickMs = 50;
 /** Ticks between looks at the peers' link-layer addresses, reports, counts of a drain, and complete checks of the kernel. */
 const brisk = { neighbours: 4, report: 10, count: 20, check: 40 } as const;
 const calm = { ...brisk, neighbours: 10, count: 200, check: 200 } as const;
-/** Long enough for a complete check to remove the rules of a drain that has ended. */
+/**
+ * How long the agent takes every tick after something has happened. That is long enough for a complete check to remove the rules of
+ * a drain that has ended.
+ */
 const briskMs = 6_000;
 
 /**
@@ -20,7 +23,7 @@ export const drainBudget = {
   keepAlives: { share: 0.09, savingsMs: 500 },
 } as const satisfies Record<string, Allowance>;
 
-/** Listing fewer connections takes a few milliseconds. */
+/** From this number of connections on, baton reuses counts and listings. Listing fewer takes a few milliseconds. */
 export const manyConnections = 2_000;
 
 export type Due = Readonly<Record<keyof typeof brisk, boolean>>;

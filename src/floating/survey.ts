@@ -10,13 +10,13 @@ import { readHostNetwork } from "./peers.ts";
 
 export interface PeerView {
   readonly address: IpAddress;
-  /** `busy`: it has connections of the address, or has not reported lately. */
+  /** `busy`: the peer has connections of the address, or has not reported lately. */
   readonly role: "holder" | "idle" | "busy";
   /** The kind of channel; absent if no way leads to the peer. */
   readonly channel?: string;
   /** Absent if packets reach the peer and come back. */
   readonly trouble?: Trouble;
-  /** Its kernel returns no test packet. */
+  /** The peer's kernel returns no test packet. */
   readonly isSilent?: true;
 }
 

@@ -57,7 +57,7 @@ export class FloatingTables implements Disposable {
   #written = new Map<AddressFamily, TableObjects>();
   #resting: readonly IpAddress[] = [];
   #clients: string | undefined;
-  /** The sets from which those commands were made. */
+  /** The sets of clients from which the commands in `#clients` were made. */
   #counted: readonly (ReadonlySet<IpAddress> | undefined)[] = [];
 
   constructor(netfilter: NetlinkSocket, opensGate: boolean) {

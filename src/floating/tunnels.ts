@@ -95,7 +95,10 @@ export function openTunnels(sockets: FilterSockets, layout: FloatingLayout): voi
   keepTunnelFilter(sockets, "floating", tunnels);
 }
 
-/** The settings go with the device, so nothing restores them. */
+/**
+ * Turns off router advertisements on a tunnel's device, and all IPv6 on an IPv4 tunnel. The settings vanish with the device, so
+ * baton need not restore them.
+ */
 function restrictIpv6(device: string, family: AddressFamily): void {
   for (const [name, value] of Object.entries({ accept_ra: "0", ...(family === 4 && { disable_ipv6: "1" }) })) {
     const path = deviceSysctlPath(6, device, name);
@@ -103,7 +106,7 @@ function restrictIpv6(device: string, family: AddressFamily): void {
   }
 }
 
-/** Their routes and neighbours go with them. */
+/** Deletes all tunnels to peers except `kept`. The kernel deletes their routes and neighbours. */
 export function removeTunnels(
   socket: NetlinkSocket,
   devices: readonly NetworkDevice[],

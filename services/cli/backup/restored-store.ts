@@ -19,7 +19,7 @@ import { type OfflineStore, writeStore } from "./offline-store.ts";
 
 export interface StoreRestore {
   readonly archive: Archive;
-  /** Makes the next leader hold a roll call. */
+  /** The record of this restore. A leader that finds it waits for the agents and gateways to connect before it gives orders. */
   readonly mark: Restore;
   /** The host's directory for state. */
   readonly state: string;

@@ -38,7 +38,7 @@ const keyFileOf = ({ directory }: FloatingOptions): string => join(hostFiles(dir
 /** What differs between the two commands. */
 interface SetUpCommand {
   readonly name: "add" | "init";
-  /** @param entry has its earlier ports */
+  /** @param entry the address's entry, which still has the ports from before this command */
   portOptionsOf(entry: FloatingAddress): PortOptions;
   /** The options about ports that the operator should give at a peer. */
   argumentsAtPeer(entry: FloatingAddress): string[];
@@ -51,7 +51,7 @@ interface Context {
 }
 
 export interface Addition {
-  /** As it was before. */
+  /** The configuration before this command. */
   readonly config: HostConfig | undefined;
   readonly entries: readonly FloatingAddress[];
   /** `entries`, with the host's other addresses. */
@@ -59,7 +59,7 @@ export interface Addition {
   /** The new configuration file. */
   readonly text: string;
   readonly changed: boolean;
-  /** A dry run prints these too. */
+  /** Remarks for the operator, which a dry run prints too. */
   readonly notes: readonly string[];
   readonly nextSteps: readonly string[];
 }

@@ -10,7 +10,7 @@ import { choice, cutOptions } from "../policy-options.ts";
 export interface DrainOptions {
   readonly deadline?: number;
   readonly onDeadline?: "fail" | "cut";
-  /** Begins at the deadline. */
+  /** The time over which the resets are spread. It begins at the deadline. */
   readonly cutOver?: number;
   readonly closeIdle?: number;
 }

@@ -17,7 +17,7 @@ export interface DrainView extends Disposable {
   clear(): void;
 }
 
-/** So that the live view fits a terminal. */
+/** The live view shows at most this many addresses, so that it fits a terminal. */
 const addressesShownMax = 8;
 /** Pauses between lines, which may go to a journal or a slow console. */
 const everyMs = { counts: 2_000, details: 10_000 } as const;
@@ -77,7 +77,7 @@ function jsonPrinter({ terminal }: Shell): DrainView["show"] {
   };
 }
 
-/** The result tells whether a value differs from the one before. */
+/** Returns a function that tells whether its argument differs from that of its previous call. */
 function changes(): (value: unknown) => boolean {
   let last = "";
   return (value) => {

@@ -58,7 +58,7 @@ export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
     obstacles.find(({ refuses }) => refuses) ?? (options.dryRun && findKnownObjection(kernelReader, served));
   if (refusal !== undefined) throw errorOf("refused", refusal);
   warn(obstacles);
-  // At shutdown the time is short, and nobody can act on these.
+  // At shutdown the time is short, and nobody can act on these warnings.
   if (!options.atShutdown)
     warn([...findDatabaseWarnings(kernelReader, config.served), ...findScreeningWarnings(kernelReader, served)]);
   if (options.dryRun) {

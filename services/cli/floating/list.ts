@@ -34,11 +34,11 @@ export interface HostDescription {
   readonly lines: readonly Line[];
   /** The sentences below the table. */
   readonly remarks: readonly string[];
-  /** By the id that `baton status` gives them. */
+  /** The troubles, grouped by the id that `baton status` gives them. */
   readonly troubles: Readonly<Record<string, readonly Trouble[]>>;
 }
 
-/** @param reader of a caller that asks repeatedly */
+/** @param reader lets a caller that asks repeatedly reuse earlier counts */
 export function describeHost(config: HostConfig | undefined, reader?: CountReader): HostDescription {
   const { floating: wanted = [], served: addresses = [] } = config ?? {};
   const losses = config === undefined ? [] : recentLosses(config, addresses);

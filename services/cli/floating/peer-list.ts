@@ -11,7 +11,7 @@ import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 
 export interface NamedHost {
-  /** Absent if it was given by its address. */
+  /** Absent if the operator has given the host's address instead of a name. */
   readonly name?: string;
   readonly addresses: readonly IpAddress[];
 }

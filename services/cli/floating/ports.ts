@@ -1,4 +1,4 @@
-/** What `--ports`, `--except`, `--affinity` and `--keep` of `baton floating add` make of an entry. */
+/** Applies `--ports`, `--except`, `--affinity` and `--keep` of `baton floating add` to an address's entry. */
 import { allPorts, type PortRange } from "../../../src/core/flow/port-range.ts";
 import { databaseWarnings } from "../../../src/floating/databases.ts";
 import type { DatabaseSearch } from "../../../src/host/databases/search.ts";

@@ -29,7 +29,7 @@ export async function wait(shell: Shell, named: readonly IpAddress[], options: W
   return exitCodes.done;
 }
 
-/** A host is also free if the address or a peer is mistyped. */
+/** Warns of resting addresses and failed peers, because a host also looks free if the address or a peer is mistyped. */
 function warnOfPeers(
   { terminal }: Shell,
   kernelReader: FloatingKernelReader,

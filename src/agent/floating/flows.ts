@@ -34,7 +34,7 @@ export class FloatingFlows implements ListedFlows {
   readonly #listings: Pick<HostListings, "walk">;
   readonly #kernelReader: Pick<FloatingKernelReader, "udpFlows"> & IpvsReader;
 
-  /** Nobody else may use `kernel reader`, because other tasks run while it lists. */
+  /** No other code may use `kernelReader`, because other tasks run in the middle of a listing. */
   constructor(
     floating: () => readonly FloatingAddress[],
     listings: Pick<HostListings, "walk">,

@@ -59,7 +59,7 @@ export class FloatingMember {
   /** Call it after each tick of the agent. A failure is logged, and the next look tries again. */
   tick(): void {
     const { agent, clock, log } = this.#parts;
-    // The report would say that no connection is left.
+    // Before the count is complete, a report would wrongly say that no connection is left.
     if (agent.addresses.some(({ address }) => agent.roles.isUncounted(address))) return;
     const reports = agent.addresses.map(({ address, peers }) => ({
       address,

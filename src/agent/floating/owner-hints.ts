@@ -51,7 +51,7 @@ export class OwnerHints implements Disposable {
     return [...this.#watches.values()].reduce((sum, { size }) => sum + size, 0);
   }
 
-  /** Watches exactly these owners. One whose last watch is still removing its flows begins with a later call. */
+  /** Watches exactly these owners. If an owner's previous watch is still removing its flows, a later call starts the new watch. */
   sync(owners: readonly Owner[]): void {
     const wanted = new Map(owners.map((owner) => [`${owner.address} ${owner.peer}`, owner]));
     for (const [id, watch] of this.#watches) if (wanted.get(id)?.name !== watch.owner.name) watch.end();
@@ -80,7 +80,7 @@ class OwnerWatch {
   readonly #watcher: FlowWatcher;
   readonly #sets: OwnerSets;
   readonly #stop = new AbortController();
-  /** What the set has. The set's size limits it. */
+  /** The flows that this watch has put into the kernel's set. The size of that set limits this map. */
   readonly #written = new Map<string, FlowKey>();
   /** Written flows that the present snapshot has not had yet. */
   #unconfirmed = new Set<string>();

@@ -33,7 +33,7 @@ const ownedKeys: ElementKeys<FlowKey> = {
 export class KernelOwnerSets implements OwnerSets, Disposable {
   readonly #resources = new DisposableStack();
   readonly #netfilter = this.#resources.use(openConntrack());
-  /** It watches no table, and tells the other watches that these transactions are the agent's own. */
+  /** This watch has no table. It only tells the other watches that these transactions are the agent's own. */
   readonly #own = this.#resources.use(new TableWatch(this.#resources.use(new Nftables()), []));
   readonly #peers: () => readonly IpAddress[];
 

@@ -25,7 +25,7 @@ export interface WatchSources {
 }
 
 const roundPauseMs = 300;
-/** An answer of another server that takes longer goes into a later round. */
+/** How long a round of changes waits for the answers of other servers. A later round reports an answer that misses this time. */
 const answerWaitMs = 150;
 const statusPauseMs = 10_000;
 const accessPauseMs = 30_000;

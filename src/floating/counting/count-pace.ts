@@ -6,7 +6,7 @@ import { drainBudget } from "../schedule.ts";
 export class CountPace {
   readonly #budget: ProcessorBudget;
   #account: Account;
-  /** Of the whole host, when the account last ran out. */
+  /** The number of the host's TCP sockets when the budget for counts last ran out. */
   #sockets: number | undefined;
 
   constructor(budget: ProcessorBudget) {
@@ -14,7 +14,7 @@ export class CountPace {
     this.#account = budget.open(drainBudget.counts);
   }
 
-  /** If half of the sockets have closed, the drain may be over, and the next count costs only half. So it need not wait. */
+  /** If half of the sockets have closed, the drain may be over, and the next count costs only half. So that count need not wait. */
   isAffordable(): boolean {
     if (this.#account.waitMs() > 0) {
       const sockets = countTcpSockets() ?? 0;

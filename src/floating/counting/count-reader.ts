@@ -43,7 +43,7 @@ export class CountReader {
   }
 }
 
-/** In the order of the addresses. */
+/** Returns the counts of these addresses, in their order. */
 function partOf(counts: Counts, addresses: readonly FloatingAddress[]): Counts {
   return new Map(
     addresses.flatMap(({ address }): [IpAddress, Count][] => {

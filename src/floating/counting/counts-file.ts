@@ -15,7 +15,7 @@ type Directory = { readonly stateDirectory: string };
 
 export interface Count {
   readonly tcp: number;
-  /** Those of the TCP connections that are not translated. */
+  /** How many of the TCP connections have a socket at the floating address. The others are translated. */
   readonly sockets: number;
   readonly udp: number;
   readonly groups: FlowGroups;
@@ -51,7 +51,10 @@ export class CountsFile implements Disposable {
     this.#path = countsPath(directory);
   }
 
-  /** Empty if no agent runs. Lacks the addresses that it does not count, such as those that clients send to here. */
+  /**
+   * Empty if no agent runs. The result lacks the addresses that the agent does not count, such as one for which clients send to this
+   * host.
+   */
   read(): Counts {
     try {
       const { boot, uptimeMs, counts } = fileSchema.parse(JSON.parse(readFileSync(this.#path, "utf8")));
@@ -74,7 +77,7 @@ export class CountsFile implements Disposable {
     this.#save(new Map());
   }
 
-  /** Without fsync, which may block for seconds. */
+  /** Writes the file without fsync, because fsync may block for seconds. */
   #save(all: Counts): void {
     const isBusy = sumOf(all) >= manyConnections;
     try {

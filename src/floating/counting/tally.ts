@@ -25,12 +25,12 @@ export class Tally implements ConnectionVisitor {
   readonly udpFlows: UdpFlow[] = [];
   /** Connections by their port at the floating address. */
   readonly ports: Readonly<Record<Protocol, Map<number, number>>> = { tcp: new Map(), udp: new Map() };
-  /** Only for an address with affinity. */
+  /** The clients' addresses. They are collected only for a floating address with affinity. */
   readonly clients: Set<IpAddress> | undefined;
   /** Some of the sockets with unread data, and some with a retransmission. */
   readonly unread = new WaitingSockets();
   readonly unanswered = new WaitingSockets();
-  /** By the bits of the network's prefix. */
+  /** The number of connections from each network of clients. The key is the network's prefix as a number. */
   readonly #networks = new Map<number, number>();
   readonly #isIpv4: boolean;
   readonly #words = new Uint32Array(4);
@@ -54,7 +54,7 @@ export class Tally implements ConnectionVisitor {
     return this.tcp + this.udp;
   }
 
-  /** Read it after the count. */
+  /** The ports and networks with the most connections. The result is cached, so read it only when the count is complete. */
   get groups(): FlowGroups {
     this.#groups ??= largestGroups({
       ports: Object.entries(this.ports).flatMap(([protocol, ports]) =>

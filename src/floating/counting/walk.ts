@@ -31,7 +31,7 @@ export interface ConnectionVisitor {
   onUdp(flow: UdpFlow): void;
 }
 
-/** A part of the kernel reader. */
+/** The part of `FloatingKernelReader` that {@link walkConnections} needs. */
 export interface WalkedHost extends IpvsReader {
   readonly routes: NetlinkSocket;
   sharedDevices(family: AddressFamily): string[];
@@ -90,13 +90,13 @@ class AddressWalk {
   readonly #address: IpAddress;
   readonly #followsTcp: (port: number) => boolean;
   readonly #followsUdp: (port: number) => boolean;
-  /** Entries that may end at a socket of the address, as after a redirection. By the ends of that socket. */
+  /** Entries that may end at a socket of the address, as after a redirection. The key is the two ends of that socket. */
   readonly #redirected = new Map<string, ConntrackRecord>();
   readonly #ipvs: readonly IpvsConnection[];
   /** The ports of real servers at the address itself. */
   readonly #ipvsPorts: ReadonlySet<number>;
   readonly #ofIpvs: { sockets: TcpSocket[]; translated: ConntrackRecord[] } = { sockets: [], translated: [] };
-  /** By inner machine. */
+  /** For each machine behind this host's NAT, whether the route to it leaves by a device on whose network an address floats. */
   readonly #routed = new Map<IpAddress, boolean>();
   #sharedDevices: readonly number[] | undefined;
 
@@ -153,7 +153,7 @@ class AddressWalk {
   }
 }
 
-/** Undefined if the host translates both addresses. */
+/** Returns the address of the machine behind this host's NAT. Undefined if the host translates both addresses. */
 function innerMachineOf({ original, reply }: ConntrackRecord): IpAddress | undefined {
   if (original.source === reply.destination) return reply.source;
   return original.destination === reply.source ? original.source : undefined;

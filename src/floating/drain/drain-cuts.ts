@@ -43,7 +43,7 @@ export class DrainCuts implements ConnectionVisitor {
   readonly #cutOrphans = new Set<bigint>();
   readonly #cutOthers = new Set<string>();
   #orders: DrainOrders = {};
-  /** The first sockets of the queue, which are idle for too long. */
+  /** How many sockets have been idle for too long. They are the first in the queue. */
   #idle = 0;
 
   constructor(entry: FloatingAddress, clock: Clock) {
@@ -100,7 +100,7 @@ export class DrainCuts implements ConnectionVisitor {
     }
   }
 
-  /** Call it only right after a listing. */
+  /** Returns the translated connections and UDP flows to cut now. Call it only right after a listing. */
   dueOthers({ closeIdleMs, overMs }: DrainOrders): Connections {
     if (overMs === 0) return { sockets: [], translated: this.#translated, udp: this.#udp };
     const cuts = overMs === undefined ? [] : [{ id: 1, overMs }];
@@ -113,7 +113,7 @@ export class DrainCuts implements ConnectionVisitor {
     };
   }
 
-  /** How many of these are cut for the first time. */
+  /** How many of these connections are cut for the first time. */
   countNew({ sockets, translated, udp }: Connections): number {
     const before = this.#cutOthers.size;
     for (const { key } of flowsOf(this.entry.address, { sockets: [], translated, udp }))

@@ -25,7 +25,7 @@ const finalListingsMax = 4;
 interface Listing {
   readonly endedMs: number;
   readonly tookMs: number;
-  /** It has queued all sockets, and not only the idle ones. */
+  /** The listing has queued all sockets, and not only the idle ones. */
   readonly hasAll: boolean;
 }
 
@@ -53,7 +53,10 @@ export class Drain implements Disposable {
     this.#pace = new CountPace(new ProcessorBudget(context.clock));
   }
 
-  /** Only the agent notes that this host holds an address, because it notices a bypass sooner. */
+  /**
+   * Reads the drain's progress, and notes the new counts in the history. Only the agent notes that this host holds an address,
+   * because the agent notices sooner that clients send to another holder.
+   */
   look(): Progress {
     const time = lookTime();
     this.#progress = lookAtDrain(this.#kernelReader, this.#reader, this.#addresses, time.atMs, this.#progress);
@@ -66,7 +69,10 @@ export class Drain implements Disposable {
     return this.#progress;
   }
 
-  /** Cuts what is due, but nothing of an address that was here at the last look. Returns false if the kernel can't. */
+  /**
+   * Cuts the connections that are due, except those of an address that this host held at the last {@link look}. Returns false if the
+   * kernel can't reset connections.
+   */
   async reset(orders: DrainOrders): Promise<boolean> {
     const cuts = this.#cuts.filter(({ entry }) => this.#progress?.draining.has(entry.address));
     const isFresh = this.#needsListing(cuts, orders);
@@ -115,7 +121,7 @@ export class Drain implements Disposable {
     );
   }
 
-  /** Returns how many it has cut. */
+  /** Returns the number of sockets that were cut. */
   async #cutSockets(cuts: readonly DrainCuts[], orders: DrainOrders): Promise<number> {
     const before = this.cut;
     for (const each of cuts)
@@ -129,7 +135,7 @@ export class Drain implements Disposable {
   async #cutChosen(all: readonly (readonly [DrainCuts, Connections])[]): Promise<void> {
     const chosen = all.filter(([, some]) => countOf(some) > 0);
     if (chosen.length === 0 || !this.#canReset) return;
-    // Before the cut, so that the history does not call them kept if this process is killed.
+    // The history is written before the cut, so that it does not count the connections as kept if this process is killed.
     const notes = chosen.map(([cuts, some]) => ({
       kind: "cut" as const,
       address: cuts.entry.address,

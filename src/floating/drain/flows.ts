@@ -4,7 +4,7 @@ import type { Flow, FlowKey } from "../../core/flow/flow.ts";
 import { flowStateOfConntrack, flowStateOfSocket } from "../../core/flow/observe.ts";
 import type { Connections, UdpFlow } from "../kernel-reader.ts";
 
-/** The kernel does not say when a connection has opened. */
+/** A flow without times, because the kernel does not say when a connection has opened. */
 export type HostFlow = Pick<Flow, "key" | "state">;
 
 export function udpKey({ address, client, clientPort, port }: UdpFlow): FlowKey {

@@ -34,7 +34,8 @@ export function lookAtDrain(
   nowMs: number,
   before?: Progress,
 ): Progress {
-  // Before the count, which would otherwise lack the connections that the host has accepted last.
+  // The held addresses are read before the count. Otherwise the count could lack the connections that the host accepted just before
+  // a move.
   const bypassed = kernelReader.bypassed(addresses, "sure");
   const held = addresses.flatMap((each) =>
     kernelReader.holds(each.address) && !bypassed.includes(each) ? each.address : [],

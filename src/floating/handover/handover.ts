@@ -22,9 +22,9 @@ import { hasHealthyPeers, lacksAll, objectionTo, warningsOf } from "./verdict.ts
 
 /** What the operator accepts of a peer. */
 export interface Overrides {
-  /** It need not listen there. */
+  /** The peer need not listen at these ports. */
   readonly ignorePorts?: readonly PortRange[] | undefined;
-  /** A check of its keepalived may have lowered its priority. */
+  /** A failed check of the peer's keepalived may have lowered the peer's priority. */
   readonly ignoreChecks?: boolean | undefined;
 }
 
@@ -44,9 +44,15 @@ interface Context {
 }
 
 const pollMs = 100;
-/** After a firewall has removed baton's rules, the peers' reports are missing for a moment. */
+/**
+ * How long an address may seem to have no holder. After a firewall has removed baton's rules, the peers' reports are missing for a
+ * moment.
+ */
 const doubtMs = 1_500;
-/** Meanwhile keepalived takes the addresses back. The peer must see a failover in that, and no planned return. */
+/**
+ * How long the drain request stays after a peer's check has failed. Meanwhile keepalived takes the addresses back, and the peer must
+ * treat that move as a failover, not as a planned return.
+ */
 const failoverMs = 0.6 * justFailedMs;
 const resumed: Trouble = { found: "another command has ended the drain", next: "run  baton floating drain  again" };
 
@@ -71,7 +77,10 @@ export class Handover implements Disposable {
     this.#overrides = settings;
   }
 
-  /** The addresses that this host has, unless clients send to a peer that has them too. One that the mover removes counts until it has left. */
+  /**
+   * The addresses that this host has, unless clients send to a peer that has them too. An address that the mover removes counts
+   * until it has left.
+   */
   held(): FloatingAddress[] {
     const found = this.#kernelReader.bypassed(this.#addresses, "sure");
     const bypassed =
@@ -165,7 +174,8 @@ export class Handover implements Disposable {
 
   /** Returns at once while the peers keep the addresses. */
   async check(): Promise<Trouble | undefined> {
-    // A peer whose agent has ended does not report that it holds an address. A mover that falls back knows better.
+    // A peer whose agent has ended does not report that it holds an address. A mover that falls back would return an address without
+    // a holder to this host, so the reports are not needed then.
     const trouble = await this.#untilNone(
       () => this.held()[0] ?? (this.mover.fallsBack ? undefined : this.#withoutHolder()),
       () => doubtMs,
@@ -176,7 +186,10 @@ export class Handover implements Disposable {
     return trouble;
   }
 
-  /** It may be repeated. @throws Error if the mover fails; the host then still counts as drained */
+  /**
+   * Lets this host hold its addresses again. Repeating the call is harmless.
+   * @throws Error if the mover fails; the host then still counts as drained
+   */
   async undo(): Promise<void> {
     await this.#endOverlap();
     const record = this.file.read();
@@ -192,7 +205,10 @@ export class Handover implements Disposable {
     this.#kernelReader[Symbol.dispose]();
   }
 
-  /** The neighbours have learnt the peer. If it has died, the mover has never left the addresses, and does not announce them. */
+  /**
+   * Waits while both this host and a peer have the addresses. The neighbours already send to the peer. If the peer has died, this
+   * host's mover has never given the addresses up and does not announce them, so this method does.
+   */
   async #endOverlap(): Promise<void> {
     const waitMs = this.mover.overlapMs();
     if (waitMs > 0) await this.#context.clock.sleep(waitMs, new AbortController().signal);
@@ -205,7 +221,10 @@ export class Handover implements Disposable {
     }
   }
 
-  /** A shutdown moves the addresses anyway, so a failed check is no reason to break their connections. */
+  /**
+   * Returns the lowest priorities at which peers may take over. There are none at shutdown: the addresses move anyway, so a failed
+   * check is no reason to break their connections.
+   */
   #floors(warn: (text: string) => void): readonly PriorityFloor[] {
     if (this.#atShutdown || this.#overrides.ignoreChecks) return [];
     const answers = new Map(
@@ -222,7 +241,10 @@ export class Handover implements Disposable {
     return floors;
   }
 
-  /** A peer that has an address already may not announce it. Only clients' packets that arrive there show that it does. */
+  /**
+   * Returns the addresses for which the drain waits until a client's packet arrives at a peer. A peer that has an address already
+   * may not announce it, and only such a packet shows that it does.
+   */
   #needingProof(warn: (text: string) => void): FloatingAddress[] {
     const shared = this.mover.fallsBack ? [] : this.held().filter((entry) => this.holdersOf(entry).length > 0);
     // Version 0.3.0 does not report clients' packets.
@@ -236,7 +258,7 @@ export class Handover implements Disposable {
     return provable;
   }
 
-  /** Of the addresses that this host has given up. */
+  /** Returns an address that this host has given up, and that no peer reports to hold. */
   #withoutHolder(): FloatingAddress | undefined {
     const given = this.#drainRequests.read()?.held ?? [];
     return this.#addresses.find((entry) => given.includes(entry.address) && this.holdersOf(entry).length === 0);

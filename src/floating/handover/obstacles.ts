@@ -9,7 +9,7 @@ import { type HandoverSettings, moverOf } from "./handover.ts";
 
 export type { Obstacle };
 
-/** It needs no agent. */
+/** Returns the reasons to refuse a drain or to warn of it. The agent need not run. */
 export function findObstacles(kernelReader: FloatingKernelReader, settings: HandoverSettings): Obstacle[] {
   const mover = moverOf(settings);
   const addresses = settings.served.map(({ address }) => address);
@@ -20,7 +20,10 @@ export function findObstacles(kernelReader: FloatingKernelReader, settings: Hand
   ];
 }
 
-/** A backup lacks the address, so the devices of its network count there. Pure. */
+/**
+ * Finds the floating addresses whose device is in a VRF. A backup lacks the address, so there the devices on the address's network
+ * count. Pure.
+ */
 export function findInVrf(floating: readonly IpAddress[], devices: readonly NetworkDevice[]): Obstacle[] {
   return floating.flatMap((address) => {
     const isNear = ({ address: own, prefixLength }: NetworkDevice["addresses"][number]): boolean =>
@@ -36,7 +39,10 @@ export function findInVrf(floating: readonly IpAddress[], devices: readonly Netw
   });
 }
 
-/** The addresses that the mover holds here, and that baton lacks. An inner gateway's has no connections, and may move. */
+/**
+ * Reports the addresses that the mover holds here and that baton's configuration lacks. They refuse a drain only if they have
+ * connections, so the address of an inner gateway may move.
+ */
 function findUnkept(
   mover: Mover,
   kernelReader: FloatingKernelReader,

@@ -48,7 +48,7 @@ export class HandoverFile {
   update(fields: Omit<HandoverRecord, "boot">): void {
     const record = { ...this.read(), ...fields, boot: networkIdentity(systemBootId()) };
     const isOnDisk = writeBootFile(this.#file, `${JSON.stringify(record)}\n`);
-    // A command's effect may outlast the boot. An empty file records that, and needs no room.
+    // The effect of `mover.drain` may outlast a reboot. An empty file records the drain, and fits on a full disk.
     if (!isOnDisk && record.mover === "commands") writeFileSync(this.#file, "", { mode: 0o600 });
   }
 

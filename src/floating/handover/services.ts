@@ -35,8 +35,8 @@ function isBusyHost(): boolean {
 }
 
 /**
- * It lists no connections on a busy holder. With `keep: planned`, baton learns UDP flows only during a drain. Until then, a UDP server
- * counts in their place.
+ * Whether a drain may have anything to keep. A busy holder answers yes without listing its connections. With `keep: planned`, baton
+ * learns UDP flows only during a drain. Until then, a UDP server counts in their place.
  */
 export function mayHaveConnections(kernelReader: FloatingKernelReader, addresses: readonly FloatingAddress[]): boolean {
   const held = addresses.filter(({ address }) => kernelReader.holds(address));
@@ -95,7 +95,7 @@ export function findServices(
     .map(({ service }) => service);
 }
 
-/** It lists all connections of the services' addresses. */
+/** Returns the services that have a connection. This takes a listing of all connections of their addresses. */
 export function withConnections(kernelReader: FloatingKernelReader, services: readonly Service[]): Service[] {
   const addresses = new Set(services.map(({ address }) => address));
   if (addresses.size === 0) return [];

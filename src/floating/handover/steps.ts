@@ -20,7 +20,7 @@ export interface DrainCaller {
 export async function drainHost(handover: Handover, caller: DrainCaller): Promise<void> {
   const held = handover.held();
   const warn = (text: string): void => caller.note(`warning: ${text}`);
-  // Somebody may be working on a host that is drained already. Only a failed peer is a reason to end that.
+  // Somebody may be working on a host that is drained already. Only a failed peer is a reason to undo that earlier drain.
   let staysDrained = handover.file.read()?.mover !== undefined;
   const expectPeers = (trouble: Trouble | undefined): void => {
     staysDrained = trouble === undefined;

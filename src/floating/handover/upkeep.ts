@@ -25,7 +25,10 @@ export function keepHandover(directory: { readonly stateDirectory: string }, net
   }
 }
 
-/** Ends a drain whose peer has a failed check. The rules have stepped back already, and a running command has had time to end it. */
+/**
+ * Ends a drain whose peer has a failed check. The rules already allow the ordinary election, and a running `baton floating drain`
+ * has had time to end the drain itself.
+ */
 export function endFailedDrain(directory: { readonly stateDirectory: string }, log: Pick<Logger, "warn">): void {
   const file = new HandoverFile(directory);
   if (!file.read()?.floors?.length || readElection().failure !== "old") return;

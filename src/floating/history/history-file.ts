@@ -13,7 +13,7 @@ const unsavedMax = 4_096;
 
 export const historyPath = ({ stateDirectory }: Directory): string => join(stateDirectory, "floating-history.json");
 
-/** Take it before the look. */
+/** Returns the times for a {@link Look}. Call it before reading the kernel. */
 export function lookTime(): Pick<Look, "atMs" | "uptimeMs"> {
   return { atMs: Date.now(), uptimeMs: Number(process.hrtime.bigint() / 1_000_000n) };
 }
@@ -71,7 +71,7 @@ export class HistoryFile {
     }
   }
 
-  /** The new file is also the lock. Without fsync, which may block for seconds. */
+  /** The temporary file is also the lock. The method omits fsync, because fsync may block for seconds. */
   #save(): boolean {
     const lock = `${this.#path}.new`;
     const lockedAtMs = statSync(lock, { throwIfNoEntry: false })?.mtimeMs;

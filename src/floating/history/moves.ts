@@ -4,7 +4,7 @@ import type { IpAddress } from "../../core/flow/address.ts";
 import { floatingAddressesMax } from "../../host/dataplane/floating/layout.ts";
 import { addressField } from "../../runtime/config-fields.ts";
 
-/** All addresses of a host can leave and return. */
+/** The history has room for each address of a host to leave and return once. */
 export const movesMax = 2 * floatingAddressesMax;
 /** A peer that reports itself as the holder within this time has taken the address over. */
 const takeoverMs = 10_000;

@@ -8,7 +8,7 @@ import type { Roles } from "../roles.ts";
 import { type HistoryFile, lookTime } from "./history-file.ts";
 import type { Look } from "./moves.ts";
 
-/** A peer for each address that one has reported to hold. */
+/** For each address, a peer that has reported that it holds the address. */
 export function holdingPeers(
   kernelReader: FloatingKernelReader,
   addresses: readonly FloatingAddress[],

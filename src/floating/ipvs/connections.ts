@@ -17,7 +17,7 @@ export interface IpvsFacts {
   readonly services: readonly IpvsService[];
   /** The real servers that are this host itself. */
   readonly localServers: ReadonlySet<IpAddress>;
-  /** The copies of the sync daemon that count. */
+  /** The entries that the sync daemon has copied to this host, and that count as this host's connections. */
   readonly inherited: ReadonlySet<string> | "all";
   readonly disowned: ReadonlySet<string>;
 }

@@ -13,7 +13,7 @@ import { addressFromRaw } from "../../host/kernel/routing/rtnetlink.ts";
 import { readSysctl } from "../../host/kernel/sysctl.ts";
 import { dependsOnHost, type IpvsFacts, tcpElement } from "./connections.ts";
 
-/** A part of the kernel reader. */
+/** The part of `FloatingKernelReader` that this module needs. */
 export interface IpvsReader {
   holds(address: IpAddress): boolean;
   keysIn(family: 4 | 6, set: IpvsSet): Uint8Array[] | undefined;

@@ -24,9 +24,9 @@ import type { Roles } from "../roles.ts";
 import { isOpenEntry, tcpElement } from "./connections.ts";
 import { elementsIn } from "./listing.ts";
 
-/** For each address and step. */
+/** The most inquiries that one step sends for one address. An inquiry asks the holder whether it can serve a connection. */
 const inquiriesMax = 1_000;
-/** The sync daemon may tell the holder of a connection later. */
+/** The pause before this host asks again, because the sync daemon may tell the holder of a connection later. */
 const repeatMs = 5_000;
 const elementsPerTransaction = 1_000;
 
@@ -89,7 +89,7 @@ export class IpvsTakeover {
     const holders = peers.filter((peer) => this.#kernelReader.ofPeer("holding", peer.address)?.has(address));
     const last = this.#rounds.get(address);
     if (last !== undefined) this.#takeAnswers(address, last);
-    // Each of several holders may get the connection's packets.
+    // With several holders this host asks none, because any of them may get the connection's packets.
     const [holder, other] = holders;
     if (holder === undefined || other !== undefined) return;
     const round =

@@ -46,7 +46,7 @@ function targetOf(path: string): string | undefined {
   try {
     return readlinkSync(path);
   } catch {
-    // It is no link, or does not exist.
+    // The path is no link, or does not exist.
     return undefined;
   }
 }

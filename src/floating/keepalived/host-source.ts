@@ -16,7 +16,10 @@ export function readKeepalived(sources: readonly KeepalivedSource[]): Keepalived
   return readAddresses(sources, ({ root }) => filesBelow(root));
 }
 
-/** One for each keepalived that runs in this network namespace, or else what its service would read. `given` takes precedence. */
+/**
+ * Returns one source for each keepalived that runs in this network namespace, or else what its service would read. `given` takes
+ * precedence.
+ */
 export function findKeepalived(given: Partial<KeepalivedSource> = {}): KeepalivedSource[] {
   const running = listPids().flatMap(sourceOfProcess);
   const found = running.length > 0 ? running : [sourceOf(serviceArguments(), "/")];
@@ -32,7 +35,8 @@ export function findKeepalived(given: Partial<KeepalivedSource> = {}): Keepalive
 function sourceOfProcess(pid: number): KeepalivedSource[] {
   const read = (name: string): string => readFileSync(`/proc/${pid}/${name}`, "utf8");
   try {
-    // The snap's programs end with a kernel's version. Any user can give a process such a name.
+    // In the snap package, the program's name ends with a kernel's version. The process must be root's, because any user can give a
+    // process such a name.
     if (!/^keepalived(-\d+)?\n$/.test(read("comm")) || !/^Uid:\s+0\s/m.test(read("status"))) return [];
     if (networkIdOf(pid) !== networkIdOf("self")) return [];
     const args = read("cmdline").split("\0").slice(1);
@@ -41,12 +45,12 @@ function sourceOfProcess(pid: number): KeepalivedSource[] {
     const hasOwnFiles = readlinkSync(`/proc/${pid}/ns/mnt`) !== readlinkSync("/proc/self/ns/mnt");
     return [sourceOf(args, readlinkSync(`/proc/${pid}/cwd`), hasOwnFiles ? `/proc/${pid}/root` : "")];
   } catch {
-    // It has ended.
+    // The process has ended.
     return [];
   }
 }
 
-/** Equal for the processes of one keepalived. Two containers may have different files at the same path. */
+/** Returns a key that is equal for the processes of one keepalived. Two containers may have different files at the same path. */
 function keyOf({ configId, file, root }: KeepalivedSource): string {
   const device = root && statSync(root, { throwIfNoEntry: false })?.dev;
   return `${configId} ${file} ${device}`;

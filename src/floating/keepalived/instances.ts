@@ -9,13 +9,13 @@ export interface Instance {
   readonly name: string;
   readonly place: string;
   readonly routerId: number;
-  /** The addresses in its advertisements, sorted. */
+  /** The addresses in the instance's advertisements, sorted. */
   readonly advertised: readonly IpAddress[];
-  /** NaN if baton can't read it. */
+  /** The configured priority, or NaN if baton can't read it. */
   readonly priority: number;
-  /** Its priority while all checks succeed. Undefined if no check has a weight. */
+  /** The instance's priority while all checks succeed. Undefined if no check has a weight. */
   readonly healthyPriority: number | undefined;
-  /** As a backup it replaces a master of a lower priority without a delay. */
+  /** As a backup, the instance replaces a master of a lower priority without a delay. */
   readonly preempts: boolean;
   readonly hasHmac: boolean;
 }

@@ -2,7 +2,7 @@
 import { dirname, resolve } from "node:path";
 import { parseRepetition } from "./repetition.ts";
 
-/** A line of the configuration, or what is to say about one. */
+/** A line of the configuration, or a message about such a line. */
 export interface Placed {
   /** `FILE:LINE` */
   readonly place: string;
@@ -25,13 +25,13 @@ export interface KeepalivedSource {
 }
 
 export interface Remarks {
-  /** The result may lack addresses or peers. */
+  /** Errors after which the result may lack addresses or peers. */
   readonly faults: Placed[];
   readonly warnings: Placed[];
 }
 
 const depthMax = 64;
-/** For the sum of all files and of every step of their expansion. */
+/** The limit for the total size of all files and of every step of their expansion. */
 const charactersMax = 4_000_000;
 /** What a line counts besides its text, so that many short lines reach the limit too. */
 const lineCharacters = 16;
@@ -140,7 +140,7 @@ class Expansion {
   }
 }
 
-/** With their numbers, and without comments. A definition continues after a backslash, also after one in a comment. */
+/** Yields the lines with their numbers, and without comments. A definition continues after a backslash, also after one in a comment. */
 function* logicalLines(content: string): Generator<[number, string]> {
   let open: [number, string] | undefined;
   for (const [index, raw] of content.split(/\r?\n/).entries()) {

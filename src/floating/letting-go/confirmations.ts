@@ -10,7 +10,7 @@ export interface Confirmation {
   confirmed(): TcpSocket[];
 }
 
-/** Bounds the memory. The next search finds the others. */
+/** Limits the sockets that one search keeps in memory. The next search finds the remaining ones. */
 const foundMax = 50_000;
 
 /** A server does not hang if it has served any client outside the sample. */
@@ -33,7 +33,10 @@ export function confirmHung(blamed: readonly TcpSocket[], hungMs: number, movedA
   };
 }
 
-/** @param doubtedAgoMs since when the replies go through the holder */
+/**
+ * Finds the sockets whose replies are lost.
+ * @param doubtedAgoMs how long the replies have been going through the holder
+ */
 export function confirmLost(blamed: readonly TcpSocket[], doubtedAgoMs: number): Confirmation {
   const clients = new Set(blamed.map(({ remote }) => remote));
   const cookies = new Set(blamed.map(({ cookie }) => cookie));

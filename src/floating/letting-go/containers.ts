@@ -9,7 +9,7 @@ interface Container {
   readonly addresses: readonly IpAddress[];
 }
 
-/** A drain's containers exist before it begins. So this searches once, and again when a process that it needs has ended. */
+/** A drain's containers exist before it begins. So this class searches once, and again when a process that it needs has ended. */
 export class Containers {
   #all: readonly Container[] | undefined;
 

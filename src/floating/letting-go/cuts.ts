@@ -11,15 +11,21 @@ import type { LossLog } from "./loss-log.ts";
 export interface CutsParts {
   readonly lossLog: LossLog;
   readonly stallWarnings: LossLog;
-  /** This host wants to drain. Any other move may be a failover, even while the hosts are still prepared. */
+  /**
+   * Whether an operator has asked for the move, with a drain here or by resuming a peer. Any other move may be a failover, even
+   * while the hosts are still prepared.
+   */
   isPlanned(address: IpAddress): boolean;
   readonly log: Logger;
   readonly clock: Clock;
-  /** The last count is out of date. */
+  /** Called after a cut, which makes the last count out of date. */
   onCut(): void;
 }
 
-/** A cut of translated connections may take 3 s, and other cuts don't wait for it. A later sample finds what had to wait. */
+/**
+ * The most cuts of translated connections that run at once. Each may take 3 s. A later sample finds the connections that this limit
+ * has skipped.
+ */
 const translatingMax = 6;
 /** Samples and counts may still show a connection after its cut. */
 const rememberedMs = 5_000;
@@ -46,12 +52,12 @@ export class Cuts {
     };
     const count = countOf(fresh);
     if (count === 0) return;
-    // First, so that `baton floating wait` finds the record when the connections are gone.
+    // The loss is recorded before the cut, so that `baton floating wait` finds the record when the connections are gone.
     if (reason !== undefined) this.#parts.lossLog.note([{ address, ...reason, count }]);
     void this.#cut(address, fresh);
   }
 
-  /** For connections that may recover. A planned drain only reports them, because no failure has moved the address. */
+  /** Cuts stalled connections that might still recover. A planned drain only reports them, because no failure has moved the address. */
   suspect(address: IpAddress, chosen: Partial<Connections>, reason: Pick<Loss, "cause" | "port">): void {
     const count = countOf({ sockets: [], translated: [], udp: [], ...chosen });
     if (!this.#parts.isPlanned(address)) this.start(address, chosen, reason);
@@ -59,7 +65,7 @@ export class Cuts {
       this.#parts.stallWarnings.note([{ address, ...reason, count }]);
   }
 
-  /** A connection that has survived its cut can then be chosen again. */
+  /** Forgets earlier cuts, so that a connection that has survived its cut can be chosen again. */
   forgetOld(nowMs: number): void {
     for (const [id, chosenMs] of this.#chosenMs) {
       if (nowMs - chosenMs < rememberedMs) return;

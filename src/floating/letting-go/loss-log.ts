@@ -1,4 +1,7 @@
-/** Records what this host has let go, or has only doubted: in the log, in counters, and in a file for the command line. */
+/**
+ * Records the connections that this host has let go, or the stalls that it has only warned of: in the log, in counters, and in a
+ * file for the command line.
+ */
 import { renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
@@ -15,7 +18,7 @@ type Entry = Loss & { readonly lastAt: string };
 
 const recentMs = 600_000;
 const entriesMax = 64;
-/** For each address and cause. */
+/** The shortest time between two log lines about one address and cause. */
 const logEveryMs = 10_000;
 
 const entriesSchema = z.array(
@@ -93,7 +96,7 @@ export class LossLog {
     this.#entries = readEntries(directory, kind);
   }
 
-  /** Since the agent has started. */
+  /** The number of connections recorded since the agent started. */
   total(address: IpAddress, cause: Cause): number {
     return this.#tallies.get(`${address} ${cause}`)?.total ?? 0;
   }
@@ -127,7 +130,7 @@ export class LossLog {
     }
   }
 
-  /** Without fsync, which may block for seconds. */
+  /** Writes the file without fsync, because fsync may block for seconds. */
   #save(): void {
     try {
       writeFileSync(`${this.#file}.new`, `${JSON.stringify(this.#entries)}\n`, { mode: 0o600 });

@@ -19,9 +19,9 @@ export interface Notice extends BusyPeer {
 }
 
 const protocols = { tcp: 6, udp: 17 } as const;
-/** For each peer and call. */
+/** The most notices for one peer that a call of {@link LostFlows.take} returns. */
 const noticesMax = 1_000;
-/** A notice may be lost. */
+/** How often each notice is sent, because one may be lost. */
 const repeats = 2;
 
 const hashOf = (protocol: number, address: IpAddress, port: number, client: IpAddress, clientPort: number): number =>

@@ -6,7 +6,10 @@
  */
 import type { Signs } from "../../core/flow/signs.ts";
 
-/** Samples with a retransmission that make a stall, and samples with repeated data that prove one without other clients. */
+/**
+ * `min`: a connection stalls after this many samples with a retransmission. `certain`: this many samples with repeated data prove
+ * the stall, whatever happens to other clients.
+ */
 export const retries = { min: 2, certain: 5 } as const;
 /** A client's first retransmission comes within this time. Keep-alive packets with a byte of data come later. */
 const firstRepeatMs = 1_500;
@@ -19,7 +22,7 @@ export const workingMs = 1_000;
 /** A client that has been silent for this long says nothing about the present. */
 const deadMs = 10_000;
 export const fewClients = 3;
-/** Smaller shares of the connections may have faults of their own. */
+/** If a smaller share of the connections stalls, the cause may be at their clients and not at this host. */
 export const stalledShareMin = 0.1;
 
 interface Stall {
@@ -40,7 +43,7 @@ interface History {
 
 export interface ReplyVerdict<Each> {
   readonly isSuspect: boolean;
-  /** They stay stalled although the replies go through the holder. */
+  /** The connections that stay stalled although the replies go through the holder. */
   readonly lost: readonly Each[];
 }
 
@@ -119,7 +122,7 @@ export class LostReplies {
   }
 }
 
-/** A client doubles its pause after each retransmission. If the next one is late, it has its acknowledgement. */
+/** A client doubles its pause after each retransmission. If the next one is late, the client has received its acknowledgement. */
 function isOver({ sinceMs, retriedMs }: Stall, nowMs: number): boolean {
   return nowMs - retriedMs > 2 * (retriedMs - sinceMs) + firstRepeatMs;
 }

@@ -1,6 +1,6 @@
 /**
- * Samples the followed sockets of one address. Of many, it reads a fixed random part, and those that a count has found waiting.
- * So a round costs the same for any number of connections.
+ * Samples the followed sockets of one address. If there are many, it reads a random part of a fixed size, and the sockets that a
+ * count has found waiting. So a round costs the same for any number of connections.
  */
 import { changesOfSocket, type Signs, type SocketProgress, unreadDataOf } from "../../core/flow/signs.ts";
 import { clientPortMin } from "../../host/dataplane/agent/rule-scope.ts";
@@ -19,7 +19,10 @@ export interface SocketSample {
   readonly random: readonly SocketSigns[];
   /** Further sockets, which had unread data or a retransmission. */
   readonly waiting: readonly SocketSigns[];
-  /** Those of them whose clients have repeated data. The others may be dead, and would distort the shares of the random part. */
+  /**
+   * The sockets of `waiting` whose clients have repeated data. The other clients may be dead, and would distort the shares of the
+   * random part.
+   */
   readonly alive: readonly SocketSigns[];
 }
 
@@ -28,7 +31,7 @@ const sizes = { completeMax: 1_000, random: 300, waitingMax: 768 } as const;
 export class SocketSamples {
   #last: SocketSample = { isComplete: true, random: [], waiting: [], alive: [] };
   #tally: Tally | undefined;
-  /** As at the first sample, because a server may close its listener during a drain. */
+  /** The ports that had a listener at the first sample, because a server may close its listener during a drain. */
   #listening: ReadonlySet<number> | undefined;
 
   *take(tally: Tally): Generator<void, SocketSample> {

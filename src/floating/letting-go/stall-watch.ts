@@ -35,7 +35,7 @@ interface Parts extends CutsParts {
   onDoubt(): void;
 }
 
-/** Every fifth tick. */
+/** The time between two rounds of samples. It makes a round due at every fifth tick of the agent. */
 const intervalMs = 225;
 /** A longer time between two ticks is a pause of this process or of the machine. */
 const pauseMs = 1_000;
@@ -51,7 +51,10 @@ type TcpSigns = Signs & { readonly socket?: TcpSocket; readonly record?: Conntra
 interface Drain {
   readonly sockets: SocketSamples;
   readonly translated: TranslatedSamples;
-  /** They wait here for the next search, because the kernel forgets them. */
+  /**
+   * The hashes of the flows that the holder has let go. They are kept here until the next search, because they expire in the
+   * kernel's set.
+   */
   readonly notices: Set<number>;
   readonly udp: UdpServers;
   judges: ReturnType<typeof newJudges>;
@@ -161,7 +164,10 @@ export class StallWatch implements Disposable {
     await this.#watch(entry);
   }
 
-  /** Returns none while the budget allows no search. A later round then repeats the verdict. */
+  /**
+   * Tests a verdict against all sockets of the address. Returns no socket while the budget allows no search. A later round then
+   * repeats the verdict.
+   */
   async #confirm({ entry, ports }: Tally, confirmation: Confirmation): Promise<TcpSocket[]> {
     if (this.#searches.waitMs() > 0) return [];
     using _cost = this.#searches.measure();
@@ -219,7 +225,7 @@ function connectionsOf(signs: readonly TcpSigns[]): { sockets: TcpSocket[]; tran
   };
 }
 
-/** For connections that this host has accepted. */
+/** Groups connections that this host has accepted by their port at the floating address. */
 function byPort(all: TcpConnections): Map<number, TcpConnections> {
   const sockets = Map.groupBy(all.sockets, ({ localPort }) => localPort);
   const translated = Map.groupBy(all.translated, ({ original }) => original.destinationPort);

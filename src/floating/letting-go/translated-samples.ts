@@ -1,4 +1,4 @@
-/** Samples the translated TCP connections of one address, in slices. Of many, it reads all only while some seem to stall. */
+/** Samples the translated TCP connections of one address, in slices. If there are many, it reads all only while some seem to stall. */
 import type { IpAddress } from "../../core/flow/address.ts";
 import { type ConntrackRecord, innerEnds, socketEnds } from "../../core/flow/observe.ts";
 import { type EntryTimeouts, isOverdue } from "../../core/flow/progress.ts";
@@ -89,7 +89,7 @@ export class TranslatedSamples {
     return signs;
   }
 
-  /** By their ends. */
+  /** Returns the sockets of the containers that have these addresses. The key is a socket's two ends. */
   async #innerSockets(addresses: readonly IpAddress[]): Promise<ReadonlyMap<string, InnerSocket>> {
     const inner = new Map<string, InnerSocket>();
     const segments = new Map<number, SegmentCounts>();
@@ -112,7 +112,10 @@ export class TranslatedSamples {
   }
 }
 
-/** For a server on another machine. A reply that is overdue counts as one more retransmission in each sample. */
+/**
+ * Estimates the socket of a server on another machine from the tracking entry. A reply that is overdue counts as one more
+ * retransmission in each sample.
+ */
 function guessSocket(
   record: ConntrackRecord,
   isAccepted: boolean,
@@ -121,7 +124,8 @@ function guessSocket(
 ): InnerSocket {
   const waits = record.tcpState === "ESTABLISHED" && record.unacknowledged === (isAccepted ? "reply" : "original");
   const earlier = before?.unanswered ?? 0;
-  // The limit leaves it at a suspicion: an entry can't tell a stall from a back-off, so it justifies no cut.
+  // The limit of 2 lets the replies go through the holder, but causes no cut, because a tracking entry can't tell a stall from a
+  // back-off.
   const unanswered = waits && isOverdue(record, timeouts) ? Math.min(earlier + 1, 2) : 0;
   return { unreadBytes: 0, unsentBytes: 0, unanswered, sends: true, getsRepeats: false };
 }

@@ -34,13 +34,13 @@ export class UdpServers {
   readonly #address: IpAddress;
   readonly #containers: Containers;
   readonly #slices: Slices;
-  /** By the socket's inode. */
+  /** Each socket's unread bytes at the last sample, by the socket's inode. */
   #unread: ReadonlyMap<number, number> = new Map();
   /** When each server last had a socket. Lacks the servers whose sockets this host can't see. */
   #boundMs: ReadonlyMap<string, number> = new Map();
-  /** By flow, as of one count. */
+  /** Where this host's NAT sends each flow. The map is read again after each count. */
   #translations: { readonly flows: readonly UdpFlow[]; readonly ends: ReadonlyMap<string, End> } | undefined;
-  /** By port, for the flows that outlive their tracking entries. */
+  /** Where this host's NAT sends each port. This serves the flows that outlive their tracking entries. */
   readonly #published = new Map<number, End>();
 
   constructor(address: IpAddress, containers: Containers, slices: Slices) {
@@ -112,7 +112,10 @@ export class UdpServers {
     return ends;
   }
 
-  /** The queue of an overloaded server does not shrink either, but its replies renew its flows. */
+  /**
+   * Returns the ports that have replied within `hungMs`. The queue of an overloaded server does not shrink either, but its replies
+   * renew its flows.
+   */
   async #replyingPorts(hungMs: number): Promise<ReadonlySet<number>> {
     using netfilter = openConntrack();
     const family = familyOf(this.#address);

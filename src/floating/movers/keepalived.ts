@@ -41,7 +41,7 @@ export const failedCheck: Trouble = {
   next: "repair that peer, or drain with --ignore-checks",
 };
 
-/** It reads keepalived's configuration at most once. */
+/** The returned mover reads keepalived's configuration at most once. */
 export function keepalivedMover(): Mover {
   let read: KeepalivedAddresses | undefined;
   const config = (): KeepalivedAddresses => (read ??= readKeepalived(findKeepalived()));
@@ -96,9 +96,9 @@ interface Election {
   /** A peer has become the master of an instance that this host has given up. */
   readonly isAnswered: boolean;
   readonly overlaps: boolean;
-  /** Of a peer's check. */
+  /** Whether a peer's check has failed, and how long ago. */
   readonly failure: "none" | "recent" | "old";
-  /** The longest one, or 0 if this host has not advertised. */
+  /** The longest interval between this host's advertisements, or 0 if this host has not advertised. */
   readonly intervalMs: number;
 }
 

@@ -8,7 +8,7 @@ import type { Trouble } from "../peer-paths.ts";
 export const moverKinds = ["keepalived", "commands"] as const;
 
 export interface Obstacle extends Trouble {
-  /** A drain that begins now is refused. Otherwise it only warns, for example because this host holds no address. */
+  /** A drain that begins now is refused. If false, the drain only warns, for example because this host holds no address. */
   readonly refuses: boolean;
 }
 
@@ -19,24 +19,27 @@ export interface Inspection extends Disposable {
 
 export interface Mover {
   readonly kind: (typeof moverKinds)[number];
-  /** Even after {@link drain}, it gives this host the addresses when no peer has them. */
+  /** Even after {@link drain}, the mover gives this host the addresses when no peer has them. */
   readonly fallsBack: boolean;
   /** What to do if no peer takes over. */
   readonly remedy: string;
-  /** Why it can't make this host give up an address. */
+  /** Why the mover can't make this host give up an address. */
   obstacles(holdsAny: boolean): Obstacle[];
   inspect(floating: readonly IpAddress[]): Inspection | undefined;
-  /** Its VRRP instances. */
+  /** The mover's VRRP instances. */
   instances(): readonly Instance[];
   /** All addresses that {@link drain} moves, as far as baton can tell. */
   addresses(): IpAddress[];
   /** Makes this host give up its addresses. It may return before they have moved, and may be repeated. */
   drain(signal: AbortSignal, floors: readonly PriorityFloor[]): Promise<void>;
-  /** Since {@link drain}, it has found that a peer must not have an address. */
+  /** Why a peer must not have an address, if the mover has found a reason since {@link drain}. */
   failure(): Trouble | undefined;
   /** How long after {@link drain} a peer may still take over. The answer may change meanwhile. */
   takeoverMs(): number;
-  /** While it lets this host and a peer both have an address: the time within which a live peer ends that. Otherwise 0. */
+  /**
+   * While the mover lets both this host and a peer have an address, returns the time within which a live peer ends that overlap.
+   * Otherwise returns 0.
+   */
   overlapMs(): number;
   /** Undoes {@link drain}, also one that has failed. It may be repeated. */
   resume(): Promise<void>;

@@ -26,15 +26,15 @@ const drainRequestSchema = z.object({
   phase: z.enum(["leaving", "returning"]),
   /** When the phase began. */
   since: z.string(),
-  /** The same as the time since the boot, which a change of the clock does not affect. */
+  /** When the phase began, as the time since the boot, which a change of the clock does not affect. */
   sinceUptimeMs: z.number().optional(),
   boot: z.string(),
   outlastsBoot: z.boolean().optional(),
-  /** Tells the answers to this drain request from those to an earlier one. */
+  /** The request's id. It tells the answers to this request from the answers to an earlier one. */
   ticket: z.int().min(0).lt(requestIdsMax),
   /** The addresses that this host held before the drain. */
   held: z.array(addressField),
-  /** The agent asks whether the peers listen there. */
+  /** The agent asks whether the peers listen at these ports. */
   services: z.array(serviceSchema),
 });
 
@@ -88,13 +88,13 @@ export class DrainRequestFile {
     });
   }
 
-  /** For a mover that may still avoid this host after a reboot. */
+  /** Makes the drain request outlast a reboot, for a mover that may still avoid this host afterwards. */
   keepAcrossBoots(): void {
     const drainRequest = this.read();
     if (drainRequest?.phase === "leaving") this.#write({ ...drainRequest, outlastsBoot: true });
   }
 
-  /** The peers have answered. */
+  /** Stops the agent's questions about ports. Call it when the peers have answered. */
   endQuestions(): void {
     const drainRequest = this.read();
     if (drainRequest?.phase === "leaving") this.#write({ ...drainRequest, services: [] });

@@ -21,9 +21,12 @@ type Directory = { readonly stateDirectory: string };
 type Kernel = Pick<FloatingKernelReader, "ofPeer" | "addressesIn">;
 type OwnRoles = Pick<Roles, "of" | "isDraining">;
 
-/** An address does not come back if its mover does not preempt. */
+/** How long a resumed host waits for its addresses. An address does not come back if its mover does not preempt. */
 const returnMs = 600_000;
-/** Updates between one host's last need and the next host's report. A pause of the agent must not count. */
+/**
+ * A planned drain lasts this many updates after a host last needed it, so that another host has time to report its own need. The
+ * limit counts updates and not time, because a pause of the agent must not end the drain.
+ */
 const lingerUpdates = 10;
 /** New rules need this time to test the path and to learn the UDP flows. */
 const learningMs = 1_000;
@@ -78,7 +81,7 @@ export class Plans {
     return this.#ages.size > 0;
   }
 
-  /** Defined while this host wants to drain. */
+  /** The id of this host's drain request. Undefined unless this host wants to drain. */
   get ticket(): number | undefined {
     return this.#drainRequest?.phase === "leaving" ? this.#drainRequest.ticket : undefined;
   }
@@ -165,7 +168,10 @@ export class Plans {
     return !isLate;
   }
 
-  /** The address has followed all moves until now, so it may have a drain. */
+  /**
+   * Whether the address has just changed to `keep: planned`. baton has followed all its moves until now, so a drain may be under
+   * way.
+   */
   #hasNewKeep({ address, keep }: FloatingAddress): boolean {
     return keep === "planned" && this.#addresses.some((each) => each.address === address && each.keep !== keep);
   }

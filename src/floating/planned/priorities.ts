@@ -8,7 +8,10 @@ import { type Instance, ownerPriority } from "../keepalived/instances.ts";
 
 type Standing = Pick<Instance, "healthyPriority" | "preempts">;
 
-/** The hosts may give an instance different names and devices. */
+/**
+ * The hash with which a peer tells an instance's priority. It omits the instance's name and device, which may differ between the
+ * hosts.
+ */
 export const priorityAnswerOf = ({ routerId, advertised, healthyPriority, preempts }: Instance): number =>
   fnv1a32(`${routerId} ${advertised[0]} ${healthyPriority} ${preempts}`);
 

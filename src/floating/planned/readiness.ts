@@ -17,19 +17,19 @@ import { answerOf } from "./questions.ts";
 export interface PeerReadiness {
   readonly address: IpAddress;
   readonly peer: IpAddress;
-  /** Its kernel has noted this drain request. */
+  /** The peer's kernel has noted this host's drain request. */
   readonly hasHeard: boolean;
-  /** It has heard, its agent runs and has the rules of a drain, and the path to it has no trouble. */
+  /** The peer has noted the request, its agent runs and has the rules of a drain, and the path to it has no trouble. */
   readonly isPrepared: boolean;
-  /** Stays true while the peer's agent does not run. */
+  /** The peer has a drain request of its own. This stays true while the peer's agent does not run. */
   readonly wantsToDrain: boolean;
-  /** If both want to drain, this host should withdraw its drain request. */
+  /** If both hosts want to drain, this host should withdraw its drain request. */
   readonly goesFirst: boolean;
-  /** Version 0.3.0 follows all moves, and answers no question. */
+  /** The peer runs version 0.3.0, which follows all moves and answers no question. */
   readonly isOlder: boolean;
-  /** It does not listen there. */
+  /** The services at which the peer does not listen. */
   readonly missing: readonly Service[];
-  /** The agent asks only for a minute after each announcement. */
+  /** The services about which the peer has not answered. The agent asks only for a minute after each announcement. */
   readonly unanswered: readonly Service[];
   readonly trouble?: Trouble;
 }
@@ -54,7 +54,7 @@ export function readReadiness(
       .numbersOfPeer("echoes", peer)
       .filter((bits) => requestIdOf(bits) === drainRequest.ticket);
     isPrepared ||= echoes.some((bits) => bits & reportFlags.prepared);
-    // The order matters: the peer's drain request comes last.
+    // The order matters: the peer's drain request must be read last.
     const kinds = ["prepared", "holding", "released", "negotiates", "leaves"] as const;
     const [prepared, holding, released, negotiates, leaves] = kinds.map((kind) => kernelReader.ofPeer(kind, peer));
     const answers = new Set(kernelReader.numbersOfPeer("answers", peer));

@@ -14,7 +14,10 @@ export interface PortUse extends Judgement {
 
 export interface PortList {
   readonly ports: readonly PortRange[];
-  /** What baton has chosen. The operator has added the other `ports`, and has removed those that `ports` lacks. */
+  /**
+   * The ports that baton has chosen. The operator has added the other `ports`, and has removed the proposed ports that `ports`
+   * lacks.
+   */
   readonly proposed: readonly PortRange[];
 }
 

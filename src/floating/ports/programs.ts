@@ -2,7 +2,7 @@
 
 interface ProgramKind {
   readonly name: string;
-  /** As in /proc/PID/comm, which has at most 15 characters. */
+  /** The programs' names as in /proc/PID/comm, which has at most 15 characters. */
   readonly programs: readonly string[];
   /** On a host with one of these databases, the program probably leads to the local one, which may be the old primary. */
   readonly unlessBeside?: readonly string[];

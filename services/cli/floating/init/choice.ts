@@ -1,4 +1,4 @@
-/** What `baton floating init` makes of an entry. */
+/** Chooses the ports and settings that `baton floating init` writes for an address. */
 import { allPorts, type PortRange } from "../../../../src/core/flow/port-range.ts";
 import { overlaps, type PortUse, updatePortList, withoutPorts } from "../../../../src/floating/ports/port-list.ts";
 import type { FloatingAddress } from "../../../../src/host/dataplane/floating/layout.ts";
@@ -10,12 +10,12 @@ export interface InitPortOptions extends PortOptions {
 }
 
 export interface InitChoice {
-  /** With these, `baton floating add` would write the entry. */
+  /** The options with which `baton floating add` would write the same entry. */
   readonly options: PortOptions;
   readonly proposal: Proposal;
 }
 
-/** @param last undefined if the command has not set this address up yet */
+/** @param last what the last `baton floating init` has proposed; undefined if it has not set this address up */
 export function chooseOptions(
   earlier: FloatingAddress,
   last: Proposal | undefined,

@@ -14,11 +14,11 @@ export type Proposal = readonly PortRange[] | "fixed";
 
 const schema = z.record(z.string(), z.union([z.array(portRangeField), z.literal("fixed")]));
 
-/** Agents of earlier versions refuse unknown settings, so this is not in their configuration. */
+/** Agents of earlier versions refuse unknown settings, so the proposals are not in their configuration. */
 const fileOf = ({ directory }: FloatingOptions): string =>
   join(hostFiles(directory).configuration, "floating-init.json");
 
-/** By address. Without a usable file, all lists count as the operator's. */
+/** Returns each address's proposal. Without a usable file, all lists count as the operator's. */
 export function readProposals(options: FloatingOptions): Map<string, Proposal> {
   try {
     return new Map(Object.entries(schema.parse(JSON.parse(readDurableFile(fileOf(options)) ?? "{}"))));

@@ -22,7 +22,7 @@ import {
   unmark,
 } from "./scope.ts";
 
-/** New checks for one peer. The limit does not apply while flows are being lost. */
+/** The most flows of one peer whose checks begin in a second. The limit does not apply while flows are being lost. */
 const checksPerSecond = 2_000;
 /** The pauses after the second and third check. Each is shorter than TCP's pause before the next retransmission. */
 const pausesMs = { second: 300, third: 700 } as const;

@@ -19,7 +19,10 @@ export const fastTable = "netdev baton_floating";
 
 /** Packets on the fast path don't extend this time. So the normal way meets each retransmission, and notices lost packets. */
 const flowMs = 100;
-/** Flows of one peer, including those that have expired in the last second. Further ones take the normal way. */
+/**
+ * The most flows of one peer on the fast path, including those that have expired in the last second. Further ones take the normal
+ * way.
+ */
 const flowsMax = 262_144;
 const priority = -300;
 const counter = "handed";

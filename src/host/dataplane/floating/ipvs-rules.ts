@@ -118,7 +118,7 @@ function afterInput(scope: IpvsScope): Chain[] {
     `${isInquiry} meta skuid >= 0 goto ipvs_answer`,
     `${isInquiry} drop`,
     "meta skuid >= 0 accept",
-    // delivery-rules.ts has replaced the code.
+    // delivery-rules.ts has replaced the code in the time to live with 255. These rules put a code back.
     ...peers.map((peer) => `${words.ttl} 255 ${fromPeer(peer)} ${words.ttl} set ${hops.askedByHolder}`),
     ...findSocket(scope),
   ];
@@ -170,7 +170,7 @@ function aroundOutput(scope: IpvsScope): Chain[] {
     `${ttl} >= ${hops.probeReturned} ${daddr} ${floating} meta l4proto { tcp, udp } ${ttl} set ${plainTtl}`,
     `${ttl} ${hops.replyReturned}-${hops.reply + 1} ${saddr} ${floating} ${ttl} set ${plainTtl}`,
   ];
-  // The packet no longer shows who has asked. Other peers ignore the number.
+  // The packet no longer shows which peer has asked, so all peers get the answer. The others ignore the inquiry's number.
   const answer = peers.map((peer) => copyTo(scope, peer, hops.inquiryAnswered));
   return [...hideOwnPackets(scope, "ipvs", after), { name: "ipvs_answer", rules: [...answer, "drop"] }];
 }

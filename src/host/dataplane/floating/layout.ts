@@ -13,7 +13,7 @@ export const peersMax = 7;
 /** Peers of all addresses of a host together. */
 export const allPeersMax = 64;
 
-/** How packets reach a peer. Addresses with a common peer must not differ in these. */
+/** How packets reach a peer. Addresses with a common peer must not differ in these settings. */
 export interface ChannelSettings {
   /** `auto`: `direct` on a network segment of this host, otherwise `vxlan`. */
   readonly channel?: "auto" | "direct" | TunnelKind | undefined;
@@ -29,13 +29,13 @@ export interface ChannelSettings {
 export interface FloatingAddress extends ChannelSettings {
   readonly address: IpAddress;
   readonly peers: readonly IpAddress[];
-  /** baton keeps only the connections to these ports. Without it, those to all ports. */
+  /** baton keeps only the connections to these ports. If absent, baton keeps the connections to all ports. */
   readonly ports?: readonly PortRange[] | undefined;
   /** baton keeps no connection to these ports, even if `ports` includes them. */
   readonly except?: readonly PortRange[] | undefined;
   /** `client`: a client's new connections go to the host that has its old ones. */
   readonly affinity?: "client" | undefined;
-  /** `planned`: baton follows only the moves of a planned drain. Without it, all moves. */
+  /** `planned`: baton follows only the moves of a planned drain. If absent, baton follows all moves. */
   readonly keep?: "all" | "planned" | undefined;
 }
 
@@ -55,20 +55,20 @@ export interface PeerPath {
 
 export interface Peer extends PeerPath {
   readonly deviceIndex: number;
-  /** Of a peer on a common network segment. */
+  /** Only a peer on a common network segment has a link-layer address here. */
   readonly linkAddress?: string;
 }
 
 /** The devices on which baton has turned off a check of IPv4 source addresses. */
 export interface RelaxedDevices {
   readonly acceptLocal: readonly string[];
-  /** Their reverse-path filter was strict. */
+  /** The devices whose reverse-path filter was strict. */
   readonly looseFilter: readonly string[];
 }
 
 export interface FloatingLayout {
   readonly addresses: readonly FloatingAddress[];
-  /** Those of them whose moves baton does not follow now. */
+  /** The addresses whose moves baton does not follow now. */
   readonly resting?: readonly IpAddress[];
   /** The peers that have a tunnel or a known link-layer address. */
   readonly peers: readonly Peer[];
@@ -95,7 +95,7 @@ export interface FloatingLayout {
   /** Devices on whose networks an address floats. */
   readonly sharedDevices: readonly string[];
   readonly relaxed?: RelaxedDevices;
-  /** Absent unless IPVS may serve one of the addresses. `isTracked`: it keeps entries in connection tracking. */
+  /** Absent unless IPVS may serve one of the addresses. `isTracked`: IPVS keeps entries in connection tracking. */
   readonly ipvs?: { readonly services: readonly IpvsService[]; readonly isTracked: boolean } | undefined;
 }
 
@@ -108,7 +108,7 @@ export function partOf(layout: FloatingLayout, part: "followed" | "resting"): Fl
   return { ...layout, addresses, peers, served: layout.served.filter(isIn) };
 }
 
-/** The statement `dup` exists only in tables of one family. */
+/** Each address family has its own table, because the statement `dup` does not exist in tables for both. */
 export function floatingTable(family: AddressFamily): string {
   return `${familyWords[family].ip} baton_floating`;
 }

@@ -12,7 +12,10 @@ import { anonymousSources, hops, type ReportFlag, reportFlags, roleNumbers, sour
 import { chainOf, copyTo, type FeatureRules, type RuledPeer, type Scope } from "./scope.ts";
 
 const messageWindows = `${windows.notice}-${windows.answer}`;
-/** A reader that finds a peer prepared, or finds its role, must also find the drain request from the same report. */
+/**
+ * The rules note the flags in this order, and before the role. A reader that finds a peer prepared, or finds its role, must also
+ * find the drain request from the same report.
+ */
 const notedFlags = [
   "leaves",
   "negotiates",
@@ -48,7 +51,10 @@ export const noteLoss = ({ sets }: RuledPeer): string => `${sets.losing.note} ${
 const waitOnceMore = (peer: RuledPeer): string =>
   `${isSilent(peer)} ${peer.sets.missed.lacks} ${peer.sets.missed.note} ${peer.sets.just_missed.note}`;
 
-/** Without regular reports, the only unanswered question may be an old one that was lost. */
+/**
+ * Gives a known peer further time after this host's reports have paused. Without regular reports, the only unanswered question may
+ * be an old one that was lost.
+ */
 const afterPause = (peer: RuledPeer): string =>
   `${peer.sets.asking.lacks} ${peer.sets.known.has} ${peer.sets.survived.lacks} ${waitOnceMore(peer)}`;
 

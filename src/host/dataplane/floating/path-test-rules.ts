@@ -25,7 +25,7 @@ import {
 /** No service has this port. */
 export const otherPort = 10;
 
-/** For a report of full size that has come back. */
+/** Notes that a report of full size has come back, and sends the peer a copy of it for {@link otherPort}. */
 export const testAnyPort = (scope: Scope, peer: RuledPeer): string =>
   `${peer.sets.full_size.note} tcp dport set ${otherPort} ${copyTo(scope, peer, hops.probe)} tcp dport set ${reportPort} ${peer.sets.any_port_sent.note}`;
 

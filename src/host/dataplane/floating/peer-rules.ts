@@ -29,7 +29,7 @@ import {
 import { udpSet } from "./sets.ts";
 import { dropForeignError } from "./stateful-rules.ts";
 
-/** The source does not count, because a peer may have several addresses on the segment. */
+/** Matches a report. The source address does not count, because a peer may have several addresses on the segment. */
 export const isReport: string = `tcp dport ${reportPort} tcp sequence <= ${roleNumbers.idle}`;
 const askedByHolder = `${hops.offered}-${hops.askedByHolder}`;
 /**
@@ -144,7 +144,7 @@ function answering(scope: Scope, places: Places, peer: RuledPeer): Chain[] {
   const { words, sets } = scope;
   const { family, ttl } = words;
   const from = [
-    // Nearly all packets of a drain.
+    // This rule comes first, because it matches nearly all packets of a drain.
     `${ttl} ${askedByHolder} th dport != ${reportPort} ${sets.away.has} goto ${chainOf("asked_by", peer)}`,
     "jump locate",
     `${ttl} ${hops.askedByHolder} ${isReport} jump ${chainOf("report_of", peer)}`,

@@ -24,7 +24,7 @@ export function proxyRules(scope: Scope): FeatureRules {
       return [
         `${ttl} ${hops.transit} ${fromPeer(peer)} ${copyTo(scope, peer, hops.transitReturned)} drop`,
         `${isReturned} ${proxied.forget} ${unproxied.note}`,
-        // The set is full.
+        // If the set is full, the host routes the packet instead of asking again.
         `${isReturned} ${unproxied.lacks} return`,
       ];
     }),

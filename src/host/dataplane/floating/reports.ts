@@ -29,23 +29,23 @@ export interface Message {
 export const reportFlags = {
   /** The sender knows all codes of {@link hops}. */
   extended: 1,
-  /** It confirms packets and takes offers. */
+  /** The sender confirms packets and takes offers. */
   confirms: 2,
-  /** It has no UDP flows of the address, and gets no new ones. */
+  /** The sender has no UDP flows of the address, and gets no new ones. */
   no_udp: 4,
-  /** It may have connections of a transparent proxy. */
+  /** The sender may have connections of a transparent proxy. */
   proxies: 8,
-  /** It has the address and connections of it, but clients send to another host. */
+  /** The sender has the address and connections of it, but clients send to another host. */
   drains: 16,
-  /** It knows the following flags. */
+  /** The sender knows the following flags. */
   negotiates: 32,
-  /** It wants to drain. The upper half of the number is the id of that drain request. */
+  /** The sender wants to drain. The upper half of the number is the id of that drain request. */
   leaves: 64,
-  /** It needs its peers to be prepared for a planned drain. */
+  /** The sender needs its peers to be prepared for a planned drain. */
   plans: 128,
-  /** It is prepared for one. */
+  /** The sender is prepared for a planned drain. */
   prepared: 256,
-  /** It follows no move of the address now. */
+  /** The sender follows no move of the address now. */
   rests: 512,
 } as const;
 export type ReportFlag = keyof typeof reportFlags;
@@ -57,20 +57,20 @@ export const requestIdOf = (acknowledgement: number): number => Math.floor(ackno
 export const hops = {
   /** A holder asks: is this packet yours? */
   askedByHolder: 254,
-  /** The same, and: confirm it if it is. */
+  /** A holder asks: is this packet yours? Confirm it if it is. */
   checked: 253,
   /** A holder asks: do you listen at this port? */
   offered: 252,
   /** A copy of a datagram whose flow the holder serves itself. */
   claimed: 250,
-  /** Another host asks: is it yours, or do you hold the address? */
+  /** A host without the address asks: is this packet yours, or do you hold the address? */
   askedByOther: 249,
   /** A packet for another address: is it your transparent proxy's? */
   transit: 247,
   transitReturned: 246,
-  /** The answer is no. */
+  /** The peer answers: this packet is not mine. */
   returned: 244,
-  /** The answer to an offer is no. */
+  /** The peer answers an offer: I don't listen at this port. */
   declined: 243,
   /** A copy of a packet that a client has sent to a holder. */
   sample: 241,

@@ -16,7 +16,7 @@ export function restingChains(scope: Scope): Chain[] {
   return [
     {
       name: "resting",
-      // Before the chain of the other addresses, which drops what else arrives through a tunnel.
+      // This chain runs before that of the followed addresses, which drops everything else that arrives through a tunnel.
       hook: "type filter hook prerouting priority mangle - 2",
       rules: [`${ttl} >= ${hops.probeReturned} ${daddr} ${floating} goto resting_peers`],
     },

@@ -245,7 +245,7 @@ function connections(scope: Scope, places: Places): Chain[] {
   const input = [
     `${daddr} != ${floating} accept`,
     `${unmark(scope)} ${carries(words, "!= tcp")} ${unconnected.length > 0 ? "goto unconnected" : "accept"}`,
-    // Nearly all packets of all connections.
+    // This rule accepts a packet whose socket the kernel has found, as it has for nearly all packets.
     "meta skuid >= 0 accept",
     ...unconnected,
     `${opensConnection} accept`,

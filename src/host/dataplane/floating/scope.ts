@@ -9,9 +9,9 @@ import type { FloatingAddress, FloatingLayout, Peer } from "./layout.ts";
 import { type HostSet, type PeerSet, udpSet } from "./sets.ts";
 
 export interface RuledPeer extends Peer {
-  /** The floating addresses that it shares with this host. */
+  /** The floating addresses that the peer shares with this host. */
   readonly addresses: readonly IpAddress[];
-  /** The same, as the right side of a match. */
+  /** `addresses`, as the right side of a match. */
   readonly shared: string;
   readonly sets: Readonly<Record<PeerSet, KernelSet>>;
 }
@@ -32,11 +32,14 @@ export type Place =
   | "foreign"
   /** Packets that arrive for a floating address, after those of peers were taken. */
   | "arriving"
-  /** Of these, the ones that begin a flow or belong to none. */
+  /** The packets of `arriving` that begin a flow or belong to none. */
   | "unclaimed"
   /** Packets for a floating address, before the host's NAT creates an entry for them. */
   | "untranslated"
-  /** The same after the host's NAT, just before routing. Only a host with connection tracking has these two places. */
+  /**
+   * Packets for a floating address, after the host's NAT and just before routing. Only a host with connection tracking has this
+   * place and `untranslated`.
+   */
   | "routing"
   /** Packets for any address, after the host's NAT and just before routing. */
   | "anyRouting"
@@ -50,21 +53,21 @@ export type Place =
   | "leaving"
   /** Packets that leave from a floating address, except refusals and those within a TCP connection. */
   | "sent"
-  /** Such packets that leave for a floating address: reports, and copies for peers. */
+  /** Packets that leave for a floating address, except those within a TCP connection: reports, and copies for peers. */
   | "handed";
 
 /** The places that exist for each peer. */
 export type PeerPlace =
-  /** Its packets for a floating address that are neither questions nor answers. */
+  /** The peer's packets for a floating address that are neither questions nor answers. */
   | "fromPeer"
-  /** Its reports. */
+  /** The peer's reports. */
   | "report"
-  /** The clients' packets that it asks about. */
+  /** The clients' packets that the peer asks about. */
   | "asked"
-  /** The packets that it returns, including this host's reports. */
+  /** The packets that the peer returns, including this host's reports. */
   | "returned"
   | "probeReturned"
-  /** Packets that a holder is about to hand to it. `return` goes on to the next peer. */
+  /** Packets that a holder is about to hand to the peer. `return` goes on to the next peer. */
   | "ask";
 
 /** The rules of one feature. */
@@ -78,7 +81,7 @@ export interface Places {
   of(peer: RuledPeer, place: PeerPlace): string[];
 }
 
-/** A listener counts too. */
+/** Matches a packet for which this host has a socket. A listener counts too. */
 export const hasSocket = "socket transparent { 0, 1 }";
 export const isTranslated = "ct status snat,dnat";
 
@@ -95,7 +98,10 @@ export function fromPeer({ device, linkAddress }: Peer): string {
   return linkAddress === undefined ? `iifname "${device}"` : `iifname "${device}" ether saddr ${linkAddress}`;
 }
 
-/** A saved ruleset that names the device would not load before the device exists. `numgen` gives its index as a plain number. */
+/**
+ * Sends the peer a copy of the packet. A saved ruleset that names the device would not load before the device exists. `numgen` gives
+ * its index as a plain number.
+ */
 export function dupTo({ address, deviceIndex, tunnel }: Peer): string {
   return `dup to ${tunnel?.nextHop ?? address} device numgen random mod 1 offset ${deviceIndex}`;
 }
@@ -137,8 +143,8 @@ export const datagramKey = ({ saddr, daddr }: FamilyWords): string => `${daddr} 
 export const isKnownFlow = (words: FamilyWords): string => `${carries(words, "udp")} ${datagramKey(words)} @${udpSet}`;
 
 /**
- * For rules that most packets meet. Without it nft tests the protocol with `meta l4proto`, which takes longer than reading
- * IPv4's header. IPv6's header does not name the protocol if extension headers follow.
+ * Matches the protocol, in rules that most packets meet. Without this match nft tests the protocol with `meta l4proto`, which takes
+ * longer than reading IPv4's header. IPv6's header does not name the protocol if extension headers follow.
  */
 export function carries({ family }: FamilyWords, protocol: string): string {
   return `${family === 4 ? "ip protocol" : "meta l4proto"} ${protocol}`;

@@ -24,7 +24,7 @@ import {
 } from "./scope.ts";
 import { udpSet } from "./sets.ts";
 
-/** Later than any usual firewall. IPVS takes its packets at 98. */
+/** These hooks run after any usual firewall. IPVS takes its packets at the priority 98. */
 const hooks = {
   input: "type filter hook input priority 1000",
   beforeIpvs: "type filter hook input priority 96",
@@ -216,7 +216,7 @@ function checkTranslation(scope: Scope): Chain[] {
       ...[sets.awaits_search, sets.awaits_offer].map(
         (set) => `${isBack} ${fromPeer(peer)} ${set.by(originalFlow(scope)).has} ${sets.destinations.lacks} drop`,
       ),
-      // The peer's firewall has accepted it for the host itself. It may not do so for a container.
+      // The peer's firewall has accepted the packet for the host itself, and might not have accepted it for a container.
       `${isNew} ${fromPeer(peer)} ${peer.tunnel === undefined ? `${isOffReversePath} ` : ""}drop`,
     ]),
   ];

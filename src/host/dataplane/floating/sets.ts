@@ -42,7 +42,7 @@ const hostSets = {
   awaits_offer: ["flow", 3_000],
   /** The firewall has just accepted a datagram of the flow. */
   screened: ["flow", 2_000],
-  /** The flows that it has accepted, with the destinations that the host's NAT has given them. */
+  /** The flows that the firewall has accepted, with the destinations that the host's NAT has given them. */
   destinations: ["flow", 3_000],
   /** Hashes of the flows that a holder has let go. */
   notices: ["notice", 10_000],
@@ -51,7 +51,10 @@ const hostSets = {
 /** Sets that a host has for each peer. */
 const peerSets = {
   // What the peer has reported.
-  /** It neither holds the address nor has connections of it. Outlasts `answering`, so a holder never asks such a peer that has died. */
+  /**
+   * The peer neither holds the address nor has connections of it. This set outlasts `answering`, so a holder never asks such a peer
+   * that has died.
+   */
   idle: ["address", 3_500],
   holding: ["address", 2_000],
   released: ["address", 2_000],
@@ -65,32 +68,35 @@ const peerSets = {
   plans: ["address", dayMs],
   prepared: ["address", 2_000],
   rests: ["address", 2_000],
-  /** Its messages about listeners. */
+  /** The peer's questions and answers about listeners. */
   questions: ["notice", 2_000],
   answers: ["notice", 2_000],
-  /** The flags of the reports that it has returned while this host wants to drain. */
+  /** The flags of the reports that the peer has returned while this host wants to drain. */
   echoes: ["notice", 1_250],
-  /** It has sent a sample, so clients send to it. */
+  /** The peer has sent a sample, so clients send to it. */
   serving: ["address", 3_000],
 
   // Whether the peer is alive.
   /** This host's agent sends reports about the address to the peer. */
   asking: ["address", 1_250],
-  /** One has left within less than the time between two reports. */
+  /** A report has left within less than the time between two reports. */
   reported: ["address", 30],
-  /** The peer's kernel returns them. */
+  /** The peer's kernel returns this host's reports. */
   answering: ["address", 2_000],
-  /** It has returned a report or a probe, so it has baton's rules. */
+  /** The peer has returned a report or a probe, so it has baton's rules. */
   known: ["address", dayMs],
-  /** It has drained while this host held the address. The setting `peerTimeoutMs` adds to the timeout. */
+  /** The peer has drained while this host held the address. The setting `peerTimeoutMs` adds to the timeout. */
   survived: ["address", 60_000],
   /** A report or a probe has left, and nothing has come back since. */
   unanswered: ["address", peerTimeoutsMs.unanswered],
-  /** The first of these starts three timers: for any peer, for a known one, and for one that has survived the move. */
+  /**
+   * The first unanswered report or probe starts three timers: `prompt` for any peer, `awaited` for a peer in `known`, and `pausing`
+   * for a peer in `survived`.
+   */
   prompt: ["address", 100],
   awaited: ["address", 1_500],
   pausing: ["address", 0],
-  /** The silent peer has got further time to answer; that time still runs. */
+  /** `missed`: the silent peer has got further time to answer. `just_missed`: that time still runs. */
   missed: ["address", peerTimeoutsMs.missed],
   just_missed: ["address", 1_200],
   /** A report was lost. */
@@ -101,7 +107,10 @@ const peerSets = {
   // What the path carries.
   /** Reports of full size come back. */
   full_size: ["address", 10_000],
-  /** Their untracked copies for another port: the first has just left; they leave; they come back. */
+  /**
+   * The kernel sends untracked copies of the full-size reports to another port. `any_port_awaited`: the first copy has just left.
+   * `any_port_sent`: copies leave. `any_port`: copies come back.
+   */
   any_port_awaited: ["protocol", 1_100],
   any_port_sent: ["protocol", 1_250],
   any_port: ["protocol", 3_000],
@@ -114,10 +123,13 @@ const peerSets = {
   routed: ["address", 1_250],
   /** The peer has returned this host's source test. */
   heard: ["address", 1_250],
-  /** A probe of a failing flow has left this host's firewall; one has come back. */
+  /** `probe_left`: a probe of a failing flow has passed this host's firewall. `probe_back`: such a probe has come back. */
   probe_left: ["address", 5_000],
   probe_back: ["address", 5_000],
-  /** A probe for the port has just left; none has come back since; the first of these may still come back. */
+  /**
+   * `port_probed`: a probe for the port has just left. `port_silent`: no probe has come back since one left. `port_awaited`: the
+   * first unanswered probe may still come back.
+   */
   port_probed: ["service", 50],
   port_silent: ["service", 60_000],
   port_awaited: ["service", 100],
@@ -125,7 +137,7 @@ const peerSets = {
   // Whether a flow's packets reach the peer's server.
   /** The peer was asked to confirm a packet. */
   checked: ["client", 5_000],
-  /** Shorter than TCP's shortest timeout, so every retransmission is checked. */
+  /** The peer has just confirmed a packet. The timeout is shorter than TCP's shortest one, so every retransmission is checked. */
   confirmed: ["client", 100],
   /** UDP flows that the peer has confirmed. */
   kept: ["client", peerTimeoutsMs.kept],
@@ -145,7 +157,10 @@ const peerSets = {
   owned: ["flow", 0],
   /** The peer has handed on the flow's last packet, as the holder. */
   via: ["flow", 600_000],
-  /** The peer is alive and may have a transparent proxy's connections; those that it has kept; those that it has returned. */
+  /**
+   * `proxying`: the peer is alive and may have a transparent proxy's connections. `proxied`: the connections that the peer has kept.
+   * `unproxied`: the connections that it has returned.
+   */
   proxying: ["protocol", 1_250],
   proxied: ["flow", 15_000],
   unproxied: ["flow", 60_000],

@@ -7,14 +7,15 @@ import { when, withinConnection } from "../nft/matches.ts";
 import { isSilent } from "./liveness-rules.ts";
 import { carries, type FeatureRules, type Scope } from "./scope.ts";
 
-/** For an ICMP error that has also reached a peer. */
+/** Drops an ICMP error about a connection that tracking does not know. Use it only for an error that has also reached a peer. */
 export const dropForeignError = "ct state invalid jump foreign_error";
 
 export function statefulRules(scope: Scope): FeatureRules {
   const { words, layout, peers, sets } = scope;
   if (!layout.isTracking) return {};
   const { family } = words;
-  // Tracking also knows no connection that the host exempts from it, or that IPVS serves. These must learn of a smaller MTU.
+  // Tracking also knows no connection that the host exempts from it, or that IPVS serves. Such connections must still learn of a
+  // smaller MTU.
   const foreignError = [
     `${quotesProtocol(family, "tcp")} ${isTooBig(family)} socket wildcard 0 return`,
     `${quotesProtocol(family, "udp")} ${isTooBig(family)} return`,

@@ -8,7 +8,7 @@ export type TunnelKind = (typeof tunnelKinds)[number];
 
 export interface Tunnel {
   readonly kind: TunnelKind;
-  /** 24 bits, the same at both ends. */
+  /** The tunnel's id has 24 bits, and is the same at both ends. */
   readonly id: number;
   /** UDP port of both ends, for the kinds that use UDP. */
   readonly port: number;
@@ -52,7 +52,7 @@ const idOf = ({ local, address }: TunnelEnds): number => (fnv1a32(local) + fnv1a
 export const tunnelDevice = (ends: TunnelEnds): string => devicePrefix + idOf(ends).toString(16).padStart(6, "0");
 export const isTunnelDevice = (name: string): boolean => name.startsWith(devicePrefix);
 
-/** `mtu`: of the tunnel's device. */
+/** Computes this host's end of a tunnel. The result's `mtu` is that of the tunnel's device. */
 export function planTunnel(
   kind: TunnelKind,
   ends: TunnelEnds & { readonly index: number },

@@ -22,7 +22,7 @@ export const instanceSets = [
   "overlap",
   /** Another host has advertised less than the floor. From then on the ordinary election applies. */
   "failed",
-  /** That has begun within {@link justFailedMs}. */
+  /** The instance has entered `failed` within the last {@link justFailedMs}. */
   "just_failed",
 ] as const;
 export type InstanceSet = (typeof instanceSets)[number];
@@ -35,7 +35,10 @@ export interface PriorityFloor {
   readonly routerId: number;
   readonly advertised: readonly IpAddress[];
   readonly priority: number;
-  /** To one that preempts, this host advertises the next lower priority. So that peer takes over only if its checks succeed. */
+  /**
+   * How many peers the instance has. To a single peer that preempts, this host advertises `priority` minus one. So that peer takes
+   * over only if its checks succeed.
+   */
   readonly peers: (typeof floorPeers)[number];
 }
 
@@ -53,7 +56,7 @@ const outgoing = "meta nfproto . oifname . th sport";
 const bits = [0, 1, 2, 3, 4, 5, 6, 7];
 const changesPerBit = 17;
 
-/** False for the chains of a saved copy, which changes no packet. */
+/** Whether these chains of the table change advertisements. The chains of a copy that a firewall has saved and loaded don't. */
 export const areInForce = (chains: readonly string[]): boolean => chains.map(finalChainName).includes(padded("output"));
 
 /** If the bits `mask` of {@link field} are `value`, the bits `flip` change. */
@@ -164,7 +167,8 @@ export function vrrpRules(floors: readonly PriorityFloor[]): string {
       "input",
       ...floors.flatMap((floor) => matchesOf(floor).map((match) => `${match} ${isBelow(floor)} goto below_floor`)),
       `${incoming} @failed accept`,
-      // A new master advertises before it has the address. Without that packet, this host keeps it until the neighbours know.
+      // A new master advertises before it has the address. This rule drops that first advertisement, so this host keeps the address
+      // until the neighbours know the new master.
       `${priority} > 1 ${incoming} != @heard add @heard { ${incoming} } ${incoming} @mastered add @overlap { ${incoming} } drop`,
       `delete @overlap { ${incoming} }`,
       "goto priority_255",

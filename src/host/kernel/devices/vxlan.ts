@@ -17,7 +17,7 @@ export interface Vxlan extends Tunnel {
   readonly remote?: IpAddress;
   /** UDP destination port. */
   readonly port: number;
-  /** UDP source ports, without `to`; the ephemeral ones by default. */
+  /** The range of UDP source ports, which includes `from` and excludes `to`. The default is the ephemeral ports. */
   readonly sourcePorts?: { readonly from: number; readonly to: number };
   /** Whether the outer UDP header has a checksum; true by default. */
   readonly checksum?: boolean;
