@@ -8,7 +8,7 @@ export const askEveryMs = 200;
 const keepAliveMs = 1_000;
 /** More than HAProxy reads of a queued connection, and less than a socket's window. */
 const uploadBytes = 40_000;
-const queuedMs = 1_500;
+const queuedMs = 2_500;
 
 export abstract class Client implements Disposable {
   protected readonly target: Target;

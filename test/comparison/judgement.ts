@@ -88,8 +88,9 @@ const waited: Rule = (client, { control, kind }, { silenceMs = 0, lagMs = 0, ope
   return client.waitMs > limitMs && `waited at least ${client.waitMs} ms, and ${controlMs} ms in the control`;
 };
 
-/** A connection that the control lost in an earlier event, or that hangs there, may break. */
-const broke: Rule = (client, { control }) =>
+/** A connection that the control lost in an earlier event, or that hangs there, may break. So may one that the operator cuts. */
+const broke: Rule = (client, { control }, { operatorMs }) =>
+  operatorMs === undefined &&
   client.breaks > 0 &&
   control.every(({ breaks, waitMs }) => breaks === 0 && waitMs <= laterMsMax) &&
   allBreaks(client) > most(control, allBreaks) &&

@@ -4,21 +4,21 @@ import type { Roles } from "../roles.ts";
 
 /** The new holder may announce the address just before this host gives it up. */
 const overlapMs = 100;
-/** A host that still has the address needs this long to notice that clients send elsewhere. */
-const bypassMs = 4_000;
+/** A host that still has the address notices the move within this time after a peer has handed it a packet. */
+const bypassMs = 1_500;
 
 export class MoveTimes {
-  readonly #roles: Pick<Roles, "of" | "left">;
+  readonly #roles: Pick<Roles, "of" | "left" | "isCounting">;
   #addressedMs: ReadonlyMap<IpAddress, number | undefined> = new Map();
 
-  constructor(roles: Pick<Roles, "of" | "left">) {
+  constructor(roles: Pick<Roles, "of" | "left" | "isCounting">) {
     this.#roles = roles;
   }
 
   /** Call it at every tick, with all addresses. */
   note(addresses: readonly { readonly address: IpAddress }[], nowMs: number): void {
     const isAddressed = (address: IpAddress): boolean =>
-      this.#roles.of(address) === "holder" && this.#roles.left(address) === 0;
+      !this.#roles.isCounting && this.#roles.of(address) === "holder" && this.#roles.left(address) === 0;
     this.#addressedMs = new Map(
       addresses.map(({ address }) => [address, isAddressed(address) ? nowMs : this.#addressedMs.get(address)]),
     );
