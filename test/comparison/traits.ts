@@ -75,7 +75,7 @@ const table = {
   "other-network": {
     group: "routes",
     family: 4,
-    excludes: ["vmac"],
+    excludes: ["vmac", "wg-quick"],
     mayLetGo: true,
     otherNetwork: true,
     atRouter: ({ at }) => `ip address add ${at("provider", "router")}/24 dev eth0
