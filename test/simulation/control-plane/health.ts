@@ -16,18 +16,30 @@ export async function illnessOf(world: World): Promise<string | undefined> {
   return health === "healthy" ? undefined : `the cluster is ${health}: ${findings.map(({ text }) => text).join(" ")}`;
 }
 
-async function nodesOf({ leaders: [leader], layout }: World): Promise<NodeFacts | undefined> {
+async function nodesOf(world: World): Promise<NodeFacts | undefined> {
+  const [leader] = world.leaders;
   const instances = await leader?.coordinator.listInstances(allRows);
   const gateways = await leader?.coordinator.listGateways();
   if (!instances?.ok || !gateways?.ok) return undefined;
-  const judged = instances.value.items.map((instance) => withoutLayoutTroubles(instance, layout));
+  const { items } = instances.value;
+  const full = items
+    .filter(({ name, addresses }) => addresses.length >= (world.agentNamed(name)?.ownAddresses.length ?? 0))
+    .map(({ name }) => name);
+  const judged = items.map((instance) => withoutLayoutTroubles(instance, world.layout, full));
   return { instances: judged, gateways: gateways.value, openRemaps: [] };
 }
 
-/** Status rightly asks for another standby if the only one holds the address. No recovery can change that. */
-function withoutLayoutTroubles(instance: InstanceView, { addresses }: World["layout"]): InstanceView {
+/**
+ * Status rightly asks for another standby if each one holds the address, or has no free private address (`full`). No recovery
+ * can change that.
+ */
+function withoutLayoutTroubles(
+  instance: InstanceView,
+  { addresses }: World["layout"],
+  full: readonly string[],
+): InstanceView {
   const expected = addresses
-    .filter(({ standbys }) => standbys.length === 1 && standbys[0] === instance.name)
+    .filter(({ standbys }) => standbys.every((name) => name === instance.name || full.includes(name)))
     .map(({ address }) => `${address} ${noStandbyText}: name one`);
   const troubles = (instance.troubles ?? []).filter((text) => !expected.some((start) => text.startsWith(start)));
   return { ...instance, troubles };
