@@ -57,7 +57,7 @@ function findUnkept(
   return [
     {
       found: `a drain also moves ${unkept.join(", ")}, whose connections baton does not keep`,
-      next: "if clients use such an address, run  baton floating add --from keepalived  on each host",
+      next: "if clients use such an address, run  baton floating init ADDRESS  on each host",
       refuses: !atShutdown && hasConnections(),
     },
   ];

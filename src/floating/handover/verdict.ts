@@ -47,6 +47,13 @@ export function objectionTo(
       const next = `start the server there, or drain with  --ignore-ports ${lacking.missing.map(portOf).join(",")}`;
       return { found: lackText(lacking), next, patienceMs: 0 };
     }
+    const differing = staying.find((peer) => peer.leftOut.length > 0 && lacksTooMuch(peer));
+    if (differing !== undefined) {
+      const ports = differing.leftOut.map(portOf).join(",");
+      const next = `give both hosts the same ports, as with  baton floating init --include ${ports}  there`;
+      // An answer from before a change of the peer's ports stays in the kernel for a moment.
+      return { found: leftOutText(differing), next, patienceMs: settledMs };
+    }
   }
   return undefined;
 }
@@ -70,9 +77,17 @@ export function warningsOf({ peers }: Readiness): string[] {
   const warnings = peers.flatMap((each) => {
     if (each.trouble !== undefined) return each.trouble.found;
     if (each.isOlder) return `${each.peer} has an earlier version of baton, which does not say where it listens`;
-    return each.missing.length > 0 && !each.wantsToDrain ? lackText(each) : [];
+    if (each.wantsToDrain) return [];
+    return [
+      ...(each.missing.length > 0 ? [lackText(each)] : []),
+      ...(each.leftOut.length > 0 ? [leftOutText(each)] : []),
+    ];
   });
   return [...new Set(warnings)];
+}
+
+function leftOutText({ peer, address, leftOut }: PeerReadiness): string {
+  return `${peer} leaves out ${leftOut.map(portOf).join(", ")} of ${address}, so a drain breaks those connections`;
 }
 
 function lackText({ peer, address, missing }: PeerReadiness): string {

@@ -6,8 +6,10 @@ import type { IpAddress } from "../../core/flow/address.ts";
 import { fnv1a32 } from "../../core/flow/shard.ts";
 import { type HostListener, listListeners, serves } from "../../host/connections/listeners.ts";
 import { type FloatingLayout, sharedWith } from "../../host/dataplane/floating/layout.ts";
+import { isFollowed } from "../../host/dataplane/floating/ports.ts";
 import type { Message } from "../../host/dataplane/floating/reports.ts";
 import type { BusyPeer } from "../busy-peers.ts";
+import { entryOf } from "../draining.ts";
 import { findKeepalived, readKeepalived } from "../keepalived/host-source.ts";
 import type { FloatingKernelReader } from "../kernel-reader.ts";
 import { prioritiesPort, type Service, servicesMax } from "./drain-request.ts";
@@ -26,6 +28,10 @@ const questionOf = ({ address, protocol, port }: Service): number =>
 export const answerOf = ({ address, protocol, port }: Service, listens: boolean): number =>
   fnv1a32(`${address} ${protocol} ${port} ${listens}`);
 
+/** A host that listens at a port and leaves it out sends this first. Version 0.4.0 neither sends nor reads it. */
+export const leftOutAnswerOf = ({ address, protocol, port }: Service): number =>
+  fnv1a32(`${address} ${protocol} ${port} left out`);
+
 /** This host's questions about the services, and its answers to the peers' recent questions. */
 export function peerMessagesOf(
   kernelReader: FloatingKernelReader,
@@ -41,12 +47,10 @@ export function peerMessagesOf(
       return [...priorities, answerOf(service, true)];
     }
     listeners ??= listListeners(kernelReader);
-    return [
-      answerOf(
-        service,
-        listeners.some((listener) => serves(listener, service)),
-      ),
-    ];
+    const listens = listeners.some((listener) => serves(listener, service));
+    const entry = entryOf(service.address, layout.addresses);
+    const isLeftOut = listens && entry !== undefined && !isFollowed(entry, service.protocol, service.port);
+    return [...(isLeftOut ? [leftOutAnswerOf(service)] : []), answerOf(service, listens)];
   };
   return layout.peers.flatMap((peer) => {
     const shared = sharedWith(peer.address, layout.addresses);

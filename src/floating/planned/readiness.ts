@@ -6,13 +6,15 @@
  */
 import type { IpAddress } from "../../core/flow/address.ts";
 import { type FloatingAddress, peersOf, sharedWith } from "../../host/dataplane/floating/layout.ts";
+import { isFollowed } from "../../host/dataplane/floating/ports.ts";
 import { reportFlags, requestIdOf } from "../../host/dataplane/floating/reports.ts";
+import { entryOf } from "../draining.ts";
 import type { FloatingKernelReader } from "../kernel-reader.ts";
 import { pathToPeer, type Trouble } from "../peer-paths.ts";
 import { readHostNetwork } from "../peers.ts";
 import { surveyPeers } from "../survey.ts";
 import { type DrainRequest, prioritiesPort, type Service } from "./drain-request.ts";
-import { answerOf } from "./questions.ts";
+import { answerOf, leftOutAnswerOf } from "./questions.ts";
 
 export interface PeerReadiness {
   readonly address: IpAddress;
@@ -29,6 +31,8 @@ export interface PeerReadiness {
   readonly isOlder: boolean;
   /** The services at which the peer does not listen. */
   readonly missing: readonly Service[];
+  /** This host keeps these ports and the peer leaves them out, so the peer would reset their connections. */
+  readonly leftOut: readonly Service[];
   /** The services about which the peer has not answered. The agent asks only for a minute after each announcement. */
   readonly unanswered: readonly Service[];
   readonly trouble?: Trouble;
@@ -71,6 +75,8 @@ export function readReadiness(
       const hasHeard = echoes.length > 0 && leaves !== undefined;
       const isOlder = [holding, released].some((set) => set?.has(address)) && negotiates?.has(address) === false;
       const own = drainRequest.services.filter((service) => service.address === address);
+      const entry = entryOf(address, addresses);
+      const kept = own.filter(({ protocol, port }) => entry !== undefined && isFollowed(entry, protocol, port));
       return {
         address,
         peer,
@@ -80,6 +86,7 @@ export function readReadiness(
         goesFirst: !path.ok || peer < path.value.local,
         isOlder,
         missing: own.filter(lacks),
+        leftOut: kept.filter((service) => answers.has(leftOutAnswerOf(service))),
         unanswered: own.filter((service) => ![true, false].some((listens) => answers.has(answerOf(service, listens)))),
         ...(trouble && { trouble }),
       };

@@ -80,6 +80,12 @@ it("a drain says what it will keep and break, does that, and counts both", async
   await lan.untilHeldBy("lb1");
 });
 
+it("a drain is refused if the peer leaves out a port that this host keeps", async () => {
+  expect(await init("lb1", lan.address, "--yes", "--include", "tcp/7001")).toMatchObject({ code: 0 });
+  expect(await lan.floating("lb1", "drain")).toMatchObject(failure(3, /10.0.1.12 leaves out tcp\/7001 of/));
+  expect(lan.holds("lb1")).toBe(true);
+});
+
 it("a drain hands the address over although no port is kept", async () => {
   for (const host of lan.hosts)
     expect((await init(host, "--yes", "--except", "1-65535")).stdout).toContain("No port of 10.0.1.100 is kept");

@@ -46,6 +46,7 @@ const elsewhere: readonly (readonly [command: string, file: string, code: string
   ["baton nodes rotate-authority", "test/soak/security/rotate-authority.test.ts", '"nodes", "rotate-authority"'],
   ["ss -tn src 10.0.1.100", "test/system/basic/floating-commands.test.ts", '"ss -tn src 10.0.1.100"'],
   ["baton floating init", "test/system/floating/floating-init.test.ts", "baton floating init"],
+  ["baton floating init [address]", "test/system/floating/floating-init.test.ts", 'init("lb1", lan.address'],
   ["baton floating history", "test/system/floating/floating-history.test.ts", '"floating", "history"'],
   ["baton floating add --from keepalived", "test/system/floating/floating-import.test.ts", "--from keepalived"],
   [

@@ -12,6 +12,7 @@ const ready = {
   wantsToDrain: false,
   goesFirst: false,
   isOlder: false,
+  leftOut: [],
   unanswered: [],
 };
 const answer = (address: IpAddress, lacks: boolean): PeerReadiness => ({
