@@ -58,7 +58,7 @@ export interface AgentParts extends Disposable {
   readonly moves: MoveRecorder;
   readonly lossLog: LossLog;
   readonly stallWarnings: LossLog;
-  watchStalls(listener: { onDoubt(): void; onCut(): void }): StallWatch;
+  watchStalls(listener: { onSuspicion(): void; onCut(): void }): StallWatch;
 }
 
 /** @throws KernelError */

@@ -39,7 +39,7 @@ export class FloatingAgent implements Disposable {
     this.databases = parts.databases;
     this.lossLog = parts.lossLog;
     this.#stalls = parts.watchStalls({
-      onDoubt: () => this.#attempt(() => this.#reconcile(parts.kernel.tables.check() === "damaged")),
+      onSuspicion: () => this.#attempt(() => this.#reconcile(parts.kernel.tables.check() === "damaged")),
       onCut: () => {
         this.#hasCut = true;
       },
@@ -178,7 +178,7 @@ export class FloatingAgent implements Disposable {
       numbers: this.#parts.list.numbers,
       resting: this.#parts.plans.resting,
       isPlanned: this.#parts.plans.isActive,
-      doubtedReplies: this.#stalls.doubtedReplies,
+      suspectedReplies: this.#stalls.suspectedReplies,
     };
     const hasNewSets = isDamaged || addresses !== this.#parts.kernel.layout?.addresses;
     if (this.#parts.kernel.set(wanted, isDamaged)) {

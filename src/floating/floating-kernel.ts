@@ -46,7 +46,7 @@ export interface WantedKernel extends Pick<FloatingLayout, "addresses" | "hasOwn
   /** A drain is planned, so its rules must be in place before the move. */
   readonly isPlanned: boolean;
   /** Addresses whose direct replies don't seem to arrive. */
-  readonly doubtedReplies: ReadonlySet<IpAddress>;
+  readonly suspectedReplies: ReadonlySet<IpAddress>;
 }
 
 /**
@@ -109,7 +109,7 @@ export class FloatingKernel implements Disposable {
     const held = withArp.filter((address) => kernelReader.holds(address));
     const left = withArp.filter((address) => !held.includes(address));
     sysctls.apply([...floatingSysctls(followed, left), ...inForce]);
-    applyRouting(kernelReader.routes, followed, this.#replyPaths.choose(followed, roles, wanted.doubtedReplies));
+    applyRouting(kernelReader.routes, followed, this.#replyPaths.choose(followed, roles, wanted.suspectedReplies));
     const isStale = isDamaged || JSON.stringify(layout) !== JSON.stringify(this.layout);
     if (isStale) {
       // An agent that has just started has heard no peer.

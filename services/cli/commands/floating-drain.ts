@@ -9,7 +9,7 @@ export function registerHandover(command: (text: CommandText) => Command, host: 
   const drain = command({
     usage: "drain",
     summary: "hand this host's floating addresses to a peer, and wait until their connections have ended",
-    exitCodes: "0 this host is free, 1 no peer holds an address or the deadline has passed, 3 no peer is ready",
+    exitCodes: "0 this host is free, 1 no peer holds an address or the deadline has passed, 3 the drain is refused",
     examples: [
       { command: "baton floating drain --dry-run", what: "which connections would break?" },
       { command: "baton floating drain --deadline 10m --on-deadline cut", what: "before an upgrade" },

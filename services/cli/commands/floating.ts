@@ -132,11 +132,9 @@ function registerWaitAndHistory(command: (text: CommandText) => Command, host: H
 
 function withAddOptions(command: Command, defaults: PortDefaults): Command {
   command
-    .option("--peer <hosts>", "name or own address of each host that may hold it, separated by commas", peersArgument)
-    .addOption(
-      choice("--from <program>", "read the addresses and unicast peers from its configuration", ["keepalived"]),
-    )
-    .option("--file <file>", "that configuration (default: the one that keepalived uses)")
+    .option("--peer <hosts>", "name or own address of each possible holder, separated by commas", peersArgument)
+    .addOption(choice("--from <program>", "read the addresses and unicast peers from this program", ["keepalived"]))
+    .option("--file <file>", "the program's configuration (default: the one that keepalived uses)")
     .option("--config-id <name>", "the name in that file's conditions (default: the one that keepalived uses)")
     .option("--dry-run", "show the result, and change nothing")
     .addOption(

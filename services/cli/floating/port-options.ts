@@ -14,7 +14,7 @@ export interface PortOptions {
 export type PortDefaults = Readonly<Record<"ports" | "keep", string>>;
 
 export function includeOption(): Option {
-  return new Option("--include <ports>", "also keep connections to these, like tcp/1883").argParser(
+  return new Option("--include <ports>", "also keep these ports, like tcp/1883").argParser(
     rangesArgument("all", [allPorts]),
   );
 }
@@ -23,9 +23,9 @@ export function portOptions(defaults: PortDefaults): Option[] {
   return [
     new Option(
       "--ports <ports>",
-      `keep only connections to these, like 443,udp/5000-5100 (default: ${defaults.ports})`,
+      `keep only these ports, like 443,udp/5000-5100 (default: ${defaults.ports})`,
     ).argParser(rangesArgument("all", [allPorts])),
-    new Option("--except <ports>", "keep no connections to these, or none (default: the ports of databases)").argParser(
+    new Option("--except <ports>", "leave out these ports, or none (default: the ports of databases)").argParser(
       rangesArgument("none", []),
     ),
     choice("--affinity <kind>", "a client's new connections join its old ones (client), or not (none, the default)", [

@@ -35,9 +35,9 @@ export function confirmHung(blamed: readonly TcpSocket[], hungMs: number, movedA
 
 /**
  * Finds the sockets whose replies are lost.
- * @param doubtedAgoMs how long the replies have been going through the holder
+ * @param suspectedAgoMs how long the replies have been going through the holder
  */
-export function confirmLost(blamed: readonly TcpSocket[], doubtedAgoMs: number): Confirmation {
+export function confirmLost(blamed: readonly TcpSocket[], suspectedAgoMs: number): Confirmation {
   const clients = new Set(blamed.map(({ remote }) => remote));
   const cookies = new Set(blamed.map(({ cookie }) => cookie));
   const wayOf = ({ remote, localPort }: Pick<TcpSocket, "remote" | "localPort">): string => `${remote} ${localPort}`;
@@ -50,7 +50,8 @@ export function confirmLost(blamed: readonly TcpSocket[], doubtedAgoMs: number):
         working++;
         if (reached.size < foundMax) reached.add(wayOf(row));
       }
-      const hasTriedHolder = row.unanswered > retries.min && row.sentAgoMs >= answerMs && row.sentAgoMs < doubtedAgoMs;
+      const hasTriedHolder =
+        row.unanswered > retries.min && row.sentAgoMs >= answerMs && row.sentAgoMs < suspectedAgoMs;
       if (!hasTriedHolder || stalled.length >= foundMax || cookies.has(row.cookie)) return;
       if (clients.size > fewClients || clients.has(row.remote)) stalled.push(row.toSocket());
     },

@@ -54,8 +54,8 @@ export class LostReplies {
   #sampledMs = 0;
   #recoveredMs = Number.NEGATIVE_INFINITY;
 
-  /** Takes all connections of an address. @param doubtedMs since when its replies go through the holder */
-  judge<Each extends Signs>(sample: readonly Each[], nowMs: number, doubtedMs?: number): ReplyVerdict<Each> {
+  /** Takes all connections of an address. @param suspectedMs since when its replies go through the holder */
+  judge<Each extends Signs>(sample: readonly Each[], nowMs: number, suspectedMs?: number): ReplyVerdict<Each> {
     const histories = new Map<Signs["id"], History>();
     const [working, stalls]: [Each[], (Stall & { readonly each: Each })[]] = [[], []];
     for (const each of sample) {
@@ -80,7 +80,7 @@ export class LostReplies {
     const alive = new Set(heard.map(({ each }) => each.client));
     const lost = [...heard, ...silent.filter(({ each }) => areManySilent || alive.has(each.client))]
       .filter(({ each, repeats }) => repeats >= retries.certain || (isCommon && !reached.has(wayOf(each))))
-      .filter((stall) => doubtedMs !== undefined && stall.retriedAfterMs >= doubtedMs)
+      .filter((stall) => suspectedMs !== undefined && stall.retriedAfterMs >= suspectedMs)
       .filter((stall) => this.#lasts(stall, stall.each, nowMs));
     return {
       isSuspect: heard.length > 0 || areManySilent || 2 * silent.length > sample.length,

@@ -31,8 +31,8 @@ interface Parts extends CutsParts {
   readonly roles: Roles;
   readonly budget: ProcessorBudget;
   readonly hungMs?: number | undefined;
-  /** {@link StallWatch.doubtedReplies} has grown. */
-  onDoubt(): void;
+  /** {@link StallWatch.suspectedReplies} has grown. */
+  onSuspicion(): void;
 }
 
 /** The time between two rounds of samples. It makes a round due at every fifth tick of the agent. */
@@ -58,7 +58,7 @@ interface Drain {
   readonly notices: Set<number>;
   readonly udp: UdpServers;
   judges: ReturnType<typeof newJudges>;
-  doubtedMs?: number;
+  suspectedMs?: number;
 }
 
 export class StallWatch implements Disposable {
@@ -83,8 +83,10 @@ export class StallWatch implements Disposable {
   }
 
   /** Addresses whose direct replies don't seem to arrive. Each stays until its drain ends. */
-  get doubtedReplies(): ReadonlySet<IpAddress> {
-    return new Set([...this.#drains].flatMap(([address, { doubtedMs }]) => (doubtedMs === undefined ? [] : [address])));
+  get suspectedReplies(): ReadonlySet<IpAddress> {
+    return new Set(
+      [...this.#drains].flatMap(([address, { suspectedMs }]) => (suspectedMs === undefined ? [] : [address])),
+    );
   }
 
   /** Starts a round of samples if one is due. */
@@ -146,21 +148,21 @@ export class StallWatch implements Disposable {
     const movedMs = this.#moves.of(address) ?? Number.NEGATIVE_INFINITY;
     const hung = connectionsOf(judges.tcp.judge([...sample, ...waiting], nowMs, movedMs));
     if (!this.#isSteady(entry)) judges.replies = new LostReplies();
-    const { isSuspect, lost: lostSigns } = judges.replies.judge([...sample, ...alive], nowMs, drain.doubtedMs);
+    const { isSuspect, lost: lostSigns } = judges.replies.judge([...sample, ...alive], nowMs, drain.suspectedMs);
     const lost = connectionsOf(lostSigns);
     if (!isComplete && hung.sockets.length > 0)
       hung.sockets = await this.#confirm(tally, confirmHung(hung.sockets, judges.tcp.limits.hungMs, nowMs - movedMs));
     if (!isComplete && lost.sockets.length > 0)
-      lost.sockets = await this.#confirm(tally, confirmLost(lost.sockets, nowMs - (drain.doubtedMs ?? nowMs)));
+      lost.sockets = await this.#confirm(tally, confirmLost(lost.sockets, nowMs - (drain.suspectedMs ?? nowMs)));
     if (roles.left(address) === 0 || judges !== drain.judges) return;
     for (const [port, some] of byPort(hung)) this.#cuts.suspect(address, some, { cause: "server-hung", port });
     this.#cuts.suspect(address, lost, { cause: "replies-lost" });
-    if (!isSuspect || drain.doubtedMs !== undefined) return;
-    drain.doubtedMs = nowMs;
+    if (!isSuspect || drain.suspectedMs !== undefined) return;
+    drain.suspectedMs = nowMs;
     this.#parts.log.warn({ address }, "replies don't seem to reach the clients, so they now go through the holder");
-    this.#parts.onDoubt();
+    this.#parts.onSuspicion();
     // Only retransmissions from now on take the new way. A further sample tells them from the earlier ones.
-    drain.doubtedMs = this.#parts.clock.monotonicMs();
+    drain.suspectedMs = this.#parts.clock.monotonicMs();
     await this.#watch(entry);
   }
 

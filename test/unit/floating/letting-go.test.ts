@@ -25,14 +25,14 @@ const until =
     (nowMs < endMs ? first : then)(nowMs);
 
 /** Runs both judges until the first cut. */
-function watch(behaviours: readonly Behaviour[], fromMs = 0): { doubtedMs?: number; cutMs?: number; cut?: number } {
+function watch(behaviours: readonly Behaviour[], fromMs = 0): { suspectedMs?: number; cutMs?: number; cut?: number } {
   const [servers, replies] = [new HungServers(), new LostReplies()];
-  const doubt: { doubtedMs?: number } = {};
+  const doubt: { suspectedMs?: number } = {};
   const quiet = { ...noChanges, port: 80, unreadBytes: 0, unsentBytes: 0, unanswered: 0 };
   for (let nowMs = fromMs; nowMs < 25_000; nowMs += stepMs) {
     const sample = behaviours.map((at, id) => ({ ...quiet, id, client: `10.0.0.${id}` as IpAddress, ...at(nowMs) }));
-    const { isSuspect, lost } = replies.judge(sample, nowMs, doubt.doubtedMs);
-    if (isSuspect) doubt.doubtedMs ??= nowMs;
+    const { isSuspect, lost } = replies.judge(sample, nowMs, doubt.suspectedMs);
+    if (isSuspect) doubt.suspectedMs ??= nowMs;
     const cut = lost.length + servers.judge(sample, nowMs).length;
     if (cut > 0) return { ...doubt, cutMs: nowMs, cut };
   }
@@ -60,18 +60,18 @@ describe("the judges of a drain", () => {
     ["keep-alive packets with data", [(ms) => ({ repeats: ms % 2_000 === 0 })]],
     ["one lost reply", [until(500, unreached, working)]],
   ])("cut nothing for %s", (name, behaviours) => {
-    expect(watch(behaviours)).toEqual(name.startsWith("nothing but") ? { doubtedMs: 750 } : {});
+    expect(watch(behaviours)).toEqual(name.startsWith("nothing but") ? { suspectedMs: 750 } : {});
   });
 
   it.each([unreached, repeating, dead])(
     "doubt lost replies, and cut before the retransmission at 3 s (%#)",
     (stalled) => {
-      expect(watch([...many(5, stalled), idle, working])).toEqual({ doubtedMs: 750, cutMs: 2_000, cut: 5 });
+      expect(watch([...many(5, stalled), idle, working])).toEqual({ suspectedMs: 750, cutMs: 2_000, cut: 5 });
     },
   );
 
   it("cut nothing if the way through the holder works", () => {
-    expect(watch([until(1_400, unreached, working), until(2_000, repeating, idle)])).toEqual({ doubtedMs: 750 });
+    expect(watch([until(1_400, unreached, working), until(2_000, repeating, idle)])).toEqual({ suspectedMs: 750 });
   });
 
   it("give one client with a bad link more time", () => {
