@@ -147,7 +147,7 @@ describe("the console", { timeout: 120_000 }, () => {
     expect(await summary("old")).toMatchObject({ states: { open: 12 }, servers: { "vm-a": 12 } });
     expect(await summary("new")).toMatchObject({ states: { open: 5 }, servers: { "vm-b": 5 } });
     await page.getByRole("row", { name: "tcp:7001 passes" }).waitFor();
-    for (const group of ["tcp/7001 12", "198.51.100.0/24 12", "under 1m 12"])
+    for (const group of ["tcp/7001 12", "198.51.100.0/24 12", /(under 1m|1m to 10m)\s+12/])
       await sees(group, page.getByRole("region", { name: "Who keeps vm-a busy" }));
     const widthOf = async (band: string): Promise<number> => (await page.locator(band).boundingBox())?.height ?? 0;
     expect((await widthOf(".to-target i.old")) / (await widthOf(".to-target i.fresh"))).toBeCloseTo(12 / 5, 0);

@@ -96,4 +96,11 @@ describe.skipIf(process.getuid?.() !== 0 || !natsServerInstalled)("baton status"
       printed(1, /is degraded. It has 1 floating address.*no host is known to hold.*next: /s),
     );
   });
+
+  it("init keeps those floating addresses, also from a file with UTF-16 and CR", async () => {
+    const file = cluster.at("client1", "agent.yaml");
+    writeFileSync(file, `\ufeff${readFileSync(file, "utf8").replaceAll("\n", "\r")}`, "utf16le");
+    await cluster.done("client1", ["init", "--agent", "--directory", cluster.at("client1")]);
+    expect(readFileSync(file, "utf8")).toMatch(/198\.51\.100\.100.*\nidentity: /s);
+  });
 });
