@@ -30,8 +30,9 @@ export class Baton {
     this.#machines = machines;
   }
 
+  /** Linux shares the processors among sessions. In this process's session, commands and all clients would delay each other. */
   floating(place: Place, words: string): Promise<string> {
-    return this.#machines.sh(place.host, this.#floatingCommand(place, words));
+    return this.#machines.sh(place.host, `exec setsid --wait ${this.#floatingCommand(place, words)}`);
   }
 
   async add(place: Place, entries: readonly Entry[], keep?: string): Promise<void> {

@@ -12,16 +12,32 @@ import {
 } from "../kernel/processes.ts";
 import { type HostListener, listenersOfSockets, type ServicePort, serves } from "./listeners.ts";
 
+/** A busy server has a file for each connection, but it usually opens its listeners first. */
+const firstFiles = 1_024;
+
+/** Returns a look-up of a socket's process. It reads all files only if the first ones of each process lack the socket. */
+function socketOwners(processes: readonly Process[]): (inode: number) => Process | undefined {
+  const owners = new Map<number, Process>();
+  const passes = [firstFiles, Number.POSITIVE_INFINITY];
+  return (wanted) => {
+    // The kernel's own sockets have no inode.
+    while (wanted !== 0 && !owners.has(wanted) && passes.length > 0) {
+      const filesMax = passes.shift();
+      for (const process of processes)
+        for (const inode of socketInodesOf(process.pid, filesMax) ?? [])
+          if (!owners.has(inode) || owners.get(inode)?.program === "systemd") owners.set(inode, process);
+    }
+    return owners.get(wanted);
+  };
+}
+
 /**
- * Reads the files of all processes once, and returns a look-up. It finds no process for IPVS, for a socket of the kernel,
+ * Lists the processes once, and returns a look-up. It finds no process for IPVS, for a socket of the kernel,
  * and for a DNAT rule that leads to another machine. It names systemd only while no service has taken the socket over.
  */
 export function readListenerPrograms(): (listener: HostListener) => Process | undefined {
   const processes = listProcesses();
-  const owners = new Map<number, Process>();
-  for (const process of processes)
-    for (const inode of socketInodesOf(process.pid) ?? [])
-      if (!owners.has(inode) || owners.get(inode)?.program === "systemd") owners.set(inode, process);
+  const ownerOf = socketOwners(processes);
   const networks = new Map(processes.map(({ pid }) => [networkIdOf(pid), pid]));
   let addresses: { pid: number; own: IpAddress[] }[] | undefined;
 
@@ -31,12 +47,12 @@ export function readListenerPrograms(): (listener: HostListener) => Process | un
       .filter(({ own }) => own.includes(target.address))
       .flatMap(({ pid }) => listenersOfSockets(target.protocol, listenersBeside(pid, target.protocol)))
       .find((each) => serves(each, target));
-    return socket && owners.get(socket.inode);
+    return socket && ownerOf(socket.inode);
   };
 
   return (listener) => {
     if (listener.via === "ipvs") return undefined;
-    const owner = listener.via === "socket" ? owners.get(listener.inode) : undefined;
+    const owner = listener.via === "socket" ? ownerOf(listener.inode) : undefined;
     const published = listener.via === "dnat" ? listener : owner && proxiedByDocker(owner);
     if (published === undefined) return owner;
     return behind({ protocol: listener.protocol, address: published.target, port: published.targetPort });

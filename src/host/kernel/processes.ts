@@ -1,5 +1,5 @@
 /** What /proc tells about other processes. Any of them may end meanwhile. Only {@link socketInodesOf} needs privileges. */
-import { readdirSync, readFileSync, readlinkSync, statSync } from "node:fs";
+import { opendirSync, readdirSync, readFileSync, readlinkSync, statSync } from "node:fs";
 import { type IpAddress, ipAddressFromBytes, parseIpAddress } from "../../core/flow/address.ts";
 import type { Protocol } from "../../core/flow/flow.ts";
 import { missingCapabilities } from "./capabilities.ts";
@@ -54,10 +54,13 @@ export function networkIdOf(pid: number | "self"): bigint | undefined {
   return inodeOf(`/proc/${pid}/net/tcp`);
 }
 
-/** Undefined if this process may not see the other's files. */
-export function socketInodesOf(pid: number): ReadonlySet<number> | undefined {
+/** Undefined if this process may not see the other's files. @param filesMax reads only the lowest descriptors */
+export function socketInodesOf(
+  pid: number,
+  filesMax: number = Number.POSITIVE_INFINITY,
+): ReadonlySet<number> | undefined {
   if (orUndefined(() => readlinkSync(`/proc/${pid}/exe`)) === undefined) return undefined;
-  const targets = orUndefined(() => readdirSync(`/proc/${pid}/fd`))?.map(
+  const targets = orUndefined(() => firstNames(`/proc/${pid}/fd`, filesMax))?.map(
     (file) => orUndefined(() => readlinkSync(`/proc/${pid}/fd/${file}`)) ?? "",
   );
   return targets && new Set(targets.flatMap((target) => /^socket:\[(\d+)\]$/.exec(target)?.[1] ?? []).map(Number));
@@ -88,6 +91,18 @@ export function addressesBeside(pid: number): IpAddress[] {
     ...ipv4.flatMap((text) => parseIpAddress(text) ?? []),
     ...ipv6.map((digits) => ipAddressFromBytes(Buffer.from(digits, "hex"))),
   ].filter((address) => address !== "::1" && !address.startsWith("127."));
+}
+
+function firstNames(path: string, count: number): string[] {
+  const directory = opendirSync(path);
+  try {
+    const names: string[] = [];
+    for (let entry = directory.readSync(); entry !== null && names.length < count; entry = directory.readSync())
+      names.push(entry.name);
+    return names;
+  } finally {
+    directory.closeSync();
+  }
 }
 
 function read(pid: number | "self", file: string): string {
