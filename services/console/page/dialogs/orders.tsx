@@ -170,7 +170,7 @@ function ShareDialog({ remap: { id, policy, source, target } }: Props): JSX.Elem
   );
 }
 
-function DeadlineDialog({ remap: { id, policy, flows, source } }: Props): JSX.Element {
+function DeadlineDialog({ remap: { id, policy, flows, flowsUnknown, source } }: Props): JSX.Element {
   const [text, setText] = useState("30m");
   const duration = text.trim() || "none";
   const isCut = policy.onDeadline === "cut" && duration !== "none";
@@ -190,8 +190,7 @@ function DeadlineDialog({ remap: { id, policy, flows, source } }: Props): JSX.El
       {isCut && (
         <Notice tone="warn">
           <strong>
-            This breaks {remap.flowsUnknown ? "connections" : `up to ${counted(flows.remaining, "connection")}`} at{" "}
-            {source}:
+            This breaks {flowsUnknown ? "connections" : `up to ${counted(flows.remaining, "connection")}`} at {source}:
           </strong>{" "}
           those that are left at the deadline.
         </Notice>
