@@ -52,7 +52,7 @@ export interface GetStatusResponse {
 }
 
 export interface CoordinatorTime {
-  /** Milliseconds since the Unix epoch. */
+  /** Milliseconds since the Unix epoch; 0 in a watch. */
   nowMs: bigint;
   /** The nodes whose clocks differ from it by a minute or more. Only in a cluster with certificates. */
   differences: ClockDifference[];
