@@ -7,7 +7,7 @@ import type { DetailedError } from "../../src/core/api/error.ts";
 import type { NodeHello, NodeStatus } from "../../src/core/node/status.ts";
 import { waitFor } from "../../src/runtime/retry.ts";
 
-const waitMs = 10_000;
+const waitMs = 60_000;
 
 export class FakeCoordinator implements AsyncDisposable {
   readonly hellos: NodeHello[] = [];

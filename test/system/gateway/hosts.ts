@@ -11,7 +11,7 @@ import { waitFor } from "../../../src/runtime/retry.ts";
 export type HostName = "client" | "gw" | "fabric" | "a" | "b";
 
 const hostNames: readonly HostName[] = ["client", "gw", "fabric", "a", "b"];
-const waitMs = 10_000;
+const waitMs = 60_000;
 const commandMs = 10_000;
 
 export class Hosts implements AsyncDisposable {

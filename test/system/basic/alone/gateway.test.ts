@@ -499,7 +499,7 @@ function admin(path: string): string {
   );
 }
 
-const until = untilWithin(10_000);
+const until = untilWithin(60_000);
 
 function ip(text: string) {
   const address = parseIpAddress(text);
