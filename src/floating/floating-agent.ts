@@ -104,7 +104,7 @@ export class FloatingAgent implements Disposable {
     else this.#parts.events.take();
     if (this.#isBusy) this.#parts.pace.stir();
     if (due.report) this.#changeList(() => this.#parts.list.checkDrains(this.roles));
-    if (due.count) this.#parts.counts.publish(this.addresses, this.roles);
+    this.#parts.counts.publish(this.addresses, this.roles, this.#parts.clock.monotonicMs());
     this.#stalls.tick(this.addresses);
     if (due.report) this.#attempt(() => this.#parts.keepAlives.set(newPaths(this, this.#parts.clock)));
     for (const lossLog of [this.lossLog, this.#parts.stallWarnings])

@@ -26,7 +26,8 @@ export type Counts = ReadonlyMap<IpAddress, Count>;
 export const sumOf = (counts: Counts): number => [...counts.values()].reduce((sum, { tcp, udp }) => sum + tcp + udp, 0);
 export const countsPath = ({ stateDirectory }: Directory): string => join(stateDirectory, "floating-counts.json");
 
-/** The agent writes the file about once a second. An older one is that of an agent that was killed or stopped. */
+const intervalMs = 1_000;
+/** An older file is that of an agent that was killed or stopped. */
 const validMs = 5_000;
 const none: Count = { tcp: 0, sockets: 0, udp: 0, groups: { ports: [], networks: [], ages: [] } };
 const groupsSchema = z.array(z.object({ name: z.string(), flows: z.int() }));
@@ -46,6 +47,7 @@ export class CountsFile implements Disposable {
   readonly #path: string;
   readonly #boot = networkIdentity(systemBootId());
   #isWritten = false;
+  #dueMs = 0;
 
   constructor(directory: Directory) {
     this.#path = countsPath(directory);
@@ -64,7 +66,10 @@ export class CountsFile implements Disposable {
     }
   }
 
-  publish(addresses: readonly FloatingAddress[], roles: Pick<Roles, "of" | "tally">): void {
+  /** Goes by the time and not by the agent's ticks, which take longer on a saturated host. */
+  publish(addresses: readonly FloatingAddress[], roles: Pick<Roles, "of" | "tally">, nowMs: number): void {
+    if (nowMs < this.#dueMs) return;
+    this.#dueMs = nowMs + intervalMs;
     const counts = new Map<IpAddress, Count>();
     for (const { address } of addresses) {
       const count = roles.tally(address) ?? (roles.of(address) === "idle" ? none : undefined);

@@ -23,7 +23,8 @@ export async function openRemap(baton: string, overSeconds: number): Promise<Mov
     address,
     namespaces: { source: `${name}-vm-a`, target: `${name}-vm-b`, client: `${name}-client1` },
     show: () => command("addresses"),
-    begin: () => command("remap", address, "--to", "vm-b", "--wait", "draining", `--cut-over=${overSeconds}s`),
+    begin: () =>
+      command("remap", address, "--to", "vm-b", "--wait", "draining", "--linger=100ms", `--cut-over=${overSeconds}s`),
     async cut() {
       await command("remaps", "cut", address, "--yes");
       await command("remaps", "watch", address);

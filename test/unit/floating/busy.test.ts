@@ -120,7 +120,9 @@ test("a command takes a running agent's large count, and otherwise lists for its
     return tally;
   };
   const file = new CountsFile(directory);
-  const publish = (flows: number) => file.publish([entry], { of: () => "draining", tally: () => tallyOf(flows) });
+  let seconds = 0;
+  const publish = (flows: number) =>
+    file.publish([entry], { of: () => "draining", tally: () => tallyOf(flows) }, 1_000 * seconds++);
   const kernel = {
     isResting: () => false,
     count: (entries: readonly unknown[]) => new Map(entries.map(() => [entry.address, tallyOf(7)])),
