@@ -124,8 +124,10 @@ describe("a drain", () => {
     await client.open({ group: "last", kind: "push", to: publicAddress, count, intervalMs: 20 });
     const remap = await move("--linger", `${lingerMs}ms`);
     const over = new AbortController();
-    const scanning = scan(over.signal);
+    const firstRound = Promise.withResolvers<void>();
+    const scanning = scan(over.signal, firstRound.resolve);
     try {
+      await Promise.race([firstRound.promise, scanning]);
       await client.close("last");
       const done = await fixture.follow(remap.id, (now) => now.phase === "completed");
       expect(done).toMatchObject({ outcome: "completed", flows: { atSwitch: count, closed: count } });
@@ -149,12 +151,13 @@ describe("a drain", () => {
   }
 
   /** Sends ACKs of unknown connections from the client's network until aborted. Returns their number. */
-  async function scan(signal: AbortSignal): Promise<number> {
+  async function scan(signal: AbortSignal, onRound: () => void): Promise<number> {
     let sent = 0;
     while (!signal.aborted) {
       const args = ["scan", publicAddress, String(ports.push), String(scanPackets)];
       await fixture.exec("client1", process.execPath, program("../../send-packets.ts"), ...args);
       sent += scanPackets;
+      onRound();
       await delay(50);
     }
     return sent;
