@@ -10,6 +10,9 @@ import type { ReplyPath } from "./routing.ts";
 /** Stands for clients in look-ups of routes. Nothing is sent there. */
 const anyClient = { 4: "192.0.2.255", 6: "2001:db8:ffff::" } as Readonly<Record<4 | 6, IpAddress>>;
 
+/** Each server behind NAT takes a routing rule. The holder lets go of the clients of further ones. */
+const serversMax = 64;
+
 /** Whether the default route leaves by the peer's device. */
 export function facesClients(
   { routes }: FloatingKernelReader,
@@ -58,8 +61,19 @@ export class ReplyPaths {
       const isPreferred =
         last?.isPreferred === true ||
         (relays && kernelReader.passesAnyPort(holder.address) && (hasOtherExit || doubted.has(address)));
-      return [{ address, holder, isPreferred }];
+      return [{ address, holder, isPreferred, servers: this.#unroutedServers(address, roles, last) }];
     });
     return this.#chosen;
+  }
+
+  /**
+   * The mover may have taken the default route away. `rp_filter` then drops a client's packet for a container, because it looks
+   * for a route from the container's address and ignores the mark that replies have.
+   */
+  #unroutedServers(address: IpAddress, roles: Roles, last: ReplyPath | undefined): readonly IpAddress[] {
+    const { routes } = this.#kernelReader;
+    if (familyOf(address) !== 4 || pathTowards(routes, anyClient[4]) !== undefined) return [];
+    const servers = new Set([...(last?.servers ?? []), ...(roles.tally(address)?.innerAddresses ?? [])]);
+    return [...servers].slice(0, serversMax);
   }
 }

@@ -35,6 +35,8 @@ export interface ReplyPath {
   readonly holder: Peer;
   /** All replies take this path. If false, only replies without any other route take it. */
   readonly isPreferred: boolean;
+  /** The addresses of servers behind this host's NAT that take this path if they have no other route. */
+  readonly servers?: readonly IpAddress[];
 }
 
 type Wanted = Pick<FloatingLayout, "addresses" | "peers" | "marks" | "served">;
@@ -105,7 +107,7 @@ function replyRules({ marks }: Wanted, paths: readonly ReplyPath[], family: Addr
   return [
     // For this host's own clients that its NAT has redirected to a local port.
     { preference: firstPreference, from: loopback, table: localTable },
-    ...paths.flatMap(({ address, holder, isPreferred }) => {
+    ...paths.flatMap(({ address, holder, isPreferred, servers = [] }) => {
       const rule = {
         family,
         preference: isPreferred ? firstPreference + 2 : lastResort,
@@ -114,6 +116,7 @@ function replyRules({ marks }: Wanted, paths: readonly ReplyPath[], family: Addr
       return [
         { ...rule, from: hostPrefix(address) },
         { ...rule, mark: keptMark(marks) },
+        ...servers.map((server) => ({ ...rule, preference: lastResort, from: hostPrefix(server) })),
       ];
     }),
   ];
