@@ -81,6 +81,8 @@ interface Drain {
   datagrams: number;
   readonly socketsCost: WorkCost;
   readonly translatedCost: WorkCost;
+  /** When the last listing began. */
+  listedMs: number;
   socketsDueMs: number;
   translatedDueMs: number;
   /** The size of the flow table when the last listing began. */
@@ -170,6 +172,7 @@ export class DrainWatch {
       datagrams: 0,
       socketsCost: new WorkCost(),
       translatedCost: new WorkCost(),
+      listedMs: 0,
       socketsDueMs: 0,
       translatedDueMs: 0,
       flows: 0,
@@ -230,10 +233,13 @@ export class DrainWatch {
     else if (hasSwitched(address.egress)) {
       const superseded = await this.#parts.superseded.among(sockets, address);
       drain.superseded += await this.#resetSuperseded(superseded, address);
-      const chosen = cutsSome(address) ? drain.partial.sockets(sockets, address) : [];
+      // A large cut has few steps. Each runs ahead by the time of one, so that the last ends within the order's time.
+      const aheadMs = drain.cutsPart && sockets.length >= manyFlows ? startMs - drain.listedMs : 0;
+      const chosen = cutsSome(address) ? drain.partial.sockets(sockets, address, aheadMs) : [];
       if (this.#parts.resets) drain.cut += (await this.#reset(chosen)).size;
       await drain.timeouts.noteSockets(sockets, [...superseded, ...chosen]);
     }
+    drain.listedMs = startMs;
     const beginsCut = address.cut && !drain.cutting;
     drain.cutting = address.cut;
     const isCutting = beginsCut || drain.partial.isBusy(address);

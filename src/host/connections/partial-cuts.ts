@@ -24,6 +24,8 @@ export class PartialCuts {
   #entries: ReadonlySet<number> = new Set();
   /** The longest time that an established connection of IPVS has had left. Its timeout is at least this long. */
   #ipvsSeconds = 0;
+  /** The sockets that are due until this time have been chosen. */
+  #socketsUntilMs = 0;
 
   constructor(parts: PartialCutsParts) {
     this.#parts = parts;
@@ -38,8 +40,11 @@ export class PartialCuts {
     return this.#choice.open(address).length > 0 || this.#entries.size > 0;
   }
 
-  /** The sockets to reset now. Each is returned once. */
-  sockets(listed: Iterable<TcpSocket>, address: OrderedAddress): readonly TcpSocket[] {
+  /**
+   * The sockets to reset now. Each is returned once.
+   * @param aheadMs also those that are due within this time, because the next listing would come too late for them
+   */
+  sockets(listed: Iterable<TcpSocket>, address: OrderedAddress, aheadMs = 0): readonly TcpSocket[] {
     if (address.closeIdleMs === undefined && !this.isBusy(address)) return [];
     const sockets = [...listed];
     const silent = new Map(this.#parts.silences(address.private).map(({ cookie, silentMs }) => [cookie, silentMs]));
@@ -51,7 +56,8 @@ export class PartialCuts {
         port: socket.localPort,
         silentMs: silent.get(socket.cookie) ?? 0,
       }));
-    const chosen = this.#choice.choose("sockets", open, address, this.#now()).map(({ socket }) => socket);
+    this.#socketsUntilMs = Math.max(this.#socketsUntilMs, this.#now() + aheadMs);
+    const chosen = this.#choice.choose("sockets", open, address, this.#socketsUntilMs).map(({ socket }) => socket);
     const earlier = sockets.filter(({ cookie }) => this.#sockets.has(cookie));
     this.#sockets = new Set([...earlier, ...chosen].map(({ cookie }) => cookie));
     return chosen;
