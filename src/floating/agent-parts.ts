@@ -1,4 +1,5 @@
 /** Creates the parts of the agent for floating addresses. */
+
 import type { IpAddress } from "../core/flow/address.ts";
 import { FirewallKeepAlives } from "../host/connections/firewall-keep-alives.ts";
 import { RoutingEvents } from "../host/kernel/routing/routing-events.ts";
@@ -16,6 +17,7 @@ import { FloatingKernel, type KernelSettings } from "./floating-kernel.ts";
 import { HistoryFile } from "./history/history-file.ts";
 import { MoveRecorder } from "./history/recorder.ts";
 import { IpvsTakeover } from "./ipvs/takeover.ts";
+import { findKeepalived, readKeepalived } from "./keepalived/host-source.ts";
 import { FloatingKernelReader } from "./kernel-reader.ts";
 import { LossLog } from "./letting-go/loss-log.ts";
 import { LostFlows } from "./letting-go/lost-flows.ts";
@@ -67,7 +69,7 @@ export function openAgentParts(config: FloatingSettings, { sysctls, log, clock }
   const kernelReader = resources.use(new FloatingKernelReader());
   const events = resources.use(new RoutingEvents());
   const list = new AddressList(config.floating, new AddressStateFiles(config), kernelReader, log);
-  const plans = new Plans(config, kernelReader, log, clock);
+  const plans = new Plans(config, kernelReader, log, clock, keepalivedPreempts);
   const isResting = (address: IpAddress): boolean => plans.resting.includes(address);
   const isPlanned = (address: IpAddress): boolean => plans.isPlanned(address);
   const roles = new Roles(kernelReader, () => list.served, clock, isResting);
@@ -114,4 +116,9 @@ export function openAgentParts(config: FloatingSettings, { sysctls, log, clock }
       ),
     [Symbol.dispose]: () => resources.dispose(),
   };
+}
+
+/** With `nopreempt`, only a failover moves an address back. This host's configuration stands for its peers'. True without keepalived. */
+function keepalivedPreempts(): boolean {
+  return readKeepalived(findKeepalived()).instances.every(({ preempts }) => preempts);
 }

@@ -30,6 +30,11 @@ const returnMs = 600_000;
 const lingerUpdates = 10;
 /** New rules need this time to test the path and to learn the UDP flows. */
 const learningMs = 1_000;
+/**
+ * A peer that has resumed preempts within this time. A later move may be a failover, and must not leave clients
+ * at a hung server.
+ */
+const preemptionMs = 8_000;
 const askingMs = 60_000;
 
 const stateSchema = z.object({
@@ -47,6 +52,7 @@ export class Plans {
   readonly #drainRequests: DrainRequestFile;
   readonly #kernel: Kernel;
   readonly #clock: Clock;
+  readonly #preempts: () => boolean;
   readonly #log: Pick<Logger, "info" | "error">;
   /** For each address in a planned drain, the updates since it was last needed. */
   #ages: ReadonlyMap<IpAddress, number>;
@@ -57,10 +63,22 @@ export class Plans {
   #drainRequest: DrainRequest | undefined;
   #returned: number | undefined;
   #requestedMs = 0;
+  /** When a peer last wanted to drain. */
+  #peerLeftMs = 0;
+  /** Read once for each return. */
+  #isPreempting: boolean | undefined;
   #begunMs: number;
   #saved: string | undefined;
 
-  constructor(directory: Directory, kernel: Kernel, log: Pick<Logger, "info" | "error">, clock: Clock) {
+  /** @param preempts whether the mover returns an address at once to a host that has resumed */
+  constructor(
+    directory: Directory,
+    kernel: Kernel,
+    log: Pick<Logger, "info" | "error">,
+    clock: Clock,
+    preempts: () => boolean = () => true,
+  ) {
+    this.#preempts = preempts;
     this.#begunMs = clock.monotonicMs();
     this.#clock = clock;
     this.#file = plansFile(directory);
@@ -102,7 +120,10 @@ export class Plans {
 
   /** An operator has asked for the address to leave this host: with a drain here, or by resuming a peer. */
   isPlanned(address: IpAddress): boolean {
-    return this.ticket !== undefined || isPlannedReturn(this.#returns.get(address));
+    if (this.ticket !== undefined) return true;
+    if (!isPlannedReturn(this.#returns.get(address))) return false;
+    this.#isPreempting ??= this.#preempts();
+    return this.#isPreempting;
   }
 
   isPrepared(address: IpAddress): boolean {
@@ -116,6 +137,8 @@ export class Plans {
     const planning = new Map(peersOf(addresses).map((peer) => [peer, this.#kernel.ofPeer("plans", peer)]));
     const ages = new Map<IpAddress, number>();
     const ownNeeds = new Set<IpAddress>();
+    // Servers may reply through another floating address than the one that their clients use, so the addresses rest together.
+    const hasConnections = addresses.some(({ address }) => this.has(address) && roles.isDraining(address));
     for (const entry of addresses) {
       const { address, peers } = entry;
       const age = this.#hasNewKeep(entry) ? 0 : before.get(address);
@@ -124,7 +147,7 @@ export class Plans {
       const isNeededBy = (peer: IpAddress): boolean =>
         (planning.get(peer)?.has(address) === true && isIn(peer, "leaves", "answering", "pausing")) ||
         (age !== undefined && isIn(peer, "survived"));
-      if (isRequested || (age !== undefined && (roles.isDraining(address) || this.#isShared(entry))))
+      if (isRequested || (age !== undefined && (hasConnections || roles.isDraining(address) || this.#isShared(entry))))
         ownNeeds.add(address);
       if (ownNeeds.has(address) || peers.some(isNeededBy)) ages.set(address, 0);
       else if (age !== undefined && age < lingerUpdates) ages.set(address, age + 1);
@@ -144,12 +167,16 @@ export class Plans {
   }
 
   #followReturns(roles: OwnRoles): void {
+    const nowMs = this.#clock.monotonicMs();
     const states = new Map<IpAddress, ReturnState>();
     for (const entry of this.#addresses.filter(({ address }) => this.has(address))) {
       const seen = { peerLeaves: this.#anyPeer("leaves", entry), isDraining: roles.isDraining(entry.address) };
+      if (seen.peerLeaves) this.#peerLeftMs = nowMs;
+      if (!seen.isDraining && nowMs - this.#peerLeftMs > preemptionMs) continue;
       states.set(entry.address, nextReturnState(this.#returns.get(entry.address), seen));
     }
     this.#returns = states;
+    if (states.size === 0) this.#isPreempting = undefined;
   }
 
   /** Returns whether this host wants to drain, or waits for its addresses. */

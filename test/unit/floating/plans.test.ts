@@ -80,6 +80,50 @@ test("a wish that is kept across boots ends only when it is withdrawn", () => {
   expect(phaseAfterBoot()).toBe("returning");
 });
 
+function preparedPeer() {
+  const directory = { stateDirectory: mkdtempSync(join(tmpdir(), "baton-plans-")) };
+  onTestFinished(() => rmSync(directory.stateDirectory, { recursive: true }));
+  const addresses = [address, "10.0.3.100" as IpAddress];
+  const entries = addresses.map((each) => ({ address: each, peers: [peer], keep: "planned" as const }));
+  let noted: PeerSet[] = [];
+  let nowMs = 0;
+  const kernel = {
+    ofPeer: (kind: PeerSet) => new Set(noted.includes(kind) ? addresses : []),
+    addressesIn: () => undefined,
+  };
+  const plans = new Plans(
+    directory,
+    kernel,
+    { info: vi.fn(), error: vi.fn() },
+    { ...systemClock, monotonicMs: () => nowMs },
+  );
+  const run = (seconds: number, role: Role, ...sets: PeerSet[]) => {
+    noted = sets;
+    const roles = { of: () => role, isDraining: (each: IpAddress) => role === "draining" && each === address };
+    for (let update = 0; update < 2 * seconds; update++, nowMs += 500) plans.update(entries, roles);
+  };
+  run(5, "holder", "plans", "leaves");
+  return { plans, run };
+}
+
+test.each([
+  [4, true],
+  [12, false],
+])("an address leaves %i s after the peer has resumed: planned is %s (Z10)", (seconds, isPlanned) => {
+  const { plans, run } = preparedPeer();
+  run(seconds, "holder", "plans", "answering");
+  run(60, "draining", "holding");
+  expect(plans.isPlanned(address)).toBe(isPlanned);
+});
+
+test("an inner gateway's address rests only when the clients' address has drained (Z11)", () => {
+  const { plans, run } = preparedPeer();
+  run(60, "draining", "holding");
+  expect(plans.resting).toEqual([]);
+  run(60, "idle", "holding");
+  expect(plans.resting).toHaveLength(2);
+});
+
 const holding = { peerLeaves: true, isDraining: false };
 const failingOver = { peerLeaves: true, isDraining: true };
 const returning = { peerLeaves: false, isDraining: true };
