@@ -441,9 +441,15 @@ async function runCleanUp(): Promise<void> {
 /** Sends a state as the next generation and waits until the gateway has applied it. */
 async function give(state: GatewayState): Promise<void> {
   const desired = ordered(state);
-  await until("a connected gateway", () => coordinator.connected);
-  coordinator.send(desired);
-  await coordinator.status(`generation ${generation}`, (status) => sameFence(status.applied, desired.fence));
+  // The coordinator answers no ping while this process runs commands, so the gateway may connect again. Each stream gets the state.
+  let hellos = 0;
+  await until(`generation ${generation}`, () => {
+    if (coordinator.connected && coordinator.hellos.length > hellos) {
+      hellos = coordinator.hellos.length;
+      coordinator.send(desired);
+    }
+    return sameFence(coordinator.last?.applied, desired.fence);
+  });
 }
 
 function ordered(state: GatewayState): DesiredState {
