@@ -1,4 +1,5 @@
 /** The files that an operator writes for keepalived. They know nothing of baton. Pure. */
+import { vrrpInstance } from "../support/keepalived.ts";
 import { ports } from "./layout.ts";
 import type { Place, Texts, Trait } from "./trait.ts";
 import { type PairPlan, traitsOf } from "./traits.ts";
@@ -20,6 +21,15 @@ export function keepalivedFiles(scenario: PairPlan, place: Place, priority: numb
   ];
   // A master that resumes does not announce the address again by itself.
   const refresh = scenario.events.includes("pause-holder") ? "garp_master_refresh 1" : "";
+  const notify = has(scenario, "notify") ? `notify "/bin/sh ${file("notify")}"` : "";
+  const instance = vrrpInstance({
+    device: isInner ? "eth1" : "eth0",
+    priority,
+    advertSeconds: 0.5,
+    addresses,
+    check: "check",
+    more: [refresh, textOf(scenario, "vrrp", place), notify].join("\n  "),
+  });
   return {
     check: `#!/bin/bash
 ask() { exec 3<>/dev/tcp/$1/${ports.server} && echo name >&3 && read -t 0.9 <&3 || exit 1; }
@@ -46,21 +56,7 @@ vrrp_script check {
   ${textOf(scenario, "script", place)}
 }
 ${textOf(scenario, "blocks", place, priority)}
-vrrp_instance pair {
-  interface ${isInner ? "eth1" : "eth0"}
-  virtual_router_id 51
-  priority ${priority}
-  advert_int 0.5
-  ${refresh}
-  ${textOf(scenario, "vrrp", place)}
-  virtual_ipaddress {
-    ${addresses.join("\n    ")}
-  }
-  track_script {
-    check
-  }
-  ${has(scenario, "notify") ? `notify "/bin/sh ${file("notify")}"` : ""}
-}
+${instance}
 `,
   };
 }

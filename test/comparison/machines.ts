@@ -12,6 +12,7 @@ import {
   stateOf,
 } from "../../services/lab/process.ts";
 import { sleep, waitFor } from "../../src/runtime/retry.ts";
+import { knownSysctls } from "../support/topology.ts";
 import { type Host, type Layout, networks, numbers } from "./layout.ts";
 import type { Machine } from "./trait.ts";
 
@@ -19,8 +20,6 @@ type Role = "server" | "keepalived" | "agent" | "drain";
 type Network = keyof typeof networks;
 const withinMs = 90_000;
 const never = new AbortController().signal;
-/** A new namespace inherits the IPv4 settings of the machine. */
-const defaults = `sysctl -qw net.ipv6.conf.default.accept_dad=0 net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.default.rp_filter=0 net.ipv4.ip_forward=0`;
 const batch = (options: string, lines: readonly string[]): string =>
   `ip ${options} -batch - <<END\n${lines.join("\n")}\nEND`;
 let pairCount = 0;
@@ -188,7 +187,7 @@ export class Machines implements AsyncDisposable {
     this.#made.add(machine);
     mkdirSync(this.file(machine, ""), { recursive: true });
     const inside = `nsenter ${this.#netOption(machine)}`;
-    return `ip netns add ${this.namespace(machine)}\n${inside} ${defaults}\n${inside} ${batch("", ["link set lo up", ...lines])}`;
+    return `ip netns add ${this.namespace(machine)}\n${inside} ${knownSysctls}\n${inside} ${batch("", ["link set lo up", ...lines])}`;
   }
 
   #plugged(machine: Machine, who: keyof typeof numbers, cables: readonly Network[], gateway?: string): string {
