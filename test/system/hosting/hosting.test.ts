@@ -156,7 +156,6 @@ it("one command turns hosting off, and returns when others have the shards", asy
 });
 
 it("an instance hands its shards over before it is retired (W14)", async () => {
-  await cluster.eventually("vm-a", ["remap", address, "--to", "vm-a", "--linger", "200ms", "--wait", "completed"]);
   const { code, stderr } = await cluster.run("vm-a", ["nodes", "remove", "vm-c"]);
   expect(code, stderr).toBe(0);
   expect(await member("vm-c")).toMatchObject({

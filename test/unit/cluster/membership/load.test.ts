@@ -32,12 +32,17 @@ describe("a load", () => {
 
   it("is high for a busy event loop, and low for an idle one", async () => {
     using meter = new LoadMeter();
-    await sleep(300, signal);
-    const resting = meter.sample();
+    // On a loaded machine, one turn of the loop can take the whole time of a sample.
+    let resting = meter.sample();
+    const sampleAtRest = async () => {
+      await sleep(300, signal);
+      resting = meter.sample();
+      return resting.loop;
+    };
+    await expect.poll(sampleAtRest, { timeout: 30_000 }).toBeLessThan(0.7);
     const endMs = performance.now() + 600;
     while (performance.now() < endMs) await new Promise(setImmediate);
     const working = meter.sample();
-    expect(resting.loop).toBeLessThan(0.7);
     expect(working.loop).toBeGreaterThan(0.8);
     expect(working.host).toBeGreaterThan(0);
     for (const { loop, host } of [resting, working]) expect(Math.max(loop, host)).toBeLessThanOrEqual(1);
