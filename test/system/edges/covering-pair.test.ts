@@ -73,11 +73,11 @@ describe("two machines on a LAN", { timeout: 300_000 }, () => {
   });
 
   it("retire an instance with one command, but not while it has connections (W13, W14)", async () => {
-    const remap = (to: string) =>
-      cluster.eventually("vm-a", ["remap", address, "--to", to, "--linger", "200ms", "--yes"]);
-    await remap("vm-b");
+    const remap = (to: string, phase: string) =>
+      cluster.eventually("vm-a", ["remap", address, "--to", to, "--linger", "200ms", "--yes", "--wait", phase]);
+    await remap("vm-b", "completed");
     const old = await pair.connect();
-    await remap("vm-a");
+    await remap("vm-a", "draining");
     const refused = { code: 3, stderr: expect.stringMatching(/still drains its connections.*baton evacuate vm-b/s) };
     expect(await cluster.run("vm-a", ["nodes", "remove", "vm-b"])).toMatchObject(refused);
     await cluster.expectAlive(old, "vm-b");
