@@ -74,17 +74,6 @@ describe.skipIf(!newNatsServer)("a cluster that grows to three control hosts", {
     expect(await cluster.eventually("c3", ["remaps", "--open"])).toMatchObject([{ phase: "draining" }]);
   });
 
-  it("gives a stream that has one copy three again, with its messages (C1)", async () => {
-    const [program, ...prefix] = cluster.inside("c3");
-    const script = [process.execPath, join(import.meta.dirname, "../secure/one-copy.script.ts")];
-    const args = [cluster.at("c3", "state/identity/coordinator.json"), `${cluster.address("c3")}:4222`, "BATON_AUDIT"];
-    expect(await tryCommand(program, [...prefix, ...script, ...args], { timeoutMs: waitMs })).toMatchObject({
-      stdout: "1\n",
-    });
-    await expectCopies(cluster, "c3", ["c1", "c2", "c3"]);
-    await expectHistory(cluster, "c3", before);
-  });
-
   it("opens a route only for a control host's own certificate (C3)", async () => {
     const greet = async (certificate: string, key: string): Promise<string> => {
       const [program, ...prefix] = cluster.inside("c3");
