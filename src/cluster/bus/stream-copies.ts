@@ -27,17 +27,16 @@ export async function replicasAt(connection: NatsConnection, configured: number)
 
 /**
  * Never lowers the number, because coordinators' configurations differ while an operator changes them. Leaves a server that
- * stands alone as it is. Returns whether it has raised the number. Throws BusError.
+ * stands alone as it is. Throws BusError.
  */
-export async function raiseReplicas(connection: NatsConnection, stream: string, replicas: number): Promise<boolean> {
-  if (replicas === 1 || connection.info?.cluster === undefined) return false;
-  const raise = async (): Promise<boolean> => {
+export async function raiseReplicas(connection: NatsConnection, stream: string, replicas: number): Promise<void> {
+  if (replicas === 1 || connection.info?.cluster === undefined) return;
+  const raise = async (): Promise<void> => {
     const { streams } = await connection.jetstreamManager({ timeout: requestTimeoutMs, checkAPI: false });
-    if ((await streams.info(stream)).config.num_replicas >= replicas) return false;
-    await streams.update(stream, { num_replicas: replicas });
-    return true;
+    if ((await streams.info(stream)).config.num_replicas < replicas)
+      await streams.update(stream, { num_replicas: replicas });
   };
-  return await translated(`give the stream ${stream} ${replicas} copies`, raise());
+  await translated(`give the stream ${stream} ${replicas} copies`, raise());
 }
 
 /** The streams that have fewer current copies than they should. Throws BusError. */
