@@ -4,6 +4,7 @@ import { apiCode, apiCodes } from "../../cluster/bus/nats-fault.ts";
 import { abortable } from "../../runtime/abortable.ts";
 import type { Bookmark } from "./bookmark.ts";
 import { cursorAt, isPosition, type Start, storedAtMs } from "./position.ts";
+import { despiteReload } from "./reload.ts";
 import { type Step, StreamReader } from "./stream-reader.ts";
 import type { Topic } from "./topics.ts";
 
@@ -33,7 +34,8 @@ export async function* deliver<T>(topic: Topic<T>, delivery: Delivery): AsyncGen
   const { bookmark, signal } = delivery;
   try {
     let isAfterGap = false;
-    for await (const step of (await abortable(openReader(topic, delivery), signal)).steps()) {
+    const reader = await despiteReload(() => abortable(openReader(topic, delivery), signal), signal);
+    for await (const step of reader.steps()) {
       isAfterGap ||= step.missing !== undefined && topic.gapOf === undefined;
       for (const received of eventsIn(step, topic, bookmark)) {
         signal.throwIfAborted();

@@ -27,6 +27,7 @@ import {
   type Position,
   storedAtMs,
 } from "./position.ts";
+import { mayBeReload } from "./reload.ts";
 
 /** A period whose messages NATS no longer has. Its beginning may be unknown. */
 export interface Missing {
@@ -62,7 +63,7 @@ export interface Reading {
 const fetchMessagesMax = 64;
 const fetchMs = 5_000;
 const retryMs = 500;
-/** So long a reader waits for an optional stream, and one with an end for NATS. */
+/** So long a reader waits for an optional stream, and for NATS if it has an end or has not begun. */
 const patienceMs = 30_000;
 /** The server then removes the consumer of a reader that has crashed. */
 const abandonedMs = 60_000;
@@ -96,8 +97,10 @@ export class StreamReader {
 
   #outlasts(error: unknown): boolean {
     const { until, isOptional } = this.#reading;
-    if (!this.#hasBegun || !(error instanceof NatsError) || error.code === ErrorCode.PermissionsViolation) return false;
-    if (until === undefined && !(isOptional && apiCode(error) === apiCodes.streamNotFound)) return true;
+    if (!(error instanceof NatsError) || error.code === ErrorCode.PermissionsViolation) return false;
+    if (!this.#hasBegun && !mayBeReload(error)) return false;
+    const isTurnedOff = isOptional && apiCode(error) === apiCodes.streamNotFound;
+    if (this.#hasBegun && until === undefined && !isTurnedOff) return true;
     this.#givesUpAtMs ??= performance.now() + patienceMs;
     return performance.now() < this.#givesUpAtMs;
   }

@@ -12,6 +12,7 @@ import { Bookmark, removeBookmark } from "./bookmark.ts";
 import { connectionTopic } from "./connection-topic.ts";
 import { deliver, type Received, streamNames } from "./delivery.ts";
 import type { Start } from "./position.ts";
+import { despiteReload } from "./reload.ts";
 import { auditTopic, clusterTopic, type FlowMessage, flowTopic, remapTopic, type Topic } from "./topics.ts";
 
 export interface EventsOptions extends Omit<ConnectionOptions, "servers"> {
@@ -76,7 +77,7 @@ export class BatonEvents implements AsyncDisposable {
     // The subscriptions of a revoked person end with an error.
     const all = { ...defaults, ...credentialsOf(person), ignoreAuthErrorAbort: false, ...options };
     try {
-      const connection = await connectToAny(pool, all, learnt);
+      const connection = await despiteReload(() => connectToAny(pool, all, learnt));
       void connection.closed().then(() => learning[Symbol.dispose]());
       return new BatonEvents(connection);
     } catch (error) {

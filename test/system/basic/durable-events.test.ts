@@ -1,9 +1,15 @@
 /** Durable subscriptions and `connections()` on real NATS servers, with the permissions of a person who may only view. */
-import type { JetStreamManager } from "nats";
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
+import { once } from "node:events";
+import { type AddressInfo, createConnection, createServer } from "node:net";
+import { pipeline } from "node:stream";
+import { ErrorCode, type JetStreamManager, NatsError } from "nats";
+import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from "vitest";
+import { natsConfiguration } from "../../../src/cluster/authority/nats-configuration.ts";
 import { connectionStreamName as stream } from "../../../src/core/api/connection-events.ts";
+import { connectionTopic } from "../../../src/sdk/events/connection-topic.ts";
+import { deliver } from "../../../src/sdk/events/delivery.ts";
 import { BatonEvents, type ConnectionEvent, type Received } from "../../../src/sdk/events/events.ts";
-import { newNatsServer } from "../../support/nats-server.ts";
+import { newNatsServer, startNatsServer } from "../../support/nats-server.ts";
 import { type SecureNats, startSecureNats } from "../../support/secure-nats.ts";
 import { soon } from "../dual-lab.ts";
 
@@ -178,6 +184,31 @@ describe.each([
       await events[kind](options).next();
       await expect(manager.consumers.info(name, "position-others")).resolves.toBeDefined();
     }
+  });
+
+  it("connects although the server learns of its key only after the first attempt", async () => {
+    const others = nats.users.filter(({ role }) => role !== "view");
+    const configuration = natsConfiguration(others, "refused", nats.tls);
+    await using outdated = await startNatsServer("127.0.0.1", configuration, undefined, program);
+    let attempts = 0;
+    await using relay = createServer((socket) => {
+      const { port, host } = attempts++ === 0 ? outdated : nats.server;
+      pipeline(socket, createConnection(port, host), socket, () => undefined);
+    });
+    await once(relay.listen(0, "127.0.0.1"), "listening");
+    const { port } = relay.address() as AddressInfo;
+    await using _early = await BatonEvents.connect(`127.0.0.1:${port}`, { identity: nats.identityFile("view") });
+    expect(attempts).toBe(2);
+  });
+
+  it("begins although JetStream is absent for a moment, as during a reload", async () => {
+    await publish("a");
+    const absent = NatsError.errorForCode(ErrorCode.NoResponders);
+    using _info = vi.spyOn(manager.streams, "info").mockRejectedValueOnce(absent);
+    using _add = vi.spyOn(manager.consumers, "add").mockRejectedValueOnce(absent);
+    const { signal } = new AbortController();
+    const received = deliver(connectionTopic(), { manager, bookmark: undefined, from: "all", follow: false, signal });
+    expect(await Array.fromAsync(received, wordOf)).toEqual(["a"]);
   });
 
   it("learns what is wrong with a name, and how to turn events on", async () => {

@@ -81,6 +81,10 @@ export class LanCluster {
     });
     const server = formatEndpoint(lan.own("near"), 4222);
     lan.start(script, "near", process.execPath, join(import.meta.dirname, `${script}.script.ts`), server, identity);
-    return () => (lan.log(script).match(/^\{.*\}$/gm) ?? []).map((line) => JSON.parse(line));
+    return () => {
+      const log = lan.log(script);
+      if (/^\w*Error\b/m.test(log)) throw new Error(`the subscriber has failed: ${log.slice(-2_000)}`);
+      return (log.match(/^\{.*\}$/gm) ?? []).map((line) => JSON.parse(line));
+    };
   }
 }
