@@ -3,6 +3,7 @@ import type { ConnectionHost } from "../../src/agent/connections/connection-even
 import type { Tracking } from "../../src/agent/flows/tracking.ts";
 import type { HostHealth } from "../../src/agent/host-health.ts";
 import type { KernelState } from "../../src/agent/kernel/kernel-state.ts";
+import type { IpAddress } from "../../src/core/flow/address.ts";
 import { readIpvsLayout } from "../../src/floating/ipvs/listing.ts";
 import { bypassesTracking } from "../../src/host/dataplane/nft/virtual-services.ts";
 import { openConntrack, readConntrack } from "../../src/host/kernel/conntrack/conntrack.ts";
@@ -24,6 +25,7 @@ export function connectionHost(
 ): ConnectionHost {
   const conntrack = resources.use(openConntrack());
   let prepared = "";
+  let tracked: readonly IpAddress[] = [];
   const floatingAddresses = () => floating.agent.addresses.map(({ address }) => address);
   const isBypassed = (): boolean => {
     const ipvs = readIpvsLayout([...kernel.ipvsAddresses(), ...floatingAddresses()]);
@@ -38,14 +40,18 @@ export function connectionHost(
     prepare(isOn) {
       const needs = isOn ? { floating: floatingAddresses() } : undefined;
       const wanted = JSON.stringify(needs) ?? "";
-      if (wanted === prepared) return;
+      if (wanted === prepared) return false;
       try {
         kernel.tracking.connectionEvents = needs;
         kernel.retrack();
-        prepared = wanted;
       } catch (error) {
         log.warn({ error }, "could not prepare connection tracking for connection events");
+        return false;
       }
+      const before = tracked;
+      prepared = wanted;
+      tracked = needs?.floating ?? [];
+      return tracked.some((address) => !before.includes(address));
     },
   };
 }

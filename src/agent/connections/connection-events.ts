@@ -35,8 +35,8 @@ export interface ConnectionHost {
   isTracking(): boolean;
   countsTraffic(): boolean;
   readEntry(record: ConntrackRecord): ConntrackRecord | undefined;
-  /** Makes the kernel track what the events need, or no longer. */
-  prepare(isOn: boolean): void;
+  /** Makes the kernel track what the events need, or no longer. Returns whether that adds a floating address. */
+  prepare(isOn: boolean): boolean;
 }
 
 const tickMs = 2_000;
@@ -105,6 +105,12 @@ export class ConnectionEvents implements ConnectionSink {
     this.#missed.set(cause, fromMs);
   }
 
+  /** A floating address has clients before the cluster answers, and the kernel does not track all of them by itself. */
+  #prepare(): void {
+    if (this.#parts.host.prepare(true))
+      this.#missFrom("tracking-paused", this.#missed.get("tracking-paused") ?? this.#readUntilMs);
+  }
+
   /** Ends shortly after the signal aborts. */
   async run(signal: AbortSignal): Promise<void> {
     const { saved } = this.lastRun;
@@ -130,7 +136,7 @@ export class ConnectionEvents implements ConnectionSink {
     try {
       await observer.untilWatching(signal);
       await this.sender.requireStream(signal);
-      this.#parts.host.prepare(true);
+      this.#prepare();
       const ends = this.log.mode === "recovering" ? await this.sender.persist(findEnds, signal) : [];
       const watch = async (): Promise<never> => {
         await asked;
@@ -187,7 +193,7 @@ export class ConnectionEvents implements ConnectionSink {
     // The events until `untilMs` are complete when so many have left the queue.
     let next = { untilMs: firstCompleteUntilMs, events: 0, isRecovered: this.lastRun.saved === undefined };
     for (; ; await clock.sleep(tickMs, signal)) {
-      host.prepare(true);
+      this.#prepare();
       this.traffic.isCounted = host.countsTraffic();
       const nowMs = clock.nowMs();
       if (await host.readEvents()) this.#readUntilMs = nowMs;

@@ -33,7 +33,7 @@ const ownOpen = (tcpState: ConntrackRecord["tcpState"], status = 6) =>
 async function start(addresses: readonly FloatingAddress[] = []) {
   const [clock, stop] = [new SimulatedClock(), new AbortController()];
   const common = { instance: "vm-a", clock, log: pino({ enabled: false }) };
-  const kernel = { isSubscribed: true, hasUntracked: false };
+  const kernel = { isSubscribed: true, hasUntracked: false, added: [] as string[] };
   const [events, tracked]: [ConnectionEvent[], unknown[]] = [[], []];
   const nothing = async () => undefined;
   const none = async () => [];
@@ -54,7 +54,7 @@ async function start(addresses: readonly FloatingAddress[] = []) {
       isTracking: () => kernel.isSubscribed && !kernel.hasUntracked,
       countsTraffic: () => false,
       readEntry: () => undefined,
-      prepare() {},
+      prepare: () => kernel.added.splice(0).length > 0,
     },
   });
   const kernelReader = { *udpFlows() {}, holds: () => true, keysIn: () => undefined, addressesIn: () => undefined };
@@ -97,6 +97,14 @@ describe("gaps", () => {
     expect(await feed()).toHaveLength(3);
     for (let ms = 0; ms <= 90_000; ms += 500) expect(isInGap(fromMs + ms)).toBe(true);
     expect([fromMs - 3_000, fromMs + 93_000].map(isInGap)).toEqual([false, false]);
+  });
+
+  it("cover the time until the kernel tracks a new floating address", async () => {
+    const { clock, kernel, feed, isInGap } = await start();
+    const addedMs = clock.nowMs();
+    kernel.added.push(floating);
+    expect(await feed()).toEqual(["tracking-paused"]);
+    expect([addedMs - 3_000, addedMs, addedMs + 3_000].map(isInGap)).toEqual([false, true, false]);
   });
 
   it("begin before the agent has noticed an untracked port", async () => {
