@@ -359,7 +359,7 @@ function watchDrains(
       observer.expectCut(socket);
       return listings.destroy(socket);
     },
-    silences: (own) => listTcpActivity(diag, own),
+    untilFlowsListed: () => observer.untilListed(),
     translatedResets,
     resets,
     onCounted,

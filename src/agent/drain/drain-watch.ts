@@ -12,7 +12,8 @@ import type { ConntrackRecord } from "../../core/flow/observe.ts";
 import { type AgentAddress, type AgentState, cutsSome, hasSwitched, type LinkId } from "../../core/node/state.ts";
 import type { DrainReport } from "../../core/node/status.ts";
 import type { OpenConnections } from "../../host/connections/open-connections.ts";
-import { PartialCuts, type PartialCutsParts } from "../../host/connections/partial-cuts.ts";
+import { PartialCuts } from "../../host/connections/partial-cuts.ts";
+import { spreadMs } from "../../host/connections/socket-cuts.ts";
 import { Timeouts, type TimeoutsParts } from "../../host/connections/timeouts.ts";
 import type { TranslatedResets } from "../../host/connections/translated-resets.ts";
 import { directRouting } from "../../host/kernel/ipvs.ts";
@@ -23,13 +24,13 @@ import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 import { WorkCost } from "../../runtime/work-cost.ts";
-import { shareOf } from "./budget.ts";
+import { leastPeriodMs, shareOf } from "./budget.ts";
 import type { DatagramFlows } from "./datagram-flows.ts";
 import { discardedAddress, servedAddress } from "./served-addresses.ts";
 import type { SilenceWatch } from "./silence-watch.ts";
 import type { SupersededSockets } from "./superseded-sockets.ts";
 
-export interface DrainWatchParts extends Pick<PartialCutsParts, "silences"> {
+export interface DrainWatchParts {
   readonly connections: OpenConnections;
   readonly superseded: SupersededSockets;
   readonly datagrams: Pick<DatagramFlows, "count">;
@@ -39,6 +40,8 @@ export interface DrainWatchParts extends Pick<PartialCutsParts, "silences"> {
   opened(address: IpAddress): number;
   /** The number of the address's flows, as the kernel's events show it. */
   flows(address: IpAddress): number;
+  /** Resolves when the flow table's current listings have ended. */
+  untilFlowsListed(): Promise<void>;
   /** Drops all further packets that this host sends on these connections. Throws if the kernel refuses. */
   mute(link: LinkId, sockets: readonly TcpSocket[]): void;
   /** Resets a connection. False if it no longer existed. */
@@ -54,8 +57,10 @@ export interface DrainWatchParts extends Pick<PartialCutsParts, "silences"> {
   readonly log: Logger;
 }
 
-/** Largest share of the time that listings may take during a cut, whose resets are only as even as the listings are frequent. */
+/** Largest share of the time that listings may take during a cut. Connections without a socket are cut only right after a listing. */
 const cuttingShare = 0.4;
+/** Likewise if there are many sockets and nothing else. Their resets go on between the listings. */
+const cuttingSocketsShare = 0.1;
 /** Counting translated connections requires reading the whole connection table, so it happens less often. */
 const translatedIntervalMs = 2_000;
 
@@ -81,8 +86,6 @@ interface Drain {
   datagrams: number;
   readonly socketsCost: WorkCost;
   readonly translatedCost: WorkCost;
-  /** When the last listing began. */
-  listedMs: number;
   socketsDueMs: number;
   translatedDueMs: number;
   /** The size of the flow table when the last listing began. */
@@ -172,7 +175,6 @@ export class DrainWatch {
       datagrams: 0,
       socketsCost: new WorkCost(),
       translatedCost: new WorkCost(),
-      listedMs: 0,
       socketsDueMs: 0,
       translatedDueMs: 0,
       flows: 0,
@@ -191,9 +193,10 @@ export class DrainWatch {
     this.#parts.translatedResets.keepOnly([...cutting, ...(state.discards ?? [])]);
     for (const address of watched) this.#hastenIfHalved(address);
     const due = watched.filter((address) => address.watchDrain && isDue(this.#drainOf(address), address, nowMs));
+    const stepping = watched.filter((address) => !due.includes(address) && this.#drainOf(address).cutsPart);
     const discarded = (state.discards ?? []).filter((own) => !this.#discarded.includes(own));
     this.#discarded = state.discards ?? [];
-    if (due.length === 0 && discarded.length === 0) return undefined;
+    if (due.length + stepping.length + discarded.length === 0) return undefined;
     const work = async () => {
       for (const address of due) {
         const drain = this.#drainOf(address);
@@ -203,6 +206,7 @@ export class DrainWatch {
           drain.isCounted = drain.sockets !== undefined;
         }
       }
+      for (const address of stepping) await this.#cutDueSockets(address);
       for (const own of discarded) await this.#discard(own, state);
     };
     return work()
@@ -223,30 +227,18 @@ export class DrainWatch {
   }
 
   async #list(address: AgentAddress, state: AgentState): Promise<void> {
-    const { clock, connections } = this.#parts;
+    const { clock } = this.#parts;
     const drain = this.#drainOf(address);
-    const startMs = clock.monotonicMs();
     drain.flows = this.#parts.flows(address.address);
-    const sockets = await connections.sockets(servedAddress(address, state));
-    drain.sockets = sockets.length;
-    if (address.cut && this.#parts.resets) await this.#cut(sockets, drain);
-    else if (hasSwitched(address.egress)) {
-      const superseded = await this.#parts.superseded.among(sockets, address);
-      drain.superseded += await this.#resetSuperseded(superseded, address);
-      // A large cut has few steps. Each runs ahead by the time of one, so that the last ends within the order's time.
-      const aheadMs = drain.cutsPart && sockets.length >= manyFlows ? startMs - drain.listedMs : 0;
-      const chosen = cutsSome(address) ? drain.partial.sockets(sockets, address, aheadMs) : [];
-      if (this.#parts.resets) drain.cut += (await this.#reset(chosen)).size;
-      await drain.timeouts.noteSockets(sockets, [...superseded, ...chosen]);
-    }
-    drain.listedMs = startMs;
+    drain.cutsPart = false;
     const beginsCut = address.cut && !drain.cutting;
-    drain.cutting = address.cut;
     const isCutting = beginsCut || drain.partial.isBusy(address);
-    const socketsMs = clock.monotonicMs() - startMs;
-    drain.socketsDueMs =
-      startMs + drain.socketsCost.periodMs(socketsMs, isCutting ? cuttingShare : shareOf("sockets", socketsMs));
-    if (isCutting || startMs >= drain.translatedDueMs) {
+    const sockets = await this.#listSockets(address, state, isCutting);
+    drain.cutting = address.cut;
+    if (isCutting || clock.monotonicMs() >= drain.translatedDueMs) {
+      // The switch waits for the listing of its barrier, which needs the same processor.
+      if (drain.flows >= manyFlows) await this.#parts.untilFlowsListed();
+      const startMs = clock.monotonicMs();
       await this.#listTranslated(address, state, sockets);
       const cutFlows = (keys: readonly FlowKey[]): readonly FlowKey[] => {
         const chosen = drain.partial.datagrams(keys, address);
@@ -255,8 +247,8 @@ export class DrainWatch {
       };
       drain.datagrams = await this.#parts.datagrams.count(address, state, address.cuts && cutFlows);
       const isUrgent = address.cut ? drain.translated > 0 : drain.partial.isBusy(address);
-      const intervalMs = isUrgent ? 0 : translatedIntervalMs;
-      const entriesMs = clock.monotonicMs() - startMs - socketsMs;
+      const intervalMs = isUrgent ? 0 : Math.max(translatedIntervalMs, leastPeriodMs("entries", drain.flows));
+      const entriesMs = clock.monotonicMs() - startMs;
       const share = isUrgent ? cuttingShare : shareOf("entries", entriesMs);
       drain.translatedDueMs = startMs + drain.translatedCost.periodMs(entriesMs, share, intervalMs);
     }
@@ -264,9 +256,53 @@ export class DrainWatch {
     // A cut drops the owner's datagrams, so nothing is left to wait for.
     if (beginsCut) drain.cut += drain.datagrams;
     if (address.cut) drain.datagrams = 0;
-    const open = drain.sockets + drain.translated + drain.datagrams;
+    const open = sockets.length + drain.translated + drain.datagrams;
     if (hasSwitched(address.egress)) drain.atSwitch ??= open;
     if (open === 0) this.#parts.onEmpty(address.address);
+  }
+
+  async #listSockets(address: AgentAddress, state: AgentState, isCutting: boolean): Promise<SocketList> {
+    const { clock, connections } = this.#parts;
+    const drain = this.#drainOf(address);
+    const startMs = clock.monotonicMs();
+    const waiting = drain.partial.sockets;
+    waiting.beginListing(address);
+    const isChoosing = !address.cut && (isCutting || address.closeIdleMs !== undefined);
+    const sockets = await connections.sockets(
+      servedAddress(address, state),
+      isChoosing ? (row) => waiting.add(row) : undefined,
+    );
+    drain.sockets = sockets.length;
+    if (address.cut && this.#parts.resets) await this.#cut(sockets, drain);
+    else if (hasSwitched(address.egress)) {
+      const superseded = await this.#parts.superseded.among(sockets, address);
+      drain.superseded += await this.#resetSuperseded(superseded, address);
+      await drain.timeouts.noteSockets(sockets, superseded);
+    }
+    const tookMs = clock.monotonicMs() - startMs;
+    const areMany = sockets.length >= manyFlows;
+    const hasOnlyMany = areMany && !address.cut && drain.translated + drain.datagrams === 0;
+    const periodMs = isCutting
+      ? drain.socketsCost.periodMs(tookMs, hasOnlyMany ? cuttingSocketsShare : cuttingShare)
+      : drain.socketsCost.periodMs(tookMs, shareOf("sockets", tookMs), leastPeriodMs("sockets", sockets.length));
+    drain.socketsDueMs = startMs + periodMs;
+    await this.#cutDueSockets(address, areMany ? tookMs : 0);
+    return sockets;
+  }
+
+  /** The first step of an order sets its end, and leaves room for listings that take `listingMs`. */
+  async #cutDueSockets(address: AgentAddress, listingMs = 0): Promise<void> {
+    if (!hasSwitched(address.egress)) return;
+    const { clock, connections, resets } = this.#parts;
+    const drain = this.#drainOf(address);
+    const wasBusy = drain.partial.isBusy(address);
+    const cuts = (address.cuts ?? []).map((order) => ({ ...order, overMs: spreadMs(order.overMs, listingMs) }));
+    const lookUp = connections.lookUp.bind(connections, address.private);
+    for (const sockets of drain.partial.sockets.due(lookUp, { cuts }, clock.monotonicMs())) {
+      drain.timeouts.noteReset(sockets);
+      if (resets) drain.cut += (await this.#reset(sockets)).size;
+    }
+    if (wasBusy && !drain.partial.isBusy(address)) drain.socketsDueMs = 0;
   }
 
   async #listTranslated(address: AgentAddress, state: AgentState, sockets: SocketList): Promise<void> {
@@ -334,14 +370,14 @@ export class DrainWatch {
         this.#parts.log.error({ error }, "could not reset a connection");
       }
     };
-    await eachInSlices(sockets, reset, resetSlices);
+    await eachInSlices(sockets, reset, { ...resetSlices, clock: this.#parts.clock });
     return ended;
   }
 }
 
 /** A new cut is due at once. */
 function isDue(drain: Drain, address: AgentAddress, nowMs: number): boolean {
-  if (!drain.cutsPart && drain.partial.isBusy(address)) return true;
+  if (drain.partial.isBusy(address) && !(drain.cutsPart && drain.partial.sockets.hasListed(address))) return true;
   return drain.sockets === undefined || nowMs >= drain.socketsDueMs || (address.cut && !drain.cutting);
 }
 

@@ -9,7 +9,7 @@ import type { FlowSummaryReport } from "../../core/node/status.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 import { WorkCost } from "../../runtime/work-cost.ts";
-import { shareOf } from "./budget.ts";
+import { leastPeriodMs, shareOf } from "./budget.ts";
 
 export interface FlowSummaryWatchParts {
   flowsOf(address: IpAddress): Iterable<Flow>;
@@ -39,11 +39,12 @@ export class FlowSummaryWatch implements Disposable {
     const startMs = this.#parts.clock.monotonicMs();
     if (startMs < this.#dueMs || leaving.length + this.#reports.length === 0) return;
     this.#dueMs = Number.POSITIVE_INFINITY;
-    this.#countAll(leaving)
-      .catch(() => undefined)
-      .finally(() => {
+    void this.#countAll(leaving)
+      .catch(() => 0)
+      .then((flows) => {
         const tookMs = this.#parts.clock.monotonicMs() - startMs;
-        const periodMs = this.#cost.periodMs(tookMs, shareOf("summaries", tookMs), intervalMs);
+        const leastMs = Math.max(intervalMs, leastPeriodMs("summaries", flows));
+        const periodMs = this.#cost.periodMs(tookMs, shareOf("summaries", tookMs), leastMs);
         this.#dueMs = leaving.length === 0 ? 0 : startMs + periodMs;
       });
   }
@@ -56,11 +57,14 @@ export class FlowSummaryWatch implements Disposable {
     this.#closed.abort(new Error("the agent is stopping"));
   }
 
-  async #countAll(leaving: readonly AgentAddress[]): Promise<void> {
+  /** Returns the number of flows that it has read. */
+  async #countAll(leaving: readonly AgentAddress[]): Promise<number> {
+    let flows = 0;
     const reports: FlowSummaryReport[] = [];
     for (const { address, moving } of leaving) {
       const summary = new FlowSummary(this.#parts.clock.nowMs());
       const take = (flow: Flow): void => {
+        flows++;
         if (isSelected(moving, flow.key.protocol, flow.key.port)) summary.add(flow);
       };
       await eachInSlices(this.#parts.flowsOf(address), take, {
@@ -70,8 +74,9 @@ export class FlowSummaryWatch implements Disposable {
       });
       reports.push({ address, ...summary.groups() });
     }
-    if (JSON.stringify(reports) === JSON.stringify(this.#reports)) return;
+    if (JSON.stringify(reports) === JSON.stringify(this.#reports)) return flows;
     this.#reports = reports;
     this.#parts.onChange();
+    return flows;
   }
 }

@@ -167,6 +167,10 @@ export class FlowObserver {
     return abortable(this.#firstState.promise, signal);
   }
 
+  untilListed(): Promise<void> {
+    return this.#turns.ended;
+  }
+
   /** Makes the table equal to the kernel's connections. Rejects if a listing fails. */
   async listAll(): Promise<void> {
     for (const [own, { address }] of this.#flowScope.owned) await this.#relist(own, address);

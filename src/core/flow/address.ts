@@ -121,7 +121,7 @@ export function sortedIpAddresses(addresses: Iterable<IpAddress>): IpAddress[] {
 /** Returns the 16 bytes of an address, with IPv4 mapped to IPv6. */
 export function ipAddressToBytes(address: IpAddress): Uint8Array {
   if (familyOf(address) === 6) return ipv6TextToBytes(address);
-  return Uint8Array.from([...mappedPrefix, ...address.split(".").map(Number)]);
+  return new Uint8Array([...mappedPrefix, ...address.split(".").map(Number)]);
 }
 
 /** Reads an address from 4 or 16 bytes. An IPv4-mapped address becomes IPv4 again. */

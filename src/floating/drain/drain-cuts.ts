@@ -1,10 +1,9 @@
-/** Chooses what the drain of one floating address cuts, in the same way as a remap's drain. One listing serves many steps. */
+/** Chooses what the drain of one floating address cuts, in the same way as a remap's drain. */
 import { flowKeyText } from "../../core/flow/flow.ts";
 import type { ConntrackRecord } from "../../core/flow/observe.ts";
-import { CutChoice } from "../../host/connections/cut-choice.ts";
-import { hasEnded } from "../../host/connections/open-connections.ts";
+import { CutChoice, type Orders } from "../../host/connections/cut-choice.ts";
 import { PartialCuts } from "../../host/connections/partial-cuts.ts";
-import { SocketQueue } from "../../host/connections/socket-queue.ts";
+import { SocketCuts } from "../../host/connections/socket-cuts.ts";
 import type { FloatingAddress } from "../../host/dataplane/floating/layout.ts";
 import { entryTimeouts } from "../../host/kernel/conntrack/conntrack.ts";
 import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
@@ -23,10 +22,9 @@ export interface DrainOrders {
   readonly overMs?: number | undefined;
 }
 
-const socketsPerBatch = 2_000;
-/** In other states the connection is opening or about to end. */
-const idleStates = ["ESTABLISHED", "FIN_WAIT1", "FIN_WAIT2", "CLOSE_WAIT"];
-const silenceOf = (row: SocketRow): number => (idleStates.includes(row.state) ? row.silentMs : 0);
+function asOrders({ closeIdleMs, overMs }: DrainOrders): Orders {
+  return { cuts: overMs === undefined ? [] : [{ id: 1, overMs }], ...(closeIdleMs !== undefined && { closeIdleMs }) };
+}
 
 export class DrainCuts implements ConnectionVisitor {
   readonly entry: FloatingAddress;
@@ -35,38 +33,30 @@ export class DrainCuts implements ConnectionVisitor {
   listedOthers = 0;
   readonly #clock: Clock;
   readonly #partial: PartialCuts;
-  readonly #choice = new CutChoice();
-  readonly #sockets = new SocketQueue();
+  /** With a choice of its own, the order never counts as done. So it also takes the sockets of later listings. */
+  readonly #sockets = new SocketCuts(new CutChoice());
   readonly #translated: ConntrackRecord[] = [];
   readonly #udp: UdpFlow[] = [];
-  /** Older kernels keep a closed socket after its cut, and a UDP flow is listed again if its server still sends. */
-  readonly #cutOrphans = new Set<bigint>();
+  /** A UDP flow is listed again after its cut if its server still sends. */
   readonly #cutOthers = new Set<string>();
-  #orders: DrainOrders = {};
-  /** How many sockets have been idle for too long. They are the first in the queue. */
-  #idle = 0;
 
   constructor(entry: FloatingAddress, clock: Clock) {
     this.entry = entry;
     this.#clock = clock;
-    this.#partial = new PartialCuts({ silences: () => [], timeouts: { entryTimeouts }, clock });
+    this.#partial = new PartialCuts({ timeouts: { entryTimeouts }, clock });
   }
 
   beginListing(orders: DrainOrders): void {
-    this.#orders = orders;
-    this.#sockets.clear();
+    this.#sockets.beginListing(asOrders(orders));
     this.#translated.length = 0;
     this.#udp.length = 0;
-    this.#idle = 0;
     this.listed = 0;
     this.listedOthers = 0;
   }
 
   onSocket(row: SocketRow): void {
     this.listed++;
-    if (row.inode === 0 && this.#cutOrphans.has(row.cookie)) return;
-    if (this.#isIdle(row)) this.#idle++;
-    if (this.#mayCut(row)) this.#sockets.add(row, silenceOf(row));
+    this.#sockets.add(row);
   }
 
   onTranslated(record: ConntrackRecord): void {
@@ -81,30 +71,14 @@ export class DrainCuts implements ConnectionVisitor {
     this.#udp.push(flow);
   }
 
-  /** Reads each socket again, because it may have ended or carried data since the listing. */
-  *dueSockets(diag: NetlinkSocket, { overMs }: DrainOrders): Generator<TcpSocket[]> {
-    const waiting = this.#sockets.size - this.#idle;
-    const spread = overMs
-      ? this.#choice.due({ id: 1, overMs }, "sockets", waiting, this.#clock.monotonicMs())
-      : waiting;
-    const due = this.#idle + spread;
-    this.#idle = 0;
-    for (let left = due; left > 0; left -= socketsPerBatch) {
-      const open: TcpSocket[] = [];
-      lookUpTcpSockets(diag, this.#sockets.take(Math.min(left, socketsPerBatch)), (row) => {
-        if (hasEnded(row) || !this.#mayCut(row)) return;
-        open.push(row.toSocket());
-        if (row.inode === 0) this.#cutOrphans.add(row.cookie);
-      });
-      yield open;
-    }
+  dueSockets(diag: NetlinkSocket, orders: DrainOrders): Iterable<TcpSocket[]> {
+    return this.#sockets.due(lookUpTcpSockets.bind(undefined, diag), asOrders(orders), this.#clock.monotonicMs());
   }
 
   /** Returns the translated connections and UDP flows to cut now. Call it only right after a listing. */
-  dueOthers({ closeIdleMs, overMs }: DrainOrders): Connections {
-    if (overMs === 0) return { sockets: [], translated: this.#translated, udp: this.#udp };
-    const cuts = overMs === undefined ? [] : [{ id: 1, overMs }];
-    const ordered = { private: this.entry.address, cuts, ...(closeIdleMs !== undefined && { closeIdleMs }) };
+  dueOthers(orders: DrainOrders): Connections {
+    if (orders.overMs === 0) return { sockets: [], translated: this.#translated, udp: this.#udp };
+    const ordered = { private: this.entry.address, ...asOrders(orders) };
     const flows = new Map(this.#udp.map((flow) => [udpKey(flow), flow]));
     return {
       sockets: [],
@@ -119,13 +93,5 @@ export class DrainCuts implements ConnectionVisitor {
     for (const { key } of flowsOf(this.entry.address, { sockets: [], translated, udp }))
       this.#cutOthers.add(flowKeyText(key));
     return sockets.length + this.#cutOthers.size - before;
-  }
-
-  #isIdle(row: SocketRow): boolean {
-    return this.#orders.closeIdleMs !== undefined && silenceOf(row) >= this.#orders.closeIdleMs;
-  }
-
-  #mayCut(row: SocketRow): boolean {
-    return this.#orders.overMs !== undefined || this.#isIdle(row);
   }
 }

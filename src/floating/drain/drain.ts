@@ -1,4 +1,5 @@
 import type { CutContext } from "../../host/connections/cut.ts";
+import { spreadMs } from "../../host/connections/socket-cuts.ts";
 import type { FloatingAddress } from "../../host/dataplane/floating/layout.ts";
 import { canDestroyTcpSockets } from "../../host/kernel/sockets/sock-diag.ts";
 import { ProcessorBudget } from "../../runtime/processor-budget.ts";
@@ -15,8 +16,6 @@ import { drainBudget, manyConnections } from "../schedule.ts";
 import { DrainCuts, type DrainOrders } from "./drain-cuts.ts";
 import { lookAtDrain, type Progress } from "./progress.ts";
 
-/** A gradual cut of many connections ends early by the time of so many listings, which leaves room for the last ones. */
-const reservedListings = 3;
 /** Connections without a socket are cut only right after a listing. So a gradual cut lists them for this share of its time. */
 const cuttingShare = 0.25;
 /** A listing may miss a socket while others close, so a cut of all lists again. */
@@ -77,8 +76,8 @@ export class Drain implements Disposable {
     const cuts = this.#cuts.filter(({ entry }) => this.#progress?.draining.has(entry.address));
     const isFresh = this.#needsListing(cuts, orders);
     if (isFresh) this.#list(cuts, orders);
-    const reserveMs = areMany(cuts) ? reservedListings * (this.#listing?.tookMs ?? 0) : 0;
-    const paced = { ...orders, overMs: orders.overMs && Math.max(orders.overMs / 2, orders.overMs - reserveMs) };
+    const listingMs = areMany(cuts) ? (this.#listing?.tookMs ?? 0) : 0;
+    const paced = { ...orders, overMs: orders.overMs && spreadMs(orders.overMs, listingMs) };
     let sockets = await this.#cutSockets(cuts, paced);
     if (isFresh) await this.#cutChosen(cuts.map((each) => [each, each.dueOthers(paced)]));
     if (orders.overMs !== 0) return this.#canReset;

@@ -65,7 +65,7 @@ export class CutChoice {
     const pace = order.paces.get(kind) ?? { lastMs: nowMs, carry: 0.5, isDone: false };
     this.#orders.set(id, order);
     order.paces.set(kind, pace);
-    const share = nowMs >= order.endMs ? 1 : (nowMs - pace.lastMs) / (order.endMs - pace.lastMs);
+    const share = overMs === 0 || nowMs >= order.endMs ? 1 : (nowMs - pace.lastMs) / (order.endMs - pace.lastMs);
     const exact = pace.carry + (count - pace.carry + 0.5) * share;
     const due = Math.max(0, Math.min(count, Math.floor(exact)));
     Object.assign(pace, { lastMs: nowMs, carry: exact % 1, isDone: due === count });
@@ -73,7 +73,10 @@ export class CutChoice {
   }
 }
 
-function matcherOf({ client, ports }: CutOrder, protocol: Protocol): (connection: Connection) => boolean {
+export function matcherOf(
+  { client, ports }: CutOrder,
+  protocol: Protocol,
+): (connection: Pick<Connection, "peer" | "port">) => boolean {
   const prefix = client === undefined ? undefined : parsePrefix(client);
   return ({ peer, port }) =>
     (client === undefined || (prefix !== undefined && prefixContains(prefix, peer))) &&

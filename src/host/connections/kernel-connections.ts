@@ -12,8 +12,11 @@ import { eachInSlices } from "../../runtime/slices.ts";
 import type { MarkLayout } from "../dataplane/nft/mark.ts";
 import { openConntrack, streamConntrack } from "../kernel/conntrack/conntrack.ts";
 import type { ConntrackFilter } from "../kernel/conntrack/conntrack-request.ts";
+import { openSockDiag } from "../kernel/sockets/sock-diag.ts";
+import type { TcpSocketName } from "../kernel/sockets/sock-diag-codec.ts";
 import { PackedSockets, type SocketList, type SocketView } from "../kernel/sockets/socket-list.ts";
-import { scanTcpSockets } from "../kernel/sockets/socket-scan.ts";
+import type { SocketRow } from "../kernel/sockets/socket-row.ts";
+import { lookUpTcpSockets, scanTcpSockets } from "../kernel/sockets/socket-scan.ts";
 import { isOpen, isOpenTranslation, type OpenConnections } from "./open-connections.ts";
 import { flowScopeOf, publicAddressOf, type ServedAddress } from "./served-address.ts";
 
@@ -39,16 +42,24 @@ export class KernelConnections implements OpenConnections, Disposable {
     this.#marks = marks;
   }
 
-  async sockets(address: ServedAddress): Promise<SocketList> {
+  async sockets(address: ServedAddress, visit?: (row: SocketRow) => void): Promise<SocketList> {
     const { signal } = this.#closed;
     signal.throwIfAborted();
     const flowScope = flowScopeOf(address);
     const sockets = new PackedSockets();
-    const steps = scanTcpSockets({ localAddress: address.private }, (row) => {
-      if (isOpen(row, flowScope)) sockets.add(row);
+    const visitOld = visit && this.#onlyOld(address.private, visit);
+    const steps = scanTcpSockets({ localAddress: address.private, withInfo: visit !== undefined }, (row) => {
+      if (!isOpen(row, flowScope)) return;
+      sockets.add(row);
+      visitOld?.(row);
     });
     await eachInSlices(steps, () => undefined, { sliceMs, signal });
     return address.hasMoved ? await this.#withoutOpened(sockets, address) : sockets;
+  }
+
+  lookUp(own: IpAddress, sockets: readonly TcpSocketName[], visit: (row: SocketRow) => void): void {
+    using diag = openSockDiag();
+    lookUpTcpSockets(diag, sockets, this.#onlyOld(own, visit));
   }
 
   /** For a caller that scans the sockets itself: a test of whether one is an old connection of the address. */
@@ -72,6 +83,13 @@ export class KernelConnections implements OpenConnections, Disposable {
   [Symbol.dispose](): void {
     this.#closed.abort(new Error("the agent is stopping"));
     this.#resources.dispose();
+  }
+
+  #onlyOld(own: IpAddress, visit: (row: SocketRow) => void): (row: SocketRow) => void {
+    const openedSince = this.#judged.get(own)?.openedSince;
+    return (row) => {
+      if (!openedSince?.size || !openedSince.has(row.cookie)) visit(row);
+    };
   }
 
   /**

@@ -1,5 +1,6 @@
 /** Decides which of the kernel's sockets and tracking entries are open connections of an address. */
 
+import type { IpAddress } from "../../core/flow/address.ts";
 import {
   type ConntrackRecord,
   type FlowScope,
@@ -9,8 +10,9 @@ import {
 } from "../../core/flow/observe.ts";
 import { isSelected } from "../../core/flow/port.ts";
 import type { SilenceSample } from "../../core/flow/silence.ts";
-import type { TcpActivity, TcpSocket } from "../kernel/sockets/sock-diag-codec.ts";
+import type { TcpActivity, TcpSocket, TcpSocketName } from "../kernel/sockets/sock-diag-codec.ts";
 import type { SocketList, SocketView } from "../kernel/sockets/socket-list.ts";
+import type { SocketRow } from "../kernel/sockets/socket-row.ts";
 import { flowScopeOf, type ServedAddress } from "./served-address.ts";
 
 /** The TCP connections of one address. */
@@ -25,8 +27,11 @@ export interface OpenConnections {
   /**
    * Includes half-open and half-closed connections, but not those that this host is still trying to open, nor those that
    * it has opened since the address moved away.
+   * @param visit gets the sockets with tcp_info. It may get some that the result leaves out.
    */
-  sockets(address: ServedAddress): Promise<SocketList>;
+  sockets(address: ServedAddress, visit?: (row: SocketRow) => void): Promise<SocketList>;
+  /** Reads sockets again that the last listing has visited, except those that it has left out. */
+  lookUp(own: IpAddress, sockets: readonly TcpSocketName[], visit: (row: SocketRow) => void): void;
   /** TCP connections whose addresses this host translates, except those that end at one of the sockets. */
   translated(address: ServedAddress, sockets: SocketList): Promise<readonly ConntrackRecord[]>;
 }

@@ -1,17 +1,15 @@
 /** Presents the connections of one drain to cut-choice.ts, and remembers those that it has chosen. */
-import type { IpAddress } from "../../core/flow/address.ts";
 import type { FlowKey } from "../../core/flow/flow.ts";
 import { type ConntrackRecord, hasTrackingEntry } from "../../core/flow/observe.ts";
 import type { EntryTimeouts } from "../../core/flow/progress.ts";
 import type { Clock } from "../../runtime/clock.ts";
-import type { TcpActivity, TcpSocket } from "../kernel/sockets/sock-diag-codec.ts";
 import { CutChoice, type Orders } from "./cut-choice.ts";
 import type { ServedAddress } from "./served-address.ts";
+import { SocketCuts } from "./socket-cuts.ts";
 
 type OrderedAddress = Orders & Pick<ServedAddress, "private">;
 
 export interface PartialCutsParts {
-  silences(own: IpAddress): readonly TcpActivity[];
   readonly timeouts: { entryTimeouts(): EntryTimeouts };
   readonly clock: Pick<Clock, "monotonicMs">;
 }
@@ -19,13 +17,11 @@ export interface PartialCutsParts {
 export class PartialCuts {
   readonly #parts: PartialCutsParts;
   readonly #choice = new CutChoice();
-  /** Chosen before, and still in the last listing: sockets by cookie, translated connections by the id of their entry. */
-  #sockets: ReadonlySet<bigint> = new Set();
+  readonly sockets = new SocketCuts(this.#choice);
+  /** The ids of the translated connections that were chosen before, and are still in the last listing. */
   #entries: ReadonlySet<number> = new Set();
   /** The longest time that an established connection of IPVS has had left. Its timeout is at least this long. */
   #ipvsSeconds = 0;
-  /** The sockets that are due until this time have been chosen. */
-  #socketsUntilMs = 0;
 
   constructor(parts: PartialCutsParts) {
     this.#parts = parts;
@@ -38,29 +34,6 @@ export class PartialCuts {
   /** Whether an order or a reset is under way, so that every listing must cover all kinds of connections. */
   isBusy(address: OrderedAddress): boolean {
     return this.#choice.open(address).length > 0 || this.#entries.size > 0;
-  }
-
-  /**
-   * The sockets to reset now. Each is returned once.
-   * @param aheadMs also those that are due within this time, because the next listing would come too late for them
-   */
-  sockets(listed: Iterable<TcpSocket>, address: OrderedAddress, aheadMs = 0): readonly TcpSocket[] {
-    if (address.closeIdleMs === undefined && !this.isBusy(address)) return [];
-    const sockets = [...listed];
-    const silent = new Map(this.#parts.silences(address.private).map(({ cookie, silentMs }) => [cookie, silentMs]));
-    const open = sockets
-      .filter(({ cookie }) => !this.#sockets.has(cookie))
-      .map((socket) => ({
-        socket,
-        peer: socket.remote,
-        port: socket.localPort,
-        silentMs: silent.get(socket.cookie) ?? 0,
-      }));
-    this.#socketsUntilMs = Math.max(this.#socketsUntilMs, this.#now() + aheadMs);
-    const chosen = this.#choice.choose("sockets", open, address, this.#socketsUntilMs).map(({ socket }) => socket);
-    const earlier = sockets.filter(({ cookie }) => this.#sockets.has(cookie));
-    this.#sockets = new Set([...earlier, ...chosen].map(({ cookie }) => cookie));
-    return chosen;
   }
 
   /** The translated connections to reset. That takes several steps, so each is returned until it has ended. */

@@ -40,10 +40,14 @@ export class Timeouts {
   async noteSockets(sockets: SocketList, reset: readonly TcpSocket[]): Promise<void> {
     const before = this.#sockets;
     this.#sockets = new Set(sockets.filter(isUnanswered).map(socketEnds));
-    for (const socket of reset) this.#sockets.delete(socketEnds(socket));
+    this.noteReset(reset);
     if (before.size === 0) return;
     const remaining = sockets.filter((socket) => before.has(socketEnds(socket)));
     await this.#countEnded(before, remaining.map(socketEnds));
+  }
+
+  noteReset(sockets: readonly TcpSocket[]): void {
+    if (this.#sockets.size > 0) for (const socket of sockets) this.#sockets.delete(socketEnds(socket));
   }
 
   /** The entry of a connection that has timed out in silence stays for minutes. It counts when the kernel removes it. */

@@ -15,6 +15,7 @@ import { flowScopeOf } from "../../../src/host/connections/served-address.ts";
 import { KernelError } from "../../../src/host/kernel/kernel-error.ts";
 import type { TcpSocket } from "../../../src/host/kernel/sockets/sock-diag-codec.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
+import { rowOf } from "../host/connections/socket-rows.ts";
 import { agentState, ip, plain, sourceLink, states } from "../host/dataplane/agent-states.ts";
 
 const own = ip("10.77.0.11");
@@ -37,6 +38,9 @@ class Rig {
   datagramsError: Error | undefined;
   resets = true;
   listingMs = 1;
+  listings = 0;
+  /** The peers' ports of sockets that have just carried data. The others have been silent for a second for each port. */
+  readonly speaking = new Set<number>();
   /** For each peer's port that has a connection at the new holder: the address's generation there. */
   readonly younger = new Map<number, bigint>();
   readonly destroyed: number[] = [];
@@ -68,9 +72,15 @@ class Rig {
 
   #watch(): DrainWatch {
     return new DrainWatch({
-      silences: () => [],
+      untilFlowsListed: async () => undefined,
       connections: {
-        sockets: async () => {
+        lookUp: (_own, names, visit) => {
+          const open = new Set(this.sockets.map(({ cookie }) => cookie));
+          for (const { cookie } of names) if (open.has(cookie)) visit(this.#rowOf(cookie));
+        },
+        sockets: async (_address, visit) => {
+          this.listings++;
+          for (const { cookie } of this.sockets) visit?.(this.#rowOf(cookie));
           this.nowMs += this.listingMs;
           return this.sockets;
         },
@@ -81,7 +91,13 @@ class Rig {
         keepOnly: () => undefined,
       },
       superseded: new SupersededSockets({ ...this, instance: "vm-a" }),
-      datagrams: { count: async () => (this.datagramsError ? Promise.reject(this.datagramsError) : this.datagrams) },
+      datagrams: {
+        count: async (_address, _state, cut) => {
+          if (this.datagramsError) throw this.datagramsError;
+          cut?.([]);
+          return this.datagrams;
+        },
+      },
       silence: { watch: () => undefined, longestMs: () => undefined },
       timeouts: { eachEntry: async () => undefined, entryTimeouts: () => ({ established: 600, unacknowledged: 300 }) },
       opened: () => 0,
@@ -91,8 +107,10 @@ class Rig {
         expect(this.destroyed).toEqual([]);
       },
       destroy: (ended) => {
-        this.destroyed.push(ended.remotePort);
-        this.sockets = this.sockets.filter((other) => other !== ended || this.surviving.has(ended.remotePort));
+        this.destroyed.push(Number(ended.cookie));
+        this.sockets = this.sockets.filter(
+          (other) => other.cookie !== ended.cookie || this.surviving.has(ended.remotePort),
+        );
         return true;
       },
       resets: this.resets,
@@ -101,6 +119,19 @@ class Rig {
       clock: this.clock,
       log: this.log,
     });
+  }
+
+  #rowOf(cookie: bigint) {
+    const number = Number(cookie);
+    const silentMs = this.speaking.has(number) ? 0 : number * 1_000;
+    return rowOf(number, { port: 80 + (number % 2), sentAgoMs: silentMs, receivedAgoMs: silentMs });
+  }
+
+  async ticks(state: AgentState, untilMs: number): Promise<void> {
+    for (; this.nowMs < untilMs; this.nowMs += 250) {
+      this.watch.count(state);
+      await setImmediate();
+    }
   }
 
   #answer(key: FlowKey): FlowAnswer {
@@ -140,6 +171,41 @@ describe("the drain watch", () => {
     ]);
   });
 
+  test("spreads a large cut over its time with few listings, the longest silent first", async () => {
+    rig.sockets = Array.from({ length: 4_000 }, (_, port) => socket(port));
+    rig.listingMs = 1_000;
+    const state = agentState([{ ...drained, cuts: [{ id: 1, overMs: 60_000 }] }], [sourceLink]);
+    for (let seconds = 5; seconds <= 40; seconds += 5) {
+      await rig.ticks(state, seconds * 1_000);
+      expect(rig.destroyed.length / 4_000).toBeCloseTo(seconds / 60, 1);
+    }
+    expect(rig.listings).toBeLessThan(8);
+    await rig.ticks(state, 60_000);
+    expect(rig.destroyed).toEqual(Array.from({ length: 4_000 }, (_, index) => 3_999 - index));
+    await rig.ticks(state, 62_000);
+    expect(rig.watch.reports()).toMatchObject([{ open: 0, cut: 4_000, cutsDone: [1] }]);
+  });
+
+  test("carries out a second order at once, and counts a socket of both orders once", async () => {
+    rig.sockets = Array.from({ length: 2_000 }, (_, port) => socket(port));
+    rig.listingMs = 1_000;
+    const all = { id: 1, overMs: 60_000 };
+    await rig.ticks(agentState([{ ...drained, cuts: [all] }], [sourceLink]), 4_000);
+    const both = agentState([{ ...drained, cuts: [all, { id: 2, overMs: 0, ports: ["tcp/81"] }] }], [sourceLink]);
+    await rig.ticks(both, 4_500);
+    expect(new Set(rig.sockets.map(({ remotePort }) => remotePort % 2))).toEqual(new Set([0]));
+    await rig.ticks(both, 65_000);
+    expect(rig.watch.reports()).toMatchObject([{ open: 0, cut: 2_000, cutsDone: [1, 2] }]);
+  });
+
+  test("spares an idle socket that has carried data since the listing", async () => {
+    rig.sockets = [socket(1), socket(20), socket(30)];
+    const listed = rig.look(agentState([{ ...drained, closeIdleMs: 10_000 }], [sourceLink]));
+    rig.speaking.add(20);
+    await listed;
+    expect(rig.destroyed).toEqual([30]);
+  });
+
   test("lists again soon after one slow listing, and pauses after two", async () => {
     const listsAfter = async (pauseMs: number): Promise<boolean> => {
       rig.nowMs += pauseMs;
@@ -153,7 +219,7 @@ describe("the drain watch", () => {
       [0, true],
       [1_000, true],
       [30_000, false],
-      [90_000, true],
+      [120_000, true],
     ] as const)
       expect(await listsAfter(pauseMs)).toBe(lists);
   });

@@ -12,25 +12,12 @@ import { udpKey } from "../../../src/floating/drain/flows.ts";
 import { type Confirmation, confirmHung, confirmLost } from "../../../src/floating/letting-go/confirmations.ts";
 import { drainBudget } from "../../../src/floating/schedule.ts";
 import { SocketQueue } from "../../../src/host/connections/socket-queue.ts";
-import { SocketRow } from "../../../src/host/kernel/sockets/socket-row.ts";
+import type { SocketRow } from "../../../src/host/kernel/sockets/socket-row.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
 import { ProcessorBudget } from "../../../src/runtime/processor-budget.ts";
+import { rowOf } from "../host/connections/socket-rows.ts";
 
 const entry = { address: "10.0.1.100" as IpAddress, peers: [] };
-
-/** An answer of the kernel about an established IPv4 socket, with tcp_info. */
-function rowOf(
-  cookie: number,
-  { port = 80, client = 1, unread = 0, unanswered = 0, sentAgoMs = 60_000, receivedAgoMs = 60_000 } = {},
-): SocketRow {
-  const view = new DataView(new ArrayBuffer(256));
-  view.setUint32(0, 0x0201_0000 + unanswered);
-  view.setUint16(4, port);
-  view.setUint32(24, 0x0a00_0200 + client);
-  const byOffset = { 44: cookie, 56: unread, 60: unanswered, 68: 1, 72: 0x2_00b8, 120: sentAgoMs, 128: receivedAgoMs };
-  for (const [offset, value] of Object.entries(byOffset)) view.setUint32(Number(offset), value, true);
-  return new SocketRow().moveTo(view, 0, view.byteLength);
-}
 
 test.each([10, 100, 1_000])("jobs of %i ms share a fifth of a processor, and each gets its part (Z19)", (costMs) => {
   const time = { nowMs: 0, usedMs: 0 };

@@ -80,7 +80,7 @@ describe("the connections of IPVS", () => {
 
   test("are idle when their time has run down", () => {
     const timeouts = { entryTimeouts: () => ({ established: 432_000, unacknowledged: 300 }) };
-    const cuts = new PartialCuts({ silences: () => [], timeouts, clock: { monotonicMs: () => 0 } });
+    const cuts = new PartialCuts({ timeouts, clock: { monotonicMs: () => 0 } });
     const records = [recordOf({ ...first, expiresSeconds: 899 }), recordOf({ ...second, expiresSeconds: 860 })];
     expect(cuts.translated(records, { private: ip("10.0.1.100"), closeIdleMs: 30_000 })).toEqual([records[1]]);
   });

@@ -182,7 +182,7 @@ function tupleBytes(direction: number, protocol: Protocol, tuple: Tuple): Uint8A
   const isIpv4 = familyOf(tuple.source) === 4;
   const source = isIpv4 ? ipAttribute.ipv4Source : ipAttribute.ipv6Source;
   const destination = isIpv4 ? ipAttribute.ipv4Destination : ipAttribute.ipv6Destination;
-  const address = (value: IpAddress) => ipAddressToBytes(value).subarray(isIpv4 ? 12 : 0);
+  const address = (value: IpAddress) => ipAddressToBytes(value).slice(isIpv4 ? 12 : 0);
   return nestedAttribute(
     direction,
     nestedAttribute(

@@ -149,9 +149,8 @@ export function attribute(type: number, value: Uint8Array): Uint8Array {
   const length = attributeHeaderBytes + value.length;
   if (length > 0xffff) throw new RangeError(`an attribute has at most 65531 bytes, not ${value.length}`);
   const bytes = new Uint8Array(align4(length));
-  const view = viewOf(bytes);
-  view.setUint16(0, length, true);
-  view.setUint16(2, type, true);
+  // A DataView would move the small array out of V8's heap, which takes longer than all the rest.
+  bytes.set([length, length >> 8, type, type >> 8]);
   bytes.set(value, attributeHeaderBytes);
   return bytes;
 }
@@ -215,10 +214,12 @@ export function align4(length: number): number {
   return (length + 3) & ~3;
 }
 
-function encoded(length: number, write: (view: DataView) => void): Uint8Array {
-  const bytes = new Uint8Array(length);
-  write(viewOf(bytes));
-  return bytes;
+const scratch = new Uint8Array(4);
+const scratchView = viewOf(scratch);
+
+function encoded(length: 2 | 4, write: (view: DataView) => void): Uint8Array {
+  write(scratchView);
+  return scratch.slice(0, length);
 }
 
 /** Zeros for a short time. They share a buffer with others, because allocating one takes longer than most requests. */

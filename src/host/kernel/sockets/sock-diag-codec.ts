@@ -154,8 +154,6 @@ export interface TcpActivity {
   readonly remote: IpAddress;
   /** Milliseconds since data or an acknowledgement last arrived, in steps of the kernel's clock tick. */
   readonly idleMs: number;
-  /** Milliseconds since data was last sent or received. Keep-alive packets have none. */
-  readonly silentMs: number;
 }
 
 /** Undefined if the answer is malformed or has no tcp_info. */
@@ -171,7 +169,6 @@ export function decodeActivity(payload: Uint8Array): TcpActivity | undefined {
     cookie: viewOf(payload).getBigUint64(ends + endsField.cookie, true),
     remote: addressAt(payload, ends + endsField.destination, payload[answerField.family] === familyNumber[4] ? 4 : 6),
     idleMs: Math.min(data, acknowledgement),
-    silentMs: Math.min(data, times.getUint32(tcpInfoField.lastDataSent, true)),
   };
 }
 
