@@ -588,6 +588,17 @@ describe("connections that the source's kernel can't reset", () => {
   });
 });
 
+it.each(["vm-a", "vm-b"])("the preview names the size that the connection table of %s needs", async (name) => {
+  const cluster = await openWatched();
+  const node = cluster.node(name);
+  const tracking = { bySnapshot: true, neededEntries: 524_288, unwatchedPorts: [], trackedPorts: [], watchMs: 0 };
+  node.outbox.push({ ...node.status(), tracking });
+  await cluster.settle();
+  expect(cluster.remaps.plan(cluster.request(publicA, "vm-b")).remarks).toContainEqual(
+    expect.stringMatching(`^${name} will refuse .*doctor --fix.*nf_conntrack_max=524288$`),
+  );
+});
+
 describe("the counters of agents", () => {
   it("survive restarts of the agents", async () => {
     const cluster = await openWatched();
