@@ -25,7 +25,7 @@ x-node: &node
 
 services:
   nats:
-    image: nats:2.14.0
+    image: nats:2.15.1
     command: ["--jetstream", "--store_dir", "/data"]
     restart: unless-stopped
     ports: ["4222:4222"]

@@ -1,6 +1,6 @@
 # Image of baton's services. Build it with `docker build -f packaging/Dockerfile -t baton .`, then run for example
 # `docker run baton coordinator --config FILE`. docs/containers.md describes it.
-FROM nats:2.14.0 AS nats
+FROM nats:2.15.1 AS nats
 
 FROM node:24-bookworm-slim AS build
 WORKDIR /build
