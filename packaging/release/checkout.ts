@@ -26,6 +26,11 @@ export function filesIn(directory: string): string[] {
     .sort();
 }
 
+/** Names the step that begins. Standard output has only the paths of the packages. */
+export function announce(step: string): void {
+  process.stderr.write(`[${process.uptime().toFixed().padStart(3)} s] ${step}\n`);
+}
+
 export function run(program: string, args: readonly string[], cwd: string = checkout): string {
   const env = { ...process.env, LC_ALL: "C" };
   const { error, status, stdout, stderr } = spawnSync(program, args, {

@@ -3,7 +3,7 @@ import { cpSync, mkdirSync, renameSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import type { Architecture } from "./architectures.ts";
-import { checkout, filesIn, manifest, read, run, write } from "./checkout.ts";
+import { announce, checkout, filesIn, manifest, read, run, write } from "./checkout.ts";
 import { allCommands, manualPages } from "./manual.ts";
 import { componentList, natsComponents, notices, npmComponent } from "./notices.ts";
 import { copyNpmPackages, removeUnusedFiles } from "./npm-packages.ts";
@@ -46,7 +46,9 @@ export async function writeCommonFiles(root: string, architecture: Architecture)
   for (const path of ["usr/bin", "etc/baton", `${home}/node`]) mkdirSync(join(root, path), { recursive: true });
   symlinkSync("../lib/baton/bin/baton", join(root, "usr/bin/baton"));
 
+  announce(`getting nats-server for ${architecture.name}`);
   run("sh", ["bin/get-nats-server", "--for-package", architecture.name, join(lib, "nats")]);
+  announce("copying Node.js and the npm packages");
   const bundled = bundledPackages.map((name) => join(checkout, "node_modules", name));
   const components = [
     ...natsComponents(join(lib, "nats")),
@@ -57,6 +59,7 @@ export async function writeCommonFiles(root: string, architecture: Architecture)
   for (const name of ["bin", "LICENSE"]) renameSync(join(node, name), join(lib, "node", name));
   rmSync(node, { recursive: true });
 
+  announce("writing licences, manual pages and completions");
   write(join(root, documents, "copyright"), notices(components));
   write(join(root, documents, "components.json"), componentList(components));
   write(join(root, documents, "changelog.gz"), gzipSync(read("CHANGELOG.md")));

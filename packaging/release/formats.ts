@@ -26,6 +26,7 @@ const { version } = manifest;
 const details = "It works beside keepalived, Pacemaker or a BGP daemon, or moves addresses itself.";
 const scriptNames = ["postinst", "prerm", "postrm"] as const;
 const script = (name: string): string => read("packaging/scripts", name);
+const zstdLevel = (isQuick: boolean): number => (isQuick ? 1 : 9);
 const outsideHome = (root: string): string[] => filesIn(root).filter((path) => !path.startsWith(`${home}/`));
 
 const deb: Format = {
@@ -48,7 +49,8 @@ Description: ${manifest.description}
 `;
     write(join(root, "DEBIAN/control"), control);
     for (const name of scriptNames) write(join(root, "DEBIAN", name), script(name), 0o755);
-    run("dpkg-deb", ["--root-owner-group", ...(isQuick ? ["-Zgzip", "-z1"] : ["-Zxz", "-z8"]), "--build", root, file]);
+    // dpkg reads zstd in every release of Debian and Ubuntu that has glibc 2.34.
+    run("dpkg-deb", ["--root-owner-group", "-Zzstd", `-z${zstdLevel(isQuick)}`, "--build", root, file]);
   },
 };
 
@@ -60,7 +62,7 @@ const rpm: Format = {
     const macros = [
       ...[`_topdir ${stage}`, `_dbpath ${stage}/database`, `_rpmdir ${dirname(file)}`, "_buildhost localhost"],
       `_rpmfilename ${rpm.fileName(architecture)}`,
-      `_binary_payload w${isQuick ? 1 : 12}.zstdio`,
+      `_binary_payload w${zstdLevel(isQuick)}.zstdio`,
       "_binary_filedigest_algorithm 8",
       // rpmbuild must neither strip the programs nor add links that another package of Node.js may have too.
       ...["__os_install_post %{nil}", "debug_package %{nil}", "_build_id_links none"],

@@ -1,6 +1,7 @@
 /** Finds the system's packages that the bundled programs need, and refuses a program that RHEL 9 could not run. */
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { filesIn, read, run } from "./checkout.ts";
+import { filesIn, run } from "./checkout.ts";
 
 export interface Program {
   readonly path: string;
@@ -38,7 +39,7 @@ const tools: readonly Dependency[] = [
 const compareVersions = new Intl.Collator("en", { numeric: true }).compare;
 
 export function programsIn(root: string): Program[] {
-  const paths = filesIn(root).filter((path) => read(root, path).startsWith("\x7fELF"));
+  const paths = filesIn(root).filter((path) => readFileSync(join(root, path)).toString("latin1", 0, 4) === "\x7fELF");
   return paths.map((path) => {
     const text = run("readelf", ["--wide", "--dynamic", "--version-info", join(root, path)]);
     const needs = text.split("Version needs section")[1] ?? "";

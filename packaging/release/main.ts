@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { Command, Option } from "commander";
 import { type Architecture, architectures, ownArchitecture } from "./architectures.ts";
-import { checkout, manifest, run } from "./checkout.ts";
+import { announce, checkout, manifest, run } from "./checkout.ts";
 import { writeCommonFiles, writePlacedFiles } from "./files.ts";
 import { type Format, formats } from "./formats.ts";
 import { dependenciesOf, programsIn } from "./libraries.ts";
@@ -28,6 +28,7 @@ async function writePackages(
   await writeCommonFiles(common, architecture);
   const dependencies = dependenciesOf(programsIn(common));
   for (const format of chosen) {
+    announce(`compressing ${format.fileName(architecture)}`);
     await using stage = await mkdtempDisposable(join(work.path, "stage-"));
     const root = join(stage.path, "files");
     run("cp", ["-al", common, root]);
@@ -44,6 +45,7 @@ async function build(options: Options): Promise<void> {
   const named = architectures.find(({ name }) => name === options.architecture);
   process.umask(0o022);
   mkdirSync(output, { recursive: true });
+  announce("compiling");
   run("sh", ["packaging/build"]);
   if (only !== undefined) {
     await writePackages(named ?? ownArchitecture(), [formats[only]], options);
@@ -53,6 +55,7 @@ async function build(options: Options): Promise<void> {
   for (const architecture of named === undefined ? architectures : [named])
     names.push(...(await writePackages(architecture, Object.values(formats), options)));
   const [npmPackage, sums] = [`baton-${manifest.version}.tgz`, join(output, "SHA256SUMS")];
+  announce(`compressing ${npmPackage}`);
   run("npm", ["pack", "--ignore-scripts", "--pack-destination", output]);
   writeFileSync(sums, run("sha256sum", [...names, npmPackage], output));
   process.stdout.write(`${join(output, npmPackage)}\n${sums}\n`);
