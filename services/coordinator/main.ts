@@ -1,6 +1,7 @@
 /** The coordinator service: sets up its parts and runs them until it is stopped. */
 
 import { randomBytes } from "node:crypto";
+import { keepStreamCopies } from "../../src/cluster/bus/copy-keeper.ts";
 import { KvEpochLog } from "../../src/cluster/bus/kv-epoch-log.ts";
 import { connectBus, type NatsBus } from "../../src/cluster/bus/nats.ts";
 import { ClusterEvents } from "../../src/cluster/membership/events.ts";
@@ -142,6 +143,7 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
   const places = [endpoint, ...config.listen, ...(config.authority?.names ?? [])];
   const following = [
     epochs.run(signal),
+    keepStreamCopies({ bus, replicas: config.store.replicas, leads: () => term() !== undefined, clock, log }, signal),
     authority?.run(signal),
     control?.keeper?.run(signal),
     keepIdentity({ log, known: () => [endpoint], places, isCutOff: () => !bus.connected }, signal),

@@ -1,16 +1,15 @@
 /** Asks NATS which servers answer, and where the copies of baton's streams are. What does not answer in time is left out. */
 import { lookup } from "node:dns/promises";
-import type { StreamInfo } from "nats";
+import type { NatsConnection, StreamInfo } from "nats";
 import type { NatsServerStatus, StreamCopies } from "../../core/api/status.ts";
 import { abortable } from "../../runtime/abortable.ts";
 import { parseEndpoint } from "../../runtime/endpoint.ts";
 import type { NatsBus } from "./nats.ts";
 import { greetingOf } from "./nats-greeting.ts";
 import { keepsCopiesEqual } from "./nats-version.ts";
+import { copiesMin, ownStream } from "./stream-copies.ts";
 
 const requestTimeoutMs = 2_000;
-/** Other programs may use the same servers. */
-const ownStream = /^(?:BATON_|KV_baton)/;
 /** A follower is a moment behind a busy stream, and NATS then calls it not current. */
 const lagMax = 1_000;
 const silenceMaxNs = 5e9;
@@ -45,21 +44,22 @@ async function surveyServer(endpoint: string, signal: AbortSignal): Promise<Nats
   };
 }
 
-/** Empty if JetStream does not list its streams. */
-export async function surveyStreams(bus: NatsBus, signal: AbortSignal): Promise<StreamCopies[]> {
+/** Empty if JetStream does not list its streams. `replicas`: the setting `store.replicas`. */
+export async function surveyStreams(bus: NatsBus, replicas: number, signal: AbortSignal): Promise<StreamCopies[]> {
   if (!bus.connected) return [];
   try {
     const connection = await bus.connection(signal);
     const { streams } = await connection.jetstreamManager({ timeout: requestTimeoutMs, checkAPI: false });
     const names = (await abortable(streams.names().next(), signal)).filter((name) => ownStream.test(name));
     const infos = await abortable(Promise.all(names.toSorted().map((name) => streams.info(name))), signal);
-    return infos.map((info) => copiesOf(info, connection.info?.server_name ?? ""));
+    return infos.map((info) => copiesOf(info, connection, replicas));
   } catch {
     return [];
   }
 }
 
-function copiesOf({ config, cluster }: StreamInfo, connected: string): StreamCopies {
+function copiesOf({ config, cluster }: StreamInfo, connection: NatsConnection, replicas: number): StreamCopies {
+  const connected = connection.info?.server_name ?? "";
   const followers = cluster?.replicas ?? [];
   const keepUp = followers.filter(
     ({ current, offline, lag = 0, active }) =>
@@ -68,7 +68,7 @@ function copiesOf({ config, cluster }: StreamInfo, connected: string): StreamCop
   const leader = cluster?.leader ?? (config.num_replicas === 1 ? connected : "");
   return {
     name: config.name,
-    wanted: config.num_replicas,
+    wanted: Math.max(config.num_replicas, copiesMin(connection, config.name, replicas)),
     current: [...(leader === "" ? [] : [leader]), ...keepUp.map(({ name }) => name)],
     behind: followers.filter((one) => !keepUp.includes(one)).map(({ name }) => name),
   };

@@ -1,7 +1,8 @@
 /** The copies of streams in a cluster of NATS servers, and the servers that keep them. */
 import { createHash } from "node:crypto";
-import type { NatsConnection } from "nats";
+import type { Msg, NatsConnection } from "nats";
 import { z } from "zod";
+import { flowStreamName } from "../../core/flow/events.ts";
 import { BusError } from "./bus.ts";
 import { translated } from "./nats-fault.ts";
 
@@ -25,18 +26,27 @@ export async function replicasAt(connection: NatsConnection, configured: number)
   return connection.info?.cluster?.startsWith(managedPrefix) ? clusterCopies : configured;
 }
 
+/** The fewest copies that one of baton's streams should have. `replicas`: the setting `store.replicas`. */
+export function copiesMin({ info }: NatsConnection, stream: string, replicas: number): number {
+  if (info?.cluster === undefined) return 1;
+  if (info.cluster.startsWith(managedPrefix)) return clusterCopies;
+  // On the operator's own servers, the trackers' setting decides about the stream of flow events.
+  return stream === flowStreamName ? 1 : replicas;
+}
+
 /**
  * Never lowers the number, because coordinators' configurations differ while an operator changes them. Leaves a server that
- * stands alone as it is. Throws BusError.
+ * stands alone as it is. Returns whether it has raised the number. Throws BusError.
  */
-export async function raiseReplicas(connection: NatsConnection, stream: string, replicas: number): Promise<void> {
-  if (replicas === 1 || connection.info?.cluster === undefined) return;
-  const raise = async (): Promise<void> => {
+export async function raiseReplicas(connection: NatsConnection, stream: string, replicas: number): Promise<boolean> {
+  if (replicas === 1 || connection.info?.cluster === undefined) return false;
+  const raise = async (): Promise<boolean> => {
     const { streams } = await connection.jetstreamManager({ timeout: requestTimeoutMs, checkAPI: false });
-    if ((await streams.info(stream)).config.num_replicas < replicas)
-      await streams.update(stream, { num_replicas: replicas });
+    if ((await streams.info(stream)).config.num_replicas >= replicas) return false;
+    await streams.update(stream, { num_replicas: replicas });
+    return true;
   };
-  await translated(`give the stream ${stream} ${replicas} copies`, raise());
+  return await translated(`give the stream ${stream} ${replicas} copies`, raise());
 }
 
 /** The streams that have fewer current copies than they should. Throws BusError. */
@@ -66,10 +76,39 @@ export async function isCatchingUp(connection: NatsConnection): Promise<boolean>
 
 /** Empty if the server is healthy. `connection`: of the system account. Throws BusError. */
 export async function healthErrorAt(connection: NatsConnection): Promise<string> {
-  const subject = `$SYS.REQ.SERVER.${connection.info?.server_id}.HEALTHZ`;
-  const answer = connection.request(subject, "{}", { timeout: requestTimeoutMs });
-  const { data } = healthSchema.parse((await translated("ask a NATS server for its health", answer)).json());
-  return data?.error ?? "";
+  const answer = await translated("ask a NATS server for its health", askServer(connection, "HEALTHZ", {}));
+  return healthSchema.parse(answer.json()).data?.error ?? "";
+}
+
+const groupSchema = z.object({ leader: z.string(), leader_since: z.string(), desired: z.object({}) }).partial();
+const streamSchema = z.object({ name: z.string(), cluster: groupSchema.optional() });
+const accountSchema = z.object({ stream_detail: z.array(streamSchema).default([]) });
+const streamsSchema = z.object({ data: z.object({ account_details: z.array(accountSchema).default([]) }) });
+
+/**
+ * A stream whose copies change, and that this server was elected to lead but has not begun to. Normally that lasts milliseconds.
+ *
+ * It lasts until the server restarts if the server has restored the stream with several copies, then kept the only one, and is
+ * now to add others. The stream takes no message meanwhile, and the server calls itself healthy. The cause is in nats-server's
+ * `monitorStream`: after a restore it never clears the flag `inMonitor`, so no later monitor of that stream starts.
+ *
+ * `connection`: of the system account. Throws BusError.
+ */
+export async function stalledStreamAt(connection: NatsConnection): Promise<string | undefined> {
+  const asked = askServer(connection, "JSZ", { accounts: true, streams: true });
+  const { data } = streamsSchema.parse((await translated("ask a NATS server for its streams", asked)).json());
+  const isStalled = ({ leader, leader_since, desired }: z.infer<typeof groupSchema> = {}): boolean =>
+    desired !== undefined &&
+    leader !== undefined &&
+    leader === connection.info?.server_name &&
+    leader_since === undefined;
+  return data.account_details.flatMap((account) => account.stream_detail).find(({ cluster }) => isStalled(cluster))
+    ?.name;
+}
+
+function askServer(connection: NatsConnection, page: string, options: object): Promise<Msg> {
+  const subject = `$SYS.REQ.SERVER.${connection.info?.server_id}.${page}`;
+  return connection.request(subject, JSON.stringify(options), { timeout: requestTimeoutMs });
 }
 
 const serverNotMember = 10044;

@@ -4,7 +4,7 @@
  */
 import { ErrorCode, type JetStreamManager, type NatsConnection, NatsError } from "nats";
 import { diskFaultIn } from "../../runtime/disk-fault.ts";
-import { healthErrorAt, ownStream } from "./stream-copies.ts";
+import { healthErrorAt, ownStream, stalledStreamAt } from "./stream-copies.ts";
 
 /** A busy server must not count as one that hangs. */
 const requestTimeoutMs = 15_000;
@@ -48,5 +48,8 @@ async function faultOfStream({ streams }: JetStreamManager, name: string): Promi
 /** For a server in a cluster. `connection`: of the system account. Throws BusError. */
 export async function writeFaultOfPeer(connection: NatsConnection): Promise<string | undefined> {
   const error = await healthErrorAt(connection);
-  return diskFaultIn(error) ?? /write error|JetStream not enabled/i.exec(error)?.[0];
+  const fault = diskFaultIn(error) ?? /write error|JetStream not enabled/i.exec(error)?.[0];
+  if (fault !== undefined) return fault;
+  const stalled = await stalledStreamAt(connection);
+  return stalled && `${stalled} hangs while it gets more copies`;
 }

@@ -33,7 +33,7 @@ export interface StatusSources {
   readonly membership: Membership;
   readonly epochs: EpochHistory;
   readonly bus: NatsBus;
-  readonly config: Pick<CoordinatorConfig, "nats">;
+  readonly config: Pick<CoordinatorConfig, "nats" | "store">;
   readonly calls: Pick<ClusterCalls, "reports">;
   readonly store: { readonly trouble: string | undefined };
   /** Reasons why this coordinator is not ready. */
@@ -61,7 +61,7 @@ export async function controlStatus(sources: StatusSources, signal: AbortSignal)
     Promise.all(members.flatMap((member) => serviceOf(member, sources, signal) ?? [])),
     sources.calls.reports(signal, limits.serviceMs),
     surveyServers(bus, told.length > 0 ? told : sources.config.nats.servers.map(natsEndpoint), natsSignal),
-    surveyStreams(bus, natsSignal),
+    surveyStreams(bus, sources.config.store.replicas, natsSignal),
   ]);
   const { self } = membership;
   const hosts = sources.authority?.plans.plan?.hosts ?? [];

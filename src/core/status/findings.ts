@@ -238,9 +238,13 @@ function storeCopies({ control, nodes, isPartial }: Facts, layout: Layout): Obse
   const behind = lacking.flatMap((stream) => stream.behind.map(layout.hostOfNats));
   const which = lacking.length === control.streams.length ? "every stream" : listed(lacking.map(({ name }) => name));
   const where = behind.length === 0 ? "" : ` on ${listed(behind)}`;
+  const text = `A copy of ${which} is missing or behind${where}.`;
+  const alone = lacking.flatMap(({ current }) => (current.length === 1 ? current.map(layout.hostOfNats) : []));
+  if (behind.length > 0 || alone.length === 0)
+    return { text, next: "a NATS server that runs catches up by itself; if it does not, read its log" };
   return {
-    text: `A copy of ${which} is missing or behind${where}.`,
-    next: "a NATS server that runs catches up by itself; if it does not, read its log",
+    text,
+    next: `the leader adds copies, or logs why it can't. If nothing changes for a minute, restart nats-server on ${listed(alone)}`,
   };
 }
 

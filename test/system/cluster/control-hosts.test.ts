@@ -13,6 +13,7 @@ import {
   remap,
   type Stream,
   storedAt,
+  streamNames,
 } from "../secure/grown-cluster.ts";
 import { TypedCluster, waitMs } from "../secure/typed-cluster.ts";
 
@@ -72,6 +73,17 @@ describe.skipIf(!newNatsServer)("a cluster that grows to three control hosts", {
     await cluster.expectAlive("at-a", "vm-a");
     await cluster.expectAlive("at-b", "vm-b");
     expect(await cluster.eventually("c3", ["remaps", "--open"])).toMatchObject([{ phase: "draining" }]);
+  });
+
+  it("gives streams and buckets that have one copy three again, with their messages (C1)", async () => {
+    const [program, ...prefix] = cluster.inside("c3");
+    const script = [process.execPath, join(import.meta.dirname, "../secure/one-copy.script.ts")];
+    const args = [cluster.at("c3", "state/identity/coordinator.json"), `${cluster.address("c3")}:4222`, ...streamNames];
+    expect(await tryCommand(program, [...prefix, ...script, ...args], { timeoutMs: waitMs })).toMatchObject({
+      stdout: "1\n".repeat(streamNames.length),
+    });
+    await expectCopies(cluster, "c3", ["c1", "c2", "c3"]);
+    await expectHistory(cluster, "c3", before);
   });
 
   it("opens a route only for a control host's own certificate (C3)", async () => {

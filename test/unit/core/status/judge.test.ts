@@ -143,6 +143,12 @@ describe("the health", () => {
   const noNodes = { instances: [], gateways: [] };
   const serving = (names: readonly string[]) => shards.map((group) => ({ ...group, serving: names }));
 
+  it("is degraded by a stream with one of three copies, and the advice names its server", () => {
+    const facts = cluster({ control: { streams: [{ name: "BATON_AUDIT", wanted: 3, current: ["c2"], behind: [] }] } });
+    expect(verdict(facts)).toEqual(["degraded", "store-copies"]);
+    expect(judge(facts).findings[0]?.next).toMatch(/restart nats-server on c2$/);
+  });
+
   it.each<[string, Shape]>([
     ["failing held-back", { nodes: { instances: [instance("vm-a", { heldBack: "why" })] } }],
     ["failing no-gateway-connected", { nodes: { gateways: [gateway("gw1", { connected: false })] } }],
