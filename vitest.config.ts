@@ -1,5 +1,6 @@
 /** Test projects. The folder of a test decides its project: see "Tests" in CONTRIBUTING.md. */
 import { defineConfig, type TestProjectInlineConfiguration } from "vitest/config";
+import { LongFirst } from "./test/run/long-first.ts";
 
 const nodeMajor = 24;
 if (Number(process.versions.node.split(".")[0]) < nodeMajor)
@@ -36,6 +37,7 @@ const inContainers = { fileParallelism: false, testTimeout: 300_000, hookTimeout
 export default defineConfig(({ mode }) => ({
   test: {
     globalSetup: ["test/run/compiled/setup.ts"],
+    sequence: { sequencer: LongFirst },
     // Node.js runs the TypeScript itself. Vite's runner would make every use of an import a call.
     experimental: { viteModuleRunner: false, nodeLoader: false },
     projects: [

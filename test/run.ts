@@ -2,7 +2,8 @@
  * `npm test`, and with the argument `further`, `npm run test:further`. Runs the suites that this machine supports, and lists
  * what was skipped. No test gets a second attempt. With CI=true, a skipped test is a failure.
  */
-import { spawnSync } from "node:child_process";
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
 import { repositoryRoot } from "./check/files.ts";
 import { runScript, runVitest } from "./run/suites.ts";
 import { exitCode, lastLine, sum, type Tally } from "./run/tally.ts";
@@ -36,17 +37,30 @@ async function runComputations(): Promise<Tally> {
   return sum([checks, await runVitest(["unit"], ["test/simulation/", "test/property/"], limit)]);
 }
 
+/** Only fills the cache. The container tests build what is missing, and report a failure. */
+async function buildImage(): Promise<Tally> {
+  // With its usual weight, the engine would take the processors from the labs.
+  const env = { ...process.env, ENGINE_WEIGHT: "1" };
+  const options = { cwd: repositoryRoot, env, stdio: "ignore", timeout: limit.limitMinutes * 60_000 } as const;
+  await once(spawn("sh", ["test/containers/engine/run"], options), "exit");
+  return sum([]);
+}
+
 async function runBasic(): Promise<Tally> {
   return sum([
     await stage("checks, simulations and system tests with traffic", runComputations, () =>
       runIfSupported("system-traffic", checkSystem),
     ),
     await stage(
+      "other system tests and the containers' image",
+      () => runIfSupported("system", checkSystem),
+      buildImage,
+    ),
+    await stage(
       "unit tests and container tests",
       () => runVitest(["unit"], ["test/unit/"], limit),
       () => runIfSupported("containers", checkContainers),
     ),
-    await stage("other system tests", () => runIfSupported("system", checkSystem)),
   ]);
 }
 

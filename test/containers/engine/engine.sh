@@ -13,12 +13,13 @@ start_engine() {
   if [ -d /etc/docker ]; then mount -t tmpfs engine /etc/docker; fi
 
   # On a busy machine, all containers together would get as much of the processors as one other process. A cluster has ten.
+  weight=${ENGINE_WEIGHT:-10}
   if [ -e /sys/fs/cgroup/cpu/cpu.shares ]; then
     mkdir -p "/sys/fs/cgroup/cpu/$ENGINE_CGROUP"
-    echo 10240 >"/sys/fs/cgroup/cpu/$ENGINE_CGROUP/cpu.shares"
+    echo $((weight * 1024)) >"/sys/fs/cgroup/cpu/$ENGINE_CGROUP/cpu.shares"
   elif grep -qsw cpu /sys/fs/cgroup/cgroup.subtree_control; then
     mkdir -p "/sys/fs/cgroup/$ENGINE_CGROUP"
-    echo 1000 >"/sys/fs/cgroup/$ENGINE_CGROUP/cpu.weight"
+    echo $((weight * 100)) >"/sys/fs/cgroup/$ENGINE_CGROUP/cpu.weight"
   fi
 
   unset DOCKER_CONTEXT DOCKER_TLS_VERIFY DOCKER_CERT_PATH

@@ -1,11 +1,14 @@
 /** A holder of a floating address whose agent does not run. */
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { Lan } from "../floating/lan.ts";
 import { withinMs } from "../floating/site.ts";
 import { Traffic } from "../floating/traffic.ts";
 import { until } from "../lab-fixture.ts";
 
-describe("a holder without its agent", { timeout: 180_000 }, () => {
+// These tests mostly wait. More networks at once would take the processors from other files.
+vi.setConfig({ maxConcurrency: 2 });
+
+describe.concurrent("a holder without its agent", { timeout: 180_000 }, () => {
   it.each([4, 6] as const)("notices over IPv%i that a peer dies and that it returns (Z4, Z5)", async (family) => {
     await using lan = new Lan(family);
     lan.move("lb2");
