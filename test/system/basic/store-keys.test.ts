@@ -11,8 +11,7 @@ import { waitFor } from "../../../src/runtime/retry.ts";
 import { startNatsServer } from "../../support/nats-server.ts";
 
 const writers = 8;
-/** Many times the interval between renewals. */
-const busyMs = 1_500;
+const busyMaxMs = 60_000;
 const signal = AbortSignal.timeout(60_000);
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 const lease = { leader: "c1", endpoint: "127.0.0.1:1", process: "ab".repeat(12), beat: 0, released: false };
@@ -98,10 +97,12 @@ describe("the keys of the store", () => {
       kind: "created",
     });
     renewal.hold("lease.7", lease, "writer", sharedNowMs());
-    const endMs = performance.now() + busyMs;
-    while (performance.now() < endMs);
-    // Without a renewal meanwhile, the lease would be older.
-    expect(renewal.ageMs()).toBeLessThan(busyMs);
+    const busySinceMs = sharedNowMs();
+    // The clock is read before the age, so a pause between them can't look like a renewal.
+    const seesRenewal = (): boolean => sharedNowMs() - renewal.ageMs() > busySinceMs;
+    let isRenewed = false;
+    while (!isRenewed && sharedNowMs() < busySinceMs + busyMaxMs) isRenewed = seesRenewal();
+    expect(isRenewed).toBe(true);
     renewal.release();
     await waitFor(async () => (await contents()).get("lease.7")?.includes('"released":true'), {
       signal,

@@ -39,10 +39,8 @@ describe("two machines on a LAN", { timeout: 300_000 }, () => {
   it("survive the death of the only control host as keepalived does, and its return (W6, W7, W10, X8)", async () => {
     await pair.guard();
     await pair.connect();
-    const { baton, keepalived } = await pair.outagesMs("vm-a", "killed");
-    // The margin of the comparison run, for a busy machine. The soak has less.
-    for (const client of ["connecting", "sending", "udp"] as const)
-      expect(baton[client], client).toBeLessThan(keepalived[client] + 4_000);
+    // Fails unless each kind of client recovers while vm-a is dead. The soak compares the times with keepalived's.
+    await pair.outagesMs("vm-a", "killed");
     await cluster.client.open({ group: "meanwhile", kind: "push", to: address, count: 20, intervalMs: 50 });
     using _questions = pair.provoke();
     await pair.mend("vm-a", "killed");

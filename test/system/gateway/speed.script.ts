@@ -1,6 +1,6 @@
 /**
  * Measures the processor time with which a gateway writes a state that moves one of many addresses. Prints the
- * milliseconds for the whole table, and their mean for a flip.
+ * milliseconds for the whole table, and their mean for a flip, and how many of the addresses each transaction names.
  */
 
 import { type IpAddress, type Prefix, parseIpAddress, parsePrefix } from "../../../src/core/flow/address.ts";
@@ -26,7 +26,15 @@ const base: GatewayState = {
   proofs: [],
 };
 
-using nftables = new Nftables();
+const texts: string[] = [];
+class CountingNftables extends Nftables {
+  override run(...args: Parameters<Nftables["run"]>): ReturnType<Nftables["run"]> {
+    texts.push(args[0]);
+    return super.run(...args);
+  }
+}
+
+using nftables = new CountingNftables();
 const table = new KernelTable(nftables);
 const wholeMs = timed(base, 1n);
 const flipMs: number[] = [];
@@ -38,7 +46,8 @@ for (let flip = 1; flip <= flips; flip++) {
   };
   flipMs.push(timed({ ...base, mappings: [moved, ...base.mappings.slice(1)] }, BigInt(flip + 1)));
 }
-console.log(JSON.stringify({ wholeMs, flipMs: flipMs.reduce((sum, ms) => sum + ms) / flips }));
+const named = texts.map((text) => new Set(text.match(/203\.0\.\d+\.\d+/g)).size).filter((count) => count > 0);
+console.log(JSON.stringify({ named, wholeMs, flipMs: flipMs.reduce((sum, ms) => sum + ms) / flips }));
 
 /** Milliseconds to write the state to the kernel, without the time to compute the table. */
 function timed(state: GatewayState, generation: bigint): number {

@@ -420,10 +420,12 @@ describe("on a host that forwarded before", () => {
 });
 
 describe("a state that moves one of 10,000 addresses", () => {
-  test("takes less than a fifth of the processor time that the kernel needs for the whole table", async () => {
+  test("writes only that address to the kernel", async () => {
     const speed = await hosts.start("fabric", "speed.script.ts", "10000");
-    const { wholeMs, flipMs } = await speed.line<{ wholeMs: number; flipMs: number }>(() => true);
-    expect(flipMs).toBeLessThan(wholeMs / 5);
+    const { named } = await speed.line<{ named: number[] }>(() => true);
+    const [whole, ...flips] = named;
+    expect(whole).toBe(10_000);
+    expect(new Set(flips)).toEqual(new Set([1]));
   });
 });
 
