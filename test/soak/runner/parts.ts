@@ -69,13 +69,6 @@ export const parts: readonly Part[] = [
     paths: ["test/system/cluster/alone/buckets.test.ts"],
     environment: { LOOKUP_P99_MS: "1000" },
   },
-  {
-    name: "crashes",
-    about: "the rate of flow events while a tracker is killed",
-    project: "system*",
-    paths: ["test/system/cluster/alone/tracker-crash.test.ts"],
-    environment: { EVENTS_PER_SECOND_MIN: "2000" },
-  },
   folder("gossip", "members, invalid datagrams and removed rules"),
   folder("remaps", "remaps with every option and channel"),
   {

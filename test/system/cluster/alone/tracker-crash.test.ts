@@ -1,4 +1,4 @@
-/** A tracker and NATS are killed while thousands of events arrive, and one of two trackers is paused. */
+/** A tracker and NATS are killed while thousands of events a second arrive, and one of two trackers is paused. */
 
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { connectBus, type NatsBus } from "../../../../src/cluster/bus/nats.ts";
@@ -49,7 +49,7 @@ describe("a tracker on NATS and LevelDB", () => {
     expect(await compareWithTrackers(traffic, addresses, client, signal)).toEqual([]);
   };
 
-  test("loses no flow and holds none twice, although it is killed repeatedly under thousands of events", async () => {
+  test("loses no flow and holds none twice, although it is killed repeatedly under thousands of events a second", async () => {
     const stop = new AbortController();
     const startMs = performance.now();
     const running = traffic.run(stop.signal);
@@ -66,8 +66,7 @@ describe("a tracker on NATS and LevelDB", () => {
     stop.abort();
     await running;
     const seconds = (performance.now() - startMs) / 1_000;
-    // Only the soak sets a limit.
-    expect(traffic.events / seconds).toBeGreaterThan(Number(process.env["EVENTS_PER_SECOND_MIN"] ?? 0));
+    expect(traffic.events / seconds).toBeGreaterThan(2_000);
     await expectAllKnown();
     expect(tracker.log()).not.toContain("snapshot is needed");
     expect(tracker.log()).not.toContain("rebuilt");
