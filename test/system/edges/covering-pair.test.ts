@@ -71,8 +71,10 @@ describe("two machines on a LAN", { timeout: 300_000 }, () => {
   });
 
   it("retire an instance with one command, but not while it has connections (W13, W14)", async () => {
+    // A UDP flow of an earlier test would hold a drain for two minutes.
+    const brief = ["--linger", "200ms", "--udp-idle", "1s"];
     const remap = (to: string, phase: string) =>
-      cluster.eventually("vm-a", ["remap", address, "--to", to, "--linger", "200ms", "--yes", "--wait", phase]);
+      cluster.eventually("vm-a", ["remap", address, "--to", to, ...brief, "--yes", "--wait", phase]);
     await remap("vm-b", "completed");
     const old = await pair.connect();
     await remap("vm-a", "draining");
