@@ -126,14 +126,17 @@ export class Drain implements Disposable {
     for (const each of cuts)
       for (const sockets of each.dueSockets(this.#kernelReader.diag, orders)) {
         this.#canReset &&= sockets.length === 0 || canDestroyTcpSockets(this.#kernelReader.diag);
-        await this.#cutChosen([[each, { sockets, translated: [], udp: [] }]]);
+        const absent = await this.#cutChosen([[each, { sockets, translated: [], udp: [] }]]);
+        if (absent > 0) this.#history.note([{ kind: "cut", address: each.entry.address, count: -absent }]);
+        this.cut -= absent;
       }
     return this.cut - before;
   }
 
-  async #cutChosen(all: readonly (readonly [DrainCuts, Connections])[]): Promise<void> {
+  /** Returns the number of sockets that it has counted, and that had ended before their turn. */
+  async #cutChosen(all: readonly (readonly [DrainCuts, Connections])[]): Promise<number> {
     const chosen = all.filter(([, some]) => countOf(some) > 0);
-    if (chosen.length === 0 || !this.#canReset) return;
+    if (chosen.length === 0 || !this.#canReset) return 0;
     // The history is written before the cut, so that it does not count the connections as kept if this process is killed.
     const notes = chosen.map(([cuts, some]) => ({
       kind: "cut" as const,
@@ -143,9 +146,10 @@ export class Drain implements Disposable {
     this.#history.note(notes);
     for (const { count } of notes) this.cut += count;
     const byAddress = new Map(chosen.map(([{ entry }, some]) => [entry.address, some]));
-    const { unresettable, unanswered } = await cutConnections(byAddress, this.#context);
+    const { unresettable, unanswered, absent } = await cutConnections(byAddress, this.#context);
     this.unanswered += unanswered;
     this.#canReset = unresettable === 0;
+    return absent;
   }
 
   #noteCounts(counts: readonly Pick<Look, "address" | "remaining">[], time: Pick<Look, "atMs" | "uptimeMs">): void {

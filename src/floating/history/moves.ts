@@ -53,6 +53,7 @@ export interface Look {
 
 export type Observation =
   | Look
+  /** A negative count corrects an earlier one. */
   | { readonly kind: "cut" | "letGo"; readonly address: IpAddress; readonly count: number };
 
 export function inBoot(history: History, boot: string): History {
@@ -67,7 +68,7 @@ export function observe(history: History, seen: Observation): History {
   const amended = (change: (move: Move) => Partial<Move>): Move[] =>
     history.moves.map((move) => (move === last ? { ...move, ...change(move) } : move));
   if (seen.kind !== "look")
-    return { ...history, moves: amended((move) => ({ [seen.kind]: move[seen.kind] + seen.count })) };
+    return { ...history, moves: amended((move) => ({ [seen.kind]: Math.max(0, move[seen.kind] + seen.count) })) };
   const { holds, uptimeMs, atMs, remaining } = seen;
   const before = history.looks[address];
   if (before !== undefined && uptimeMs < before.uptimeMs) return history;

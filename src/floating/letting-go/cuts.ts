@@ -35,6 +35,8 @@ export class Cuts {
   readonly #signal: AbortSignal;
   /** When a connection was last chosen. */
   readonly #chosenMs = new Map<bigint | number | string, number>();
+  /** The sockets of the cuts that run. On a saturated host, a large cut takes longer than {@link rememberedMs}. */
+  readonly #cutting = new Set<bigint>();
   #translating = 0;
 
   constructor(parts: CutsParts, signal: AbortSignal) {
@@ -46,7 +48,7 @@ export class Cuts {
   start(address: IpAddress, chosen: Partial<Connections>, reason?: Pick<Loss, "cause" | "port">): void {
     const { sockets = [], translated = [], udp = [] } = chosen;
     const fresh = {
-      sockets: sockets.filter(({ cookie }) => this.#choose(cookie)),
+      sockets: sockets.filter(({ cookie }) => !this.#cutting.has(cookie) && this.#choose(cookie)),
       translated: this.#translating < translatingMax ? translated.filter(({ id }) => this.#choose(id)) : [],
       udp: udp.filter((flow) => this.#choose(udpElement(flow))),
     };
@@ -54,7 +56,7 @@ export class Cuts {
     if (count === 0) return;
     // The loss is recorded before the cut, so that `baton floating wait` finds the record when the connections are gone.
     if (reason !== undefined) this.#parts.lossLog.note([{ address, ...reason, count }]);
-    void this.#cut(address, fresh);
+    void this.#cut(address, fresh, reason);
   }
 
   /** Cuts stalled connections that might still recover. A planned drain only reports them, because no failure has moved the address. */
@@ -79,17 +81,19 @@ export class Cuts {
     return true;
   }
 
-  async #cut(address: IpAddress, chosen: Connections): Promise<void> {
+  async #cut(address: IpAddress, chosen: Connections, reason?: Pick<Loss, "cause" | "port">): Promise<void> {
     const { log } = this.#parts;
     const signal = this.#signal;
     const translates = Number(chosen.translated.length > 0);
     this.#translating += translates;
+    for (const { cookie } of chosen.sockets) this.#cutting.add(cookie);
     try {
-      const { unresettable } = await cutConnections(new Map([[address, chosen]]), {
+      const { unresettable, absent } = await cutConnections(new Map([[address, chosen]]), {
         clock: this.#parts.clock,
         signal,
         forgets: true,
       });
+      if (reason !== undefined && absent > 0) this.#parts.lossLog.note([{ address, ...reason, count: -absent }]);
       if (unresettable > 0)
         log.error({ address, unresettable }, "this kernel can't reset connections: stop their server");
       this.#parts.onCut();
@@ -97,6 +101,7 @@ export class Cuts {
       if (!signal.aborted) log.error({ address, error }, "could not cut connections");
     } finally {
       this.#translating -= translates;
+      for (const { cookie } of chosen.sockets) this.#cutting.delete(cookie);
     }
   }
 }

@@ -101,17 +101,20 @@ export class LossLog {
     return this.#tallies.get(`${address} ${cause}`)?.total ?? 0;
   }
 
+  /** A negative count corrects an earlier loss, except in the counters, which must never fall. */
   note(losses: readonly Loss[], nowMs = Date.now()): void {
     for (const loss of losses) {
       const key = `${loss.address} ${loss.cause}`;
       const tally = this.#tallies.get(key) ?? { total: 0, logged: 0, logDueMs: 0 };
-      this.#tallies.set(key, { ...tally, last: loss, total: tally.total + loss.count });
+      this.#tallies.set(key, { ...tally, last: loss, total: tally.total + Math.max(0, loss.count) });
       const recent = this.#entries.filter((entry) => isRecent(entry, nowMs));
       const same = recent.find((entry) =>
         (["address", "cause", "peer", "port"] as const).every((field) => entry[field] === loss[field]),
       );
       const entry = { ...loss, count: loss.count + (same?.count ?? 0), lastAt: new Date(nowMs).toISOString() };
-      this.#entries = [...recent.filter((each) => each !== same), entry].slice(-entriesMax);
+      this.#entries = [...recent.filter((each) => each !== same), entry]
+        .filter(({ count }) => count > 0)
+        .slice(-entriesMax);
     }
     if (losses.length > 0) this.#save();
     this.#onLosses?.(losses);

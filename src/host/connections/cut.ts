@@ -22,6 +22,8 @@ export interface CutOutcome {
   readonly unresettable: number;
   /** Translated connections whose ends have not answered. The host has forgotten them. */
   readonly unanswered: number;
+  /** Sockets that had ended before their turn, by themselves or by another cut. */
+  readonly absent: number;
 }
 
 export interface CutContext {
@@ -47,14 +49,15 @@ export async function cutTcp(chosen: ByAddress, context: CutContext): Promise<Cu
   // Closing an entry that does not exist takes longer than the reset.
   using resets = conntrackUsage()?.count ? new SocketResets(diag) : undefined;
   const all = [...chosen.values()];
-  let unresettable = 0;
+  const outcomes = { destroyed: 0, absent: 0, unsupported: 0 };
   const destroy = (socket: TcpSocket): void => {
-    if ((resets?.reset(socket) ?? destroyTcpSocket(diag, socket)) === "unsupported") unresettable++;
+    outcomes[resets?.reset(socket) ?? destroyTcpSocket(diag, socket)]++;
   };
   const sockets = all.flatMap((own) => own.sockets);
   await eachInSlices(sockets, destroy, { sliceMs, signal: context.signal });
   const translates = all.some(({ translated }) => translated.length > 0);
-  return { unresettable, unanswered: translates ? await cutTranslated(chosen, context) : 0 };
+  const { unsupported: unresettable, absent } = outcomes;
+  return { unresettable, absent, unanswered: translates ? await cutTranslated(chosen, context) : 0 };
 }
 
 /** Returns the number of connections whose ends have not answered. */

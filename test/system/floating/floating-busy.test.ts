@@ -69,17 +69,24 @@ it("resets the waiting clients of hung servers, also those outside the sample, a
   expect(await crowd.count("alive")).toBe(18_002);
 });
 
-it("a gradual cut resets each remaining connection, and counts it once", async () => {
-  const { stdout, stderr } = await lan.floating(
-    "lb1",
-    "wait",
-    "--deadline=1s",
-    "--on-deadline=cut",
-    "--cut-over=3s",
-    "--json",
-  );
-  const report = JSON.parse(stdout.trim().split("\n").at(-1) ?? "");
-  expect(report, stderr).toMatchObject({ free: true, cut: 18_002, moves: [{ cut: 18_002, letGo: 2_001 }] });
+it("two gradual cuts at once reset each remaining connection, and count it once", async () => {
+  const cut = async () => {
+    const { stdout, stderr } = await lan.floating(
+      "lb1",
+      "wait",
+      "--deadline=1s",
+      "--on-deadline=cut",
+      "--cut-over=3s",
+      "--json",
+    );
+    const report = JSON.parse(stdout.trim().split("\n").at(-1) ?? "");
+    expect(report, stderr).toMatchObject({ free: true });
+    return report.cut;
+  };
+  const [one, other] = await Promise.all([cut(), cut()]);
+  expect(one + other).toBe(18_002);
+  const { stdout } = await lan.floating("lb1", "history", "--json");
+  expect(JSON.parse(stdout)).toMatchObject([{ cut: 18_002, letGo: 2_001 }]);
   await expect.poll(() => crowd.count("resets"), soon).toBe(20_003);
   expect((await lan.listed("lb1")).connectionsHere).toBe(0);
 });
