@@ -5,7 +5,14 @@ set -eu
 # Stopping or restarting only that unit moves no address.
 systemctl is-system-running | grep -qx stopping || exit 0
 
-if systemctl list-jobs --no-legend | grep -Eq ' (reboot|soft-reboot|kexec)\.target +start '; then
+# Nice= does not count where the processors are divided among services or sessions, as with Docker. A weight in the unit
+# files would turn that division on for all services, at all times.
+for unit in baton-shutdown baton-agent; do
+  systemctl set-property --runtime $unit.service CPUWeight=1000 || true
+done
+
+# With -q, grep would end early, and systemctl would print an error.
+if systemctl list-jobs --no-legend | grep -E ' (reboot|soft-reboot|kexec)\.target +start ' >/dev/null; then
   exec "$1" drain-at-shutdown "$LIMIT" --now
 fi
 

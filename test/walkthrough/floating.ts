@@ -13,7 +13,7 @@ export const floating = {
   remove: run("baton floating rm 10.0.1.100", /^Removed /m),
 } as const satisfies Record<string, Step>;
 
-const drainsAtShutdown = /^This host drains at shutdown, for at most 5m\. A power-off waits at most 30s,/m;
+const drainsAtShutdown = /^This host drains at shutdown, for at most 5m\. A power-off waits at most 30\.0 s,/m;
 
 /** test/soak/debian/debian-shutdown.test.ts types these. */
 export const draining = {

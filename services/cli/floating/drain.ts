@@ -71,15 +71,11 @@ export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
     errorOf,
     guard: () => resumeIfKilled(options),
     untilFree(watch) {
+      // The time for this count must not delay the deadline.
+      const notKept = countNotKept(kernelReader, held);
       const { deadline } = options;
       const rest = deadline === undefined ? {} : { deadline: Math.max(0, beganMs + deadline - clock.monotonicMs()) };
-      return followDrain(
-        shell,
-        config,
-        served,
-        { ...options, ...rest, notKept: countNotKept(kernelReader, held) },
-        watch,
-      );
+      return followDrain(shell, config, served, { ...options, ...rest, notKept }, watch);
     },
   });
   return exitCodes.done;

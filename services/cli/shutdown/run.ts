@@ -3,6 +3,7 @@
 import { formatDuration } from "../../../src/core/api/duration.ts";
 import { cutWithin } from "../../../src/core/evacuation/time-limit.ts";
 import { Handover } from "../../../src/floating/handover/handover.ts";
+import { findWithoutPeer } from "../../../src/floating/handover/healthy-peers.ts";
 import { HandoverFile, isOfThisBoot } from "../../../src/floating/handover/record.ts";
 import { mayHaveConnections } from "../../../src/floating/handover/services.ts";
 import { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
@@ -45,16 +46,17 @@ async function drainFloating(
   leftMs: () => number,
   options: FloatingOptions,
 ): Promise<void> {
+  const startMs = Math.floor(process.uptime() * 1_000);
   using kernelReader = new FloatingKernelReader();
   if (mayHaveConnections(kernelReader, config.served)) {
-    const views = surveyPeers(kernelReader, config.served);
+    const views = await findWithoutPeer(() => surveyPeers(kernelReader, config.served), shell);
     const [trouble] = troublesOf(views);
-    const leftOut = [...views].flatMap(([address, peers]) => (peers.every((peer) => peer.trouble) ? address : []));
-    if (trouble !== undefined && leftOut.length === views.size)
+    const leftOut = [...views.keys()];
+    if (trouble !== undefined && leftOut.length === config.served.length)
       throw new CommandFailed(exitCodes.refused, `no peer is healthy: ${trouble.found}`, trouble.next);
     for (const address of leftOut)
       shell.terminal.note(`warning: ${address} has no healthy peer, so baton does not keep its connections`);
-    const { deadlineMs: deadline, cutOverMs: cutOver } = cutWithin(leftMs());
+    const { deadlineMs: deadline, cutOverMs: cutOver } = cutWithin(leftMs(), startMs);
     await drain(shell, { ...options, atShutdown: true, leftOut, onDeadline: "cut", deadline, cutOver });
     return;
   }

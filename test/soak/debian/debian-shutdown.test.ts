@@ -11,6 +11,7 @@ import { type Application, FloatingPair } from "./floating-pair.ts";
 import { explainFailures } from "./journal.ts";
 import { stepMs } from "./machine.ts";
 import { systemUnderTest } from "./system.ts";
+import { moveVirtualServer } from "./virtual-server.ts";
 
 vi.setConfig({ testTimeout: 3 * stepMs, hookTimeout: 6 * stepMs });
 
@@ -78,7 +79,12 @@ describe.each(["all", ...inFull("planned")])("with --keep %s", (keep) => {
   it("a reboot breaks no connection, and neither does the address's return (Z1)", reboot);
   // test/soak/floating/floating-handover.test.ts shows the next two without emulation.
   if (isFull) it("a drain by hand outlasts restarts of the services, and `off` leaves no file", byHand);
-  if (isFull && keep === "all") it("a shutdown cuts long connections gradually before its limit", cut);
+  if (keep === "planned") it("a shutdown cuts long connections gradually before its limit", cut);
+  else {
+    it("a virtual server keeps its UDP flows beside a plain new holder, unless it answers late", () =>
+      moveVirtualServer(pair));
+    it("a saturated host hands over at shutdown, and resets the connections that remain", saturated);
+  }
 });
 
 async function reboot(): Promise<void> {
@@ -122,6 +128,22 @@ async function cut(): Promise<void> {
   expect(Math.min(...endsMs)).toBeGreaterThan(60_000);
   expect(Math.max(...endsMs) - Math.min(...endsMs)).toBeGreaterThan(5_000);
   expect(Math.max(...endsMs)).toBeLessThan(90_000);
+}
+
+/** The busy services have weights, as containers do, so nice values don't count. */
+async function saturated(): Promise<void> {
+  const { machine } = pair;
+  await machine.run("baton drain-at-shutdown 90s");
+  await open("saturated", "lb1");
+  const earlier = machine.console().length;
+  const printed = () => machine.console().slice(earlier);
+  const busy = "until [ -e /run/busy ]; do sleep 1; done; while :; do :; done";
+  await machine.run(`for each in $(seq 8); do systemd-run -p CPUWeight=100 sh -c '${busy}'; done
+touch /run/busy; systemctl reboot`);
+  await until("the machine to restart", stepMs, () => printed().includes("reboot: Restarting system"));
+  expect(printed()).toMatch(/has taken \S+ over.*This host is free: \d+ connections were cut/s);
+  const { records } = await client.report({ group: "saturated", records: true });
+  expect(new Set(records.map(({ failure }) => failure))).toEqual(new Set(["reset"]));
 }
 
 async function byHand(): Promise<void> {

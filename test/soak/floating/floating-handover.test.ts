@@ -180,7 +180,18 @@ describe("the drain at shutdown", { timeout: 300_000 }, () => {
     await traffic.expectReset("old");
   });
 
-  it("cuts before its limit, and waits neither without connections nor without a peer", async () => {
+  it("hands over although the host has lost its test packets while the command started", async () => {
+    await using lan = new Lan(4);
+    await startPair(lan);
+    lan.sh("lb1", "nft 'table ip loss { chain c { type filter hook prerouting priority -500; tcp dport 9 drop; }; }'");
+    await expect.poll(async () => (await lan.listed("lb1")).peers[0]?.healthy, patiently).toBe(false);
+    const drain = startDrain(lan, "lb1", ["drain-at-shutdown", "5m", "--now"]);
+    await drain.prints(/Draining this host/);
+    lan.sh("lb1", "nft delete table ip loss");
+    await drain.prints(/has taken \S+ over/);
+  });
+
+  it("cuts before its limit, and drains neither without connections nor without a peer", async () => {
     await using lan = new Lan(4);
     const traffic = await startPair(lan);
     const run = (...args: string[]) =>

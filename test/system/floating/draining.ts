@@ -50,9 +50,9 @@ export interface RunningDrain {
   kill(signal: NodeJS.Signals): Promise<void>;
 }
 
-export function startDrain(site: Site, host: string): RunningDrain {
+export function startDrain(site: Site, host: string, command = ["floating", "drain"]): RunningDrain {
   const name = `drain-${commands++}`;
-  site.start(name, host, join(repositoryRoot, "bin/baton"), "floating", "drain", "--directory", site.directory(host));
+  site.start(name, host, join(repositoryRoot, "bin/baton"), ...command, "--directory", site.directory(host));
   return {
     prints: async (pattern) => await expect.poll(() => site.log(name), { timeout: withinMs }).toMatch(pattern),
     kill: (signal) => site.kill(name, signal),
