@@ -14,7 +14,10 @@ export function mayBeReload(error: unknown): boolean {
   return error instanceof NatsError && codes.includes(error.code);
 }
 
-export async function despiteReload<T>(attempt: () => Promise<T>, signal = new AbortController().signal): Promise<T> {
+export async function despiteReload<T>(
+  attempt: () => Promise<T>,
+  signal: AbortSignal = new AbortController().signal,
+): Promise<T> {
   for (let endMs: number | undefined; ; await sleep(retryMs, signal)) {
     try {
       return await attempt();
