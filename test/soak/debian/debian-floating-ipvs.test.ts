@@ -68,7 +68,8 @@ describe("a pair with virtual servers, with direct routing and with NAT", () => 
     await pair.startSyncDaemons();
     const copied = await pair.open(["tcp"]);
     await pair.run("lb1", "until [ $(grep -c 'ESTABLISHED SYNC' /proc/net/ip_vs_conn_sync) = 4 ]; do sleep 0.5; done");
-    const drain = pair.run("lb2", "baton floating drain --deadline 12s --on-deadline cut");
+    // The first move has lowered the priority of lb1, as a failed check does.
+    const drain = pair.run("lb2", "baton floating drain --ignore-checks --deadline 12s --on-deadline cut");
     await Promise.race([drain, pair.untilHeldBy("lb1")]);
     const later = await pair.open(["tcp"]);
     for (const group of [fresh, copied]) await group.expectAnswers("drained");
