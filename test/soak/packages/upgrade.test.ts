@@ -2,5 +2,4 @@
 import { describe } from "vitest";
 import { upgradeAndBack } from "../../system/operations/upgrade.ts";
 
-describe("an upgrade from version 0.1.0, and back", () => upgradeAndBack("f805c73"));
-describe("an upgrade from version 0.2.0, and back", () => upgradeAndBack("dc4d7ca"));
+describe.each(["0.1.0", "0.2.0", "0.3.0"] as const)("an upgrade from version %s, and back", upgradeAndBack);

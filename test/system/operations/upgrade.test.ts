@@ -2,4 +2,4 @@
 import { describe } from "vitest";
 import { upgradeAndBack } from "./upgrade.ts";
 
-describe("an upgrade from version 0.3.0, and back", () => upgradeAndBack("6a57899"));
+describe("an upgrade from version 0.4.0, and back", () => upgradeAndBack("0.4.0"));

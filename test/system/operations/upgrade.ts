@@ -15,7 +15,7 @@ import type { ServiceKind } from "../../../services/lab/plan.ts";
 import { Client, startServer } from "../../../services/lab/traffic/driver.ts";
 import type { KindSummary } from "../../../services/lab/traffic/protocol.ts";
 import { repositoryRoot } from "../../check/files.ts";
-import { type Checkout, unpackCheckout } from "../../support/checkout.ts";
+import { type Checkout, type Release, releases, unpackCheckout } from "../../support/checkout.ts";
 import { ConsoleMirror } from "../../support/console-mirror.ts";
 import { none } from "../../support/none.ts";
 
@@ -48,8 +48,7 @@ class Version {
   }
 }
 
-/** @param released the commit of the earlier version */
-export function upgradeAndBack(released: string): void {
+export function upgradeAndBack(version: Release): void {
   let checkout: Checkout | undefined;
   let before: Version;
   const after = new Version(repositoryRoot);
@@ -90,7 +89,7 @@ export function upgradeAndBack(released: string): void {
   }
 
   beforeAll(async () => {
-    checkout = await unpackCheckout(released);
+    checkout = await unpackCheckout(releases[version]);
     before = new Version(checkout.root);
     await removeLab(name, AbortSignal.timeout(minuteMs));
     await before.lab("up", "--instances", "2", "--trackers", "2", "--coordinators", "2", "--gateways", "2");
@@ -137,8 +136,9 @@ export function upgradeAndBack(released: string): void {
       servers: { "vm-b": 1 },
     });
 
-    // The console ends its polls once the leader has the watch.
-    await consoleShows(() => polls.mock.lastCall?.[1]?.signal?.aborted).toBe(true);
+    // The console ends its polls once the leader has the watch, which came with version 0.4.0.
+    if (version === "0.4.0") expect(polls).not.toHaveBeenCalled();
+    else await consoleShows(() => polls.mock.lastCall?.[1]?.signal?.aborted).toBe(true);
     await consoleShows(atTarget).toBe(2 * connections + 1);
 
     const options = [
