@@ -359,7 +359,6 @@ function watchDrains(
       observer.expectCut(socket);
       return listings.destroy(socket);
     },
-    untilFlowsListed: () => observer.untilListed(),
     translatedResets,
     resets,
     onCounted,

@@ -40,8 +40,6 @@ export interface DrainWatchParts {
   opened(address: IpAddress): number;
   /** The number of the address's flows, as the kernel's events show it. */
   flows(address: IpAddress): number;
-  /** Resolves when the flow table's current listings have ended. */
-  untilFlowsListed(): Promise<void>;
   /** Drops all further packets that this host sends on these connections. Throws if the kernel refuses. */
   mute(link: LinkId, sockets: readonly TcpSocket[]): void;
   /** Resets a connection. False if it no longer existed. */
@@ -236,8 +234,6 @@ export class DrainWatch {
     const sockets = await this.#listSockets(address, state, isCutting);
     drain.cutting = address.cut;
     if (isCutting || clock.monotonicMs() >= drain.translatedDueMs) {
-      // The switch waits for the listing of its barrier, which needs the same processor.
-      if (drain.flows >= manyFlows) await this.#parts.untilFlowsListed();
       const startMs = clock.monotonicMs();
       await this.#listTranslated(address, state, sockets);
       const cutFlows = (keys: readonly FlowKey[]): readonly FlowKey[] => {

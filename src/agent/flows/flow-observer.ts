@@ -167,10 +167,6 @@ export class FlowObserver {
     return abortable(this.#firstState.promise, signal);
   }
 
-  untilListed(): Promise<void> {
-    return this.#turns.ended;
-  }
-
   /** Makes the table equal to the kernel's connections. Rejects if a listing fails. */
   async listAll(): Promise<void> {
     for (const [own, { address }] of this.#flowScope.owned) await this.#relist(own, address);
@@ -430,6 +426,7 @@ export class FlowObserver {
     const note = (change: ObservedChange | undefined) => change && reconciliation.note(change);
     if (own !== undefined)
       await this.#parts.listings.walk(own, {
+        notableMark: this.#flowScope.owned.get(own)?.openedSince,
         connection: (record) => note(observer.connection(record)),
         socket: (socket) => note(observer.socket(socket)),
       });

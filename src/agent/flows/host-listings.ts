@@ -26,6 +26,7 @@ export class HostListings implements Listings, Disposable {
 
   walk(local: IpAddress | undefined, visitor: ListingVisitor): Promise<void> {
     return this.#listing.walk(local, {
+      notableMark: visitor.notableMark,
       connections(rows) {
         for (const record of rows) visitor.connection(record);
       },

@@ -4,11 +4,6 @@ export class ListingQueue {
   #last: Promise<void> = Promise.resolve();
   readonly #waiting = new Map<string, Promise<void>>();
 
-  /** Resolves when the listings that run or wait now have ended. */
-  get ended(): Promise<void> {
-    return this.#last;
-  }
-
   /** Queues a listing, or joins the one that already waits for the subject. Rejects if the listing fails. */
   take(subject: string, work: () => Promise<void>): Promise<void> {
     const waiting = this.#waiting.get(subject);

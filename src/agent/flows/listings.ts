@@ -1,10 +1,13 @@
 /** What the flow observer needs from the kernel: tracking entries and sockets. Implemented by host-listings.ts. */
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { ConntrackRecord, ObservedChange } from "../../core/flow/observe.ts";
+import type { MaskedMark } from "../../host/kernel/conntrack/conntrack-request.ts";
 import type { TcpSocket } from "../../host/kernel/sockets/sock-diag-codec.ts";
 
 /** Receives the entries of a listing: first all tracking entries, then the sockets. */
 export interface ListingVisitor {
+  /** The visitor needs an untranslated TCP entry after its handshake only if it has this mark. An entry may then come twice. */
+  readonly notableMark?: MaskedMark | undefined;
   connection(record: ConntrackRecord): void;
   socket(socket: TcpSocket): void;
 }

@@ -37,9 +37,14 @@ const connectionLine = new RegExp(`^(TCP|UDP) +${end}${end}${end}(\\S+) +(LOCAL|
 /** The other states have the same names in connection tracking. */
 const renamedStates: Readonly<Record<string, ConntrackTcpState>> = { SYNACK: "SYN_RECV", LISTEN: "NONE" };
 
+/** Whether the kernel has loaded IPVS. */
+export function hasIpvs(): boolean {
+  return existsSync(servicesFile);
+}
+
 /** Empty if the kernel has not loaded IPVS. */
 export function listIpvsServices(): readonly IpvsService[] {
-  return existsSync(servicesFile) ? parseIpvsServices(readFileSync(servicesFile, "latin1")) : [];
+  return hasIpvs() ? parseIpvsServices(readFileSync(servicesFile, "latin1")) : [];
 }
 
 /** Leaves out services without real servers. */

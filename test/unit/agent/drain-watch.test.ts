@@ -72,7 +72,6 @@ class Rig {
 
   #watch(): DrainWatch {
     return new DrainWatch({
-      untilFlowsListed: async () => undefined,
       connections: {
         lookUp: (_own, names, visit) => {
           const open = new Set(this.sockets.map(({ cookie }) => cookie));

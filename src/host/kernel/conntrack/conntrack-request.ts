@@ -17,6 +17,11 @@ import { protocolNumber, rowField, tcpStates, tupleField } from "./conntrack-row
 /** Identifies an entry of the kernel's table by the tuple of its first packet. */
 export type ConntrackKey = Pick<ConntrackRecord, "protocol" | "original">;
 
+export interface MaskedMark {
+  readonly mark: number;
+  readonly mask: number;
+}
+
 export interface ConntrackFilter {
   readonly protocol?: Protocol;
   /** Matches either address of the original tuple, and the destination of the reply tuple. */
@@ -24,9 +29,13 @@ export interface ConntrackFilter {
   /** The caller has no use for connections whose handshake is complete. */
   readonly mayOmitAssured?: true;
   /** The caller has no use for entries whose mark differs from `mark` in the bits of `mask`. */
-  readonly mayOmitOtherMarks?: { readonly mark: number; readonly mask: number };
+  readonly mayOmitOtherMarks?: MaskedMark;
+  /** Likewise for the status. It replaces `mayOmitAssured`. */
+  readonly mayOmitOtherStatus?: { readonly status: number; readonly mask: number };
   /** Leaves out ordinary entries, before an object exists for them. */
   readonly notable?: keyof typeof notableRows;
+  /** With `beyond-sockets`: the caller needs an untranslated TCP entry after its handshake only if it has this mark. */
+  readonly notableMark?: MaskedMark | undefined;
 }
 
 /** AF_INET and AF_INET6. */
@@ -47,6 +56,7 @@ export function listRequest({
   protocol,
   mayOmitAssured,
   mayOmitOtherMarks,
+  mayOmitOtherStatus = mayOmitAssured && { status: 0, mask: assured },
 }: ConntrackFilter): Uint8Array {
   if (localAddress === undefined) return netfilterHeader(0);
   const parts = [netfilterHeader(familyNumber[familyOf(localAddress)])];
@@ -58,8 +68,11 @@ export function listRequest({
         nestedAttribute(tupleAttribute.protocol, u8Attribute(portAttribute.protocol, protocolNumber[protocol])),
       ),
     );
-  if (mayOmitAssured)
-    parts.push(be32Attribute(conntrackAttribute.status, 0), be32Attribute(conntrackAttribute.statusMask, assured));
+  if (mayOmitOtherStatus !== undefined)
+    parts.push(
+      be32Attribute(conntrackAttribute.status, mayOmitOtherStatus.status),
+      be32Attribute(conntrackAttribute.statusMask, mayOmitOtherStatus.mask),
+    );
   if (mayOmitOtherMarks !== undefined)
     parts.push(
       be32Attribute(conntrackAttribute.mark, mayOmitOtherMarks.mark),

@@ -23,6 +23,7 @@ import {
   setMarkRequest,
 } from "./conntrack-request.ts";
 import { ConntrackRows } from "./conntrack-row.ts";
+import { passesOf } from "./listing-passes.ts";
 
 /** Opens the socket for the functions below. It belongs to the network namespace of the calling thread. */
 export function openConntrack(): NetlinkSocket {
@@ -54,6 +55,10 @@ const messagesPerStep = 128;
  * otherwise until the generator ends.
  */
 export function* streamConntrack(netlink: NetlinkSocket, filter: ConntrackFilter = {}): Generator<ConntrackRows> {
+  for (const pass of passesOf(filter, () => conntrackUsage()?.count ?? 0)) yield* streamPass(netlink, pass);
+}
+
+function* streamPass(netlink: NetlinkSocket, filter: ConntrackFilter): Generator<ConntrackRows> {
   const writer = new ConntrackRowWriter(rowFilter(filter));
   let messages = 0;
   for (const message of netlink.stream(conntrackMessage.get, listRequest(filter), "list conntrack entries")) {

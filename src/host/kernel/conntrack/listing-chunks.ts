@@ -4,6 +4,7 @@ import type { IpAddress } from "../../../core/flow/address.ts";
 import { PackedSockets } from "../sockets/socket-list.ts";
 import { scanTcpSockets } from "../sockets/socket-scan.ts";
 import { openConntrack, streamConntrack } from "./conntrack.ts";
+import type { MaskedMark } from "./conntrack-request.ts";
 import type { PackedConntrackRows } from "./conntrack-row.ts";
 
 export type ListingChunk =
@@ -15,11 +16,11 @@ export type ListingChunk =
  * With `local` it leaves out the entries that say no more than their socket. Without, it lists everything of all addresses.
  * @throws KernelError
  */
-export function* listingChunks(local?: IpAddress): Generator<ListingChunk> {
+export function* listingChunks(local?: IpAddress, notableMark?: MaskedMark): Generator<ListingChunk> {
   using conntrack = openConntrack();
   for (const rows of streamConntrack(
     conntrack,
-    local === undefined ? {} : { localAddress: local, notable: "beyond-sockets" },
+    local === undefined ? {} : { localAddress: local, notable: "beyond-sockets", notableMark },
   ))
     yield { kind: "connections", rows: rows.packed };
   let sockets = new PackedSockets();

@@ -7,7 +7,7 @@ import { abandoned, type ListingMessage, type ListingStart } from "./listing-thr
 
 /** Maximum number of messages that the main thread has not taken yet: some hundred kilobytes. */
 const aheadMax = 32;
-const { local, taken } = workerData as ListingStart;
+const { local, notableMark, taken } = workerData as ListingStart;
 let posted = 0;
 
 /** Returns false if the main thread takes no more messages. */
@@ -24,7 +24,7 @@ function post(message: ListingMessage, transfer: readonly ArrayBuffer[] = []): b
 }
 
 try {
-  for (const chunk of listingChunks(local))
+  for (const chunk of listingChunks(local, notableMark))
     if (!post(chunk, [(chunk.kind === "sockets" ? chunk.heads : chunk.rows.bytes).buffer])) break;
   post({ kind: "end" });
 } catch (error) {

@@ -4,10 +4,12 @@ import { Worker } from "node:worker_threads";
 import type { IpAddress } from "../../../core/flow/address.ts";
 import { siblingModule } from "../../../runtime/installation.ts";
 import { KernelError } from "../kernel-error.ts";
+import type { MaskedMark } from "./conntrack-request.ts";
 import type { ListingChunk } from "./listing-chunks.ts";
 
 export interface ListingStart {
   readonly local: IpAddress | undefined;
+  readonly notableMark: MaskedMark | undefined;
   /** Number of messages that the main thread has taken. The listing thread waits for it to change. */
   readonly taken: Int32Array<SharedArrayBuffer>;
 }
@@ -18,9 +20,13 @@ export type ListingMessage =
   | { readonly kind: "failed"; readonly operation: string; readonly errno: string; readonly detail: string };
 
 /** Throws a KernelError if the kernel refuses the listing, and the abort reason. */
-export async function* chunksOfThread(local: IpAddress | undefined, signal: AbortSignal): AsyncGenerator<ListingChunk> {
+export async function* chunksOfThread(
+  local: IpAddress | undefined,
+  signal: AbortSignal,
+  notableMark?: MaskedMark,
+): AsyncGenerator<ListingChunk> {
   const taken = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
-  const workerData: ListingStart = { local, taken };
+  const workerData: ListingStart = { local, notableMark, taken };
   const worker = new Worker(siblingModule("listing-main", import.meta.url), { workerData });
   try {
     for await (const [message] of on(worker, "message", { signal }) as AsyncIterable<[ListingMessage]>) {

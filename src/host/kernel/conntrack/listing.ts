@@ -10,11 +10,14 @@ import type { TcpSocket } from "../sockets/sock-diag-codec.ts";
 import { PackedSockets } from "../sockets/socket-list.ts";
 import { countTcpSockets } from "../sockets/tcp-activity.ts";
 import { conntrackUsage } from "./conntrack.ts";
+import type { MaskedMark } from "./conntrack-request.ts";
 import { ConntrackRows } from "./conntrack-row.ts";
 import { listingChunks } from "./listing-chunks.ts";
 import { chunksOfThread } from "./listing-thread.ts";
 
 export interface ListingVisitor {
+  /** As in a `ConntrackFilter`. */
+  readonly notableMark?: MaskedMark | undefined;
   readonly connections: (rows: ConntrackRows) => void;
   readonly sockets: (sockets: Iterable<TcpSocket>) => void;
 }
@@ -51,7 +54,9 @@ export class KernelListing implements Disposable {
     const { signal } = this.#closed;
     signal.throwIfAborted();
     const isLarge = (conntrackUsage()?.count ?? 0) + (countTcpSockets() ?? 0) >= this.#threadFrom;
-    const chunks = isLarge ? chunksOfThread(local, signal) : listingChunks(local);
+    const chunks = isLarge
+      ? chunksOfThread(local, signal, visitor.notableMark)
+      : listingChunks(local, visitor.notableMark);
     let endMs = performance.now() + sliceMs;
     for await (const chunk of chunks) {
       if (chunk.kind === "connections") visitor.connections(new ConntrackRows(chunk.rows));
