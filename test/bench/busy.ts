@@ -66,6 +66,9 @@ export async function benchBusy(options: BusyOptions): Promise<BusyResult> {
   const checkouts = options.peer === undefined ? [repositoryRoot] : [repositoryRoot, options.peer];
   const runs: Run[] = [];
   const skipped: string[] = [];
+  // A first remap fills the cache of compiled code, also for the thread of large listings. Packages need no such cache.
+  for (const checkout of options.kinds.includes("remap") ? checkouts : [])
+    await measure({ kind: "remap", connections: 10_000, checkout }, { ...options, seconds: 1 });
   for (const kind of options.kinds)
     for (const connections of options.sizes) {
       const shortage = kind === "remap" && trackingShortage(connections, conntrackUsage()?.max ?? 0);
