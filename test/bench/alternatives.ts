@@ -54,6 +54,8 @@ async function start(setUp: SetUp, pair: Pair): Promise<void> {
   await pair.start();
   // The bridges stand for switches, so they should add little to the time of a connection.
   await machines.sh("switch", "sysctl -qew net.bridge.bridge-nf-call-iptables=0");
+  // The short connections leave their ports in TIME_WAIT, and the clients of a move bind theirs from 32,768 upwards.
+  await machines.sh("far", "sysctl -qw net.ipv4.ip_local_port_range='42000 65535'");
   // An agent that has just started keeps the rules of a drain for some seconds.
   await machines.until("rules at rest", async () => !(await machines.sh("a", "nft list tables")).includes("guard"));
 }
