@@ -122,18 +122,24 @@ export class Site implements AsyncDisposable {
     return this.view.pods.labelled("app.kubernetes.io/component", role);
   }
 
-  async install(options = ""): Promise<void> {
-    await this.#deploy(`IMAGE=baton; ${documented("helm install")} ${options}`);
+  /** Runs a command of Helm that installs or changes the chart, and waits for the agents. */
+  async deploy(command: string): Promise<void> {
+    await this.cluster.sh(command);
     this.#hasChart = true;
+    await this.cluster.sh("kubectl rollout status --namespace baton daemonset/baton-agent");
+  }
+
+  async install(options = ""): Promise<void> {
+    await this.deploy(`IMAGE=baton; ${documented("helm install")} ${options}`);
   }
 
   /** `values`: as for `--set`. */
   upgrade(values: string): Promise<void> {
-    return this.#deploy(documented("helm upgrade").replace(/\S+$/, values));
+    return this.deploy(documented("helm upgrade").replace(/\S+$/, values));
   }
 
   async addGuards(options = ""): Promise<void> {
-    await this.#deploy(`${documented("helm upgrade")} ${options}`);
+    await this.deploy(`${documented("helm upgrade")} ${options}`);
     await this.untilGuarded();
   }
 
@@ -181,10 +187,5 @@ export class Site implements AsyncDisposable {
     return (await this.cluster.onAll(`${listEndpoints[this.#mode]} || true`)).map((rules) =>
       [...rules.matchAll(/(?:->|dnat to) \[?([\da-f.:]+)\]?:7000/g)].map(([, address = ""]) => address),
     );
-  }
-
-  async #deploy(command: string): Promise<void> {
-    await this.cluster.sh(command);
-    await this.cluster.sh("kubectl rollout status --namespace baton daemonset/baton-agent");
   }
 }

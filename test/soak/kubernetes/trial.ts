@@ -10,6 +10,7 @@ import { testAnnouncers } from "./announcers.ts";
 import * as events from "./events.ts";
 import { brokenNeedlessly, figures, worseThan } from "./judgement.ts";
 import { testOperations } from "./operations.ts";
+import { testUpgrade } from "./upgrade.ts";
 
 interface Row {
   readonly run: (site: Site) => Promise<events.Outcome>;
@@ -94,6 +95,8 @@ export function testTrial(mode: ProxyMode): void {
       expect([hits(controlOf(reversed)), hits(controlOf("a rollout of ready pods"))]).toEqual([1, 2]);
     });
   });
+
+  describe("the chart of version 0.4.0", () => testUpgrade(site));
 
   describe("with the chart", () => {
     beforeAll(async () => {
