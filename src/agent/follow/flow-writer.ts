@@ -13,25 +13,43 @@ import type { KernelState } from "../kernel/kernel-state.ts";
 /** Time for which a refused kind of change is left out, because the kernel needs milliseconds to undo a transaction. */
 const pauseMs = 1_000;
 
+export type FlowSetsKernel = Pick<KernelState, "changeSets" | "absentFrom">;
+
 export class FlowWriter {
-  readonly #kernel: Pick<KernelState, "changeSets">;
+  readonly #kernel: FlowSetsKernel;
   readonly #log: Logger;
   /** When each kind of change was refused, within the last {@link pauseMs}. */
   readonly #refusedAtMs = new Map<string, number>();
 
-  constructor(kernel: Pick<KernelState, "changeSets">, log: Logger) {
+  constructor(kernel: FlowSetsKernel, log: Logger) {
     this.#kernel = kernel;
     this.#log = log;
   }
 
   /**
+   * A report can arrive after the client has ended the flow and reused its ports at the holder. `follow` would send the
+   * new connection to the owner, so it gets no flow whose handshake the holder has accepted.
+   *
    * @throws KernelError ENOENT if a set is missing; SetFull if ended flows stay in a set from which they don't expire soon.
    * The comparison with the next snapshot removes them.
    */
   write(link: LinkId, flows: readonly ReportedFlow[]): void {
+    const withoutOwn = (change: SetChange): SetChange =>
+      change.action === "add" && change.set === setName.ofLink("follow", link)
+        ? { ...change, flows: this.#kernel.absentFrom(setName.ofLink("own_syn", link), change.flows) }
+        : change;
+    this.#apply(link, followFlows(link, flows).map(withoutOwn));
+  }
+
+  /** A faster {@link write} for new sets, which have no handshake of the holder yet. */
+  load(link: LinkId, flows: readonly ReportedFlow[]): void {
+    this.#apply(link, followFlows(link, flows));
+  }
+
+  #apply(link: LinkId, wanted: readonly SetChange[]): void {
     const nowMs = performance.now();
     for (const [kind, atMs] of this.#refusedAtMs) if (nowMs - atMs >= pauseMs) this.#refusedAtMs.delete(kind);
-    const changes = followFlows(link, flows).filter((change) => !this.#refusedAtMs.has(kindOf(change)));
+    const changes = wanted.filter((change) => !this.#refusedAtMs.has(kindOf(change)));
     if (this.#fits(changes)) return;
     for (const change of changes) {
       if (this.#fits([change])) continue;

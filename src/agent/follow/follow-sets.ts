@@ -18,7 +18,7 @@ import { setName } from "../../host/dataplane/nft/names.ts";
 import { isAbort, sleep } from "../../runtime/retry.ts";
 import type { KernelState } from "../kernel/kernel-state.ts";
 import { type FlowWatcher, keepWatching } from "./flow-watch.ts";
-import { FlowWriter } from "./flow-writer.ts";
+import { type FlowSetsKernel, FlowWriter } from "./flow-writer.ts";
 import { FollowedClients } from "./followed-clients.ts";
 
 export interface FollowSetsParts extends FlowWatcher {
@@ -28,7 +28,7 @@ export interface FollowSetsParts extends FlowWatcher {
     atLeast: readonly ShardPosition[],
     signal: AbortSignal,
   ): Promise<readonly FlowAnswer[]>;
-  readonly kernel: Pick<KernelState, "run" | "changeSets" | "hasInherited">;
+  readonly kernel: FlowSetsKernel & Pick<KernelState, "run" | "hasInherited">;
   /** Visits the flows of this address in the kernel's sets of a link. */
   visitEntries(link: LinkId, address: IpAddress, visit: (key: FlowKey) => void, signal: AbortSignal): Promise<void>;
   readonly onLoaded: () => void;
@@ -192,12 +192,13 @@ export class FollowSets implements Disposable {
   }
 
   /** Runs one step per turn of the event loop. */
-  async #write(flows: readonly ReportedFlow[], { follow, clients, stop }: Watched): Promise<void> {
+  async #write(flows: readonly ReportedFlow[], { follow, clients, filled, stop }: Watched): Promise<void> {
     const { kernel } = this.#parts;
     const stepMax = flows.some(({ state }) => state === "closed") ? endsPerStepMax : flowsPerStepMax;
     for (const some of chunksOf(flows, stepMax)) {
       stop.signal.throwIfAborted();
-      this.#writer.write(follow.link, some);
+      if (filled) this.#writer.write(follow.link, some);
+      else this.#writer.load(follow.link, some);
       const affinity = clients?.change(some) ?? "";
       if (affinity !== "") kernel.run(affinity);
       await nextTurn();

@@ -15,13 +15,12 @@ import { parseTcpPacket } from "../../host/dataplane/packets/packet.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { BoundedQueue } from "../../runtime/queue.ts";
 import { sleep } from "../../runtime/retry.ts";
-import type { KernelState } from "../kernel/kernel-state.ts";
-import { FlowWriter } from "./flow-writer.ts";
+import { type FlowSetsKernel, FlowWriter } from "./flow-writer.ts";
 
 export interface UnknownPacketsParts {
   /** The tracker's answers, in the order of the keys. */
   lookup(keys: readonly FlowKey[], signal: AbortSignal): Promise<readonly FlowAnswer[]>;
-  readonly kernel: Pick<KernelState, "changeSets">;
+  readonly kernel: FlowSetsKernel;
   readonly log: Logger;
 }
 

@@ -16,7 +16,7 @@ import { removeLeftKeepAlives } from "../../host/connections/keep-alives.ts";
 import { renderAgentRuleset } from "../../host/dataplane/agent/agent-ruleset.ts";
 import { filteredTunnels } from "../../host/dataplane/agent/channel-filter.ts";
 import { fastTableName } from "../../host/dataplane/agent/fast-path.ts";
-import type { SetChange } from "../../host/dataplane/agent/flow-sets.ts";
+import type { FlowTuple, SetChange } from "../../host/dataplane/agent/flow-sets.ts";
 import type { Routing } from "../../host/dataplane/agent/routing.ts";
 import { type AgentHost, absentDevice, type HostedPort, RuleScope } from "../../host/dataplane/agent/rule-scope.ts";
 import { firewallText } from "../../host/dataplane/diagnosis/host-conflicts.ts";
@@ -35,7 +35,7 @@ import { hasTable, isSavedCopy, readFence, standsUnder } from "../../host/kernel
 import { Guard } from "../../host/kernel/nftables/guard.ts";
 import { type Counter, listObjects, readCounters } from "../../host/kernel/nftables/nft-objects.ts";
 import { Nftables } from "../../host/kernel/nftables/nftables.ts";
-import { commit, transactionsOf } from "../../host/kernel/nftables/set-changes.ts";
+import { absentFrom, commit, transactionsOf } from "../../host/kernel/nftables/set-changes.ts";
 import { TableWatch } from "../../host/kernel/nftables/table-watch.ts";
 import { openRouteSocket } from "../../host/kernel/routing/rtnetlink.ts";
 import { separateLocalTable } from "../../host/kernel/routing/rule.ts";
@@ -377,6 +377,10 @@ export class KernelState implements Disposable {
     const tablesOf = (set: string) => (this.#fastPath.sets.includes(set) ? [tableName, fastTableName] : [tableName]);
     for (const transaction of transactionsOf(changes, tablesOf))
       this.#tableWatch.during(() => commit(this.#netfilter, transaction));
+  }
+
+  absentFrom(set: string, flows: readonly FlowTuple[]): FlowTuple[] {
+    return absentFrom(this.#netfilter, tableName, set, flows);
   }
 
   /** Counters of the same name in both tables are added up. @throws Error if some are missing */

@@ -91,6 +91,7 @@ const calls = {
         return trackers.lookup(keys, [], { signal: stop });
       },
       kernel: {
+        absentFrom: (set, flows) => kernel?.absentFrom(set, flows) ?? [],
         changeSets(changes) {
           kernel?.changeSets(changes);
           for (const { peerPort } of changes.flatMap(({ flows }) => flows))

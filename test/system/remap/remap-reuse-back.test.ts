@@ -3,14 +3,23 @@
  * ports at the other instance meanwhile. With `nf_conntrack_tcp_be_liberal`, such an entry accepts any packet of its ports.
  */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { serviceOf } from "../../../services/lab/lab.ts";
+import { killService, startService } from "../../../services/lab/services.ts";
 import type { Client } from "../../../services/lab/traffic/driver.ts";
 import { ports } from "../../../services/lab/traffic/protocol.ts";
-import { forgetFollowed } from "../kernel-state.ts";
+import { forgetFollowed, setEntries } from "../kernel-state.ts";
 import { LabFixture, publicAddress, until } from "../lab-fixture.ts";
 import { expectWhole } from "../live-remap.ts";
 
 const count = 20;
 const withinMs = 60_000;
+
+const withoutEvents = `table inet without_events {
+  chain to_nats {
+    type filter hook output priority 0; policy accept;
+    tcp dport 4222 reject with tcp reset
+  }
+}`;
 
 describe.each(["channel", "direct"] as const)(
   "reused ports in remaps to and fro, with return %s",
@@ -65,6 +74,29 @@ describe.each(["channel", "direct"] as const)(
       );
       for (const { group } of cases) await client.reset(group);
       expect(answered).toEqual(cases.map(({ group }) => [group, count]));
+    });
+
+    it("keeps a connection of the target, although the trackers report its ports late as the source's (D9)", async () => {
+      const fromPort = 25_000;
+      const hosts = ["vm-a", "vm-b"];
+      await open("ended", fromPort, "vm-a");
+      await open("idle", fromPort + count, "vm-a");
+      await moveTo("vm-b");
+      for (const host of hosts) await fixture.nft(host, withoutEvents);
+      await client.reset("ended");
+      const set = await forgetFollowed(fixture, "vm-b", { fromPort, count: 2 * count, port: ports.echo });
+      await open("reopened", fromPort, "vm-b");
+      // The target's next agent gets all flows that the trackers take for open.
+      const agent = serviceOf(fixture.lab, "agent-vm-b");
+      await killService(fixture.lab, agent, AbortSignal.timeout(withinMs));
+      startService(fixture.lab, agent);
+      await until("the report", withinMs, async () => ((await setEntries(fixture, "vm-b")).get(set) ?? 0) >= count);
+      const [reopened] = await client.ping("reopened");
+      const [idle] = await client.ping("idle");
+      for (const host of hosts) await fixture.nft(host, "delete table inet without_events");
+      for (const group of ["reopened", "idle"]) await client.reset(group);
+      await moveTo("vm-a");
+      expect([reopened?.states, idle?.states]).toEqual([{ open: count }, { open: count }]);
     });
 
     it("keeps connections that reuse their ports all the time (D26)", async () => {

@@ -47,6 +47,7 @@ class Rig implements Disposable {
     },
     kernel: {
       run: () => {},
+      absentFrom: (_set, flows) => [...flows],
       changeSets: (changes) => {
         if (changes.some(({ set }) => set === this.full)) throw new SetFull("a set of flows is full");
         const commands = changes.map(lineOf).join("\n");

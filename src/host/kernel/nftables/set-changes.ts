@@ -73,6 +73,24 @@ export function commit(netlink: NetlinkSocket, transaction: Transaction, operati
   }
 }
 
+/** Those of the flows that the set does not have. A missing set has none. */
+export function absentFrom(
+  netlink: NetlinkSocket,
+  table: string,
+  set: string,
+  flows: readonly FlowTuple[],
+): FlowTuple[] {
+  const about = concatBytes([aboutTable(table), textAttribute(listField.set, set)]);
+  const elements = encodeElements(flows, tupleKeys, {});
+  const bytes = elements.length / flows.length;
+  // One request for each, because the kernel ends a request at the first missing element.
+  const requests = flows.map((_, index) =>
+    concatBytes([about, nestedAttribute(listField.elements, elements.subarray(index * bytes, (index + 1) * bytes))]),
+  );
+  const refusals = netlink.requestEach(nftMessage.getElements, requests, `look up flows in set ${set}`, () => {});
+  return flows.filter((_, index) => refusals[index] !== undefined);
+}
+
 /** A removal adds the elements first, because the kernel refuses to delete a missing one. */
 function messagesOf({ action, set }: SetChange, table: string, elements: Uint8Array): NetlinkRequest[] {
   const payload = concatBytes([aboutTable(table), textAttribute(listField.set, set), elements]);
@@ -81,7 +99,11 @@ function messagesOf({ action, set }: SetChange, table: string, elements: Uint8Ar
 }
 
 /** Copies one encoded element for each flow and fills in its key, so that a flow costs no allocation. */
-function encodeElements<T>(flows: readonly T[], keys: ElementKeys<T>, times: Omit<SetChange, "flows">): Uint8Array {
+function encodeElements<T>(
+  flows: readonly T[],
+  keys: ElementKeys<T>,
+  times: Pick<SetChange, "timeoutSeconds" | "expiresSeconds">,
+): Uint8Array {
   const keyBytes = flows[0] === undefined ? 0 : keys.bytes(flows[0]);
   const template = nestedAttribute(
     elementField.element,
