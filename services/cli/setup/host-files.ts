@@ -223,10 +223,12 @@ export async function restartAgent(
   return true;
 }
 
-/** Stops the agent and its boot gate for good, if systemd runs them. */
+/** Stops the agent and the units that it has started for good, if systemd runs them. */
 export function stopAgent(files: HostFiles): void {
-  if (files === systemFiles && existsSync(systemdDirectory))
-    systemctl("disable", "--now", "baton-agent", "baton-agent-gate");
+  if (files !== systemFiles || !existsSync(systemdDirectory)) return;
+  systemctl("disable", "--now", "baton-agent", "baton-agent-gate");
+  // The gate stays active after a gateway has stopped, and so do the gateway's rules.
+  if (!systemctl("is-active", "baton-gateway", "baton-gateway-gate")) systemctl("stop", "baton-keep-rules");
 }
 
 /**
