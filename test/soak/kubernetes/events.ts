@@ -21,6 +21,8 @@ type Fault = (site: Site) => Promise<AsyncDisposable | undefined>;
 const local = withPolicy("Local");
 /** For each address. So a Service has 60 long connections and 20 long UDP flows, and gets 10 connections a second. */
 const [longFlows, newPerSecond] = [10, 6];
+/** A client gives up after 15 s. Its kernel sends the last SYN after 7 s, or after 11 s since Linux 6.5. */
+const lastSynMs = 7_000;
 
 async function outsideClients(site: Site, wanted: readonly Service[], flows: "long" | "short"): Promise<Traffic> {
   const traffic = new Traffic(site.cluster.networkOf("client"), wanted);
@@ -97,7 +99,7 @@ export async function podLeaves(site: Site, until: "unready" | "gone"): Promise<
 
 /**
  * A speaker announces as soon as its node's pod serves. The node drops new flows until its kube-proxy knows that pod.
- * The result says whether a flow has spent its life in that time.
+ * The result says whether a flow has sent its first and its last packet in that time.
  */
 async function untilNewPodServes(
   site: Site,
@@ -112,11 +114,11 @@ async function untilNewPodServes(
   await meanwhile?.();
   await site.untilProxiedLocally(site.ingressOn(node));
   const toMs = monotonicMs();
-  return ({ service, failure, pod, openedAtMs, endedAtMs }) =>
-    local.includes(service) &&
-    (failure === "no answers" || pod === "") &&
-    openedAtMs > fromMs &&
-    endedAtMs - judgedMs < toMs;
+  return (flow) =>
+    local.includes(flow.service) &&
+    (flow.failure === "no answers" || flow.pod === "") &&
+    flow.openedAtMs > fromMs &&
+    Math.min(flow.endedAtMs - judgedMs, flow.openedAtMs + lastSynMs) < toMs;
 }
 
 /** n1 gets a pod while its kube-proxy pauses. */
