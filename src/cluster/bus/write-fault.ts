@@ -6,8 +6,11 @@ import { ErrorCode, type JetStreamManager, type NatsConnection, NatsError } from
 import { diskFaultIn } from "../../runtime/disk-fault.ts";
 import { healthErrorAt, ownStream, stalledStreamAt } from "./stream-copies.ts";
 
-/** A busy server must not count as one that hangs. */
-const requestTimeoutMs = 15_000;
+/**
+ * A busy server must not count as one that hangs. But the cluster must recover within a minute: that includes two unanswered
+ * requests, 10 s until a hung server is killed, and 10 s until a coordinator leads.
+ */
+const requestTimeoutMs = 9_000;
 const unusedSequence = Number.MAX_SAFE_INTEGER;
 const silent = "JetStream does not answer";
 
