@@ -21,6 +21,8 @@ export interface Trouble {
   readonly name: string;
   /** The role of the row that CI runs. Without it, only the soak runs this trouble. */
   readonly roleInCi?: Role;
+  /** All roles, if their order matters. */
+  readonly order?: readonly Role[];
   /** The host answers nobody. If it is the only control host, the holder is the observer. */
   readonly silencesHost?: true;
   begin(row: Row): Promise<void>;
