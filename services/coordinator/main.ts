@@ -109,7 +109,7 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
   const { authority, control } =
     (await openAuthority({ config, bus, membership, endpoint, hasLeader, audit, log }, clocks)) ?? {};
   await using disks = watchDisks(parts, control?.keeper);
-  membership.publishTrouble(disks.trouble);
+  membership.publishTrouble(() => disks.trouble() ?? publishing.trouble);
   using proxy = new LeaderProxy(() => (coordinator.leader === undefined ? coordinator.otherLeader() : undefined));
   const ready = (): string[] => [...identityTroubles(), ...reasonsNotReady(store, coordinator, disks.trouble())];
   const snapshot = (address: IpAddress) => coordinator.leader?.snapshots.take(address);

@@ -60,6 +60,10 @@ export async function translated<T>(what: string, work: Promise<T>, unanswered =
   }
 }
 
+export function lacksStorage(error: unknown): boolean {
+  return error instanceof BusError && error.message.includes(noStorage);
+}
+
 /** Why the client could not connect. */
 export function connectFault(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
@@ -68,6 +72,8 @@ export function connectFault(error: unknown): string {
 
 function causeOf(error: NatsError, unanswered: string): string {
   const code = apiCode(error);
+  // A cluster has one code for too few servers and for servers without room.
+  if (error.message.includes("insufficient storage")) return `${noStorage} (${error.message})`;
   const known = code === undefined ? undefined : causes[code];
   if (known !== undefined) return `${known} (${error.message})`;
   if (code === apiCodes.streamNotFound) return `${error.message}; ${streamMissing}`;

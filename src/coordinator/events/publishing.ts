@@ -7,6 +7,7 @@ import type { ExistingStream } from "../../cluster/bus/bus.ts";
 import { keepConsumerLimits } from "../../cluster/bus/consumer-limit.ts";
 import { serveFlowStream } from "../../cluster/bus/flow-stream.ts";
 import type { NatsBus } from "../../cluster/bus/nats.ts";
+import { lacksStorage } from "../../cluster/bus/nats-fault.ts";
 import { Outbox } from "../../cluster/bus/outbox.ts";
 import { newStreamBytesMax } from "../../cluster/bus/stream-sizes.ts";
 import { clusterStream } from "../../cluster/membership/events.ts";
@@ -55,6 +56,7 @@ export class Publishing {
   readonly #outbox: Outbox;
   readonly #stalls: StallEvents;
   readonly #end = new AbortController();
+  readonly #streamsWithoutRoom = new Set<string>();
 
   constructor(options: PublishingOptions) {
     const { bus, processId, metrics, clock, log } = options;
@@ -62,6 +64,11 @@ export class Publishing {
     this.#outbox = new Outbox({ bus, onDrop: metrics.noteDrop, clock, log });
     this.feed = new RemapFeed(this.#outbox, processId, clock);
     this.#stalls = new StallEvents(this.#outbox, clock, log);
+  }
+
+  get trouble(): string | undefined {
+    const [stream] = this.#streamsWithoutRoom;
+    return stream && `NATS has no room for ${stream}; restart it with more free space or a higher max_file_store`;
   }
 
   get port(): EventPublisher {
@@ -137,8 +144,12 @@ export class Publishing {
       maxMs: retryMaxMs,
       clock,
       random,
-      onError: (error) => log.warn({ error, stream }, "could not create a stream; retrying"),
+      onError: (error) => {
+        if (lacksStorage(error)) this.#streamsWithoutRoom.add(stream);
+        log.warn({ error, stream }, "could not create a stream; retrying");
+      },
     });
+    this.#streamsWithoutRoom.delete(stream);
   }
 
   /** Creates missing streams after each new connection, because NATS may come back without its data. */

@@ -3,7 +3,7 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { newNatsServer } from "../../support/nats-server.ts";
 import { Disk, hasLoopDevices } from "../../system/power/disk.ts";
-import { address, beginCluster, endDrain, expectCopies, remap } from "../../system/secure/grown-cluster.ts";
+import { address, beginCluster, endDrain, expectCopies, remap, streamNames } from "../../system/secure/grown-cluster.ts";
 import { backUp, restore } from "../../system/secure/restoring.ts";
 import { TypedCluster, waitMs } from "../../system/secure/typed-cluster.ts";
 
@@ -87,7 +87,11 @@ describe("a secure cluster", { timeout: 1_200_000 }, () => {
       }
       await beginCluster(cluster);
       for (const host of hosts.slice(1)) await cluster.add("c1", host, "control");
-      await expectCopies(cluster, "c3", hosts);
+      // These disks are too small for the connection events. All else must work.
+      const withoutEvents = streamNames.filter((stream) => stream !== "BATON_CONNECTIONS");
+      await expectCopies(cluster, "c3", hosts, withoutEvents);
+      const status = async () => (await cluster.run("c3", ["status", "--json"])).stdout;
+      await expect.poll(status, soon).toContain("c1: NATS has no room for BATON_CONNECTIONS");
       const alice = await addPerson(cluster, "alice");
       for (const disk of disks) await disk.sync();
 
