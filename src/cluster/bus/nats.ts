@@ -214,11 +214,16 @@ export class NatsBus implements Bus {
         ? undefined
         : this.#guard.watch(options.stream, options.identity, (error) => lost.abort(error));
     const stop = AbortSignal.any([options.signal, lost.signal, this.#closed.signal]);
-    const subscription = await this.#ask(`consume ${options.subject}`, stop, (to) => subscribeInOrder(to, options));
+    let subscribing: ReturnType<typeof subscribeInOrder> | undefined;
     try {
+      const subscription = await this.#ask(`consume ${options.subject}`, stop, (to) => {
+        subscribing = subscribeInOrder(to, options);
+        return subscribing;
+      });
       yield* batchesOf(subscription, { ...options, signal: stop }, this.#proof);
     } finally {
-      subscription.unsubscribe();
+      // After an abort, the server may still confirm the subscription. Its messages would pile up in memory.
+      void subscribing?.then((subscription) => subscription.unsubscribe()).catch(() => undefined);
     }
   }
 

@@ -3,7 +3,14 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { newNatsServer } from "../../support/nats-server.ts";
 import { Disk, hasLoopDevices } from "../../system/power/disk.ts";
-import { address, beginCluster, endDrain, expectCopies, remap, streamNames } from "../../system/secure/grown-cluster.ts";
+import {
+  address,
+  beginCluster,
+  endDrain,
+  expectCopies,
+  remap,
+  streamNames,
+} from "../../system/secure/grown-cluster.ts";
 import { backUp, restore } from "../../system/secure/restoring.ts";
 import { TypedCluster, waitMs } from "../../system/secure/typed-cluster.ts";
 

@@ -1,4 +1,5 @@
-/** NATS servers that can't store what baton needs: the services name the cause and what to do. */
+/** NATS servers that can't store what baton needs: the services name the cause and what to do. baton leaves no consumer there. */
+import { connect } from "nats";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { connectBus } from "../../../src/cluster/bus/nats.ts";
 import { flowStreamName, flowSubjects } from "../../../src/core/flow/events.ts";
@@ -86,4 +87,30 @@ test("a server with 500 MB has room for all streams, and a larger stream is refu
   const stream = { name: flowStreamName, subjects: [flowSubjects], duplicateWindowMs: 120_000 };
   const large = streamLimits({ ...streamField.parse(undefined), maxBytes: 1_073_741_824 });
   await expect(bus.ensureStream({ ...stream, ...large }, signal)).rejects.toThrow(/too little storage.*max_file_store/);
+});
+
+test("a reader that stops while the server creates its consumer leaves no consumer", {
+  timeout: 3 * waitMs,
+}, async () => {
+  const { servers } = cleanUp.use(await startNatsServer());
+  const bus = cleanUp.use(connectBus({ servers, name: "test" }));
+  const observer = cleanUp.adopt(await connect({ servers: [...servers] }), (connection) => connection.close());
+  const { streams } = await observer.jetstreamManager();
+  await streams.add({ name: "EVENTS", subjects: ["events"] });
+  const deleted = observer.subscribe("$JS.EVENT.ADVISORY.CONSUMER.DELETED.>");
+  await observer.flush();
+  const stop = new AbortController();
+  const batches = bus.consume({
+    stream: "EVENTS",
+    subject: "events",
+    batchMax: 1,
+    signal: stop.signal,
+    // The bus reads this when it builds the request.
+    get from() {
+      stop.abort();
+      return 1n;
+    },
+  });
+  await expect(batches[Symbol.asyncIterator]().next()).rejects.toThrow();
+  await expect.poll(() => deleted.getReceived(), { timeout: waitMs }).toBe(1);
 });
