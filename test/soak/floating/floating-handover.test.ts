@@ -255,7 +255,9 @@ describe("a drain on a host that is not as expected", { timeout: 300_000 }, () =
     await site.kill("bird-lb2", "SIGKILL");
     site.hold("lb2", true);
     configure(site, "lb1", blockWith("docs/movers.md", "dev lo"));
-    expect(await site.floating("lb1", "drain")).toMatchObject(failure(1, /has undone.*no client's packet/s));
+    expect(await site.floating("lb1", "drain")).toMatchObject(failure(3, /does not listen at tcp\/179/));
+    const drained = await site.floating("lb1", "drain", "--ignore-ports", "tcp/179");
+    expect(drained).toMatchObject(failure(1, /has undone.*no client's packet/s));
     await site.untilRouted("lb1", "lb1");
   });
 
