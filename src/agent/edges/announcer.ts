@@ -24,6 +24,11 @@ const firstPausesMs = [250, 500, 1_000, 2_000];
 const refreshMs = 10_000;
 /** A former holder that still has connections may return at any moment. */
 const followingMs = 1_000;
+/**
+ * An armed source repeats no announcement for this long. It learns late of the flip, and would draw the target's first
+ * connections to itself. The limit lets it win the clients back if the target fails in the flip.
+ */
+const armedSilenceMs = 10_000;
 /** Another kernel on the LAN answers within this time. */
 const answerMs = 5;
 
@@ -31,6 +36,7 @@ interface Held {
   readonly hostAddress: IpAddress;
   readonly generation: bigint;
   readonly laterPauseMs: number;
+  readonly silentUntilMs: number | undefined;
   sent: number;
   dueMs: number;
 }
@@ -53,12 +59,16 @@ export class Announcer implements Disposable {
 
   /** Takes a state that this host's claims have changed. The announcements of the addresses `anew` begin again. */
   announce({ addresses }: AgentState, anew: readonly IpAddress[]): void {
-    const held = addresses.flatMap(({ address, generation, onHost, follows }) => {
+    const nowMs = this.#parts.clock.monotonicMs();
+    const held = addresses.flatMap(({ address, generation, onHost, follows, egress }) => {
       if (onHost?.announce !== "lan") return [];
       const known = anew.includes(address) ? undefined : this.#held.get(address);
       const fresh = { hostAddress: onHost.hostAddress, generation, sent: 0, dueMs: 0 };
       const laterPauseMs = follows.length > 0 ? followingMs : refreshMs;
-      return [[address, { ...(known?.generation === generation ? known : fresh), laterPauseMs }] as const];
+      const silentUntilMs = egress.kind === "armed" ? (known?.silentUntilMs ?? nowMs + armedSilenceMs) : undefined;
+      return [
+        [address, { ...(known?.generation === generation ? known : fresh), laterPauseMs, silentUntilMs }] as const,
+      ];
     });
     this.#held = new Map(held);
     this.tick();
@@ -73,6 +83,7 @@ export class Announcer implements Disposable {
     const nowMs = this.#parts.clock.monotonicMs();
     for (const [address, held] of this.#held) {
       if (nowMs < held.dueMs || (held.sent > firstPausesMs.length && !this.#isConfirmed)) continue;
+      if (held.sent > 0 && nowMs < (held.silentUntilMs ?? nowMs)) continue;
       held.dueMs = nowMs + (firstPausesMs[held.sent++] ?? held.laterPauseMs);
       const hasRival = held.sent > 1 ? this.#parts.askForRival(address) : undefined;
       if (hasRival === undefined) this.#send(address, held);

@@ -77,6 +77,7 @@ function followOwn({ words }: RuleScope, { address, follows }: AgentAddress): st
   const keys = {
     follow: words.inbound,
     learnt: words.inbound,
+    half: words.inbound,
     closing: words.inbound,
     udp: words.inboundDatagram,
   } as const;
