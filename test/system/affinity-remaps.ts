@@ -69,7 +69,10 @@ export function affinityRemap(theme: string, ...options: readonly string[]): voi
     await lab.at("vm-b").call("serve", ports.rejected, "vm-b");
     const reject = `meta l4proto { tcp, udp } th dport ${ports.rejected} reject`;
     await lab.fixture.nft("vm-a", `table inet proxy { chain i { type filter hook input priority 0; ${reject}; }; }`);
-    expect(await lab.ask("client1", ports.rejected)).toEqual(["vm-b"]);
+    // Clients arrive at a relay, so its firewall also decides about the target's connections (D43).
+    const expected = options.includes("--steer=source") ? "ECONNREFUSED" : "vm-b";
+    // Linux limits its ICMP errors for each client, and a later test needs one for client1.
+    expect(await lab.ask("client2", ports.rejected)).toEqual([expected]);
   });
 
   it("applies at once at a port that the source opens late, and again when it listens again", async () => {
