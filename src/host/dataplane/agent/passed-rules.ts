@@ -15,6 +15,14 @@ import type { Chain, RuleScope } from "./rule-scope.ts";
 
 /** Only the confirmation of connection tracking comes later. */
 const lastPriority = 2_147_483_646;
+/** The kernel refuses a rule with more than 128 expressions, and the match needs some. */
+const countersPerRule = 64;
+
+interface Count {
+  readonly match: string;
+  readonly counter: string;
+  readonly verdict: string;
+}
 
 /** `noted`: the private addresses whose counted packets go on to their chain for sent packets. */
 export function passedChains(scope: RuleScope, noted: readonly IpAddress[]): Chain[] {
@@ -26,12 +34,12 @@ export function passedChains(scope: RuleScope, noted: readonly IpAddress[]): Cha
   const translated = mayTranslate(scope) ? deliveredTranslated(scope, owned) : [];
   const sent = owned.map((link) => {
     const verdict = noted.includes(link.localPrivate) ? `goto ${chainFor.sent(link.localPrivate)}` : "accept";
-    return `${saddr} ${link.localPrivate} ${isClient(scope, daddr)} ${count("back", link, verdict)}`;
+    return count(`${saddr} ${link.localPrivate} ${isClient(scope, daddr)}`, "back", link, verdict);
   });
-  const chain = (hook: string, rules: readonly string[]): Chain => ({
+  const chain = (hook: string, counts: readonly Count[]): Chain => ({
     name: `${hook}_passed`,
     hook: `type filter hook ${hook} priority ${lastPriority}`,
-    rules,
+    rules: rulesOf(counts),
   });
   return [
     chain("input", [...local, ...translated]),
@@ -56,28 +64,39 @@ function isBehindRelay({ state }: RuleScope, { id }: Link): boolean {
   );
 }
 
-function count(way: "on" | "back", { id }: Link, verdict = "accept"): string {
-  return `counter name ${counterName(`passed_${way}`, id)} ${verdict}`;
+function count(match: string, way: "on" | "back", { id }: Link, verdict = "accept"): Count {
+  return { match, counter: `counter name ${counterName(`passed_${way}`, id)}`, verdict };
 }
 
-function forwarded(scope: RuleScope, link: Link): string[] {
+/** Several links can have the same match, as when an address moves on during a drain. All count before the verdict. */
+function rulesOf(counts: readonly Count[]): string[] {
+  const rules: string[] = [];
+  for (const [match, same] of Map.groupBy(counts, (one) => one.match)) {
+    const counters = same.map(({ counter }) => counter);
+    while (counters.length > countersPerRule) rules.push([match, ...counters.splice(0, countersPerRule)].join(" "));
+    rules.push([match, ...counters, same[0]?.verdict].join(" "));
+  }
+  return rules;
+}
+
+function forwarded(scope: RuleScope, link: Link): Count[] {
   const { saddr, daddr } = scope.words;
+  const isReturned = scope.hasMark(packetMark(scope.host.marks, "returned", link.id));
   return [
-    `${daddr} ${servedAtPeer(link)} ${isClient(scope, saddr)} ${count("on", link)}`,
-    `${scope.hasMark(packetMark(scope.host.marks, "returned", link.id))} ${isNoProbe(scope, daddr)} ${count("back", link)}`,
+    count(`${daddr} ${servedAtPeer(link)} ${isClient(scope, saddr)}`, "on", link),
+    count(`${isReturned} ${isNoProbe(scope, daddr)}`, "back", link),
   ];
 }
 
 /** If some ports stay at this host, their packets have the same address. */
-function delivered(scope: RuleScope, link: Link, match: string): string {
+function delivered(scope: RuleScope, link: Link, match: string): Count {
   const isShared = scope.state.addresses.some((address) => address.private === link.localPrivate && address.moving);
-  return `${isShared ? `${scope.hasMark(arrivedMark(scope.host.marks))} ` : ""}${match} ${count("on", link)}`;
+  return count(isShared ? `${scope.hasMark(arrivedMark(scope.host.marks))} ${match}` : match, "on", link);
 }
 
 /** IPVS translates without connection tracking. Only the mark remains then, which all links share. */
-function deliveredTranslated(scope: RuleScope, links: readonly Link[]): string[] {
+function deliveredTranslated(scope: RuleScope, links: readonly Link[]): Count[] {
   const { saddr, daddr } = scope.words;
-  if (links.length === 0) return [];
   const tracked = links.flatMap((link) =>
     ["original", "reply"].map((way) =>
       delivered(
@@ -87,9 +106,6 @@ function deliveredTranslated(scope: RuleScope, links: readonly Link[]): string[]
       ),
     ),
   );
-  const all = links.map(({ id }) => `counter name ${counterName("passed_on", id)}`);
-  return [
-    ...tracked,
-    `${scope.hasMark(arrivedMark(scope.host.marks))} ${isNoProbe(scope, saddr)} ${all.join(" ")} accept`,
-  ];
+  const hasArrived = `${scope.hasMark(arrivedMark(scope.host.marks))} ${isNoProbe(scope, saddr)}`;
+  return [...tracked, ...links.map((link) => count(hasArrived, "on", link))];
 }
