@@ -162,6 +162,7 @@ const evacuationRecord: z.ZodType<EvacuationRecord> = z.object({
       state: z.enum(moveStates),
       remap: z.exactOptional(text),
       error: z.exactOptional(error),
+      adopted: trueOrAbsent,
     }),
   ),
   inUse: z.exactOptional(z.string()),

@@ -82,6 +82,8 @@ export interface EvacuationMove extends Move {
   readonly remap?: string;
   /** Why the move has failed. */
   readonly error?: BatonError;
+  /** The remap began before the evacuation, which only waits for it. An undo does not take it back. */
+  readonly adopted?: true;
 }
 
 export interface Evacuation {

@@ -68,7 +68,8 @@ export function beginEvacuation(
   nowMs: number,
 ): EvacuationRecord {
   const waiting = plan.moves.map((move): EvacuationMove => ({ ...move, state: "waiting" }));
-  const moves = [...plan.underWay.map(moveOf), ...waiting];
+  const adopted = plan.underWay.map((remap): EvacuationMove => ({ ...moveOf(remap), adopted: true }));
+  const moves = [...adopted, ...waiting];
   const times = { startedAtMs: nowMs, storedAtMs: nowMs };
   const more = { ...times, ...(plan.undo && { undo: plan.undo }) };
   return { id, step: 0, source, phase: phaseOf(moves), requestedBy, idempotencyKey, parallel, policy, moves, ...more };
@@ -123,7 +124,7 @@ export function observe(record: EvacuationRecord, facts: ProgressFacts): Evacuat
 function observeMove(record: EvacuationRecord, move: EvacuationMove, facts: ProgressFacts): EvacuationMove {
   if (move.state === "completed" || move.state === "failed") return move;
   const remap = move.remap === undefined ? facts.remapByKey(keyOfMove(record, move)) : facts.remap(move.remap);
-  if (remap !== undefined) return stateInPhase[remap.phase] === move.state ? move : moveOf(remap);
+  if (remap !== undefined) return stateInPhase[remap.phase] === move.state ? move : { ...move, ...moveOf(remap) };
   if (move.remap === undefined) return move;
   const holder = facts.address(move.address)?.instance;
   const hasMoved = move.state === "draining" || (holder === record.source) === (record.undo === true);

@@ -42,6 +42,8 @@ export function notUndone(own: readonly Evacuation[]): readonly Evacuation[] {
 }
 
 export function movedBy(evacuations: readonly Evacuation[]): readonly IpAddress[] {
-  const started = evacuations.flatMap(({ moves }) => moves.filter(({ remap }) => remap !== undefined));
+  const started = evacuations.flatMap(({ moves }) =>
+    moves.filter(({ remap, adopted }) => remap !== undefined && !adopted),
+  );
   return sortedIpAddresses(new Set(started.map(({ address }) => address)));
 }

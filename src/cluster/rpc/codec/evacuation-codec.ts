@@ -106,11 +106,12 @@ export function evacuationToProto(evacuation: Evacuation): proto.Evacuation {
     phase: phases[evacuation.phase],
     startedAtMs: BigInt(evacuation.startedAtMs),
     policy: policyToProto(evacuation.policy),
-    moves: evacuation.moves.map(({ state, remap = "", error, ...move }) => ({
+    moves: evacuation.moves.map(({ state, remap = "", error, adopted = false, ...move }) => ({
       ...move,
       state: states[state],
       remap,
       error: error && errorToProto(error),
+      adopted,
     })),
     stopReason: evacuation.stopReason ?? "",
     inUse: evacuation.inUse ?? "",
@@ -144,5 +145,6 @@ function readEvacuationMove(message: proto.EvacuationMove, field: string): Evacu
     state: readEnum(`${field}.state`, states, message.state),
     ...(message.remap !== "" && { remap: readId(`${field}.remap`, message.remap) }),
     ...(message.error && { error: readError(`${field}.error`, message.error) }),
+    ...(message.adopted && { adopted: true }),
   };
 }

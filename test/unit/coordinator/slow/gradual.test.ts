@@ -158,6 +158,23 @@ describe("a cut (R24)", () => {
   });
 });
 
+describe("an undo (V7)", () => {
+  it("leaves an address whose remap was already draining when the evacuation began", async () => {
+    const cluster = await twoAddresses();
+    cluster.node("vm-a").open(publicA, 4);
+    const { id } = await start(cluster);
+    await cluster.clock.advance(2_000);
+    await cluster.ask((leader) => leader.evacuations.start(evacuationOrder()));
+    await order(cluster, id, { kind: "cut" });
+    await cluster.clock.advance(10_000);
+    expect(await holders(cluster)).toEqual(["vm-b", "vm-c"]);
+    (await cluster.leader()).crash();
+    await cluster.ask((leader) => leader.evacuations.start(evacuationOrder({ undo: true, idempotencyKey: "back" })));
+    await cluster.clock.advance(5_000);
+    expect(await holders(cluster)).toEqual(["vm-b", "vm-a"]);
+  });
+});
+
 describe("a group (R25)", () => {
   async function grouped(): Promise<SimulatedCluster> {
     const cluster = await twoAddresses();

@@ -141,7 +141,11 @@ export interface EvacuationMove {
   /** Id of the remap; empty if none has started. */
   remap: string;
   /** Why the move has failed. */
-  error: RemapError | undefined;
+  error:
+    | RemapError
+    | undefined;
+  /** The remap began before the evacuation, which only waits for it. An undo does not take it back. */
+  adopted: boolean;
 }
 
 export interface Evacuation {
@@ -707,7 +711,7 @@ export const EvacuateSelfRequest: MessageFns<EvacuateSelfRequest> = {
 };
 
 function createBaseEvacuationMove(): EvacuationMove {
-  return { address: "", target: "", state: 0, remap: "", error: undefined };
+  return { address: "", target: "", state: 0, remap: "", error: undefined, adopted: false };
 }
 
 export const EvacuationMove: MessageFns<EvacuationMove> = {
@@ -726,6 +730,9 @@ export const EvacuationMove: MessageFns<EvacuationMove> = {
     }
     if (message.error !== undefined) {
       RemapError.encode(message.error, writer.uint32(42).fork()).join();
+    }
+    if (message.adopted !== false) {
+      writer.uint32(48).bool(message.adopted);
     }
     return writer;
   },
@@ -783,6 +790,14 @@ export const EvacuationMove: MessageFns<EvacuationMove> = {
             message.error = RemapError.decode(reader, reader.uint32());
             continue;
           }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.adopted = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -807,6 +822,7 @@ export const EvacuationMove: MessageFns<EvacuationMove> = {
     message.error = (object.error !== undefined && object.error !== null)
       ? RemapError.fromPartial(object.error)
       : undefined;
+    message.adopted = object.adopted ?? false;
     return message;
   },
 };
