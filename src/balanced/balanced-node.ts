@@ -67,9 +67,13 @@ export class BalancedNode implements Disposable {
     this.heartbeats.setPeers(new Set(peers.map(({ address }) => address)), (peer) => dead.has(idOf(peer)));
   }
 
-  /** Claims the addresses of new connections, and writes what has changed. Returns whether it wrote. @throws Error */
+  /** Claims the addresses of new connections, and writes what has changed or is damaged. Returns whether it wrote. @throws Error */
   update(): boolean {
     this.#claim(this.tables.addresses("unclaimed"));
+    if (this.tables.isDamaged()) {
+      this.#isStale = true;
+      this.heartbeats.cancelRound();
+    }
     if (!this.#isStale) return false;
     try {
       this.#write();
@@ -80,7 +84,7 @@ export class BalancedNode implements Disposable {
     return true;
   }
 
-  /** Tests some peers and this node's rules. Returns the peers that have just died. */
+  /** Tests some peers. Returns the peers that have just died. */
   beat(): readonly IpAddress[] {
     const answered = this.tables.peerIds("beating", this.#clock.monotonicMs() - this.#beatMs + clockSlackMs);
     const { skipped } = this.heartbeats;
@@ -90,7 +94,7 @@ export class BalancedNode implements Disposable {
     if (back.length > 0 || this.#beatMs === 0) this.tables.flush("unanswered", "missed");
     const isKeeping = this.tables.elements("keeping").length > 0;
     const hasVerdict = died.length + back.length > 0 || skipped.size !== this.heartbeats.skipped.size;
-    if (hasVerdict || isKeeping !== this.#isKeeping || this.tables.isDamaged()) this.#isStale = true;
+    if (hasVerdict || isKeeping !== this.#isKeeping) this.#isStale = true;
     if (!this.#isStale) this.#restrictTunnel();
     this.#beatMs = this.#clock.monotonicMs();
     this.#isKeeping = isKeeping;

@@ -30,6 +30,11 @@ export class Heartbeats {
     for (const peer of peers) if (!this.#misses.has(peer)) this.#misses.set(peer, wasDead(peer) ? missesMax : 0);
   }
 
+  /** The last round counts against no peer. Call it if this node may have lost the answers. */
+  cancelRound(): void {
+    this.#sent = [];
+  }
+
   /** Judges the last round. `back`: peers that answer after a miss. `next`: those to send to now. */
   round(hasAnswered: (peer: IpAddress) => boolean): Record<"died" | "back" | "next", readonly IpAddress[]> {
     const died: IpAddress[] = [];

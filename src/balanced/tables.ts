@@ -1,5 +1,6 @@
 /** Writes the tables for balanced addresses, and reads what their rules have noted. */
 import { type AddressFamily, addressFamilies, type IpAddress } from "../core/flow/address.ts";
+import { balancedGuard } from "../host/dataplane/balanced/guard.ts";
 import { balancedTable, type RuleLayout, type SetLayout, tunnelDevice } from "../host/dataplane/balanced/layout.ts";
 import { balancedContent, handedCounter } from "../host/dataplane/balanced/ruleset.ts";
 import { type NotedSet, renderElements, type WrittenSets, writtenSets } from "../host/dataplane/balanced/sets.ts";
@@ -17,6 +18,7 @@ import { returnFreeMemory } from "../host/kernel/free-memory.ts";
 import { KernelError } from "../host/kernel/kernel-error.ts";
 import { viewOf } from "../host/kernel/netlink/attributes.ts";
 import { NetlinkSocket, netlinkFamily } from "../host/kernel/netlink/netlink.ts";
+import { Guard } from "../host/kernel/nftables/guard.ts";
 import { listObjects, readCounters } from "../host/kernel/nftables/nft-objects.ts";
 import { Nftables } from "../host/kernel/nftables/nftables.ts";
 import { type SetElement, streamSetElements } from "../host/kernel/nftables/set-elements.ts";
@@ -33,10 +35,13 @@ export class BalancedTables implements Disposable {
   readonly #resources = new DisposableStack();
   readonly #netfilter = this.#resources.use(new NetlinkSocket(netlinkFamily.netfilter));
   readonly #nftables = this.#resources.use(new Nftables());
+  readonly #guard = this.#resources.use(new Guard());
   readonly #watch = this.#resources.use(new TableWatch(this.#nftables, addressFamilies.map(balancedTable)));
   readonly #written = new Map<AddressFamily, { objects: TableObjects; sets: WrittenSets }>();
   /** The families that have a table. At first these are the tables of an earlier agent. */
   families: readonly AddressFamily[] = this.#listFamilies();
+  /** Why the kernel has refused the guard table. The other tables work without it. */
+  guardRefusal: string | undefined;
 
   /** Changes each table in one transaction, and keeps what its rules have noted. @throws Error with nft's message */
   write(families: readonly AddressFamily[], layout: RuleLayout & SetLayout): void {
@@ -55,11 +60,14 @@ export class BalancedTables implements Disposable {
       // Another version may have defined a set differently.
       if (!outcome.ok && before === undefined) outcome = this.#watch.run(removeTable(table) + render(noObjects));
       if (!outcome.ok) {
+        // The guard would drop new UDP flows for as long as the kernel refuses the rules.
+        this.#guard.set(undefined);
         this.families = this.#listFamilies();
         throw new Error(explainRefusal(family, outcome.message));
       }
       this.#written.set(family, { objects: objectsOf(content), sets });
     }
+    this.guardRefusal = this.#guard.set(balancedGuard(families, layout));
     this.#watch.accept();
     returnFreeMemory();
   }
@@ -88,6 +96,7 @@ export class BalancedTables implements Disposable {
 
   keepOnly(families: readonly AddressFamily[]): void {
     for (const family of this.families.filter((each) => !families.includes(each))) {
+      this.#guard.set(undefined);
       this.#watch.during(() => this.#nftables.apply(removeTable(balancedTable(family))));
       this.#written.delete(family);
     }

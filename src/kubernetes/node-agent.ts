@@ -30,7 +30,7 @@ import { Mirror, retryMs } from "./mirror.ts";
 import { type Choice, chooseServices, type Service, type ServiceObject, serviceCollection } from "./services.ts";
 import { warningsOf } from "./warnings.ts";
 
-/** How often the agent looks for new claims. A move breaks a node's first connection of an address until the claim is published. */
+/** How often the agent looks for new claims and damaged rules. A move breaks a node's first connection of an address until the claim is published. */
 const tickMs = 200;
 const periodsMs = { beat: 1_000, tally: 2_000, proxy: 1_000, review: 60_000 } as const;
 /** The pause grows, because a kernel that lacks a feature refuses every attempt. */
@@ -147,7 +147,11 @@ export class NodeAgent {
     if (this.state !== "active") return;
     if (isReview) await kernel.review(signal);
     const { crowded } = kernel.claimants;
+    const wasGuarded = kernel.tables.guardRefusal === undefined;
     if (kernel.update()) {
+      const reason = kernel.tables.guardRefusal;
+      if (wasGuarded && reason !== undefined)
+        this.#log.warn({ reason }, "the kernel refused the guard table, so a flush of nftables can reset connections");
       await kernel.survey(signal);
       // An address has got too many claimants, so this node gives up its unused claims at once.
       if (kernel.claimants.crowded.size > crowded.size) await kernel.review(signal);

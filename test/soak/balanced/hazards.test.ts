@@ -4,7 +4,17 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { deleteConntrack, dumpConntrack, openConntrack } from "../../../src/host/kernel/conntrack/conntrack.ts";
 import { within } from "../../bench/cost/system-calls.ts";
 import { paths, serviceObject, servicePort } from "../../support/kubernetes-objects.ts";
-import { all, balanced, handed, proxyRules, Site, type SiteNode, sh, until } from "../../system/balanced/site.ts";
+import {
+  all,
+  balanced,
+  flushRuleset,
+  handed,
+  proxyRules,
+  Site,
+  type SiteNode,
+  sh,
+  until,
+} from "../../system/balanced/site.ts";
 import type { Namespace } from "../../system/kernel/namespace.ts";
 
 function filter(host: Namespace, hook: string, rules: string): Disposable {
@@ -72,6 +82,15 @@ describe("the clients of a Service", () => {
     n1.agent.resume();
     expect(outcome).toEqual(all(2));
     await until("the return", () => site.nodes.every((node) => dead(node) === 0));
+  });
+
+  it("keep busy connections while both nodes flush their rules again and again (Q9)", async () => {
+    await move(n1, n2);
+    for (const { host } of Array.from({ length: 10 }, () => [n1, n2]).flat()) {
+      sh(host, flushRuleset);
+      expect(await site.client.call("echo", "old", { protocols: ["tcp"] })).toEqual({ "tcp ok": 4 });
+    }
+    expect(await site.client.call("echo", "old")).toEqual(all(2));
   });
 
   it("have a datagram that nobody serves visit each claimant once", async () => {

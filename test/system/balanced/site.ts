@@ -43,6 +43,9 @@ export const proxyRules: string = ["ip", "ip6"]
   )
   .join("\n");
 
+/** A proxy of Services writes its own rules again. */
+export const flushRuleset = `(echo "flush ruleset"; for ip in ip ip6; do nft list table $ip kube-proxy 2>/dev/null || true; done) | nft -f -`;
+
 export class Site implements AsyncDisposable {
   readonly resources: AsyncDisposableStack = new AsyncDisposableStack();
   readonly #topology = this.resources.use(new Topology("bal"));

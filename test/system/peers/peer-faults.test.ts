@@ -3,6 +3,7 @@ import { setTimeout as pass } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { Host } from "../../support/topology.ts";
 import { untilWithin } from "../../support/until.ts";
+import { flushRuleset } from "../balanced/site.ts";
 import { floatingAddress, type Subject, service } from "./subjects.ts";
 
 const until = untilWithin(60_000);
@@ -32,9 +33,17 @@ const doubtsPeer = (host: Host) => hasElements(host, "unanswered|port_silent|dea
 const untilProbeReturns = (subject: Subject) =>
   until("the peer's answer", () => provokeProbe(subject).then(() => !doubtsPeer(subject.target)));
 
-/** The guard table exists only while the others are missing, and a keep-alive table only for a moment. */
+/** Leaves out the guard tables, which no flush removes, and a keep-alive table, which exists only for a moment. */
 const tablesOf = (host: Host) =>
   host.sh("nft list tables").match(/^table \w+ baton_(floating|services|services_tunnels)$/gm) ?? [];
+
+/** Returns a function that says whether baton's tables are back. */
+function flush(host: Host) {
+  const tables = tablesOf(host);
+  expect(tables).not.toEqual([]);
+  host.sh(flushRuleset);
+  return () => tablesOf(host).length === tables.length;
+}
 
 async function moveWithoutAgents(subject: Subject) {
   await subject.killAgents();
@@ -59,11 +68,11 @@ const faults: Record<string, (subject: Subject) => Promise<void>> = {
   async "a paused peer"(subject) {
     subject.moveTo("target");
     await expectKept(subject);
-    subject.signalSource("SIGSTOP");
+    subject.signalAgent("source", "SIGSTOP");
     subject.source.unplug();
     await pass(faultMs);
     subject.source.plugIn();
-    subject.signalSource("SIGCONT");
+    subject.signalAgent("source", "SIGCONT");
     await until("the peer's answer", () => !doubtsPeer(subject.target));
     await expectKept(subject);
   },
@@ -88,15 +97,26 @@ const faults: Record<string, (subject: Subject) => Promise<void>> = {
     subject.moveTo("target");
     await expectKept(subject);
     for (const host of [subject.target, subject.source]) {
-      const tables = tablesOf(host);
-      expect(tables).not.toEqual([]);
-      // A proxy of Services writes its own rules again.
-      host.sh(
-        `(echo "flush ruleset"; for ip in ip ip6; do nft list table $ip kube-proxy 2>/dev/null || true; done) | nft -f -`,
-      );
-      await until("the rules", () => tablesOf(host).length === tables.length);
+      await until("the rules", flush(host));
       await expectKept(subject, subject.robustProtocols);
     }
+  },
+  async "packets that arrive between a flush and its repair (Q9)"(subject) {
+    const { client, target, addresses } = subject;
+    subject.moveTo("target");
+    await expectKept(subject);
+    subject.signalAgent("target", "SIGSTOP");
+    const isRestored = flush(target);
+    const segments = client.call("echo", "old", { protocols: ["tcp"], waitMs: 60_000 });
+    const protocols = subject.robustProtocols.filter((protocol) => protocol !== "tcp");
+    const datagrams = await client.call("echo", "old", { protocols, waitMs: 300 });
+    const opened = await client.call("open", "new", addresses, 2, { protocols: ["tcp"] });
+    subject.signalAgent("target", "SIGCONT");
+    expect(await segments).toEqual(outcome(subject, ["tcp"]));
+    expect(datagrams).toEqual(outcome(subject, protocols, "silent"));
+    expect(opened).toEqual(outcome(subject, ["tcp"]));
+    await until("the rules", isRestored);
+    await expectKept(subject, subject.robustProtocols);
   },
 };
 

@@ -20,7 +20,7 @@ export interface Subject {
   untilReady(): Promise<void>;
   killAgents(): Promise<void>;
   startAgents(): Promise<void>;
-  signalSource(signal: "SIGSTOP" | "SIGCONT"): void;
+  signalAgent(host: "source" | "target", signal: "SIGSTOP" | "SIGCONT"): void;
 }
 
 export async function floatingAddress(resources: AsyncDisposableStack): Promise<Subject> {
@@ -48,7 +48,7 @@ export async function floatingAddress(resources: AsyncDisposableStack): Promise<
       for (const host of lan.hosts) lan.startAgent(host);
       for (const host of lan.hosts) await lan.untilHealthy(host);
     },
-    signalSource: (signal) => lan.signal("agent-source", signal),
+    signalAgent: (host, signal) => lan.signal(`agent-${host}`, signal),
   };
 }
 
@@ -69,6 +69,6 @@ export async function service(resources: AsyncDisposableStack): Promise<Subject>
       for (const { agent } of site.nodes) await agent.end("SIGKILL");
     },
     startAgents: () => site.startAgents(),
-    signalSource: (signal) => (signal === "SIGSTOP" ? nodes.source.agent.pause() : nodes.source.agent.resume()),
+    signalAgent: (host, signal) => (signal === "SIGSTOP" ? nodes[host].agent.pause() : nodes[host].agent.resume()),
   };
 }

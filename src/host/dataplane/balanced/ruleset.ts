@@ -11,6 +11,7 @@ import { isFin, opensConnection, when } from "../nft/matches.ts";
 import { dnsPort } from "../nft/peer-protocol.ts";
 import type { FamilyWords } from "../nft/rule-family.ts";
 import type { Chain, TableContent } from "../nft/table-update.ts";
+import { passGuard } from "./guard.ts";
 import {
   claimantsMax,
   classOf,
@@ -93,6 +94,7 @@ function arriving({ words, local, tunnelPort, port, sets }: Scope): Chain[] {
       rules: [
         `${fromTunnel} goto tunnel`,
         `${isKnown} accept`,
+        passGuard,
         ...when(familyOf(local) === family, `udp dport ${tunnelPort} ${saddr} != @nodes jump stranger`),
         `${daddr} @addresses iifname @uplinks ${saddr} != @nodes ct state != untracked jump outside`,
         `${saddr} @addresses ${peer} set th sport . th dport map @testers ${daddr} set ${saddr} goto answered`,
