@@ -143,7 +143,10 @@ it("an evacuation moves the shards, and lasts through a new leader until its und
   await expect
     .poll(() => member("vm-c"), patience)
     .toMatchObject({ hosting: "draining", lastMove: { text: expect.stringContaining("vm-c is draining") } });
-  expect(await cluster.run("vm-a", ["evacuate", "vm-c", "--undo"])).toMatchObject({ code: 0 });
+  expect(await cluster.run("vm-a", ["evacuate", "vm-c", "--undo"])).toMatchObject({
+    code: 0,
+    stdout: expect.stringContaining("0 addresses to bring back"),
+  });
   await expect.poll(() => member("vm-c"), patience).toMatchObject({ hosting: "ready" });
 });
 

@@ -17,7 +17,10 @@ const addresses = [ip("203.0.113.10"), ip("203.0.113.11"), ip("203.0.113.12")] a
 const owner = "vm-a";
 const eventsPerSecond = 3_000;
 
-const signal = AbortSignal.timeout(180_000);
+let signal: AbortSignal;
+beforeEach((context) => {
+  signal = context.signal;
+});
 
 describe("a tracker on NATS and LevelDB", () => {
   let nats: TestNatsServer;
