@@ -158,7 +158,7 @@ export class Site implements AsyncDisposable {
     );
   }
 
-  /** With the chart, waits until the announcing nodes have claimed the addresses. They need a connection for that. */
+  /** With the chart, waits until the announcing nodes have claimed the addresses, and all kernels know it. A claim needs a connection. */
   async untilClaimed(wanted: readonly Service[]): Promise<void> {
     if (!this.#hasChart) return;
     await eventually("the nodes have claimed their addresses", () =>
@@ -168,6 +168,17 @@ export class Site implements AsyncDisposable {
           .every((node) => service.addresses.every((address) => this.view.claims(node).includes(address))),
       ),
     );
+    await eventually("the other nodes have read the claims", async () => {
+      const maps = await this.cluster.onAll("for ip in ip ip6; do nft list map $ip baton_services claimants; done");
+      return nodeNames.every((reader, at) =>
+        wanted
+          .flatMap(({ addresses }) => addresses)
+          .every((address) => {
+            const claimants = nodeNames.filter((node) => node !== reader && this.view.claims(node).includes(address));
+            return (maps[at] ?? "").split(` ${address} `).length - 1 === claimants.length;
+          }),
+      );
+    });
   }
 
   /** The parts of each node's kernel that belong neither to kube-proxy nor to pods. */

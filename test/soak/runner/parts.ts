@@ -55,7 +55,8 @@ export const parts: readonly Part[] = [
   folder("store", "backups, power cuts and control hosts"),
   folder("security", "certificates and their replacement"),
   folder("packages", "installation, upgrades and alerts"),
-  folder("chaos", "random remaps and faults in real labs"),
+  // The services of one chaos lab have priority. Beside QEMU they leave no processor for those of the other.
+  { ...folder("chaos", "random remaps and faults in real labs"), lock: "chaos" },
   folder("floating", "floating addresses and failover"),
   folder("balanced", "the addresses of Services, without Kubernetes"),
   folder("networks", "edges, links, firewalls and NAT"),
