@@ -116,6 +116,19 @@ describe("the clients of a Service", () => {
     expect(await site.client.call("echo", "old")).toEqual(all(2));
   });
 
+  it("keep a UDP flow that a node first refused and then took, if the address returns at once (Q1)", async () => {
+    site.announce(n2);
+    {
+      using _ = filter(n2.host, "forward", "ct state new drop");
+      const outcome = await site.client.call("open", "late", balanced, 1, { protocols: ["udp"], waitMs: 300 });
+      expect(outcome).toEqual({ "udp silent": 2 });
+    }
+    for (const node of [n1, n2]) {
+      site.announce(node);
+      expect(await site.client.call("echo", "late")).toEqual({ "udp ok": 2 });
+    }
+  });
+
   it("are let go if the old node's firewall drops what the tunnel brings", async () => {
     await move(n1, n2);
     using _ = filter(n1.host, "forward", 'iifname "baton-services" drop');

@@ -72,8 +72,8 @@ const ofFlows = {
   handed: peerTimeoutsMs.kept,
   /** The peer was alive afterwards, and has not returned the packet. */
   kept: peerTimeoutsMs.kept,
-  /** The peer has returned a packet of the flow. */
-  refused: 2_000,
+  /** The peer has returned a packet of the flow. This expires before the address can move to that peer and back. */
+  refused: 100,
   /** The flow is this node's, and the peer hands its packets on. */
   taken: hourMs,
   /** A packet has come from outside, and visits the claimants. The key has the id of its uplink instead of a peer's. */
