@@ -89,6 +89,15 @@ describe("the peers", () => {
     expect([nodes(2), [], nodes(1)].map(skippedAfter)).toEqual([[node(3)], [node(3)], [node(2), node(3)]]);
   });
 
+  it("don't count as dead because of cancelled rounds", () => {
+    const heartbeats = new Heartbeats();
+    heartbeats.setPeers(new Set(nodes(1)), () => false);
+    for (let round = 0; round < 4; round++) {
+      expect(heartbeats.round(() => false)).toMatchObject({ died: [], next: [node(1)] });
+      heartbeats.cancelRound();
+    }
+  });
+
   it("take turns for heartbeats, die after three lost ones, and return with one", () => {
     const heartbeats = new Heartbeats();
     heartbeats.setPeers(new Set(nodes(100)), () => false);
