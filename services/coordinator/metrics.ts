@@ -2,7 +2,7 @@
 import { Counter, Gauge, Histogram, Registry } from "prom-client";
 import type { Leader } from "../../src/coordinator/leader.ts";
 import { type Remap, remapPhases } from "../../src/core/api/remap.ts";
-import type { Move } from "../../src/core/placement/move.ts";
+import type { CopyMove } from "../../src/core/placement/move.ts";
 import { stallOf } from "../../src/core/remap/stall-watch.ts";
 
 const switchBucketsMs = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 5_000];
@@ -14,7 +14,7 @@ export interface CoordinatorMetrics {
   noteWrite(ms: number): void;
   /** Counts a dropped message about a remap or for the audit. */
   noteDrop(): void;
-  noteMove(move: Move): void;
+  noteMove(move: CopyMove): void;
 }
 
 export interface CoordinatorGauges {

@@ -44,15 +44,16 @@ export interface Installation {
   readonly expired: readonly NodeLease[];
 }
 
-type Place = Pick<Settings, "namespace" | "installation">;
+type LeaseScope = Pick<Settings, "namespace" | "installation">;
 
-export const leasesPath = ({ namespace }: Place): string => `/apis/${kind.apiVersion}/namespaces/${namespace}/leases`;
+export const leasesPath = ({ namespace }: LeaseScope): string =>
+  `/apis/${kind.apiVersion}/namespaces/${namespace}/leases`;
 
 /** Prefers IPv4, because only there can the tunnel send packets of full size, as fragments. */
 export const tunnelEndOf = (addresses: readonly IpAddress[]): IpAddress | undefined =>
   addresses.find((address) => familyOf(address) === 4) ?? addresses[0];
 
-export function leaseCollection(place: Place): Collection<LeaseObject, Lease> {
+export function leaseCollection(place: LeaseScope): Collection<LeaseObject, Lease> {
   const read = ({ metadata: { name, uid, annotations = {} }, spec }: LeaseObject): Lease | undefined => {
     if (name === place.installation) return { uid, isUninstalling: annotations[uninstallingAnnotation] === "true" };
     const list = (key: string): IpAddress[] =>
@@ -87,7 +88,7 @@ export function installationOf(leases: readonly Lease[], nowMs: number): Install
   };
 }
 
-export async function readInstallation(api: Api, place: Place, signal: AbortSignal): Promise<Installation> {
+export async function readInstallation(api: Api, place: LeaseScope, signal: AbortSignal): Promise<Installation> {
   return installationOf([...(await api.list(leaseCollection(place), signal)).items.values()], api.clock.nowMs());
 }
 

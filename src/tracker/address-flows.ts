@@ -1,10 +1,10 @@
 /** The flows of all owners at one address, for many look-ups. Valid until the next change. */
 
-import type { OwnedSlab, Place } from "./owner-index.ts";
+import type { FlowSlot, OwnedSlab } from "./owner-index.ts";
 import type { FlowFacts } from "./slab-view.ts";
 
 /** Location of a live flow, and the instance that forwards it, if there is one. */
-export interface FoundPlace extends Place {
+export interface FoundPlace extends FlowSlot {
   readonly via: string | undefined;
 }
 

@@ -10,16 +10,20 @@ import type { Sender } from "./sender.ts";
 /** The type of T after a round trip through JSON. */
 type Stored<T> = T extends bigint | IpAddress ? string : T extends object ? { [Key in keyof T]: Stored<T[Key]> } : T;
 
-export function encodeSender(sender: Sender): string {
+/** Checkpoints call the replaced boots `retired`. */
+type CheckpointSender = Omit<Sender, "replaced"> & { readonly retired: readonly string[] };
+
+export function encodeSender({ instance, boots, replaced, ...rest }: Sender): string {
+  const sender: CheckpointSender = { instance, boots, retired: replaced, ...rest };
   return JSON.stringify(sender, (_, value: unknown) => (typeof value === "bigint" ? value.toString() : value));
 }
 
 export function decodeSenders(text: Buffer): Sender[] {
-  return parse<Sender>(text).map(({ instance, boots, retired, broken, snapshot, forwards }) => {
+  return parse<CheckpointSender>(text).map(({ instance, boots, retired, broken, snapshot, forwards }) => {
     const sender: Sender = {
       instance,
       boots: boots.map(({ boot, sequence }) => ({ boot, sequence: BigInt(sequence) })),
-      retired: [...retired],
+      replaced: [...retired],
       broken,
     };
     if (snapshot !== undefined) sender.snapshot = readSnapshot(snapshot);

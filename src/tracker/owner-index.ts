@@ -24,7 +24,7 @@ export interface OwnedFlows {
 }
 
 /** Location of a flow, valid until the next change. */
-export interface Place extends OwnedSlab {
+export interface FlowSlot extends OwnedSlab {
   readonly slot: number;
 }
 
@@ -155,7 +155,7 @@ export class OwnerIndex {
    * Locations of an owner's flows at these addresses, or at all of its addresses. The caller may delete the flow just
    * yielded.
    */
-  *placesOf(owner: string, addresses: Iterable<IpAddress> = this.addressesOf(owner)): Generator<Place> {
+  *placesOf(owner: string, addresses: Iterable<IpAddress> = this.addressesOf(owner)): Generator<FlowSlot> {
     for (const address of addresses) {
       const slab = this.slab(owner, address);
       // Backwards, because a deletion moves the last flow, which was already yielded, into the free slot.

@@ -8,7 +8,7 @@ export interface Sender {
   /** Boots whose messages are applied, oldest first. */
   boots: { readonly boot: string; sequence: bigint }[];
   /** Boots whose messages are dropped, oldest first. */
-  retired: string[];
+  replaced: string[];
   /** Messages were lost after the last snapshot of all of its flows. */
   broken: boolean;
   /** The snapshot in progress. */
@@ -30,22 +30,22 @@ export interface Sender {
 
 /** More than one boot is valid only between a restart and the first snapshot of the new boot. */
 const bootsMax = 4;
-const retiredMax = 8;
+const replacedMax = 8;
 
 export function newSender(instance: string): Sender {
-  return { instance, boots: [], retired: [], broken: false };
+  return { instance, boots: [], replaced: [], broken: false };
 }
 
 /**
  * "gap": earlier messages are missing. The message is applied all the same, but a snapshot in progress is discarded.
  */
 export function trackSequence(sender: Sender, boot: string, sequence: bigint): "apply" | "gap" | "drop" {
-  if (sender.retired.includes(boot)) return "drop";
+  if (sender.replaced.includes(boot)) return "drop";
   let known = sender.boots.find((it) => it.boot === boot);
   if (known === undefined) {
     known = { boot, sequence: 0n };
     sender.boots.push(known);
-    if (sender.boots.length > bootsMax) retire(sender, sender.boots.splice(0, 1));
+    if (sender.boots.length > bootsMax) noteReplaced(sender, sender.boots.splice(0, 1));
   }
   if (sequence <= known.sequence) return "drop";
   const gap = sequence > known.sequence + 1n;
@@ -55,18 +55,18 @@ export function trackSequence(sender: Sender, boot: string, sequence: bigint): "
 }
 
 /** Returns true if there were other boots. */
-export function retireOtherBoots(sender: Sender, boot: string): boolean {
+export function replaceOtherBoots(sender: Sender, boot: string): boolean {
   const others = sender.boots.filter((it) => it.boot !== boot);
   sender.boots = sender.boots.filter((it) => it.boot === boot);
-  retire(sender, others);
+  noteReplaced(sender, others);
   return others.length > 0;
 }
 
-export function retireAllBoots(sender: Sender): void {
-  retire(sender, sender.boots.splice(0));
+export function replaceAllBoots(sender: Sender): void {
+  noteReplaced(sender, sender.boots.splice(0));
   delete sender.snapshot;
 }
 
-function retire(sender: Sender, boots: readonly { readonly boot: string }[]): void {
-  sender.retired = [...sender.retired, ...boots.map(({ boot }) => boot)].slice(-retiredMax);
+function noteReplaced(sender: Sender, boots: readonly { readonly boot: string }[]): void {
+  sender.replaced = [...sender.replaced, ...boots.map(({ boot }) => boot)].slice(-replacedMax);
 }

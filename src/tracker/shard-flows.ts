@@ -16,7 +16,7 @@ import {
 import type { PackedRows } from "../core/flow/packed-rows.ts";
 import type { FlowChanges } from "./flow-changes.ts";
 import type { FlowSlab } from "./flow-slab.ts";
-import { OwnerIndex, type Place } from "./owner-index.ts";
+import { type FlowSlot, OwnerIndex } from "./owner-index.ts";
 import { Tombstones } from "./tombstones.ts";
 
 /**
@@ -76,7 +76,7 @@ export class ShardFlows {
   }
 
   /** Ends a flow of this shard. */
-  closeAt({ owner, slab, slot }: Place, changes: FlowChanges): void {
+  closeAt({ owner, slab, slot }: FlowSlot, changes: FlowChanges): void {
     for (let word = 0; word < changedAtAt; word++) closing[word] = slab.wordAt(slot, word);
     this.#close(owner, slab.address, changes);
   }

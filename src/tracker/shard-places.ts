@@ -2,13 +2,13 @@
 import type { IpAddress } from "../core/flow/address.ts";
 import type { FlowKey } from "../core/flow/flow.ts";
 import { slotOf } from "../core/flow/key-digest.ts";
-import { type AddressPlace, belongsTo, type Place } from "../core/flow/layout.ts";
+import { type AddressPlace, belongsTo, type ShardPart } from "../core/flow/layout.ts";
 
 export class ShardPlaces {
-  readonly #places = new Map<IpAddress, Place>();
+  readonly #places = new Map<IpAddress, ShardPart>();
 
   /** Undefined: the address has the default layout, and all of its flows belong to the shard. */
-  of(address: IpAddress): Place | undefined {
+  of(address: IpAddress): ShardPart | undefined {
     return this.#places.get(address);
   }
 

@@ -16,12 +16,12 @@ import type { FlowEvent, FlowEventBatch } from "../core/flow/events.ts";
 import type { Flow, FlowKey } from "../core/flow/flow.ts";
 import { keyWords, writeKeyWords, writeLong } from "../core/flow/flow-words.ts";
 import { isSameDigest } from "../core/flow/key-digest.ts";
-import { type AddressPlace, belongsTo, type Place as ShardPlace } from "../core/flow/layout.ts";
+import { type AddressPlace, belongsTo, type ShardPart } from "../core/flow/layout.ts";
 import type { PackedRows } from "../core/flow/packed-rows.ts";
 import { AddressFlows } from "./address-flows.ts";
 import { FlowChanges } from "./flow-changes.ts";
 import type { FlowQuery, OwnedFlows, OwnedSlab, OwnerCount } from "./owner-index.ts";
-import { retireAllBoots, retireOtherBoots, type Sender, trackSequence } from "./sender.ts";
+import { replaceAllBoots, replaceOtherBoots, type Sender, trackSequence } from "./sender.ts";
 import { Senders } from "./senders.ts";
 import { ShardFlows } from "./shard-flows.ts";
 import { ShardPlaces } from "./shard-places.ts";
@@ -156,7 +156,7 @@ export class ShardTable {
    * Which flows of the address belong to this shard, by the newest layout that any message has named. Undefined: the
    * default layout, so all of them.
    */
-  placeOf(address: IpAddress): ShardPlace | undefined {
+  placeOf(address: IpAddress): ShardPart | undefined {
     return this.#places.of(address);
   }
 
@@ -262,13 +262,13 @@ export class ShardTable {
     for (const place of this.#flows.index.placesOf(order.instance)) this.#flows.closeAt(place, changes);
     const sender = this.#senders.known(order.instance);
     if (sender === undefined) return;
-    retireAllBoots(sender);
+    replaceAllBoots(sender);
     this.#senders.setForwards(sender, []);
     this.#senders.mark(sender, false);
   }
 
   #beginSnapshot(sender: Sender, boot: string, begin: FlowEvent & { kind: "snapshot-begin" }): string | undefined {
-    const restarted = retireOtherBoots(sender, boot);
+    const restarted = replaceOtherBoots(sender, boot);
     const scope = new Set(begin.addresses);
     if (restarted && scope.size === 0) this.#senders.setForwards(sender, []);
     const { snapshot: id, addresses, places } = begin;

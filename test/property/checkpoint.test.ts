@@ -90,7 +90,7 @@ test("pages of senders have a limited size, unless a single sender needs more", 
       address: ip("203.0.113.10"),
       owner: `vm-${n}`,
     }));
-    const sender = { instance: `vm-${n}`, boots: [], retired: [], broken: false, forwards };
+    const sender = { instance: `vm-${n}`, boots: [], replaced: [], broken: false, forwards };
     table.restoreSender(sender);
   }
   const sizes = [...pagesOf(table)].map(({ length }) => length).sort((a, b) => a - b);

@@ -2,7 +2,7 @@
 import { type Assignment, holdersOf } from "../../src/core/placement/assignment.ts";
 import type { Candidate } from "../../src/core/placement/candidate.ts";
 import { foldLoads, type LoadHistory, noLoads } from "../../src/core/placement/load-history.ts";
-import type { Move } from "../../src/core/placement/move.ts";
+import type { CopyMove } from "../../src/core/placement/move.ts";
 import { nextAssignment, type Placement } from "../../src/core/placement/next-assignment.ts";
 import type { PlacementPolicy } from "../../src/core/placement/policy.ts";
 import { nothingKnown, type Situation } from "../../src/core/placement/situation.ts";
@@ -32,7 +32,7 @@ export interface Given {
 export class Epochs {
   current: Assignment | undefined;
   nowMs = 0;
-  readonly moves: Move[] = [];
+  readonly moves: CopyMove[] = [];
   #loads: LoadHistory = noLoads;
   #epochAtMs = 0;
   readonly #movedAtMs = new Map<number, number>();
@@ -74,7 +74,7 @@ export class Epochs {
   }
 
   /** Advances the clock until nothing has moved for longer than any delay in placement. Returns the moves. */
-  settle(members: readonly Candidate[], epochsMax = 500): readonly Move[] {
+  settle(members: readonly Candidate[], epochsMax = 500): readonly CopyMove[] {
     const before = this.moves.length;
     const quietMs = 700_000;
     const stepMs = 65_000;
@@ -101,6 +101,6 @@ export function countOf(assignment: Assignment | undefined, name: string): numbe
 }
 
 /** Moves that needed a new copy. */
-export function handoffs(moves: readonly Move[]): readonly Move[] {
+export function handoffs(moves: readonly CopyMove[]): readonly CopyMove[] {
   return moves.filter(({ role, from, to }) => role === "standby" && to !== undefined && to !== from);
 }

@@ -1,8 +1,8 @@
 /** Hosts with real claims on a LAN in memory. A host's kernel answers for the addresses that its state announces. */
 import type { Sighting } from "../../src/core/failover/claim.ts";
 import { Claims, type StateOrigin } from "../../src/core/failover/claims.ts";
+import { claimantOf } from "../../src/core/failover/departed.ts";
 import { LinkWatch } from "../../src/core/failover/link-watch.ts";
-import { claimantOf } from "../../src/core/failover/retired.ts";
 import type { IpAddress } from "../../src/core/flow/address.ts";
 import { type AgentState, noWatch, type WatchOrder } from "../../src/core/node/state.ts";
 

@@ -4,7 +4,7 @@ import { runCommand } from "../../services/lab/command.ts";
 import type { RemapJson } from "../../services/lab/demo/baton.ts";
 import { type Client, startServer } from "../../services/lab/traffic/driver.ts";
 import type { OpenCommand } from "../../services/lab/traffic/protocol.ts";
-import type { Place } from "../../src/core/remap/stall-places.ts";
+import type { StallPlace } from "../../src/core/remap/stall-places.ts";
 import { DualLab, families } from "./dual-lab.ts";
 import { Namespace } from "./kernel/namespace.ts";
 import { addressesOf, type LabFixture } from "./lab-fixture.ts";
@@ -23,7 +23,7 @@ export interface Point {
   readonly host: string;
   readonly hooks: readonly string[];
   readonly packets: readonly string[];
-  readonly place: Place;
+  readonly place: StallPlace;
 }
 
 export const points = {
@@ -47,7 +47,12 @@ export const points = {
   "answers at the gateway": point("gw1", answers, "back-to-clients", "forward priority 10"),
 } as const;
 
-function point(host: string, packets: string | readonly string[], place: Place, ...hooks: readonly string[]): Point {
+function point(
+  host: string,
+  packets: string | readonly string[],
+  place: StallPlace,
+  ...hooks: readonly string[]
+): Point {
   return { host, hooks, packets: [packets].flat(), place };
 }
 

@@ -119,15 +119,15 @@ async function checkCoordinator({ label, identity }: Member, endpoint: string, s
     );
 }
 
-interface Moves {
-  /** Leaves this host's own addresses, at which its services listen. */
+interface HostMoves {
+  /** Replaces only the addresses of other hosts. This host's services still listen at its own addresses. */
   readonly remote: HostMove;
   /** Also replaces the coordinator that ran on this host. */
   readonly all: HostMove;
 }
 
 /** The restored host replaces all coordinators, and all NATS servers if it has one. */
-async function moveOf(members: readonly Member[], to: string, signal: AbortSignal): Promise<Moves> {
+async function moveOf(members: readonly Member[], to: string, signal: AbortSignal): Promise<HostMoves> {
   const servers = members.flatMap(({ nats }) => nats);
   const natsPorts = new Set([ports.nats, ...servers.map((server) => natsAddress(server).port)]);
   const greetings = await Promise.all([...natsPorts].map((port) => greetingOf(formatEndpoint(to, port), signal)));
@@ -141,7 +141,7 @@ async function moveOf(members: readonly Member[], to: string, signal: AbortSigna
   };
 }
 
-function point({ identity, service }: Member, { remote, all }: Moves, endpoint: string): void {
+function point({ identity, service }: Member, { remote, all }: HostMoves, endpoint: string): void {
   const move = service === undefined || forwardingRoles.includes(service.role) ? all : remote;
   if (service !== undefined) {
     moveServers(service.document, move);

@@ -5,7 +5,7 @@ import { action, addCommand, type Host } from "../command.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { isRefusal } from "../failure.ts";
 import { type Removal, removeControlHost, withControl } from "../members/control-hosts.ts";
-import { retireInstance } from "../members/retirement.ts";
+import { decommissionInstance } from "../members/decommission.ts";
 import type { CommonOptions, Shell } from "../shell.ts";
 
 interface RemoveOptions extends CommonOptions {
@@ -46,15 +46,15 @@ async function removeParts(
   const hosts = options.withAgent ? (await control.list()).hosts : [];
   if (hosts.length > 1 && hosts.some((host) => host.name === name)) {
     // The instance comes first, because this command may be talking to the coordinator that leaves.
-    const retired = await retireInstance(shell, options, name);
-    return [...retired, await removeControlHost(shell, control, name)];
+    const removals = await decommissionInstance(shell, options, name);
+    return [...removals, await removeControlHost(shell, control, name)];
   }
   try {
     const removed = await removeControlHost(shell, control, name);
-    return [removed, ...(options.withAgent ? await retireInstance(shell, options, name) : [])];
+    return [removed, ...(options.withAgent ? await decommissionInstance(shell, options, name) : [])];
   } catch (error) {
-    const retired = isRefusal(error, "UNKNOWN_MEMBER") ? await retireInstance(shell, options, name) : [];
-    if (retired.length === 0) throw error;
-    return retired;
+    const removals = isRefusal(error, "UNKNOWN_MEMBER") ? await decommissionInstance(shell, options, name) : [];
+    if (removals.length === 0) throw error;
+    return removals;
   }
 }

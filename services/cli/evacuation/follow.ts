@@ -1,19 +1,19 @@
 /** Follows an evacuation that the coordinators carry out, and each of its remaps. */
 
 import type { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
-import { type EvacuationMove, type Move, movesIn } from "../../../src/core/api/evacuation.ts";
+import { type EvacuationMove, movesIn, type PlannedMove } from "../../../src/core/api/evacuation.ts";
 import { hasReached, type RemapGoal } from "../../../src/core/api/goal.ts";
 import { withOptionNames } from "../../../src/core/api/option-names.ts";
 import type { Remap } from "../../../src/core/api/remap.ts";
 
 /** The state of one remap. `move` is the same object in all its states; an address can have several remaps. */
 export type Progress =
-  | { readonly kind: "waiting"; readonly move: Move }
-  | { readonly kind: "moving"; readonly move: Move; readonly remap: Remap }
+  | { readonly kind: "waiting"; readonly move: PlannedMove }
+  | { readonly kind: "moving"; readonly move: PlannedMove; readonly remap: Remap }
   /** The address had left the instance before its turn. */
-  | { readonly kind: "gone"; readonly move: Move }
+  | { readonly kind: "gone"; readonly move: PlannedMove }
   /** The coordinators refused the remap. */
-  | { readonly kind: "refused"; readonly move: Move; readonly message: string };
+  | { readonly kind: "refused"; readonly move: PlannedMove; readonly message: string };
 
 /** An evacuation, or the open remaps from an instance that has no address left to move. */
 export type Followed = { readonly id: string } | { readonly underWay: readonly Remap[] };
@@ -31,13 +31,13 @@ export async function follow(
   const failure = new AbortController();
   const bounds = { signal: failure.signal };
   const watches: Promise<void>[] = [];
-  const followRemap = async (move: Move, id: string): Promise<void> => {
+  const followRemap = async (move: PlannedMove, id: string): Promise<void> => {
     for await (const remap of coordinators.watchRemap(id, bounds)) {
       onProgress({ kind: "moving", move, remap });
       if (hasReached(remap, goal)) return;
     }
   };
-  const watch = (move: Move, id: string): void =>
+  const watch = (move: PlannedMove, id: string): void =>
     void watches.push(followRemap(move, id).catch((error: unknown) => failure.abort(error)));
   let stopReason: string | undefined;
   if ("underWay" in followed) for (const remap of followed.underWay) watch(remap, remap.id);

@@ -2,7 +2,7 @@
 import type { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
 import { CallFailed } from "../../../src/cluster/rpc/client/failover.ts";
 import type { BatonError } from "../../../src/core/api/error.ts";
-import { type Move, parallelDefault } from "../../../src/core/api/evacuation.ts";
+import { type PlannedMove, parallelDefault } from "../../../src/core/api/evacuation.ts";
 import { previewWithOptionNames } from "../../../src/core/api/option-names.ts";
 import type { RemapPolicy } from "../../../src/core/api/policy.ts";
 
@@ -14,7 +14,7 @@ export interface PlanFindings {
 /** Each finding appears once. A plan needs no trackers, so a preview that fails is only a warning. */
 export async function previewMoves(
   coordinators: BatonClient,
-  moves: readonly Move[],
+  moves: readonly PlannedMove[],
   policy: Partial<RemapPolicy>,
 ): Promise<PlanFindings> {
   const warnings = new Set<string>();

@@ -1,7 +1,7 @@
 /** Shows the progress of an evacuation's remaps until each has reached a goal or has failed. */
 
 import type { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
-import type { Move } from "../../../src/core/api/evacuation.ts";
+import type { PlannedMove } from "../../../src/core/api/evacuation.ts";
 import type { RemapGoal } from "../../../src/core/api/goal.ts";
 import { remapToJson } from "../../../src/core/api/remap-json.ts";
 import { endNote, phaseText } from "../../../src/core/api/report.ts";
@@ -29,7 +29,7 @@ export async function watchEvacuation(
   coordinators: BatonClient,
   options: WatchOptions,
 ): Promise<ExitCode> {
-  const all = new Map<Move, Progress>();
+  const all = new Map<PlannedMove, Progress>();
   const count = (kind: Progress["kind"]): number => [...all.values()].filter((one) => one.kind === kind).length;
   let stopReason: string | undefined;
   try {
@@ -68,7 +68,7 @@ interface Sink extends Disposable {
 }
 
 /** One live view on a terminal; otherwise a line or a JSON object for each change of a phase. */
-function sinkOf({ terminal }: Shell, source: string, all: ReadonlyMap<Move, Progress>, json: boolean): Sink {
+function sinkOf({ terminal }: Shell, source: string, all: ReadonlyMap<PlannedMove, Progress>, json: boolean): Sink {
   if (terminal.live && !json) {
     const screen = new Screen(terminal);
     const draw = (): void => screen.draw(progressLines(source, [...all.values()]));

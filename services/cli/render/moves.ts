@@ -2,13 +2,13 @@
 import { formatDuration } from "../../../src/core/api/duration.ts";
 import { type Json, timeText } from "../../../src/core/api/json.ts";
 import { counted, formatCount } from "../../../src/core/api/units.ts";
-import { keptOf, lostOf, type Move } from "../../../src/floating/history/moves.ts";
+import { keptOf, lostOf, type RecordedMove } from "../../../src/floating/history/moves.ts";
 import { table } from "./table.ts";
 import type { Line } from "./text.ts";
 
-const took = ({ atMs, endedAtMs = atMs }: Move): string => formatDuration(Math.max(0, endedAtMs - atMs));
+const took = ({ atMs, endedAtMs = atMs }: RecordedMove): string => formatDuration(Math.max(0, endedAtMs - atMs));
 
-const stateTexts: Readonly<Record<Move["state"], (move: Move) => string>> = {
+const stateTexts: Readonly<Record<RecordedMove["state"], (move: RecordedMove) => string>> = {
   arrived: () => "see the old holder",
   unplanned: () => "none: the move was not planned",
   draining: ({ remaining }) => `${formatCount(remaining)} still open`,
@@ -17,7 +17,7 @@ const stateTexts: Readonly<Record<Move["state"], (move: Move) => string>> = {
   rebooted: (move) => `${formatCount(lostOf(move))} lost in a reboot`,
 };
 
-export function moveJson(move: Move): Json {
+export function moveJson(move: RecordedMove): Json {
   const { address, state, peer, atMs, endedAtMs, connections, remaining, cut, letGo } = move;
   const kept = keptOf(move);
   return {
@@ -32,7 +32,7 @@ export function moveJson(move: Move): Json {
   };
 }
 
-export function moveTable(moves: readonly Move[]): Line[] {
+export function moveTable(moves: readonly RecordedMove[]): Line[] {
   if (moves.length === 0) return [["This host has seen no move of a floating address."]];
   const rows = moves.map((move) => {
     const { address, state, peer = "not known", atMs, cut, letGo } = move;
@@ -48,7 +48,7 @@ export function moveTable(moves: readonly Move[]): Line[] {
 }
 
 /** For a drain that has ended. */
-export function moveReport(move: Move): Line {
+export function moveReport(move: RecordedMove): Line {
   const { address, peer, cut, letGo } = move;
   const kept = keptOf(move);
   const ofKept = kept === undefined ? "an unknown number of connections" : counted(kept, "connection");

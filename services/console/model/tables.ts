@@ -6,7 +6,7 @@ import type { Evacuation } from "../../../src/core/api/evacuation.ts";
 import type { Remap } from "../../../src/core/api/remap.ts";
 import type { AddressView, FloatingHostView, GatewayView, InstanceView } from "../../../src/core/api/views.ts";
 import type { Judgement } from "../../../src/core/status/judge.ts";
-import type { Move } from "../../../src/floating/history/moves.ts";
+import type { RecordedMove } from "../../../src/floating/history/moves.ts";
 import type { PeerView } from "../../../src/floating/survey.ts";
 
 /** A value after its way through {@link plainText}. */
@@ -46,7 +46,7 @@ export interface FloatingRow {
 }
 
 /** A move of a floating address, as one of its two hosts has seen it. */
-export interface MoveRow extends Plain<Omit<Move, "peer">> {
+export interface MoveRow extends Plain<Omit<RecordedMove, "peer">> {
   readonly id: string;
   /** Undefined: no peer has reported. */
   readonly source: string | undefined;

@@ -3,7 +3,7 @@ import type { FlowGroups } from "../../../src/core/api/drain.ts";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { estimateEnd, withSample } from "../../../src/core/remap/drain-estimate.ts";
 import type { Busy } from "../../../src/floating/drain/progress.ts";
-import { keptOf, lostOf, type Move } from "../../../src/floating/history/moves.ts";
+import { keptOf, lostOf, type RecordedMove } from "../../../src/floating/history/moves.ts";
 import type { PeerView } from "../../../src/floating/survey.ts";
 import type { FloatingRow, InstanceRow, MoveRow, Tables } from "../model/tables.ts";
 
@@ -17,7 +17,7 @@ export interface HostFacts {
   readonly busy: readonly Busy[];
   /** Of the addresses that have moved away. */
   readonly groups: ReadonlyMap<IpAddress, FlowGroups>;
-  readonly moves: readonly Move[];
+  readonly moves: readonly RecordedMove[];
 }
 
 export type PairTables = Pick<Tables, "instances" | "floating" | "connections" | "moves">;
@@ -60,7 +60,7 @@ function floatingRow(address: IpAddress, facts: HostFacts): FloatingRow {
 }
 
 /** The count of an open drain is the kernel's, because the history is current only while the agent runs. */
-function moveRow(noted: Move, facts: HostFacts, before: Tables["moves"]): MoveRow {
+function moveRow(noted: RecordedMove, facts: HostFacts, before: Tables["moves"]): MoveRow {
   const { address, state, peer, atMs, endedAtMs } = noted;
   const id = `${atMs.toString(36)}-${address}`;
   const busy = state === "draining" ? facts.groups.get(address) : undefined;

@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from "node:util";
 import type { Identity } from "../../cluster/authority/identity.ts";
 import { Claims } from "../../core/failover/claims.ts";
-import { claimantOf } from "../../core/failover/retired.ts";
+import { claimantOf } from "../../core/failover/departed.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { ClaimReport, PeerEnd } from "../../core/node/claim.ts";
 import { type AgentState, noWatch, type WatchOrder } from "../../core/node/state.ts";
@@ -83,7 +83,7 @@ export class ClaimKeeper implements AsyncDisposable {
   }
 
   watch(order: WatchOrder): void {
-    const { hosts, checks, heartbeat, claims, peers, retired } = order;
+    const { hosts, checks, heartbeat, claims, peers, departed } = order;
     const lasting = claims?.map(({ veto: _veto, ...rest }) => rest);
     this.#order = {
       hosts,
@@ -91,7 +91,7 @@ export class ClaimKeeper implements AsyncDisposable {
       heartbeat,
       ...(lasting && { claims: lasting }),
       ...(peers && { peers }),
-      ...(retired && { retired }),
+      ...(departed && { departed }),
     };
     this.#claims.watch(order);
   }
@@ -159,11 +159,11 @@ export class ClaimKeeper implements AsyncDisposable {
       const hasRival = this.#segments.of(claim.address).sightings.some(({ holds }) => holds);
       return device === undefined ? [] : { ...claim, device, hasRival };
     });
-    const retired = [...this.#claims.retiredClaimants];
-    const wanted = { held, retired, restorations: this.#parts.restorations() };
+    const departed = [...this.#claims.departedClaimants];
+    const wanted = { held, departed, restorations: this.#parts.restorations() };
     if (isDeepStrictEqual(wanted, this.#inKernel)) return;
     this.#inKernel = wanted;
-    const message = writeKernelClaims(held, retired);
+    const message = writeKernelClaims(held, departed);
     if (message !== undefined)
       this.#parts.log.warn(
         { message },
@@ -184,7 +184,7 @@ export class ClaimKeeper implements AsyncDisposable {
   #save(): void {
     const saved = {
       claims: this.#times.update(this.#claims.saved),
-      order: (this.#order.claims ?? this.#order.retired) === undefined ? noWatch : this.#order,
+      order: (this.#order.claims ?? this.#order.departed) === undefined ? noWatch : this.#order,
       ...(this.#revokedSerial !== undefined && { revokedSerial: this.#revokedSerial }),
     };
     if (isDeepStrictEqual(saved, this.#saved)) return;

@@ -17,14 +17,14 @@ import { TableWatch } from "../../host/kernel/nftables/table-watch.ts";
 /** Replaces the tables, so the kernel answers for all its addresses again. Returns why the kernel has refused that. */
 export function writeKernelClaims(
   held: readonly HeldOnDevice[],
-  retiredClaimants: readonly number[],
+  departedClaimants: readonly number[],
 ): string | undefined {
   using netfilter = new NetlinkSocket(netlinkFamily.netfilter);
   const refusals = addressFamilies.flatMap((family) => {
     const table = claimTables[family];
     const own = held.filter(({ address }) => familyOf(address) === family);
     if (own.length === 0 && !exists(netfilter, table)) return [];
-    const content = own.length === 0 ? "" : renderClaimTable(family, own, retiredClaimants);
+    const content = own.length === 0 ? "" : renderClaimTable(family, own, departedClaimants);
     using nftables = new Nftables();
     const outcome = TableWatch.own(() => nftables.run(removeTable(table) + content));
     return outcome.ok ? [] : outcome.message;

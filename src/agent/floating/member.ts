@@ -12,7 +12,7 @@ import type { PeerView } from "../../floating/survey.ts";
 import type { FloatingAddress } from "../../host/dataplane/floating/layout.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
-import { type Move, Moves } from "./moves.ts";
+import { Moves, type ObservedMove } from "./moves.ts";
 import { type Owner, type OwnerHints, possibleOwners } from "./owner-hints.ts";
 import type { PeerNames } from "./peer-names.ts";
 
@@ -117,7 +117,7 @@ export class FloatingMember {
     });
   }
 
-  #publish({ address, from: fromAddress }: Move): void {
+  #publish({ address, from: fromAddress }: ObservedMove): void {
     const { instance: to, names, outbox, clock } = this.#parts;
     const at = new Date(clock.nowMs()).toISOString();
     const from = fromAddress && names.of(fromAddress);

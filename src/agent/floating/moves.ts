@@ -8,7 +8,7 @@ export interface Holders {
   readonly peers: readonly IpAddress[];
 }
 
-export interface Move {
+export interface ObservedMove {
   readonly address: IpAddress;
   /** The peer that held the address last; undefined if none is known. */
   readonly from: IpAddress | undefined;
@@ -22,7 +22,7 @@ export class Moves {
   }
 
   /** The first look at an address shows no move: the host may have held it before the agent started. */
-  look({ address, holdsHere, peers }: Holders): Move | undefined {
+  look({ address, holdsHere, peers }: Holders): ObservedMove | undefined {
     const before = this.#last.get(address);
     // During a move two peers may hold the address. The one that is new keeps it.
     const from = peers.find((peer) => peer !== before?.peer) ?? before?.peer;

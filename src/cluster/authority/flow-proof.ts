@@ -76,10 +76,10 @@ export class FlowProof {
     const { authority, cluster } = this.#identity.content;
     const certificate = parseCertificate(text);
     if (certificate === undefined) return undefined;
-    const { trusted, retired } = parseAuthorities(authority);
+    const { trusted, ended } = parseAuthorities(authority);
     const issuer = [
       ...trusted.map((pem) => ({ certificate: pem, endedAtMs: Number.POSITIVE_INFINITY })),
-      ...retired,
+      ...ended,
     ].find((one) => certificate.verify(new X509Certificate(one.certificate).publicKey));
     if (issuer === undefined) return undefined;
     const subject = readSubject(cluster, certificate.subjectAltName);

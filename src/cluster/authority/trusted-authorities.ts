@@ -5,7 +5,7 @@
  */
 import { createPrivateKey, X509Certificate } from "node:crypto";
 
-export interface RetiredAuthority {
+export interface EndedAuthority {
   /** PEM. */
   readonly certificate: string;
   readonly endedAtMs: number;
@@ -14,22 +14,22 @@ export interface RetiredAuthority {
 export interface Authorities {
   /** PEM. */
   readonly trusted: readonly string[];
-  readonly retired: readonly RetiredAuthority[];
+  readonly ended: readonly EndedAuthority[];
 }
 
 const pemForm = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
-const retiredForm = /^retired (\d{1,15}) ([A-Za-z0-9+/=]+)$/gm;
+const endedForm = /^retired (\d{1,15}) ([A-Za-z0-9+/=]+)$/gm;
 
 export function parseAuthorities(text: string): Authorities {
-  const retired = [...text.matchAll(retiredForm)].map(([, time, der = ""]) => ({
+  const ended = [...text.matchAll(endedForm)].map(([, time, der = ""]) => ({
     certificate: new X509Certificate(Buffer.from(der, "base64")).toString().trim(),
     endedAtMs: Number(time),
   }));
-  return { trusted: text.match(pemForm) ?? [], retired };
+  return { trusted: text.match(pemForm) ?? [], ended };
 }
 
-export function formatAuthorities({ trusted, retired }: Authorities): string {
-  const lines = retired.map(({ certificate, endedAtMs }) => {
+export function formatAuthorities({ trusted, ended }: Authorities): string {
+  const lines = ended.map(({ certificate, endedAtMs }) => {
     return `retired ${endedAtMs} ${new X509Certificate(certificate).raw.toString("base64")}`;
   });
   return [...trusted.map((pem) => pem.trim()), ...lines].join("\n");
@@ -81,9 +81,9 @@ export function isNewer(offered: string, held: string, ownCertificate: string): 
   const now = generationsIn(held);
   if (next.oldest < now.oldest || next.newest < now.newest) return false;
   const keysOf = (text: string): string => {
-    const { trusted, retired } = parseAuthorities(text);
+    const { trusted, ended } = parseAuthorities(text);
     const keys = trusted.map((pem) => new X509Certificate(pem).publicKey.export({ type: "spki", format: "pem" }));
-    return JSON.stringify([keys.toSorted(), retired]);
+    return JSON.stringify([keys.toSorted(), ended]);
   };
   const isStrict = (text: string): boolean => parseAuthorities(text).trusted.every(hasKeyIdentifiers);
   return keysOf(offered) !== keysOf(held) || (isStrict(offered) && !isStrict(held));

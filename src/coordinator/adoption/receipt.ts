@@ -27,9 +27,9 @@ export interface Watermark {
 
 /** What the leader knows of an address. */
 export function recordsOf(cluster: ClusterState, address: IpAddress): AddressRecords {
-  const { addresses, retiredGenerations } = cluster.inventory;
+  const { addresses, removedGenerations } = cluster.inventory;
   const record = addresses.get(address);
-  const generation = retiredGenerations.get(address);
+  const generation = removedGenerations.get(address);
   const remaps = cluster.rememberedOf(address).map((state) => state.record);
   if (record !== undefined) return { entry: { kind: "address-set", record }, remaps };
   return generation === undefined ? { remaps } : { entry: { kind: "address-removed", address, generation }, remaps };

@@ -160,8 +160,8 @@ export class Rotation implements RotationApi {
   async #take(generation: number, step: Step, by: string): Promise<Result<unknown>> {
     const { records, audit, log } = this.#options;
     if (this.#has(generation, step)) return accept(undefined);
-    const retired = step === "ended" && { retired: records.get("successor", String(generation))?.previous };
-    const stored = await this.#store(stepKey(generation, step), { by, ...retired });
+    const ended = step === "ended" && { retired: records.get("successor", String(generation))?.previous };
+    const stored = await this.#store(stepKey(generation, step), { by, ...ended });
     if (!stored.ok || stored.value === "taken") return stored;
     log.info({ generation, step }, "went on replacing the authority");
     if (step === "ended") audit("authority-rotated", { by });

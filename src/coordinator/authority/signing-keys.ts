@@ -4,10 +4,10 @@ import type { Authority } from "../../cluster/authority/certificate.ts";
 import { isNodeRole, type Role } from "../../cluster/authority/role.ts";
 import {
   certificateOfKey,
+  type EndedAuthority,
   formatAuthorities,
   generationOf,
   hasKeyIdentifiers,
-  type RetiredAuthority,
 } from "../../cluster/authority/trusted-authorities.ts";
 import type { RotationPhase } from "../../cluster/rpc/server/rotation-server.ts";
 import type { AccessRecords } from "./records.ts";
@@ -21,7 +21,7 @@ export interface RotationState {
 }
 
 /** No certificate of a node is valid for longer, so no flow event that it has signed is. */
-const retiredKeptMs = 30 * 86_400_000;
+const endedKeptMs = 30 * 86_400_000;
 
 export class SigningKeys {
   readonly #records: AccessRecords;
@@ -63,9 +63,9 @@ export class SigningKeys {
     const changing = rotation?.phase === "ended" ? undefined : rotation;
     const pair = changing && this.#records.get("successor", String(changing.generation));
     const all = new Set([current.certificate, ...(pair ? [pair.previous, pair.certificate] : [])]);
-    if (isNodeRole(role)) return formatAuthorities({ trusted: [...all], retired: this.#retired(nowMs) });
+    if (isNodeRole(role)) return formatAuthorities({ trusted: [...all], ended: this.#ended(nowMs) });
     const trusted = [...all].map((pem) => (hasKeyIdentifiers(pem) ? pem : (this.#forStrictClients ?? pem)));
-    return formatAuthorities({ trusted, retired: [] });
+    return formatAuthorities({ trusted, ended: [] });
   }
 
   /**
@@ -88,11 +88,11 @@ export class SigningKeys {
     }
   }
 
-  #retired(nowMs: number): readonly RetiredAuthority[] {
+  #ended(nowMs: number): readonly EndedAuthority[] {
     return this.#records
       .all("rotation")
       .flatMap(([, { retired, atMs }]) => (retired === undefined ? [] : [{ certificate: retired, endedAtMs: atMs }]))
-      .filter(({ endedAtMs }) => endedAtMs > nowMs - retiredKeptMs)
+      .filter(({ endedAtMs }) => endedAtMs > nowMs - endedKeptMs)
       .toSorted((a, b) => a.endedAtMs - b.endedAtMs);
   }
 

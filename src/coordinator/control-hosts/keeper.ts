@@ -12,8 +12,8 @@ import {
   type ControlPlan,
   dueMove,
   isClustered,
-  type Move,
   releasedHost,
+  type StoreMovePlan,
   serverOf,
   stayingHosts,
   storeHosts,
@@ -190,7 +190,7 @@ export class ControlKeeper {
   }
 
   /** Each host's coordinator must close or open its server. */
-  async #begin(situation: Situation, move: Move, signal: AbortSignal): Promise<void> {
+  async #begin(situation: Situation, move: StoreMovePlan, signal: AbortSignal): Promise<void> {
     const { plan, host } = situation;
     for (const other of plan.hosts.filter((each) => each !== host)) {
       const answer = await this.#options.askPeer(other, this.#options.clock.timeout(moveAskTimeoutMs, signal));

@@ -8,7 +8,7 @@ import {
   type HostDescription,
   hostsMax,
   isClustered,
-  type Move,
+  type StoreMovePlan,
   stayingHosts,
 } from "./plan.ts";
 
@@ -97,12 +97,12 @@ export function refusalToRevoke(
   return host && notNow(`${host.name} is a control host, which leaves with  baton nodes remove ${host.name}`);
 }
 
-export function withMove(plan: ControlPlan, move: Move): ControlPlan {
+export function withMove(plan: ControlPlan, move: StoreMovePlan): ControlPlan {
   return next(plan, { move, failedMoves: plan.failedMoves });
 }
 
 /** The store is saved. From now on nobody opens the old one. */
-export function afterMove(plan: ControlPlan, { to }: Move): ControlPlan {
+export function afterMove(plan: ControlPlan, { to }: StoreMovePlan): ControlPlan {
   return next(plan, { store: to, nextGeneration: to.generation + 1, formerHosts: [], failedMoves: plan.failedMoves });
 }
 

@@ -55,7 +55,7 @@ export const planSchema = z.object({
 export type HostDescription = z.infer<typeof hostSchema>;
 export type ControlPlan = z.infer<typeof planSchema>;
 export type ControlHost = ControlPlan["hosts"][number];
-export type Move = NonNullable<ControlPlan["move"]>;
+export type StoreMovePlan = NonNullable<ControlPlan["move"]>;
 
 /** Undefined if the text is not JSON of that form. */
 export function parsedOr<T>(schema: z.ZodType<T>, json: string): T | undefined {
@@ -85,7 +85,7 @@ export function releasedHost(plan: ControlPlan): ControlHost | undefined {
 }
 
 /** The move that the hosts call for. */
-export function wantedMove(plan: ControlPlan): Move | undefined {
+export function wantedMove(plan: ControlPlan): StoreMovePlan | undefined {
   const staying = stayingHosts(plan);
   const { store, nextGeneration } = plan;
   const isEnough = staying.length >= clusterCopies;
@@ -101,7 +101,7 @@ export function moveRetryMs({ failedMoves = 1 }: ControlPlan): number {
 }
 
 /** The move that may begin now. */
-export function dueMove(plan: ControlPlan, nowMs: number): Move | undefined {
+export function dueMove(plan: ControlPlan, nowMs: number): StoreMovePlan | undefined {
   const isPaused = plan.fault !== undefined && Math.abs(nowMs - plan.fault.atMs) < moveRetryMs(plan);
   return isPaused || plan.move !== undefined || releasedHost(plan) !== undefined ? undefined : wantedMove(plan);
 }

@@ -33,8 +33,8 @@ import {
   type ControlHost,
   type ControlPlan,
   isClustered,
-  type Move,
   planSchema,
+  type StoreMovePlan,
   stayingHosts,
   storeHosts,
 } from "./plan.ts";
@@ -83,7 +83,7 @@ export class StoreMove {
     return move === undefined && generation !== undefined && generation <= store.generation;
   }
 
-  async begin(situation: Situation, move: Move, signal: AbortSignal): Promise<void> {
+  async begin(situation: Situation, move: StoreMovePlan, signal: AbortSignal): Promise<void> {
     const { plans, server, log } = this.#options;
     if (!server.usesFile())
       throw new Error(`the nats-server of ${situation.host.name} does not run with ${server.file}`);
@@ -94,7 +94,7 @@ export class StoreMove {
   }
 
   /** The store is closed only if the waiting servers have a leader, and room for all streams. */
-  async #tryCluster({ plan, host, keys }: Situation, { to }: Move, signal: AbortSignal): Promise<void> {
+  async #tryCluster({ plan, host, keys }: Situation, { to }: StoreMovePlan, signal: AbortSignal): Promise<void> {
     const others = stayingHosts(plan).filter(({ name }) => name !== host.name);
     for (const { name, endpoints } of [host, ...others]) {
       const greeting = await greetingOf(endpoints.nats, signal);
@@ -120,7 +120,7 @@ export class StoreMove {
     });
   }
 
-  async save(situation: Situation, move: Move, signal: AbortSignal): Promise<void> {
+  async save(situation: Situation, move: StoreMovePlan, signal: AbortSignal): Promise<void> {
     const { saved, identity } = this.#options;
     const sources = storeHosts(situation.plan);
     const servers = sources.map(({ endpoints }) => endpoints.nats);

@@ -5,7 +5,7 @@
 
 import { defaultPolicy } from "../../core/api/policy.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
-import type { Place } from "../../core/inventory/inventory.ts";
+import type { InstanceAddress } from "../../core/inventory/inventory.ts";
 import { type AddressRemaps, holderOf } from "../../core/remap/address-remaps.ts";
 import { type Drift, driftOf, inDoubt, isMoving, outdatedMs } from "../../core/remap/edges/drift.ts";
 import { type Location, placeText, troubleText } from "../../core/remap/edges/driver-contract.ts";
@@ -125,7 +125,7 @@ export class DriftWatch {
   }
 
   /** Returns why that is not possible. */
-  async #adopt(remaps: AddressRemaps, to: Place, edge: string): Promise<string | undefined> {
+  async #adopt(remaps: AddressRemaps, to: InstanceAddress, edge: string): Promise<string | undefined> {
     const { cluster, clock } = this.#parts;
     const { address } = remaps.base;
     const follow = cluster.world.agents.get(holderOf(remaps).instance)?.connected === true;

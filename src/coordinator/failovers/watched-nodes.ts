@@ -1,9 +1,9 @@
 /** Finds the guarded addresses, and tells the nodes what to watch for them and which snapshots to publish. */
 
+import { type Departures, departedInstances } from "../../core/failover/departed.ts";
 import { fallbackOf } from "../../core/failover/fallback.ts";
 import { type FedSource, type Guarded, peerEnds, watchOrders } from "../../core/failover/guarded.ts";
-import { type Departures, retiredInstances } from "../../core/failover/retired.ts";
-import { type AddressRecord, choosePrivate, type Place } from "../../core/inventory/inventory.ts";
+import { type AddressRecord, choosePrivate, type InstanceAddress } from "../../core/inventory/inventory.ts";
 import type { ClaimOrder, LanAddress } from "../../core/node/claim.ts";
 import { type BarrierRequest, noWatch, type WatchOrder } from "../../core/node/state.ts";
 import { placementOf, relayOf } from "../../core/remap/address-remaps.ts";
@@ -55,7 +55,7 @@ function fedSources(cluster: ClusterState): FedSource[] {
   });
 }
 
-export function standbysOf(placed: AddressRecord, names: readonly string[], cluster: ClusterState): Place[] {
+export function standbysOf(placed: AddressRecord, names: readonly string[], cluster: ClusterState): InstanceAddress[] {
   const { address, instance: holder, edge } = placed;
   return names.flatMap((instance) => {
     const node = instance === holder ? undefined : cluster.inventory.nodes.get(instance);
@@ -76,7 +76,7 @@ export class WatchedNodes {
   #claims: ReadonlyMap<string, readonly ClaimOrder[]> = new Map();
   #peers: ReturnType<typeof peerEnds> = new Map();
   readonly #departures: (() => Departures) | undefined;
-  #retired: readonly string[] = [];
+  #departed: readonly string[] = [];
 
   constructor(cluster: ClusterState, departures?: () => Departures) {
     this.#departures = departures;
@@ -86,7 +86,7 @@ export class WatchedNodes {
   order(guarded: readonly Guarded[]): void {
     this.#orders = watchOrders(guarded, this.#cluster.world, fedSources(this.#cluster));
     this.#peers = peerEnds(guarded, this.#cluster.world);
-    if (this.#departures !== undefined) this.#retired = retiredInstances(this.#departures(), this.#cluster.world);
+    if (this.#departures !== undefined) this.#departed = departedInstances(this.#departures(), this.#cluster.world);
     for (const name of this.#cluster.nodes.keys()) this.#send(name);
   }
 
@@ -130,7 +130,7 @@ export class WatchedNodes {
     session.watch?.(order);
   }
 
-  #claimsOf(name: string): Pick<WatchOrder, "claims" | "peers" | "inquiries" | "dismissed" | "retired"> {
+  #claimsOf(name: string): Pick<WatchOrder, "claims" | "peers" | "inquiries" | "dismissed" | "departed"> {
     const { world, inventory } = this.#cluster;
     const claims = this.#claims.get(name);
     const peers = this.#peers.get(name);
@@ -145,7 +145,8 @@ export class WatchedNodes {
       ...(peers && { peers: [...peers.values()] }),
       ...(inquiries.length > 0 && { inquiries }),
       ...(dismissed.length > 0 && { dismissed }),
-      ...(this.#retired.length > 0 && (claims !== undefined || this.#holdsOnLan(name)) && { retired: this.#retired }),
+      ...(this.#departed.length > 0 &&
+        (claims !== undefined || this.#holdsOnLan(name)) && { departed: this.#departed }),
     };
   }
 

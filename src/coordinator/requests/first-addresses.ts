@@ -12,8 +12,8 @@ export async function addFirstAddresses(
   requests: InventoryRequests,
 ): Promise<void> {
   for (const request of wanted) {
-    const { addresses, retiredGenerations, nodes } = cluster.inventory;
-    if (addresses.has(request.address) || retiredGenerations.has(request.address)) continue;
+    const { addresses, removedGenerations, nodes } = cluster.inventory;
+    if (addresses.has(request.address) || removedGenerations.has(request.address)) continue;
     if (nodes.get(request.instance)?.kind !== "agent") continue;
     await requests.addAddress(request, "configuration");
   }

@@ -8,7 +8,7 @@ import type { Candidates } from "../../core/placement/candidate.ts";
 import { Decider, type DeciderOptions } from "../../core/placement/decider.ts";
 import type { EpochLog } from "../../core/placement/epoch-log.ts";
 import { withLastMoves } from "../../core/placement/last-moves.ts";
-import { type Move, moveText } from "../../core/placement/move.ts";
+import { type CopyMove, moveText } from "../../core/placement/move.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 
@@ -20,7 +20,7 @@ export interface PlacerOptions extends DeciderOptions {
   /** Returns a number from 0 to 1. */
   readonly random: () => number;
   /** Called with the moves of an epoch that this placer created. */
-  readonly onMoves?: (epoch: bigint, moves: readonly Move[]) => void;
+  readonly onMoves?: (epoch: bigint, moves: readonly CopyMove[]) => void;
 }
 
 /** Interval between evaluations if nothing changes. */

@@ -2,7 +2,7 @@
 import type { Bus } from "../../cluster/bus/bus.ts";
 import { announceClusterEvent } from "../../cluster/bus/cluster-events.ts";
 import type { EpochLog } from "../../core/placement/epoch-log.ts";
-import { type Move, moveText } from "../../core/placement/move.ts";
+import { type CopyMove, moveText } from "../../core/placement/move.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { isAbort } from "../../runtime/retry.ts";
 import { TrackerCandidates, type TrackerCandidatesOptions } from "./candidates.ts";
@@ -15,7 +15,7 @@ export interface PlacingOptions extends TrackerCandidatesOptions {
   readonly bus: Pick<Bus, "announce">;
   readonly log: Logger;
   readonly random: () => number;
-  readonly onMove: (move: Move) => void;
+  readonly onMove: (move: CopyMove) => void;
   /** How long to wait for a dedicated tracker to create the first epoch, milliseconds. */
   readonly beginMs?: number;
 }
@@ -59,7 +59,7 @@ async function waitForFirstEpoch(epochs: EpochLog, limit: AbortSignal, signal: A
   }
 }
 
-function fieldsOf(move: Move, epoch: bigint, by: string): Readonly<Record<string, string | number>> {
+function fieldsOf(move: CopyMove, epoch: bigint, by: string): Readonly<Record<string, string | number>> {
   const { shard, role, from, to, reason } = move;
   const ends = { ...(from !== undefined && { from }), ...(to !== undefined && { to }) };
   return { shard, epoch: Number(epoch), by, role, ...ends, reason: reason.kind, text: moveText(move) };

@@ -9,7 +9,7 @@ import type { Result } from "../../core/api/result.ts";
 import type { Assignment, TrackerMember } from "../../core/placement/assignment.ts";
 import type { EpochLog } from "../../core/placement/epoch-log.ts";
 import { withLastMoves } from "../../core/placement/last-moves.ts";
-import type { Move } from "../../core/placement/move.ts";
+import type { CopyMove } from "../../core/placement/move.ts";
 import { type Moved, moveShard, trackersOf, unpinShard } from "../../core/placement/operator-move.ts";
 import type { PeerReport } from "../../core/placement/peers.ts";
 import { isCaughtUp } from "../../core/placement/replica-phase.ts";
@@ -57,7 +57,7 @@ export class ShardMoves {
       return (copy?.phase === "serving" || copy?.phase === "leaving") && isCaughtUp({ ...copy, taken: false });
     });
     const from = current.holders[move.shard]?.primary.name ?? "";
-    const pinned: Move = { shard: move.shard, role: "primary", from, to: move.to, reason: { kind: "pinned" } };
+    const pinned: CopyMove = { shard: move.shard, role: "primary", from, to: move.to, reason: { kind: "pinned" } };
     if (isAnyWhole) return { ...moved, next: withLastMoves(moved.next, [pinned], this.#options.clock.nowMs()) };
     return {
       code: "SHARD_BEHIND",

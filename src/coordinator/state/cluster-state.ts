@@ -74,10 +74,10 @@ export class ClusterState implements Holdings {
   readonly #inventory = emptyInventory();
   /** The newest remap of an address describes its relay. While the store is loaded, the address may not be known yet. */
   readonly #remaps = new RemapIndex(endedRemapsMax, ({ policy, address, generation }) => {
-    const { addresses, retiredGenerations } = this.#inventory;
+    const { addresses, removedGenerations } = this.#inventory;
     const newest = addresses.get(address)?.generation;
     return (
-      policy.steer === "source" && (newest === undefined ? !retiredGenerations.has(address) : newest === generation)
+      policy.steer === "source" && (newest === undefined ? !removedGenerations.has(address) : newest === generation)
     );
   });
   readonly #addresses = new AddressIndex();
@@ -101,8 +101,8 @@ export class ClusterState implements Holdings {
       this.#noteLinks(state);
       yield;
     }
-    for (const [address, generation] of inventory.retiredGenerations)
-      this.#inventory.retiredGenerations.set(address, generation);
+    for (const [address, generation] of inventory.removedGenerations)
+      this.#inventory.removedGenerations.set(address, generation);
     for (const [address, settings] of inventory.settings) this.#inventory.settings.set(address, settings);
     for (const name of inventory.cordoned) this.#inventory.cordoned.add(name);
     let loaded = 0;

@@ -25,7 +25,7 @@ export interface EvacuateRequest extends EvacuationRequest {
   /** Maximum number of remaps that have not passed their switch, at most 200. Default: 10. */
   readonly parallel?: number;
   /** The moves of a plan that somebody has confirmed. The request is refused if the instance has got another address since. */
-  readonly confirmed?: readonly Move[];
+  readonly confirmed?: readonly PlannedMove[];
   /** A request with the key of an earlier one returns the evacuation of that one. Default: a random key. */
   readonly idempotencyKey?: string;
 }
@@ -46,12 +46,12 @@ export interface EvacuationQuery {
 /** An {@link EvacuateRequest} that was validated. */
 export interface EvacuationOrder extends EvacuationQuery {
   readonly parallel: number;
-  readonly confirmed: readonly Move[];
+  readonly confirmed: readonly PlannedMove[];
   readonly idempotencyKey: string;
   readonly requestedBy: string;
 }
 
-export interface Move {
+export interface PlannedMove {
   readonly address: IpAddress;
   readonly target: string;
 }
@@ -60,7 +60,7 @@ export interface EvacuationPlan {
   readonly source: string;
   readonly policy: RemapPolicy;
   /** Remaps to start. */
-  readonly moves: readonly Move[];
+  readonly moves: readonly PlannedMove[];
   /** Open remaps from the instance. The evacuation waits for them too. */
   readonly underWay: readonly Remap[];
   /** Targets that remaps have emptied. They get only addresses for which no other target has room. */
@@ -76,7 +76,7 @@ export type EvacuationPhase = (typeof evacuationPhases)[number];
 export const moveStates = ["waiting", "switching", "draining", "completed", "failed"] as const;
 export type MoveState = (typeof moveStates)[number];
 
-export interface EvacuationMove extends Move {
+export interface EvacuationMove extends PlannedMove {
   readonly state: MoveState;
   /** Id of the remap; absent if none has started. */
   readonly remap?: string;

@@ -29,7 +29,7 @@ interface MappedAddress extends Mapping {
   readonly ports?: readonly (Mapping & { readonly port: string })[];
 }
 
-interface Move {
+interface RemapOutline {
   readonly id: string;
   readonly address: string;
   readonly source: string;
@@ -54,7 +54,7 @@ interface FloatingAddress {
 export interface UseFacts {
   readonly addresses: readonly MappedAddress[];
   /** At least the open ones. */
-  readonly remaps: readonly Move[];
+  readonly remaps: readonly RemapOutline[];
   readonly floating?: readonly FloatingAddress[];
 }
 
@@ -68,7 +68,7 @@ export function usesOf(instance: string, facts: UseFacts): Use[] {
 }
 
 /** Empty: the source serves nothing of what the remap has moved. It may still be the relay. */
-export function usesOfSource({ address, source, target, policy }: Move, facts: UseFacts): Use[] {
+export function usesOfSource({ address, source, target, policy }: RemapOutline, facts: UseFacts): Use[] {
   if (source === target) return [];
   const own = facts.addresses.filter((one) => one.address === address);
   const apart = own.flatMap(({ ports = [] }) => ports.map(({ port }) => port));
@@ -89,7 +89,7 @@ function usesByMappings(mapped: MappedAddress): Use[] {
 }
 
 /** After the switch, the mapping says whether the target still has the address. */
-function usesByRemap({ id, address, source, target, phase, policy }: Move): Use[] {
+function usesByRemap({ id, address, source, target, phase, policy }: RemapOutline): Use[] {
   const use = { address, ports: policy.ports, remap: id };
   const leaving: Use = { ...use, instance: source, kind: "leaving" };
   if (["preparing", "arming", "switching"].includes(phase))

@@ -1,6 +1,12 @@
 /** Plans which instance receives each address of an instance that is evacuated. */
 import type { ErrorCode } from "../api/error.ts";
-import { type Evacuation, type EvacuationPlan, type EvacuationQuery, type Move, movesIn } from "../api/evacuation.ts";
+import {
+  type Evacuation,
+  type EvacuationPlan,
+  type EvacuationQuery,
+  movesIn,
+  type PlannedMove,
+} from "../api/evacuation.ts";
 import { policyRefusals } from "../api/policy.ts";
 import type { Remap } from "../api/remap.ts";
 import { accept, type Failure, type Result, refuse, reject } from "../api/result.ts";
@@ -58,7 +64,10 @@ export function planEvacuation(query: EvacuationQuery, facts: PlanFacts): Result
   );
   const targets = facts.instances.filter((instance) => isTarget(instance, query));
   const coming = Map.groupBy(
-    [...facts.open.filter(isBeforeFlip), ...others.flatMap((other): readonly Move[] => movesIn("waiting", other))],
+    [
+      ...facts.open.filter(isBeforeFlip),
+      ...others.flatMap((other): readonly PlannedMove[] => movesIn("waiting", other)),
+    ],
     ({ target }) => target,
   );
   const candidates = targets
@@ -75,7 +84,7 @@ export function planEvacuation(query: EvacuationQuery, facts: PlanFacts): Result
 }
 
 /** The plan with the targets that somebody has confirmed. Without `confirmed` it stays as it is. */
-export function confirmPlan(plan: EvacuationPlan, confirmed: readonly Move[]): Result<EvacuationPlan> {
+export function confirmPlan(plan: EvacuationPlan, confirmed: readonly PlannedMove[]): Result<EvacuationPlan> {
   if (confirmed.length === 0) return accept(plan);
   const planned = new Set(plan.moves.map(({ address }) => address));
   const moves = confirmed.filter(({ address }) => planned.delete(address));
@@ -142,7 +151,7 @@ function arrivalAt(source: string, others: readonly Evacuation[]): Failure | und
 function roomOf(
   { name, addresses, privateAddresses }: InstanceView,
   facts: PlanFacts,
-  coming: readonly Move[],
+  coming: readonly PlannedMove[],
   held: readonly IpAddress[],
 ): Omit<Candidate, "emptied"> {
   const reserved = facts.reservedAt(name);
@@ -165,7 +174,7 @@ function spread(
   candidates: readonly Candidate[],
   leftOut: readonly string[],
   facts: PlanFacts,
-): Result<readonly Move[]> {
+): Result<readonly PlannedMove[]> {
   const held = units.flatMap(({ addresses }) => addresses);
   const returning = new Set(held.filter((address) => candidates.some(({ placed }) => placed.has(address))));
   for (const family of addressFamilies) {
@@ -187,7 +196,7 @@ function spread(
   }
   // Large units choose first. Addresses that can return choose last, so that they take no private address that another needs.
   const rank = ({ addresses }: Unit): number => (addresses.every((one) => returning.has(one)) ? 0 : addresses.length);
-  const moves: Move[] = [];
+  const moves: PlannedMove[] = [];
   for (const { addresses, group } of [...units].sort((a, b) => rank(b) - rank(a))) {
     const together = takeTarget(candidates, addresses);
     for (const address of addresses) {

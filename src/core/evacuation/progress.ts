@@ -11,9 +11,9 @@ import {
   type EvacuationPhase,
   type EvacuationPlan,
   isOpen,
-  type Move,
   type MoveState,
   movesIn,
+  type PlannedMove,
 } from "../api/evacuation.ts";
 import { policyToJson } from "../api/policy.ts";
 import type { Remap, RemapPhase } from "../api/remap.ts";
@@ -97,7 +97,7 @@ export function keepsShardsAway(record: EvacuationRecord, boot: string | undefin
 }
 
 /** The idempotency key of a move's remap. */
-export function keyOfMove({ id }: Evacuation, { address }: Move): string {
+export function keyOfMove({ id }: Evacuation, { address }: PlannedMove): string {
   return `evacuation.${id}.${address}`;
 }
 
@@ -143,7 +143,7 @@ export function withMoves(record: EvacuationRecord, moves: readonly EvacuationMo
 export function concluded(record: EvacuationRecord, facts: ProgressFacts): EvacuationRecord {
   if (isOpen(record) || record.phase === "stopped") return record;
   const uses = record.undo ? [] : facts.usesOf(record.source);
-  const faultOf = ({ address }: Move): string | undefined => {
+  const faultOf = ({ address }: PlannedMove): string | undefined => {
     const holder = facts.address(address)?.instance ?? record.source;
     if (record.undo) return holder === record.source ? undefined : `${address} has moved on to ${holder}`;
     const use = uses.find((one) => one.address === address);

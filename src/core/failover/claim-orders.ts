@@ -1,7 +1,7 @@
 /** What the leader tells holders and standbys, so that they can act without it. */
 import type { AddressEdge } from "../api/edge.ts";
 import type { IpAddress } from "../flow/address.ts";
-import type { Place } from "../inventory/inventory.ts";
+import type { InstanceAddress } from "../inventory/inventory.ts";
 import type { ClaimOrder } from "../node/claim.ts";
 import { lackOf, type World } from "../remap/world.ts";
 import { claimAt } from "./claim-reports.ts";
@@ -18,8 +18,9 @@ export interface Claimed extends Pick<Guarded, "address" | "holder" | "standbys"
 }
 
 /** The standbys that may take the address by themselves, in their order. A holder of an older version would not give way. */
-function takersOf({ edge, holder, standbys }: Claimed, { world, cordoned }: FailoverFacts): readonly Place[] {
-  const isAble = ({ instance }: Place): boolean => lackOf("claims", [holder.instance, instance], world).length === 0;
+function takersOf({ edge, holder, standbys }: Claimed, { world, cordoned }: FailoverFacts): readonly InstanceAddress[] {
+  const isAble = ({ instance }: InstanceAddress): boolean =>
+    lackOf("claims", [holder.instance, instance], world).length === 0;
   return edge.name === "lan" ? standbys.filter((one) => isAble(one) && !cordoned.has(one.instance)) : [];
 }
 
@@ -61,8 +62,9 @@ export function isMissed({ address, standbys }: Claimed, world: World): boolean 
 }
 
 /** The takers that hear the holder. A network that checks addresses may answer for a dead host. */
-function answered(claimed: Claimed, facts: FailoverFacts): readonly Place[] {
-  const hears = ({ instance }: Place): boolean => claimAt(instance, claimed.address, facts.world)?.rival !== undefined;
+function answered(claimed: Claimed, facts: FailoverFacts): readonly InstanceAddress[] {
+  const hears = ({ instance }: InstanceAddress): boolean =>
+    claimAt(instance, claimed.address, facts.world)?.rival !== undefined;
   return claimed.edge.tunnel === true ? [] : takersOf(claimed, facts).filter(hears);
 }
 

@@ -20,7 +20,7 @@ export interface Sighting extends Pick<LanAddress, "address"> {
   /** False: the sender has given way, and still has connections. */
   readonly holds: boolean;
   readonly rank?: Rank;
-  /** Names the sender of a rank (retired.ts). Versions up to 0.4.0 send none. */
+  /** Names the sender of a rank (departed.ts). Versions up to 0.4.0 send none. */
   readonly claimant?: number;
 }
 
@@ -40,7 +40,7 @@ export interface RoundFacts {
   /** The checks of the address pass here. */
   readonly isHealthy: boolean;
   readonly isRevoked: boolean;
-  readonly retiredClaimants: ReadonlySet<number>;
+  readonly departedClaimants: ReadonlySet<number>;
   /** Quarters of a second since the last round. */
   readonly ticks: number;
   /** Between two questions of a holder. */
@@ -71,7 +71,7 @@ const contestedTicks = 40;
 const waitingTicks = 240;
 /** After its cable is back, a host needs this time to be heard by the one that has taken its address. */
 const mutedTicks = 6;
-/** A retired host's answers don't count for this time after its claim. Later a member may have its link-layer address. */
+/** A departed host's answers don't count for this time after its claim. Later a member may have its link-layer address. */
 const intrusionTicks = 40;
 const noWaits = {
   muted: 0,
@@ -99,7 +99,7 @@ export class Claim {
   #unanswered = 0;
   #rival: string | undefined;
   #heard: Rank | undefined;
-  /** The last claim of a retired host that has the address without a leader's order. */
+  /** The last claim of a departed host that has the address without a leader's order. */
   #intruder: Sighting | undefined;
   #holderKernel: string | undefined;
   #link: LinkHealth = "works";
@@ -196,7 +196,7 @@ export class Claim {
     return { ...(question && { question }), announces: this.#holds && (!held || hasWon || isAloneAgain) };
   }
 
-  /** It is above that of a retired host, so that host gives way by the usual rule. */
+  /** It is above that of a departed host, so that host gives way by the usual rule. */
   get rank(): Rank {
     const own = this.taken ?? { generation: this.ordered ?? 0n, takeovers: 0 };
     const other = this.#intruder?.rank;
@@ -204,13 +204,13 @@ export class Claim {
     return { ...own, takeovers: Math.max(own.takeovers, other.takeovers + 1) };
   }
 
-  #noteIntruder({ sightings, retiredClaimants }: RoundFacts): void {
+  #noteIntruder({ sightings, departedClaimants }: RoundFacts): void {
     const known = this.ordered ?? this.order?.generation ?? 0n;
     // A revoked host may still be the recorded holder. A later generation shows that the host has joined again.
     const intrudes = ({ rank, claimant }: Sighting): boolean =>
       rank !== undefined &&
       claimant !== undefined &&
-      retiredClaimants.has(claimant) &&
+      departedClaimants.has(claimant) &&
       (rank.generation < known || (rank.generation === known && rank.takeovers > 0));
     const ranked = sightings.filter(({ holds, rank }) => holds && rank !== undefined);
     if (ranked.some(intrudes)) this.#left.intrusion = intrusionTicks;

@@ -6,8 +6,8 @@ import type { IpAddress } from "../flow/address.ts";
 import type { ClaimOrder, ClaimReport, LanAddress } from "../node/claim.ts";
 import { type AgentAddress, type AgentState, hasSwitched, noWatch, type WatchOrder } from "../node/state.ts";
 import { byHandGeneration, Claim, type Question, type Rank, type RoundFacts } from "./claim.ts";
+import { claimantOf } from "./departed.ts";
 import type { LanFacts } from "./former-holders.ts";
-import { claimantOf } from "./retired.ts";
 
 /** What must survive a restart of the agent, besides the watch order. */
 export interface SavedClaim extends LanAddress {
@@ -45,7 +45,7 @@ export class Claims {
   readonly #claims = new Map<IpAddress, Claim>();
   #order: WatchOrder = noWatch;
   #orders: ReadonlyMap<IpAddress, ClaimOrder> = new Map();
-  #retiredClaimants: ReadonlySet<number> = new Set();
+  #departedClaimants: ReadonlySet<number> = new Set();
   /** The entries of the last state, unless that came from the disk. */
   #entries: ReadonlyMap<IpAddress, AgentAddress> = new Map();
   /** Routed addresses with standbys that only the disk assigns to this host, with their generations. */
@@ -76,8 +76,8 @@ export class Claims {
     return [...this.#claims].flatMap(([address, { holds, order, rank }]) => (holds && order ? { address, rank } : []));
   }
 
-  get retiredClaimants(): ReadonlySet<number> {
-    return this.#retiredClaimants;
+  get departedClaimants(): ReadonlySet<number> {
+    return this.#departedClaimants;
   }
 
   get claimed(): LanFacts["claimed"] {
@@ -128,7 +128,7 @@ export class Claims {
   watch(order: WatchOrder): void {
     const { claims = [], inquiries = [], dismissed = [] } = order;
     this.#order = order;
-    this.#retiredClaimants = new Set(order.retired?.map(claimantOf));
+    this.#departedClaimants = new Set(order.departed?.map(claimantOf));
     this.#orders = new Map(claims.map((one) => [one.address, one]));
     for (const place of [...claims.filter(({ turn }) => turn !== undefined), ...inquiries])
       if (!this.#claims.get(place.address)?.wants) this.#claimAt(place);
@@ -172,7 +172,7 @@ export class Claims {
     const inquired = new Set(this.#order.inquiries?.map(({ address }) => address));
     for (const [address, claim] of this.#claims)
       if (!claim.wants && claim.order?.turn === undefined && !inquired.has(address)) this.#claims.delete(address);
-    const common = { ticks, pauseTicks, isRevoked: this.isRevoked, retiredClaimants: this.#retiredClaimants };
+    const common = { ticks, pauseTicks, isRevoked: this.isRevoked, departedClaimants: this.#departedClaimants };
     for (const [address, claim] of this.#claims) {
       if (this.isRevoked) endTakeover(claim);
       const isHealthy = passesChecks(claim.order?.checked ?? address);

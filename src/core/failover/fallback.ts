@@ -1,12 +1,12 @@
 /** An instance that takes an address back from a failed holder without being named as a standby. */
 import type { Check } from "../api/check.ts";
-import type { Place } from "../inventory/inventory.ts";
+import type { InstanceAddress } from "../inventory/inventory.ts";
 import { type AddressRemaps, holderOf, relayOf } from "../remap/address-remaps.ts";
 import { isShared } from "../remap/bypass.ts";
 import { servesAllPorts } from "../remap/listeners.ts";
 import { lackOf, type World } from "../remap/world.ts";
 
-export interface Fallback extends Place {
+export interface Fallback extends InstanceAddress {
   /** `share`: the source of a share, which serves new connections anyway. */
   readonly kind: "share" | "relay";
 }

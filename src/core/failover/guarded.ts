@@ -7,7 +7,7 @@ import { type Check, isUrlCheck } from "../api/check.ts";
 import type { BatonError } from "../api/error.ts";
 import type { AddressView } from "../api/views.ts";
 import type { IpAddress } from "../flow/address.ts";
-import type { Holder, Place } from "../inventory/inventory.ts";
+import type { Holder, InstanceAddress } from "../inventory/inventory.ts";
 import type { PeerEnd } from "../node/claim.ts";
 import type { CheckRequest, WatchOrder } from "../node/state.ts";
 import { checkRefusals } from "../remap/checks.ts";
@@ -20,7 +20,7 @@ export interface Guarded {
   readonly address: IpAddress;
   readonly holder: Holder;
   /** In order of preference. Instances without a free private address are missing, and so is the holder. */
-  readonly standbys: readonly Place[];
+  readonly standbys: readonly InstanceAddress[];
   readonly checks: readonly Check[];
   readonly hasGateways: boolean;
   readonly isRouted?: boolean;
@@ -30,11 +30,11 @@ export interface Guarded {
   /** Nobody has named a standby. */
   readonly isImplicit?: boolean;
   /** If it dies, the gateways send the address to the holder. */
-  readonly relay?: Place | undefined;
+  readonly relay?: InstanceAddress | undefined;
 }
 
 /** A source that still gets new flows, from the entry. */
-export interface FedSource extends Place {
+export interface FedSource extends InstanceAddress {
   readonly address: IpAddress;
   readonly entry: string;
   readonly checks: readonly Check[];

@@ -7,7 +7,7 @@
 
 import { noStandbyText } from "../api/views.ts";
 import type { IpAddress } from "../flow/address.ts";
-import type { Place } from "../inventory/inventory.ts";
+import type { InstanceAddress } from "../inventory/inventory.ts";
 import type { HostReport } from "../node/status.ts";
 import { resultsAt } from "../remap/checks.ts";
 import { lacksBgpSession } from "../remap/edges/announcing.ts";
@@ -52,12 +52,12 @@ function hasDeadRelay({ relay }: Guarded, facts: FailoverFacts): boolean {
 }
 
 /** Where a failover may move the address, in order of preference. */
-export function candidatesOf(guarded: Guarded, facts: FailoverFacts): readonly Place[] {
+export function candidatesOf(guarded: Guarded, facts: FailoverFacts): readonly InstanceAddress[] {
   return hasDeadRelay(guarded, facts) ? [guarded.holder, ...guarded.standbys] : guarded.standbys;
 }
 
 /** Why the address can't move to the standby; undefined if it is healthy. */
-export function obstacleAt(standby: Place, guarded: Guarded, facts: FailoverFacts): string | undefined {
+export function obstacleAt(standby: InstanceAddress, guarded: Guarded, facts: FailoverFacts): string | undefined {
   const { instance } = standby;
   const { address, checks, hasGateways } = guarded;
   const { holder, fallback } = guarded;

@@ -26,14 +26,14 @@ export interface AddressLayout {
 }
 
 /** States which flows of an address belong to one shard under a given layout. */
-export interface Place {
+export interface ShardPart {
   readonly buckets: number;
   readonly generation: number;
   /** Bucket of the address that is in the shard; absent if there is none. */
   readonly bucket?: number;
 }
 
-export interface AddressPlace extends Place {
+export interface AddressPlace extends ShardPart {
   readonly address: IpAddress;
 }
 
@@ -98,7 +98,7 @@ export function placeOf(address: IpAddress, layout: Layout, shard: number, shard
   return bucket < buckets ? { address, buckets, generation, bucket } : { address, buckets, generation };
 }
 
-export function belongsTo({ buckets, bucket }: Place, slot: number): boolean {
+export function belongsTo({ buckets, bucket }: ShardPart, slot: number): boolean {
   return slot % buckets === bucket;
 }
 

@@ -15,16 +15,16 @@ import type { Port } from "../flow/port.ts";
 import type { NodeKind } from "../node/status.ts";
 
 /** A private address of an instance. */
-export interface Place {
+export interface InstanceAddress {
   readonly instance: string;
   readonly private: IpAddress;
 }
 
-export interface Holder extends Place {
+export interface Holder extends InstanceAddress {
   readonly generation: bigint;
 }
 
-export interface PortMapping extends Place {
+export interface PortMapping extends InstanceAddress {
   readonly port: Port;
 }
 
@@ -48,7 +48,7 @@ export interface NodeRecord {
 export interface Inventory {
   readonly addresses: ReadonlyMap<IpAddress, AddressRecord>;
   /** Last generations of removed addresses. */
-  readonly retiredGenerations: ReadonlyMap<IpAddress, bigint>;
+  readonly removedGenerations: ReadonlyMap<IpAddress, bigint>;
   readonly nodes: ReadonlyMap<string, NodeRecord>;
   /** What operators have set. Addresses without any setting are missing. */
   readonly settings: ReadonlyMap<IpAddress, AddressUpdate>;
@@ -74,7 +74,7 @@ export interface Reservation {
 /** An inventory that {@link applyEntry} changes in place. A copy for each change would cost time in its size. */
 export interface InventoryTables extends Inventory {
   readonly addresses: Map<IpAddress, AddressRecord>;
-  readonly retiredGenerations: Map<IpAddress, bigint>;
+  readonly removedGenerations: Map<IpAddress, bigint>;
   readonly nodes: Map<string, NodeRecord>;
   readonly settings: Map<IpAddress, AddressUpdate>;
   readonly cordoned: Set<string>;
@@ -83,7 +83,7 @@ export interface InventoryTables extends Inventory {
 export function emptyInventory(): InventoryTables {
   return {
     addresses: new Map(),
-    retiredGenerations: new Map(),
+    removedGenerations: new Map(),
     nodes: new Map(),
     settings: new Map(),
     cordoned: new Set(),
@@ -91,14 +91,14 @@ export function emptyInventory(): InventoryTables {
 }
 
 export function applyEntry(tables: InventoryTables, entry: InventoryEntry): void {
-  const { addresses, retiredGenerations, nodes, settings, cordoned } = tables;
+  const { addresses, removedGenerations, nodes, settings, cordoned } = tables;
   switch (entry.kind) {
     case "address-set":
       addresses.set(entry.record.address, entry.record);
       return;
     case "address-removed":
       addresses.delete(entry.address);
-      retiredGenerations.set(entry.address, entry.generation);
+      removedGenerations.set(entry.address, entry.generation);
       return;
     case "node-set":
       nodes.set(entry.record.name, entry.record);
@@ -158,7 +158,7 @@ export function planAddress(
   if (instance?.kind !== "agent") return { ok: false, error: unknownInstance(inventory, request.instance) };
   const chosen = choosePrivate(instance, request.address, reserved, request.private);
   if (!chosen.ok) return chosen;
-  const generation = (inventory.retiredGenerations.get(request.address) ?? 0n) + 1n;
+  const generation = (inventory.removedGenerations.get(request.address) ?? 0n) + 1n;
   return {
     ok: true,
     value: { address: request.address, instance: request.instance, private: chosen.value, generation },

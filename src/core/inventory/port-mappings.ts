@@ -3,15 +3,15 @@
  * stands for the rest.
  */
 import { comparePorts, type Port } from "../flow/port.ts";
-import type { AddressRecord, Holder, Place } from "./inventory.ts";
+import type { AddressRecord, Holder, InstanceAddress } from "./inventory.ts";
 
-export function placeOfPort(record: AddressRecord, port: Port | undefined): Place {
+export function placeOfPort(record: AddressRecord, port: Port | undefined): InstanceAddress {
   const { instance, private: own } = record.ports?.find((mapping) => mapping.port === port) ?? record;
   return { instance, private: own };
 }
 
 /** Where the parts are mapped that stay when `ports` move. */
-export function stayingPlaces(record: AddressRecord, ports: readonly Port[] | undefined): readonly Place[] {
+export function stayingPlaces(record: AddressRecord, ports: readonly Port[] | undefined): readonly InstanceAddress[] {
   const mappings = record.ports ?? [];
   return ports === undefined ? mappings : [record, ...mappings.filter(({ port }) => !ports.includes(port))];
 }

@@ -74,7 +74,7 @@ export interface WatchOrder {
   /** Addresses that the agent has taken, and that the cluster does not have on a LAN. */
   readonly dismissed?: readonly IpAddress[];
   /** Instances that were removed or revoked. The agent leaves them no LAN address that they take. */
-  readonly retired?: readonly string[];
+  readonly departed?: readonly string[];
   /** The holders for which this agent is a standby. */
   readonly peers?: readonly PeerEnd[];
 }

@@ -8,7 +8,7 @@
 import { holdersOf, type ShardHolders, type TrackerMember } from "./assignment.ts";
 import { type Candidate, takesShards } from "./candidate.ts";
 import { isShedding } from "./load-history.ts";
-import type { Move, MoveReason } from "./move.ts";
+import type { CopyMove, MoveReason } from "./move.ts";
 import { resolveReserves } from "./reserve.ts";
 import { Ring } from "./ring.ts";
 import { type Shares, sharesOf } from "./share.ts";
@@ -26,7 +26,7 @@ export class Draft {
   /** Shares of the members that keep shards. */
   readonly shares: Shares;
   /** All changes so far. */
-  readonly moves: Move[] = [];
+  readonly moves: CopyMove[] = [];
   readonly #holders: Copies[];
   readonly #copies = new Map<string, number>();
   readonly #primaries = new Map<string, number>();
@@ -212,7 +212,13 @@ export class Draft {
     return this.#holders[shard] as Copies;
   }
 
-  #move(shard: number, role: Move["role"], from: string | undefined, to: string | undefined, reason: MoveReason): void {
+  #move(
+    shard: number,
+    role: CopyMove["role"],
+    from: string | undefined,
+    to: string | undefined,
+    reason: MoveReason,
+  ): void {
     const ends = { ...(from === undefined ? {} : { from }), ...(to === undefined ? {} : { to }) };
     this.moves.push({ shard, role, ...ends, reason });
   }

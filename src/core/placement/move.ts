@@ -39,7 +39,7 @@ export interface Overload {
   readonly applicationOf?: string;
 }
 
-export interface Move {
+export interface CopyMove {
   readonly shard: number;
   /** A move of a "primary" with both `from` and `to` means that they swap roles, or that `from` has lost its copy. */
   readonly role: "primary" | "standby";
@@ -49,7 +49,7 @@ export interface Move {
   readonly reason: MoveReason;
 }
 
-export function moveText(move: Move): string {
+export function moveText(move: CopyMove): string {
   const { shard, role, from = "none", to = "none" } = move;
   return `shard ${shard}: ${role} ${from} → ${to}: ${reasonText(move.reason, from, to)}`;
 }

@@ -19,7 +19,7 @@ import type { Assignment, TrackerMember } from "./assignment.ts";
 import { takesShards } from "./candidate.ts";
 import { choosePrimary, chooseRecipient } from "./choice.ts";
 import { Draft } from "./draft.ts";
-import type { Move } from "./move.ts";
+import type { CopyMove } from "./move.ts";
 import { relieveOfPrimaries } from "./overload.ts";
 import { rebalance } from "./rebalance.ts";
 import { repair } from "./repair.ts";
@@ -30,7 +30,7 @@ import { nothingKnown } from "./situation.ts";
 
 export type Placement =
   | { readonly kind: "unchanged" }
-  | { readonly kind: "changed"; readonly next: Assignment; readonly moves: readonly Move[] };
+  | { readonly kind: "changed"; readonly next: Assignment; readonly moves: readonly CopyMove[] };
 
 const unchanged: Placement = { kind: "unchanged" };
 

@@ -1,4 +1,7 @@
-/** Decides whether trackers in reserve hold shards. Those of control hosts are in reserve if the instances host the shards. */
+/**
+ * Decides whether a reserve tracker holds shards. When the instances host the shards, the trackers of the control hosts become
+ * reserves: they hold shards only while too few instances can.
+ */
 import type { Candidate } from "./candidate.ts";
 import type { Situation } from "./situation.ts";
 

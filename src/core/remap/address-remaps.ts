@@ -11,7 +11,7 @@
 
 import type { Layout } from "../flow/layout.ts";
 import { areSamePorts, type Port, type PortSelection } from "../flow/port.ts";
-import type { AddressRecord, Holder, Place, Reservation } from "../inventory/inventory.ts";
+import type { AddressRecord, Holder, InstanceAddress, Reservation } from "../inventory/inventory.ts";
 import { afterMove, placeOfPort, stayingPlaces } from "../inventory/port-mappings.ts";
 import type { LinkId } from "../node/state.ts";
 import { entryOf, onlyEndsRelay, relayLinkOf } from "./entry.ts";
@@ -90,12 +90,12 @@ export function addedPorts(remaps: AddressRemaps, ports: readonly Port[] = []): 
   return ports.filter((port) => !mapped.some((mapping) => mapping.port === port));
 }
 
-export function stayingOf({ split }: AddressRemaps): readonly Place[] {
+export function stayingOf({ split }: AddressRemaps): readonly InstanceAddress[] {
   return split === undefined ? [] : stayingPlaces(split.whole, split.ports);
 }
 
 /** Defined if the instance has a part of the address that these remaps do not move. */
-export function stayingAt(remaps: AddressRemaps, name: string): Place | undefined {
+export function stayingAt(remaps: AddressRemaps, name: string): InstanceAddress | undefined {
   return stayingOf(remaps).find(({ instance }) => instance === name);
 }
 

@@ -7,7 +7,7 @@ import { portOfCheck } from "../api/check.ts";
 import { defaultUdpPolicy, kernelUdpTimeoutMs, staysWithOwner } from "../api/udp-policy.ts";
 import { familyOf, type IpAddress } from "../flow/address.ts";
 import { type Port, partsOfPort } from "../flow/port.ts";
-import type { Place } from "../inventory/inventory.ts";
+import type { InstanceAddress } from "../inventory/inventory.ts";
 import type { Listener } from "../node/status.ts";
 import type { RemapRecord, RemapState, UnservedPort } from "./record.ts";
 import { amend } from "./transition.ts";
@@ -27,7 +27,12 @@ export function listenerWarnings(route: Route, clientPorts: readonly string[], w
 }
 
 /** The servers with one writer that the address's clients reach at an instance: "Redis at tcp/6379". */
-export function writersAt(place: Place, address: IpAddress, { agents }: World, ports?: readonly Port[]): string[] {
+export function writersAt(
+  place: InstanceAddress,
+  address: IpAddress,
+  { agents }: World,
+  ports?: readonly Port[],
+): string[] {
   const found = (agents.get(place.instance)?.status.databases ?? [])
     .filter((one) => takes(one.address, [place.private, address]) && (ports?.includes(one.port) ?? true))
     .map(({ server, port }) => `${server} at ${port}`);
@@ -112,8 +117,8 @@ function takes(bound: IpAddress, addresses: readonly IpAddress[]): boolean {
 }
 
 /** Whether `other` listens at every port at which `holder` did at its last report. */
-export function servesAllPorts(other: Place, holder: Place, { agents }: World): boolean {
-  const portsAt = (place: Place): Port[] =>
+export function servesAllPorts(other: InstanceAddress, holder: InstanceAddress, { agents }: World): boolean {
+  const portsAt = (place: InstanceAddress): Port[] =>
     (agents.get(place.instance)?.status.listeners ?? [])
       .filter(({ address }) => takes(address, [place.private]))
       .map(({ port }) => port);

@@ -3,7 +3,7 @@
 import type { BatonError } from "../api/error.ts";
 import type { MtuVerdict } from "../api/remap.ts";
 import type { IpAddress } from "../flow/address.ts";
-import type { Place } from "../inventory/inventory.ts";
+import type { InstanceAddress } from "../inventory/inventory.ts";
 import { followsPerAddressMax, type LinkId } from "../node/state.ts";
 import { type AddressRemaps, activeOwners, holderOf, predecessors, remapsInForce } from "./address-remaps.ts";
 import { type ChannelChoice, type ChosenChannel, chooseChannel, type EdgeLimits, freeLinks } from "./channel.ts";
@@ -77,7 +77,7 @@ export function planOwners(request: Route, recentLinks: readonly LinkId[]): Owne
  * An instance follows each owner by one channel, so a new remap keeps those in use. A relay has some, and so has an instance to
  * which the address returns during a switch.
  */
-function channelsAt(entry: Place, remaps: AddressRemaps): readonly OwnerLink[] {
+function channelsAt(entry: InstanceAddress, remaps: AddressRemaps): readonly OwnerLink[] {
   const last = remapsInForce(remaps).find(({ record }) => entryOf(record).private === entry.private);
   return last === undefined ? [] : activeOwners(remaps, last);
 }
@@ -85,7 +85,7 @@ function channelsAt(entry: Place, remaps: AddressRemaps): readonly OwnerLink[] {
 function channelTo(
   owner: { readonly owner: string; readonly ownerPrivate: IpAddress },
   request: Route,
-  { instance: entry, private: targetPrivate }: Place,
+  { instance: entry, private: targetPrivate }: InstanceAddress,
 ): ChannelChoice {
   const { world, holdings, limits } = request;
   const ownerHello = helloOfOwner({ instance: owner.owner, private: owner.ownerPrivate }, entry, world);

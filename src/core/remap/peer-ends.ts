@@ -1,12 +1,12 @@
 /** A leader learns a host's devices from its agent. If the host died before, the standbys know enough for a channel to it. */
-import type { Place } from "../inventory/inventory.ts";
+import type { InstanceAddress } from "../inventory/inventory.ts";
 import type { PeerEnd } from "../node/claim.ts";
 import type { NodeHello } from "../node/status.ts";
 import { deviceOf } from "./channel.ts";
 import type { World } from "./world.ts";
 
 /** The owner's hello, or what `follower` remembers of it. A node's memory counts only for channels to that node. */
-export function helloOfOwner(owner: Place, follower: string, { agents }: World): NodeHello | undefined {
+export function helloOfOwner(owner: InstanceAddress, follower: string, { agents }: World): NodeHello | undefined {
   const own = agents.get(owner.instance)?.hello;
   if (own !== undefined) return own;
   const { peers = [] } = agents.get(follower)?.hello ?? {};
@@ -17,7 +17,7 @@ export function helloOfOwner(owner: Place, follower: string, { agents }: World):
   return { ...rest, kind: "agent", boot: "", version: "", devices, privateAddresses: [address], publicMtu: 0 };
 }
 
-export function peerEndOf(owner: Place, follower: string, world: World): PeerEnd | undefined {
+export function peerEndOf(owner: InstanceAddress, follower: string, world: World): PeerEnd | undefined {
   const hello = helloOfOwner(owner, follower, world);
   const device = hello && deviceOf({ hello, private: owner.private });
   const own = device?.addresses.find(({ address }) => address === owner.private);

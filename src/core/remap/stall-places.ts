@@ -85,12 +85,12 @@ const rows = {
   },
 } as const satisfies Record<string, PlaceRow>;
 
-export type Place = keyof typeof rows;
+export type StallPlace = keyof typeof rows;
 
-export const places: Readonly<Record<Place, PlaceRow>> = rows;
+export const places: Readonly<Record<StallPlace, PlaceRow>> = rows;
 
 /** The places that have a counter before and after them, in the order of the way. */
-export const sections = (Object.keys(places) as Place[]).flatMap((place) => {
+export const sections = (Object.keys(places) as StallPlace[]).flatMap((place) => {
   const { section } = places[place];
   return section === undefined ? [] : [{ place, ...section }];
 });

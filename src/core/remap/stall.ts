@@ -12,8 +12,8 @@ import {
   type Direction,
   directions,
   isWithinHost,
-  type Place,
   type Section,
+  type StallPlace,
   sections,
   type WayCounts,
 } from "./stall-places.ts";
@@ -51,10 +51,10 @@ interface Jam {
 export interface StallState {
   /** The newest readings, oldest first. */
   readonly readings: readonly Reading[];
-  readonly leaks: Readonly<Partial<Record<Place, Leak>>>;
+  readonly leaks: Readonly<Partial<Record<StallPlace, Leak>>>;
   readonly jam?: Jam;
   /** The verdict; absent: the connections work. */
-  readonly place?: Place;
+  readonly place?: StallPlace;
 }
 
 export const noStall: StallState = { readings: [], leaks: {} };
@@ -84,7 +84,7 @@ export function judge(state: StallState, now: Reading): StallState {
   const last = state.readings.at(-1);
   if (last === undefined || hasRestarted(last, now)) return { ...noStall, readings: [now] };
   const readings = [...state.readings, now].slice(-readingsMax);
-  const leaks: Partial<Record<Place, Leak>> = {};
+  const leaks: Partial<Record<StallPlace, Leak>> = {};
   for (const section of sectionsOf(now)) {
     const leak = followLeak(state.leaks[section.place], section, passedEarly(section, state.readings), last, now);
     if (leak !== undefined) leaks[section.place] = leak;
@@ -192,7 +192,7 @@ function beginsJam(readings: readonly Reading[], now: Reading): boolean {
 /** After a repair, packets pass before all connections have recovered. So the place changes only while none has. */
 function judgeJam(
   jam: Jam,
-  verdict: Place | undefined,
+  verdict: StallPlace | undefined,
   leaks: StallState["leaks"],
   last: Reading,
   now: Reading,
@@ -205,7 +205,7 @@ function judgeJam(
 }
 
 /** Undefined while no packet has shown the place yet. */
-function locate(jam: Jam, leaks: StallState["leaks"], last: Reading, now: Reading): Place | undefined {
+function locate(jam: Jam, leaks: StallState["leaks"], last: Reading, now: Reading): StallPlace | undefined {
   const { stalled, unheard, unserved } = now.progress;
   // Data that nothing takes has reached the source, whatever the counters of the other sections suggest.
   const isUnserved = 2 * unserved > stalled;

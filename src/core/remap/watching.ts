@@ -9,7 +9,7 @@ import type { TrackingReport } from "../node/status.ts";
 import type { RemapRecord, Wait } from "./record.ts";
 import type { World } from "./world.ts";
 
-type Move = Pick<RemapRecord, "source" | "policy">;
+type WatchedRemap = Pick<RemapRecord, "source" | "policy">;
 
 /** Time for which the remap still may have to wait. A failover does not wait. */
 export function watchMsOf(record: RemapRecord, world: World): number {
@@ -25,7 +25,7 @@ export function watchWaits(record: RemapRecord, world: World): Wait[] {
   return [{ node: record.source, what: `to watch the flows of ${ports} for ${watchMs / 1_000} s`, kind: "node" }];
 }
 
-export function watchRemarks(move: Move, world: World): string[] {
+export function watchRemarks(move: WatchedRemap, world: World): string[] {
   const { source, policy } = move;
   const { watchMs = 0, unwatchedPorts, trackedPorts } = reportOf(move, world) ?? {};
   const [tracked, unwatched] = [trackedPorts, unwatchedPorts].map((ports) => followed(ports, policy).join(", "));
@@ -39,7 +39,7 @@ export function watchRemarks(move: Move, world: World): string[] {
   ];
 }
 
-function reportOf({ source }: Move, world: World): TrackingReport | undefined {
+function reportOf({ source }: WatchedRemap, world: World): TrackingReport | undefined {
   return world.agents.get(source)?.status.tracking;
 }
 

@@ -3,7 +3,15 @@ import { renameSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { networkIdentity, systemBootId } from "../../host/kernel/network-identity.ts";
 import { readDurableFile } from "../../runtime/durable-file.ts";
-import { type History, historySchema, inBoot, type Look, type Move, type Observation, observe } from "./moves.ts";
+import {
+  type History,
+  historySchema,
+  inBoot,
+  type Look,
+  type Observation,
+  observe,
+  type RecordedMove,
+} from "./moves.ts";
 
 type Directory = { readonly stateDirectory: string };
 
@@ -33,7 +41,7 @@ export class HistoryFile {
   }
 
   /** The oldest first. */
-  moves(): readonly Move[] {
+  moves(): readonly RecordedMove[] {
     return this.#read().moves;
   }
 

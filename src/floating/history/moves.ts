@@ -33,7 +33,7 @@ export const historySchema = z.object({
   moves: z.array(moveSchema),
 });
 
-export type Move = Readonly<z.infer<typeof moveSchema>>;
+export type RecordedMove = Readonly<z.infer<typeof moveSchema>>;
 export type History = Readonly<z.infer<typeof historySchema>>;
 
 export interface Look {
@@ -58,14 +58,16 @@ export type Observation =
 
 export function inBoot(history: History, boot: string): History {
   if (history.boot === boot) return history;
-  const moves = history.moves.map((move): Move => (move.state === "draining" ? { ...move, state: "rebooted" } : move));
+  const moves = history.moves.map(
+    (move): RecordedMove => (move.state === "draining" ? { ...move, state: "rebooted" } : move),
+  );
   return { boot, looks: {}, moves };
 }
 
 export function observe(history: History, seen: Observation): History {
   const { address } = seen;
   const last = history.moves.findLast((move) => move.address === address);
-  const amended = (change: (move: Move) => Partial<Move>): Move[] =>
+  const amended = (change: (move: RecordedMove) => Partial<RecordedMove>): RecordedMove[] =>
     history.moves.map((move) => (move === last ? { ...move, ...change(move) } : move));
   if (seen.kind !== "look")
     return { ...history, moves: amended((move) => ({ [seen.kind]: Math.max(0, move[seen.kind] + seen.count) })) };
@@ -78,12 +80,12 @@ export function observe(history: History, seen: Observation): History {
   if (!hasMoved) return { ...history, looks, moves: amended((move) => (holds ? {} : progress(move, seen))) };
   const counts = { connections: 0, remaining: 0, cut: 0, letGo: 0 };
   const away = seen.isResting ? "unplanned" : "draining";
-  const begun: Move = { address, state: holds ? "arrived" : away, peer, atMs, ...counts };
+  const begun: RecordedMove = { address, state: holds ? "arrived" : away, peer, atMs, ...counts };
   const earlier = amended(({ state }) => (state === "draining" ? { state: "returned", endedAtMs: atMs } : {}));
   return { ...history, looks, moves: [...earlier, { ...begun, ...progress(begun, seen) }].slice(-movesMax) };
 }
 
-function progress(move: Move, { peer, remaining, atMs }: Look): Partial<Move> {
+function progress(move: RecordedMove, { peer, remaining, atMs }: Look): Partial<RecordedMove> {
   const taker = move.peer === undefined && atMs - move.atMs <= takeoverMs ? { peer } : {};
   if (move.state !== "draining") return taker;
   const connections = Math.max(move.connections, remaining);
@@ -91,12 +93,12 @@ function progress(move: Move, { peer, remaining, atMs }: Look): Partial<Move> {
 }
 
 /** Connections that were open at the last count before a reboot. */
-export function lostOf({ state, remaining }: Move): number {
+export function lostOf({ state, remaining }: RecordedMove): number {
   return state === "rebooted" ? remaining : 0;
 }
 
 /** Undefined if this host can't know: it did not have the connections, or the new holder may have reset them. */
-export function keptOf(move: Move): number | undefined {
+export function keptOf(move: RecordedMove): number | undefined {
   const kept = Math.max(0, move.connections - move.cut - move.letGo - lostOf(move));
   return move.state === "arrived" || (move.peer === undefined && kept > 0) ? undefined : kept;
 }

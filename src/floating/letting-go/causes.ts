@@ -3,7 +3,7 @@ import { counted } from "../../core/api/units.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { Trouble } from "../peer-paths.ts";
 
-type Place = {
+type CauseDetails = {
   readonly peer?: IpAddress;
   readonly port?: number;
 };
@@ -37,12 +37,12 @@ const table = {
     found: `${peer}, which had them, stopped answering`,
     next: `check ${peer} and its link; run  baton floating wait  there before you shut it down`,
   }),
-} satisfies Record<string, (place: Place) => Trouble>;
+} satisfies Record<string, (place: CauseDetails) => Trouble>;
 
 export type Cause = keyof typeof table;
 export const causes = Object.keys(table) as Cause[];
 
-export type Loss = Place & {
+export type Loss = CauseDetails & {
   readonly address: IpAddress;
   readonly cause: Cause;
   /** Connections and UDP flows. */

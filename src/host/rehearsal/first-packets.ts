@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import { connect, type Socket } from "node:net";
 import { systemClock } from "../../runtime/clock.ts";
 import { intervalMs, type Order, onLines, waitRequest } from "./protocol.ts";
-import { type KindResult, type Place, untilAnswered } from "./waiting.ts";
+import { type KindResult, type RehearsalEndpoint, untilAnswered } from "./waiting.ts";
 
 const eachKind = 3;
 
@@ -13,7 +13,7 @@ class Waiting implements Disposable {
   /** The agent's lines, "FIN", and the codes of errors. */
   readonly seen = new Set<string>();
 
-  constructor(place: Place) {
+  constructor(place: RehearsalEndpoint) {
     this.socket = connect(place)
       .on("end", () => this.seen.add("FIN"))
       .on("error", (error: NodeJS.ErrnoException) => this.seen.add(error.code ?? error.message));
@@ -60,7 +60,7 @@ export class FirstPackets implements Disposable {
   readonly #orders: Waiting;
   readonly #held: readonly { readonly kind: string; readonly packet: FirstPacket; readonly idle: Waiting }[];
 
-  constructor(place: Place) {
+  constructor(place: RehearsalEndpoint) {
     const open = (): Waiting => this.#resources.use(new Waiting(place));
     this.#orders = open();
     this.#resources.use(systemClock.every(intervalMs, () => this.#orders.order("send", this.#orders)));

@@ -4,7 +4,7 @@ import { connect, isIPv6 } from "node:net";
 import { nameFault } from "../../core/api/name.ts";
 import { systemClock } from "../../runtime/clock.ts";
 import { datagramBytes, intervalMs, numberedLine, pushRequest } from "./protocol.ts";
-import { answerMs, type KindResult, type Place, untilAnswered } from "./waiting.ts";
+import { answerMs, type KindResult, type RehearsalEndpoint, untilAnswered } from "./waiting.ts";
 
 const eachKind = 5;
 /** 16 MB: more than twice the largest window that Linux offers by default. */
@@ -42,16 +42,18 @@ const kinds = {
   "TCP that receives": { open: (place, source, record) => holdConnection(place, source, record, true), isIdle: false },
   "idle TCP": { open: holdConnection, isIdle: true },
   UDP: { open: holdFlow, isIdle: false },
-} satisfies { [kind: string]: { open(place: Place, source: string, record: Sightings): Holding; isIdle: boolean } };
+} satisfies {
+  [kind: string]: { open(place: RehearsalEndpoint, source: string, record: Sightings): Holding; isIdle: boolean };
+};
 
 export class Rehearsal implements Disposable {
-  readonly #place: Place;
+  readonly #place: RehearsalEndpoint;
   readonly #source: string;
   readonly #resources = new DisposableStack();
   readonly #held: { kind: string; isIdle: boolean; record: Sightings; holding: Holding }[] = [];
 
   /** @param source name of the instance that must give all answers */
-  constructor(place: Place, source: string) {
+  constructor(place: RehearsalEndpoint, source: string) {
     this.#place = place;
     this.#source = source;
   }
@@ -101,7 +103,7 @@ export class Rehearsal implements Disposable {
 }
 
 /** The name of the instance that accepts a new connection; undefined if none does. */
-export async function whoAnswers(place: Place, signal: AbortSignal): Promise<string | undefined> {
+export async function whoAnswers(place: RehearsalEndpoint, signal: AbortSignal): Promise<string | undefined> {
   const socket = connect({ ...place, signal: systemClock.timeout(greetingMs, signal) });
   const greeting = await new Promise<string>((resolve) => {
     socket
@@ -115,7 +117,7 @@ export async function whoAnswers(place: Place, signal: AbortSignal): Promise<str
   return greeting.endsWith("\n") && nameFault(name, "existing") === undefined ? name : undefined;
 }
 
-function holdConnection(place: Place, source: string, record: Sightings, receives = false): Holding {
+function holdConnection(place: RehearsalEndpoint, source: string, record: Sightings, receives = false): Holding {
   const socket = connect(place).setEncoding("latin1");
   let sent = 0;
   let lines = 0;
@@ -142,7 +144,7 @@ function holdConnection(place: Place, source: string, record: Sightings, receive
   };
 }
 
-function holdFlow({ host, port }: Place, source: string, record: Sightings): Holding {
+function holdFlow({ host, port }: RehearsalEndpoint, source: string, record: Sightings): Holding {
   const socket = createSocket(isIPv6(host) ? "udp6" : "udp4").on("error", () => undefined);
   socket.on("message", (message, from) => {
     if (from.address !== host) return;

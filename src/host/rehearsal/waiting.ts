@@ -2,7 +2,7 @@
 import { systemClock } from "../../runtime/clock.ts";
 import { intervalMs } from "./protocol.ts";
 
-export interface Place {
+export interface RehearsalEndpoint {
   readonly host: string;
   readonly port: number;
 }

@@ -25,8 +25,8 @@ export type {
   EvacuationPhase,
   EvacuationPlan,
   EvacuationRequest,
-  Move,
   MoveState,
+  PlannedMove as Move,
 } from "../../core/api/evacuation.ts";
 export type { RemapGoal } from "../../core/api/goal.ts";
 export type { ChannelKind, OnDeadline, RemapPolicy, ReturnPath, UnknownPolicy } from "../../core/api/policy.ts";

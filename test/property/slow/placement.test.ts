@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { type Assignment, holdersOf, type ShardHolders } from "../../../src/core/placement/assignment.ts";
 import type { Candidate } from "../../../src/core/placement/candidate.ts";
-import type { Move } from "../../../src/core/placement/move.ts";
+import type { CopyMove } from "../../../src/core/placement/move.ts";
 import { nextAssignment } from "../../../src/core/placement/next-assignment.ts";
 import { defaultPolicy } from "../../../src/core/placement/policy.ts";
 import { sharesOf } from "../../../src/core/placement/share.ts";
@@ -52,7 +52,12 @@ function sharesFor(members: readonly Candidate[], count: number) {
 }
 
 /** Returns the holders that result from the moves alone. */
-function replay(before: Assignment | undefined, moves: readonly Move[], members: ReadonlySet<string>, count: number) {
+function replay(
+  before: Assignment | undefined,
+  moves: readonly CopyMove[],
+  members: ReadonlySet<string>,
+  count: number,
+) {
   const holders = Array.from({ length: count }, (_, shard) => namesOf(before?.holders[shard]));
   for (const { shard, role, from, to } of moves) {
     const [primary, standby] = holders[shard] ?? [];

@@ -11,7 +11,7 @@ import { isApplicationCause, smoothed } from "../../../src/cluster/membership/lo
 import { type Assignment, shardsOf } from "../../../src/core/placement/assignment.ts";
 import type { Candidate } from "../../../src/core/placement/candidate.ts";
 import { Decider } from "../../../src/core/placement/decider.ts";
-import type { Move } from "../../../src/core/placement/move.ts";
+import type { CopyMove } from "../../../src/core/placement/move.ts";
 import { EventHeap } from "../event-heap.ts";
 import type { Random } from "../random.ts";
 
@@ -37,7 +37,7 @@ export interface Copies {
 export interface Epoch {
   readonly atMs: number;
   readonly assignment: Assignment;
-  readonly moves: readonly Move[];
+  readonly moves: readonly CopyMove[];
   readonly by: string;
 }
 
@@ -259,7 +259,7 @@ export class SimulatedCluster {
     });
   }
 
-  #wants(member: Member): { readonly next: Assignment; readonly moves: readonly Move[] } | undefined {
+  #wants(member: Member): { readonly next: Assignment; readonly moves: readonly CopyMove[] } | undefined {
     if (!member.isAlive) return undefined;
     member.decider.members([this.#candidateOf(member), ...member.view.values()], this.nowMs);
     const placement = member.decider.decide(this.nowMs);
@@ -272,7 +272,7 @@ export class SimulatedCluster {
     by,
   }: {
     readonly next: Assignment;
-    readonly moves: readonly Move[];
+    readonly moves: readonly CopyMove[];
     readonly by: string;
   }): void {
     if (next.epoch !== BigInt(this.epochs.length) + 1n) return;

@@ -1,6 +1,6 @@
 /** The placement scenarios: what happens to a cluster, and what must result from it. */
 
-import { type Move, moveText } from "../../../src/core/placement/move.ts";
+import { type CopyMove, moveText } from "../../../src/core/placement/move.ts";
 import type { Random } from "../random.ts";
 import type { Checks } from "./checks.ts";
 import type { Member, SimulatedCluster, Wanted } from "./cluster.ts";
@@ -181,7 +181,7 @@ export const placementScenarios: readonly PlacementScenario[] = [
       for (const member of cluster.alive) member.otherWork = 0.1;
       pass(context, 15 * minuteMs);
       const before = cluster.epochs.length;
-      const moves = (): readonly Move[] => cluster.epochs.slice(before).flatMap((epoch) => epoch.moves);
+      const moves = (): readonly CopyMove[] => cluster.epochs.slice(before).flatMap((epoch) => epoch.moves);
       cluster.lookUpCosts.set(hotShard, 0.7);
       checks.cause();
       pass(context, minuteMs);

@@ -13,7 +13,7 @@ import { Namespace } from "./namespace.ts";
 
 const peerLink = "02:00:00:00:00:02";
 const peerIndex = 77;
-const retired = 0xfedc_0001;
+const departed = 0xfedc_0001;
 /** With these numbers, a comparison in the wrong byte order has another result. */
 const rank = { generation: 257n, takeovers: 257 };
 const newer = { generation: 512n, takeovers: 0 };
@@ -35,7 +35,7 @@ describe.each([
       // The socket opens at its first use.
       const send = (frame: Frame): unknown => within(peer.name, () => frames.send(frame, peerIndex));
       const write = (device = "eth0"): void =>
-        expect(within(host.name, () => writeKernelClaims([{ address, rank, device }], [retired]))).toBeUndefined();
+        expect(within(host.name, () => writeKernelClaims([{ address, rank, device }], [departed]))).toBeUndefined();
       /** The answer for the host's own address shows that the kernel has handled the question before it. */
       const isAnswered = async (claim?: Question["claim"]): Promise<boolean> => {
         const heard: IpAddress[] = [];
@@ -66,7 +66,7 @@ describe.each([
         { holds: true, rank: { generation: 2n, takeovers: 600 } },
         { holds: true, rank: { ...rank, takeovers: 2 } },
         { holds: false, rank: newer },
-        { holds: true, rank: newer, claimant: retired },
+        { holds: true, rank: newer, claimant: departed },
       ])
         expect(await answersTo(claim)).toEqual([true, true, true]);
       write("another");

@@ -4,11 +4,20 @@ import { emptySnapshot } from "../../../services/console/model/tables.ts";
 import { verdictOfMove } from "../../../services/console/model/verdict.ts";
 import { type HostFacts, tablesOfPair } from "../../../services/console/pair/rows.ts";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
-import type { Move } from "../../../src/floating/history/moves.ts";
+import type { RecordedMove } from "../../../src/floating/history/moves.ts";
 
 const [address, peer] = ["2001:db8::100" as IpAddress, "2001:db8::12" as IpAddress];
 const unused = { address, holdsHere: false, tcp: 0, udp: 0, stillAddressed: false };
-const drained: Move = { address, peer, state: "drained", atMs: 0, connections: 9, remaining: 0, cut: 0, letGo: 0 };
+const drained: RecordedMove = {
+  address,
+  peer,
+  state: "drained",
+  atMs: 0,
+  connections: 9,
+  remaining: 0,
+  cut: 0,
+  letGo: 0,
+};
 const facts: HostFacts = {
   ...{ name: "lb1", version: "1", nowMs: 5_000, busy: [], moves: [] },
   peers: new Map([[address, [{ address: peer, role: "holder" }]]]),
@@ -40,7 +49,7 @@ it("takes the count of a drain from the kernel if the history is behind", () => 
   expect([...moves.values()]).toMatchObject([{ source: "lb1", target: peer, connections: 9, remaining: 4 }]);
 });
 
-it.each<[Partial<Move>, string]>([
+it.each<[Partial<RecordedMove>, string]>([
   [{}, "good"],
   [{ cut: 1 }, "warn"],
   [{ letGo: 1 }, "warn"],

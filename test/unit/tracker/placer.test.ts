@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { Placer } from "../../../src/coordinator/shards/placer.ts";
 import { type Candidate, takesShards } from "../../../src/core/placement/candidate.ts";
-import type { Move } from "../../../src/core/placement/move.ts";
+import type { CopyMove } from "../../../src/core/placement/move.ts";
 import { MemoryCandidates, SharedEpochs } from "../../support/epochs.ts";
 import { candidates, countOf } from "../../support/placement.ts";
 import { SimulatedClock } from "../../support/simulated-clock.ts";
@@ -12,7 +12,7 @@ class Cluster implements AsyncDisposable {
   readonly clock = new SimulatedClock();
   readonly epochs = new SharedEpochs();
   readonly views: readonly MemoryCandidates[];
-  readonly moves: { readonly epoch: bigint; readonly moves: readonly Move[] }[] = [];
+  readonly moves: { readonly epoch: bigint; readonly moves: readonly CopyMove[] }[] = [];
   readonly #stop = new AbortController();
   readonly #runs: Promise<unknown>[];
 

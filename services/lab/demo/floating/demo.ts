@@ -14,7 +14,7 @@ import { stopService } from "../../services.ts";
 import { reserveLabs } from "../labs.ts";
 import type { Screen } from "../screen.ts";
 import { drainArguments, initArguments, runBaton } from "./commands.ts";
-import { connectionSets, faultsOf, type Move, moves, udpFlows } from "./outcome.ts";
+import { connectionSets, type DemoMove, faultsOf, moves, udpFlows } from "./outcome.ts";
 import { address, MeasuredPair } from "./pair.ts";
 import { comparisonLines } from "./text.ts";
 
@@ -51,13 +51,13 @@ async function upgrade(
     await together([step(alone), step(withBaton)]);
     signal.throwIfAborted();
   };
-  const open = async (move: Move): Promise<void> => {
+  const open = async (move: DemoMove): Promise<void> => {
     const count = connectionSets.reduce((sum, set) => sum + set.count, 0);
     screen.say(`  A client opens ${count} TCP connections and ${udpFlows} UDP flows to ${move.from}.`);
     await onBoth((pair) => pair.open(move));
     await sleep(trafficMs, signal);
   };
-  const arrive = async ({ to }: Move): Promise<void> => {
+  const arrive = async ({ to }: DemoMove): Promise<void> => {
     await onBoth(({ lab }) => untilHeldBy(lab, to, moveTimeoutMs, signal));
     screen.say(`  ${to} holds ${address}.`);
   };

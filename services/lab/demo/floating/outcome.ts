@@ -7,7 +7,7 @@ export const moves = [
   { from: pairHosts[0], to: pairHosts[1], title: `${pairHosts[0]} gives up the address` },
   { from: pairHosts[1], to: pairHosts[0], title: `${pairHosts[0]} reboots and takes the address back` },
 ] as const;
-export type Move = (typeof moves)[number];
+export type DemoMove = (typeof moves)[number];
 
 /** Opened before each move. There is no download: its client would notice a break only by a long timeout. */
 export const connectionSets: readonly { readonly kind: Kind; readonly count: number }[] = [
@@ -20,7 +20,7 @@ export const udpFlows = 12;
 
 /** What the clients have seen of one move, after they have ended their connections. */
 export interface MoveOutcome {
-  readonly move: Move;
+  readonly move: DemoMove;
   readonly kinds: readonly KindSummary[];
   readonly datagrams: DatagramSummary;
 }

@@ -4,7 +4,7 @@ import type { OpenLab } from "../../directory.ts";
 import { hostOf } from "../../lab.ts";
 import { Client } from "../../traffic/driver.ts";
 import { clientHost } from "../state.ts";
-import { connectionSets, type Move, type MoveOutcome, type Outcome, udpFlows } from "./outcome.ts";
+import { connectionSets, type DemoMove, type MoveOutcome, type Outcome, udpFlows } from "./outcome.ts";
 
 export const address: string = floatingNumber.ipv4;
 const intervalMs = 100;
@@ -27,7 +27,7 @@ export class MeasuredPair implements AsyncDisposable {
   }
 
   /** Opens the connections that this move must keep. Those of the kind `echo` stay idle. */
-  async open({ from: group }: Move): Promise<void> {
+  async open({ from: group }: DemoMove): Promise<void> {
     const common = { group, to: address };
     await this.#client.datagrams({ ...common, count: udpFlows, intervalMs });
     for (const { kind, count } of connectionSets)
@@ -35,7 +35,7 @@ export class MeasuredPair implements AsyncDisposable {
   }
 
   /** Ends these connections in order, which only their own server can confirm. */
-  async close(move: Move): Promise<void> {
+  async close(move: DemoMove): Promise<void> {
     const [kinds, datagrams] = await Promise.all([
       this.#client.close(move.from),
       this.#client.collect(move.from, { end: true }),

@@ -20,7 +20,7 @@ const handshakeTimeoutMs = 5_000;
 /** How long a server without TLS is used without trying TLS again. */
 const plainMs = 60_000;
 /** How long a connection stays after the authority of its server has ended. */
-const retiredGraceMs = 60_000;
+const endedAuthorityGraceMs = 60_000;
 /** How OpenSSL and Node report that the other side does not speak TLS. */
 const notTls =
   /wrong version number|packet length too long|unknown protocol|http request|ECONNRESET|socket disconnected/i;
@@ -117,7 +117,7 @@ function endWithAuthority(socket: Socket, identity: Identity, certificate: Buffe
   const change = identity.onChange(() => {
     if (issuerIn(identity.content.authority, certificate) !== undefined) return;
     change[Symbol.dispose]();
-    setTimeout(() => socket.destroy(), retiredGraceMs).unref();
+    setTimeout(() => socket.destroy(), endedAuthorityGraceMs).unref();
   });
   socket.once("close", () => change[Symbol.dispose]());
 }

@@ -17,10 +17,10 @@ import {
   readName,
 } from "./fields.ts";
 
-type Field = "claims" | "inquiries" | "dismissed" | "peers" | "retired";
+type Field = "claims" | "inquiries" | "dismissed" | "peers";
 
-export function claimOrdersToProto(order: WatchOrder): Pick<proto.WatchOrder, Field> {
-  const { claims = [], inquiries = [], dismissed = [], retired = [], peers } = order;
+export function claimOrdersToProto(order: WatchOrder): Pick<proto.WatchOrder, Field | "retired"> {
+  const { claims = [], inquiries = [], dismissed = [], departed = [], peers } = order;
   return {
     claims: claims.map((one) => ({
       ...one,
@@ -31,21 +31,21 @@ export function claimOrdersToProto(order: WatchOrder): Pick<proto.WatchOrder, Fi
     })),
     inquiries: [...inquiries],
     dismissed: [...dismissed],
-    retired: [...retired],
+    retired: [...departed],
     peers: peersToProto(peers),
   };
 }
 
-export function readClaimOrders(message: proto.WatchOrder): Pick<WatchOrder, Field> {
+export function readClaimOrders(message: proto.WatchOrder): Pick<WatchOrder, Field | "departed"> {
   const claims = readList("claims", message.claims, addressesMax, readClaimOrder);
   const inquiries = readList("inquiries", message.inquiries, requestsMax, readLanAddress);
   const dismissed = readList("dismissed", message.dismissed, addressesMax, (text, field) => readAddress(field, text));
-  const retired = readList("retired", message.retired, nodesMax, (text, field) => readName(field, text));
+  const departed = readList("retired", message.retired, nodesMax, (text, field) => readName(field, text));
   return {
     ...(claims.length > 0 && { claims }),
     ...(inquiries.length > 0 && { inquiries }),
     ...(dismissed.length > 0 && { dismissed }),
-    ...(retired.length > 0 && { retired }),
+    ...(departed.length > 0 && { departed }),
     ...readPeers(message.peers),
   };
 }

@@ -8,9 +8,9 @@ import {
   type EvacuationPlan,
   type EvacuationQuery,
   type EvacuationRequest,
-  type Move,
   type MoveState,
   movesMax,
+  type PlannedMove,
   parallelDefault,
   parallelMax,
 } from "../../../core/api/evacuation.ts";
@@ -135,7 +135,7 @@ export function evacuationFromProto(message: proto.Evacuation): Result<Evacuatio
   }));
 }
 
-function readMove({ address, target }: proto.PlannedMove, field: string): Move {
+function readMove({ address, target }: proto.PlannedMove, field: string): PlannedMove {
   return { address: readAddress(`${field}.address`, address), target: readName(`${field}.target`, target) };
 }
 

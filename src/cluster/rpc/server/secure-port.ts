@@ -35,7 +35,7 @@ const handshakeTimeoutMs = 10_000;
 const sweepMs = 5_000;
 const refusedGraceMs = 10_000;
 /** How long calls may go on after the authority of their connection has ended. grpc-js ends them at its next ping. */
-const retiredGraceMs = 30_000;
+const endedAuthorityGraceMs = 30_000;
 
 export class SecurePort implements AsyncDisposable {
   readonly #identity: Identity;
@@ -80,7 +80,7 @@ export class SecurePort implements AsyncDisposable {
       ({ oldest } = generationsIn(identity.content.authority));
       if (oldest === before) return;
       // An authority has ended. For their next call, clients connect again with their present certificates.
-      injector.drain(retiredGraceMs);
+      injector.drain(endedAuthorityGraceMs);
       injector = newInjector();
     });
     this.#resources.use(change);

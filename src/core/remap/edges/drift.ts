@@ -1,6 +1,6 @@
 /** Decides what it means that a provider has an address at another place than the store. */
 
-import type { Inventory, Place } from "../../inventory/inventory.ts";
+import type { InstanceAddress, Inventory } from "../../inventory/inventory.ts";
 import { type AddressRemaps, holderOf } from "../address-remaps.ts";
 import type { RemapRecord, RemapState } from "../record.ts";
 import type { Location } from "./driver-contract.ts";
@@ -17,7 +17,7 @@ export type Drift =
   /** This remap has just taken the address from that place, so the answer may be outdated. */
   | { readonly kind: "outdated"; readonly remap: string }
   /** Somebody else has moved it to this instance. */
-  | { readonly kind: "moved"; readonly to: Place }
+  | { readonly kind: "moved"; readonly to: InstanceAddress }
   /** Somebody else has moved it to a machine without an agent, or to none. */
   | { readonly kind: "gone" };
 

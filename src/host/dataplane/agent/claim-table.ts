@@ -48,7 +48,7 @@ const familyWords = {
 export function renderClaimTable(
   family: AddressFamily,
   held: readonly HeldOnDevice[],
-  retiredClaimants: readonly number[],
+  departedClaimants: readonly number[],
 ): string {
   const { isQuestion, isAnswer, asked, answered, keyType, keyOf, field } = familyWords[family];
   const keysOf = (claims: readonly HeldClaim[]): string =>
@@ -63,7 +63,7 @@ export function renderClaimTable(
   const comparisons = higherRanks
     .flatMap((isHigher) => [...Map.groupBy(held, (claim) => `iifname "${claim.device}" ${isHigher(claim)}`)])
     .map(([match, claims]) => `${match} ${asked} ${keysOf(claims)} jump give_way`);
-  const ofRetired = `${field(claimOffsets.claimant, 4)} { ${retiredClaimants.join(", ")} } return`;
+  const ofDeparted = `${field(claimOffsets.claimant, 4)} { ${departedClaimants.join(", ")} } return`;
   const holding = [...claimHeader, 1];
   const renew = `update @${outrankedSet} { ${asked} }`;
   // The kernel still answers the first higher claim. So the successor learns of this host, and announces the address again.
@@ -77,7 +77,7 @@ export function renderClaimTable(
   set held { ${keyType}; size 65535; flags dynamic,timeout; elements = ${keysOf(held)}; }
   set ${outrankedSet} { ${keyType}; size 65535; flags dynamic,timeout; timeout ${outrankedSeconds}s; }
   chain give_way { ${giveWay.join("; ")}; }
-  chain claim { ${[...(retiredClaimants.length > 0 ? [ofRetired] : []), ...comparisons].join("; ")}; }
+  chain claim { ${[...(departedClaimants.length > 0 ? [ofDeparted] : []), ...comparisons].join("; ")}; }
   chain question { ${field(0, holding.length)} ${hex(holding)} jump claim; ${asked} @${outrankedSet} drop; }
   chain input { type filter hook input priority -300; ${input.join("; ")}; }
 }

@@ -27,7 +27,7 @@ export interface Scope {
 }
 
 /** The places in the common chains at which a feature can add rules. */
-export type Place =
+export type InsertionPoint =
   /** Packets that arrive for other addresses. */
   | "foreign"
   /** Packets that arrive for a floating address, after those of peers were taken. */
@@ -71,13 +71,13 @@ export type PeerPlace =
   | "ask";
 
 /** The rules of one feature. */
-export type FeatureRules = { readonly [place in Place]?: readonly string[] } & {
+export type FeatureRules = { readonly [place in InsertionPoint]?: readonly string[] } & {
   readonly [place in PeerPlace]?: (peer: RuledPeer) => readonly string[];
 } & { readonly chains?: readonly Chain[] };
 
 /** The rules of all features at a place. */
 export interface Places {
-  at(place: Place): string[];
+  at(place: InsertionPoint): string[];
   of(peer: RuledPeer, place: PeerPlace): string[];
 }
 

@@ -17,7 +17,7 @@ import { testIdentity } from "../../../support/identities.ts";
 const nowMs = Date.now();
 const hourMs = 3_600_000;
 const [first, second] = [await createAuthority("test", nowMs), await createAuthority("test", nowMs, 2)];
-const textOf = (...all: Authority[]) => formatAuthorities({ trusted: all.map((one) => one.certificate), retired: [] });
+const textOf = (...all: Authority[]) => formatAuthorities({ trusted: all.map((one) => one.certificate), ended: [] });
 const directory = mkdtempSync(join(tmpdir(), "baton-authorities-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
@@ -44,8 +44,8 @@ describe("a member while the authority is replaced (A10)", () => {
     expect(await faultAt(nowMs)).toContain("no certificate of this cluster");
     tracker.replace({ authority: textOf(first, second) });
     expect(await faultAt(nowMs + 2 * hourMs)).toBeUndefined();
-    const retired = [{ certificate: first.certificate, endedAtMs: nowMs }];
-    tracker.replace({ authority: formatAuthorities({ trusted: [second.certificate], retired }) });
+    const ended = [{ certificate: first.certificate, endedAtMs: nowMs }];
+    tracker.replace({ authority: formatAuthorities({ trusted: [second.certificate], ended }) });
     expect(await faultAt(nowMs)).toBeUndefined();
     expect(await faultAt(nowMs + 2 * hourMs)).toContain("had expired");
   });
@@ -55,8 +55,8 @@ describe("a member while the authority is replaced (A10)", () => {
     const person = await testIdentity(first, { role: "view", name: "alice" });
     for (const one of [identity, person]) one.replace({ authority: textOf(first, second) });
     const listAddresses = (_: unknown, answer: (error: null, response: object) => void): void => {
-      const retired = [{ certificate: first.certificate, endedAtMs: nowMs }];
-      identity.replace({ authority: formatAuthorities({ trusted: [second.certificate], retired }) });
+      const ended = [{ certificate: first.certificate, endedAtMs: nowMs }];
+      identity.replace({ authority: formatAuthorities({ trusted: [second.certificate], ended }) });
       setImmediate(() => answer(null, { addresses: [], nextPageToken: "" }));
     };
     const { signal } = new AbortController();

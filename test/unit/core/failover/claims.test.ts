@@ -195,7 +195,7 @@ describe("two holders (X9)", () => {
   });
 });
 
-describe("a retired host (W13)", () => {
+describe("a departed host (W13)", () => {
   it("takes no address once it knows of its revocation, and gives up one that it has taken", () => {
     const { a, b, c, run } = lan();
     b.claims.isRevoked = true;
@@ -208,7 +208,7 @@ describe("a retired host (W13)", () => {
   it("keeps what a leader has given it, until it reboots", () => {
     const { a, b, run } = lan();
     a.claims.isRevoked = true;
-    b.watch({ claims: [{ ...order, turn: 0 }], retired: ["a"] });
+    b.watch({ claims: [{ ...order, turn: 0 }], departed: ["a"] });
     a.restart("agent");
     expect(run(40)).toEqual(["a"]);
     a.restart("host");
@@ -217,7 +217,7 @@ describe("a retired host (W13)", () => {
 
   it.each(["isolated", "unplugged"] as const)("loses the address to a holder that was %s", (cable) => {
     const { a, run } = lan();
-    a.watch({ retired: ["b"], ...(cable === "unplugged" && { claims: [order] }) });
+    a.watch({ departed: ["b"], ...(cable === "unplugged" && { claims: [order] }) });
     a.cable = cable;
     expect(run(20)).toEqual(["", "b"]);
     a.cable = "plugged";
@@ -226,14 +226,14 @@ describe("a retired host (W13)", () => {
 
   it("loses the address to a standby", () => {
     const { a, c, run } = lan();
-    c.watch({ claims: [{ ...order, turn: 1 }], retired: ["b"] });
+    c.watch({ claims: [{ ...order, turn: 1 }], departed: ["b"] });
     a.cable = "unplugged";
     expect(run(60)).toEqual(["", "b", "bc", "c"]);
   });
 
   it("keeps an address that it has got after joining again, while the former holder was away", () => {
     const { a, b, run } = lan();
-    a.watch({ claims: [order], retired: ["b"] });
+    a.watch({ claims: [order], departed: ["b"] });
     a.cable = "unplugged";
     b.take(entry(2n, "lan"));
     run(20);

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { foldLoads, levelOf, noLoads } from "../../../../src/core/placement/load-history.ts";
-import { type Move, moveText } from "../../../../src/core/placement/move.ts";
+import { type CopyMove, moveText } from "../../../../src/core/placement/move.ts";
 import { nextAssignment, pinsOf } from "../../../../src/core/placement/next-assignment.ts";
 import { defaultPolicy } from "../../../../src/core/placement/policy.ts";
 import { Ring } from "../../../../src/core/placement/ring.ts";
@@ -13,12 +13,12 @@ function settled(count: number, rest: Parameters<typeof candidates>[1] = {}): Ep
   return epochs;
 }
 
-function kinds(moves: readonly Move[]): string[] {
+function kinds(moves: readonly CopyMove[]): string[] {
   return [...new Set(moves.map(({ reason }) => reason.kind))].toSorted();
 }
 
 /** Returns the moves of the next decision. */
-function movesOf(epochs: Epochs, members: ReturnType<typeof candidates>, afterMs = 60_000): readonly Move[] {
+function movesOf(epochs: Epochs, members: ReturnType<typeof candidates>, afterMs = 60_000): readonly CopyMove[] {
   const placement = epochs.step(members, afterMs);
   return placement.kind === "unchanged" ? [] : placement.moves;
 }
@@ -320,7 +320,7 @@ describe("an assignment", () => {
       { shard: 3, role: "standby", from: "m1", to: "m2", reason: { kind: "over-loaded", level: 6.5, mean: 2 } },
       { shard: 4, role: "primary", from: "m1", to: "m3", reason: { kind: "promoted", insteadOf: "m1" } },
       { shard: 5, role: "standby", from: "m1", reason: { kind: "member-left", member: "m1" } },
-    ] satisfies Move[];
+    ] satisfies CopyMove[];
     expect(texts.map(moveText)).toEqual([
       "shard 3: standby m1 → m2: m1 is overloaded (86%, others 21%)",
       "shard 4: primary m1 → m3: promoted in place of m1",

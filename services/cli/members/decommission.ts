@@ -16,7 +16,7 @@ const revocationMs = 60_000;
 const pollMs = 250;
 
 /** Empty if there is no such instance. */
-export function retireInstance(shell: Shell, options: CommonOptions, name: string): Promise<readonly Removal[]> {
+export function decommissionInstance(shell: Shell, options: CommonOptions, name: string): Promise<readonly Removal[]> {
   return withCoordinators(shell, options, async (coordinators) => {
     const instance = (await coordinators.listInstances()).find((one) => one.name === name);
     if (instance === undefined) return [];
