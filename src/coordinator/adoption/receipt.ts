@@ -6,11 +6,9 @@ import type { Receipt } from "../../core/node/receipts.ts";
 import type { NodeHello, NodeKind } from "../../core/node/status.ts";
 import { hasEnded, isFlipped, isSourceLost } from "../../core/remap/phase.ts";
 import type { RemapRecord } from "../../core/remap/record.ts";
-import { withRetirementAsStage } from "../../core/remap/retirement.ts";
 import type { WritePosition } from "../election/write-position.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
-import { withEarlierPolicy } from "../store/later-settings.ts";
-import { decodeAddressRecords, encode, StoredValueError } from "../store/stored.ts";
+import { decodeAddressRecords, encodeAddressRecords, StoredValueError } from "../store/stored.ts";
 import { type AddressEntry, type AddressRecords, byGeneration, generationOf } from "./merge.ts";
 import type { Seal } from "./seal.ts";
 
@@ -37,18 +35,8 @@ export function recordsOf(cluster: ClusterState, address: IpAddress): AddressRec
 
 export function sealReceipt(cluster: ClusterState, address: IpAddress, kind: NodeKind, seal: Seal): Uint8Array {
   const { entry = { kind: "address-removed", address, generation: 0n }, remaps: all } = recordsOf(cluster, address);
-  const kept = remapsToKeep(all, generationOf(entry), kind);
-  // Earlier versions refuse a record with these fields.
-  const remaps = kept.map(
-    ({ warnings: _warnings, returned: _returned, takenOverAtMs: _takenOver, drainedMs: _drained, ...record }) =>
-      withRetirementAsStage(hasEnded(record) ? withEarlierPolicy(record) : record),
-  );
-  const byId = (field: keyof RemapRecord): object | undefined => {
-    const values = kept.flatMap((record) => (record[field] === undefined ? [] : [[record.id, record[field]]]));
-    return values.length === 0 ? undefined : Object.fromEntries(values);
-  };
-  const more = { returned: byId("returned"), takenOverAtMs: byId("takenOverAtMs"), drainedMs: byId("drainedMs") };
-  return seal.close(`receipt ${address}`, encode({ entry, remaps, ...more }));
+  const remaps = remapsToKeep(all, generationOf(entry), kind);
+  return seal.close(`receipt ${address}`, encodeAddressRecords({ entry, remaps }));
 }
 
 /** Undefined if the receipt is not one of this cluster, or is from a later version. */

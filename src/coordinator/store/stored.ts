@@ -10,201 +10,108 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { z } from "zod";
-import { errorCodes } from "../../core/api/error.ts";
 import { evacuationPhases, isOpen, moveStates } from "../../core/api/evacuation.ts";
 import { storedCheck, storedPort } from "../../core/api/option.ts";
-import { channelKindWords, storedPolicy } from "../../core/api/policy.ts";
-import { hookOutcomes, remapPhases } from "../../core/api/remap.ts";
+import { storedPolicy } from "../../core/api/policy.ts";
 import type { EvacuationRecord } from "../../core/evacuation/progress.ts";
-import { type IpAddress, parseIpAddress } from "../../core/flow/address.ts";
 import type { InventoryEntry } from "../../core/inventory/inventory.ts";
 import { hasEnded } from "../../core/remap/phase.ts";
-import { type RemapRecord, switchStages } from "../../core/remap/record.ts";
+import type { RemapRecord } from "../../core/remap/record.ts";
 import { withRetirementAsStage, withRetirementInDrain } from "../../core/remap/retirement.ts";
 import type { StoredAudit } from "../dependencies.ts";
 import { compatibleRemap } from "./compatible-remap.ts";
 import { withEarlierPolicy } from "./later-settings.ts";
+import {
+  besideFieldsIn,
+  besideSchema,
+  receiptFieldsOf,
+  receiptFieldsSchema,
+  recordSchema,
+  splitRemap,
+} from "./remap-schema.ts";
+import {
+  address,
+  big,
+  type CompleteSchema,
+  complete,
+  count,
+  edge,
+  error,
+  place,
+  text,
+  trueOrAbsent,
+} from "./schema.ts";
 import type { StoredStep } from "./stored-steps.ts";
 import { withoutUnknown } from "./unknown-settings.ts";
 
-const address = z.string().transform((text, context): IpAddress => {
-  const parsed = parseIpAddress(text);
-  if (parsed !== undefined) return parsed;
-  context.addIssue({ code: "custom", message: "expected an IP address", input: text });
-  return z.NEVER;
-});
-const big = z
-  .string()
-  .regex(/^\d{1,20}$/)
-  .transform(BigInt);
-const count = z.int().min(0);
-const text = z.string().max(4_096);
-const place = { instance: text, private: address };
-const channelKind = z.enum(channelKindWords);
-const endOutcome = z.enum(["completed", "cut", "source-lost", "target-lost"]);
-const error = z.strictObject({ code: z.enum(errorCodes), message: text });
-
-const trueOrAbsent = z.exactOptional(z.literal(true));
-const edge = z.exactOptional(
-  z.strictObject({ name: text, onHost: z.boolean(), tunnel: trueOrAbsent, packetSize: z.exactOptional(count) }),
-);
-
-const phase = z.discriminatedUnion("kind", [
-  z.strictObject({ kind: z.literal("preparing") }),
-  z.strictObject({ kind: z.literal("arming") }),
-  z.strictObject({ kind: z.literal("switching"), stage: z.enum(switchStages) }),
-  z.strictObject({
-    kind: z.literal("draining"),
-    cut: z.boolean(),
-    retiring: trueOrAbsent,
-    released: trueOrAbsent,
-  }),
-  z.strictObject({
-    kind: z.literal("finalizing"),
-    outcome: endOutcome,
-    released: trueOrAbsent,
-    offline: trueOrAbsent,
-  }),
-  z.strictObject({ kind: z.literal("completed"), outcome: endOutcome }),
-  z.strictObject({ kind: z.literal("aborting"), why: error }),
-  z.strictObject({ kind: z.literal("aborted"), why: error }),
-]);
-
-const ownerLink = z.strictObject({
-  remap: text,
-  owner: text,
-  ownerPrivate: address,
-  ownerLinkAddress: text,
-  targetLinkAddress: text,
-  link: z.int().min(1).max(1_023),
-  kind: channelKind,
-  packetSize: count,
-  mtu: count,
-  reason: text.optional(),
-  ownerKey: text.optional(),
-  targetKey: text.optional(),
-  ownerEndpoint: address.optional(),
-  targetEndpoint: address.optional(),
-  loadAtLeast: z.array(z.strictObject({ shard: count, sequence: big })),
-});
-
-const remapRecord: z.ZodType<RemapRecord> = z.strictObject({
-  id: text,
-  step: z.int().min(1),
-  idempotencyKey: text,
-  address,
-  source: text,
-  sourcePrivate: address,
-  sourceGeneration: big,
-  sourceKernel: z.exactOptional(text),
-  target: text,
-  targetPrivate: address,
-  generation: big,
-  relay: z.exactOptional(z.strictObject({ ...place, generation: big })),
-  edge,
-  adopts: trueOrAbsent,
-  callsAnswered: trueOrAbsent,
-  requestedBy: text,
-  policy: storedPolicy,
-  owners: z.array(ownerLink),
-  phase,
-  phaseAtMs: z.partialRecord(z.enum(remapPhases), z.number()),
-  provenMtu: count,
-  flows: z.strictObject({
-    atSwitch: count,
-    remaining: count,
-    closed: count,
-    superseded: count,
-    cut: count,
-    lost: count,
-    newAtTarget: count,
-  }),
-  traffic: z.array(z.strictObject({ link: z.int(), packets: big, bytes: big, superseded: count })),
-  counts: z.array(z.strictObject({ node: text, boot: text, cut: count, superseded: count, opened: count })).default([]),
-  switchMs: z.exactOptional(z.number()),
-  longestSilenceMs: z.exactOptional(z.number()),
-  offline: z.exactOptional(z.strictObject({ outcome: z.enum(hookOutcomes), message: text })),
-  remarks: z.exactOptional(z.array(text)),
-  ramp: z.exactOptional(z.strictObject({ toPercent: count, stepMs: z.number() })),
-  cuts: z.exactOptional(
-    z.array(
-      z.strictObject({
-        id: count,
-        client: z.exactOptional(text),
-        ports: z.exactOptional(z.array(storedPort)),
-        overMs: count,
-        done: trueOrAbsent,
+/** Fields of later versions are dropped. */
+const evacuationRecord: CompleteSchema<EvacuationRecord> = complete(
+  z.object({
+    id: text,
+    step: z.int().min(1),
+    storedAtMs: z.number(),
+    idempotencyKey: text,
+    replaces: z.exactOptional(text),
+    hostingBoot: z.exactOptional(text),
+    source: text,
+    phase: z.enum(evacuationPhases),
+    requestedBy: text,
+    startedAtMs: z.number(),
+    parallel: z.int().min(1),
+    policy: storedPolicy,
+    moves: z.array(
+      z.object({
+        address,
+        target: text,
+        state: z.enum(moveStates),
+        remap: z.exactOptional(text),
+        error: z.exactOptional(error),
+        adopted: trueOrAbsent,
       }),
     ),
-  ),
-  companions: z.exactOptional(z.array(text)),
-  failover: z.exactOptional(z.strictObject({ reason: text, unattended: trueOrAbsent })),
-}) as unknown as z.ZodType<RemapRecord>;
+    inUse: z.exactOptional(z.string()),
+    stopReason: z.exactOptional(z.string()),
+    undo: trueOrAbsent,
+  }),
+);
 
-/** Fields of later versions are dropped. */
-const evacuationRecord: z.ZodType<EvacuationRecord> = z.object({
-  id: text,
-  step: z.int().min(1),
-  storedAtMs: z.number(),
-  idempotencyKey: text,
-  replaces: z.exactOptional(text),
-  hostingBoot: z.exactOptional(text),
-  source: text,
-  phase: z.enum(evacuationPhases),
-  requestedBy: text,
-  startedAtMs: z.number(),
-  parallel: z.int().min(1),
-  policy: storedPolicy,
-  moves: z.array(
-    z.object({
+const inventoryEntry: CompleteSchema<InventoryEntry> = complete(
+  z.discriminatedUnion("kind", [
+    z.strictObject({
+      kind: z.literal("address-set"),
+      record: z.strictObject({
+        address,
+        ...place,
+        generation: big,
+        ports: z.exactOptional(z.array(z.strictObject({ port: storedPort, ...place })).min(1)),
+        edge,
+      }),
+    }),
+    z.strictObject({ kind: z.literal("address-removed"), address, generation: big }),
+    z.strictObject({
+      kind: z.literal("node-set"),
+      record: z.strictObject({
+        name: text,
+        kind: z.enum(["agent", "gateway"]),
+        privateAddresses: z.array(address),
+        version: text,
+        firstSeenMs: z.number(),
+      }),
+    }),
+    z.strictObject({ kind: z.literal("node-removed"), name: text }),
+    z.strictObject({
+      kind: z.literal("address-settings"),
       address,
-      target: text,
-      state: z.enum(moveStates),
-      remap: z.exactOptional(text),
-      error: z.exactOptional(error),
-      adopted: trueOrAbsent,
+      settings: z.strictObject({
+        group: z.exactOptional(text),
+        standbys: z.exactOptional(z.array(text)),
+        checks: z.exactOptional(z.array(storedCheck)),
+        onFailover: z.exactOptional(z.literal("cut")),
+      }),
     }),
-  ),
-  inUse: z.exactOptional(z.string()),
-  stopReason: z.exactOptional(z.string()),
-  undo: trueOrAbsent,
-});
-
-const inventoryEntry: z.ZodType<InventoryEntry> = z.discriminatedUnion("kind", [
-  z.strictObject({
-    kind: z.literal("address-set"),
-    record: z.strictObject({
-      address,
-      ...place,
-      generation: big,
-      ports: z.exactOptional(z.array(z.strictObject({ port: storedPort, ...place })).min(1)),
-      edge,
-    }),
-  }),
-  z.strictObject({ kind: z.literal("address-removed"), address, generation: big }),
-  z.strictObject({
-    kind: z.literal("node-set"),
-    record: z.strictObject({
-      name: text,
-      kind: z.enum(["agent", "gateway"]),
-      privateAddresses: z.array(address),
-      version: text,
-      firstSeenMs: z.number(),
-    }),
-  }),
-  z.strictObject({ kind: z.literal("node-removed"), name: text }),
-  z.strictObject({
-    kind: z.literal("address-settings"),
-    address,
-    settings: z.strictObject({
-      group: z.exactOptional(text),
-      standbys: z.exactOptional(z.array(text)),
-      checks: z.exactOptional(z.array(storedCheck)),
-      onFailover: z.exactOptional(z.literal("cut")),
-    }),
-  }),
-  z.strictObject({ kind: z.literal("cordon"), name: text, cordoned: z.boolean() }),
-]);
+    z.strictObject({ kind: z.literal("cordon"), name: text, cordoned: z.boolean() }),
+  ]),
+);
 
 const lease = z.strictObject({
   leader: text,
@@ -239,29 +146,8 @@ const restore = z.object({
 export type Restore = z.infer<typeof restore>;
 
 /** The records about one address; see ../adoption/receipt.ts. */
-const addressRecords = z
-  .object({
-    entry: inventoryEntry,
-    remaps: z.array(remapRecord.transform(withRetirementInDrain)),
-    /** These fields of each remap, by its id. Earlier versions refuse them in a record. */
-    returned: z.record(text, z.string()).default({}),
-    takenOverAtMs: z.record(text, count).default({}),
-    drainedMs: z.record(text, count).default({}),
-  })
-  .transform(({ entry, remaps, returned, takenOverAtMs, drainedMs }) => ({
-    entry,
-    remaps: remaps.map((record): RemapRecord => {
-      const why = returned[record.id];
-      const atMs = takenOverAtMs[record.id];
-      const countMs = drainedMs[record.id];
-      return {
-        ...record,
-        ...(why !== undefined && { returned: why }),
-        ...(atMs !== undefined && { takenOverAtMs: atMs }),
-        ...(countMs !== undefined && { drainedMs: countMs }),
-      };
-    }),
-  }));
+const addressRecords = z.object({ entry: inventoryEntry, remaps: z.array(recordSchema) });
+type AddressRecords = { readonly entry: InventoryEntry; readonly remaps: readonly RemapRecord[] };
 
 export const leaseKey = (term: bigint): string => `lease.${term}`;
 export const acceptedKey = (term: bigint): string => `accepted.${term}`;
@@ -306,8 +192,8 @@ function laterForm(later: unknown, earlier: unknown): { readonly later?: unknown
 }
 
 /**
- * Version 0.1.0 reads `value` and ignores `whole`, which is there only if it differs. Earlier versions ignore `group`,
- * `warnings`, `returned`, `takenOverAtMs`, `drainedMs` and `sourceRetiring`.
+ * Version 0.1.0 reads `value` and ignores `whole`, which is there only if it differs. Earlier versions also
+ * ignore `group`, `sourceRetiring`, and the fields beside the record (remap-schema.ts).
  */
 export function encodeRemap(
   remap: RemapRecord,
@@ -316,7 +202,7 @@ export function encodeRemap(
   group?: readonly string[],
   write?: number,
 ): Uint8Array {
-  const { warnings, returned, takenOverAtMs, drainedMs, ...later } = withRetirementAsStage(remap);
+  const { record: later, beside } = splitRemap(withRetirementAsStage(remap));
   const record = hasEnded(remap) ? withEarlierPolicy(later) : later;
   const value = compatibleRemap(record);
   return encode({
@@ -325,14 +211,19 @@ export function encodeRemap(
     audit,
     group,
     write,
-    warnings,
-    returned,
-    takenOverAtMs,
-    drainedMs,
+    ...beside,
     sourceRetiring: remap.sourceRetiring,
     ...(!isDeepStrictEqual(value, record) && { whole: record }),
     ...laterForm(later, record),
   });
+}
+
+export function encodeAddressRecords({ entry, remaps }: AddressRecords): Uint8Array {
+  const records = remaps.map((remap) => {
+    const { record } = splitRemap(withRetirementAsStage(remap));
+    return hasEnded(remap) ? withEarlierPolicy(record) : record;
+  });
+  return encode({ entry, remaps: records, ...receiptFieldsOf(remaps) });
 }
 
 export function encode(envelope: object): Uint8Array {
@@ -358,19 +249,16 @@ const envelopeForm = z
     group: z.exactOptional(z.array(z.string())),
     /** Number of the write among those about addresses and remaps in its term. Versions up to 0.2.0 leave it out. */
     write: z.exactOptional(count),
-    warnings: z.exactOptional(z.array(text)),
-    returned: z.exactOptional(z.string()),
-    takenOverAtMs: z.exactOptional(count),
-    drainedMs: z.exactOptional(count),
     sourceRetiring: trueOrAbsent,
   })
   .transform(({ later, whole, ...envelope }) => ({ ...envelope, value: later ?? whole ?? envelope.value }));
 
 const utf8 = new TextDecoder();
+const jsonOf = (data: Uint8Array): unknown => JSON.parse(utf8.decode(data));
 
 /** Throws {@link StoredValueError}, as all functions below. */
 export function readEnvelope(key: string, data: Uint8Array): Envelope {
-  return readable(key, () => envelopeForm.parse(JSON.parse(utf8.decode(data))));
+  return readable(key, () => envelopeForm.parse(jsonOf(data)));
 }
 
 export function decodeLease(key: string, data: Uint8Array): Lease {
@@ -379,16 +267,12 @@ export function decodeLease(key: string, data: Uint8Array): Lease {
 
 /** `isHistory`: the record decides nothing any more, so settings of later versions are left out. */
 export function decodeRemap(key: string, data: Uint8Array, isHistory = false): RemapRecord {
-  const { value, warnings, returned, takenOverAtMs, drainedMs, sourceRetiring } = readEnvelope(key, data);
-  const record = withRetirementInDrain(readable(key, () => parse(remapRecord, value, isHistory)));
-  return {
-    ...record,
-    ...(warnings && { warnings }),
-    ...(returned && { returned }),
-    ...(takenOverAtMs !== undefined && { takenOverAtMs }),
-    ...(drainedMs !== undefined && { drainedMs }),
-    ...(sourceRetiring && { sourceRetiring }),
-  };
+  return readable(key, () => {
+    const json = jsonOf(data);
+    const { value, sourceRetiring } = envelopeForm.parse(json);
+    const record = withRetirementInDrain(parse(recordSchema, value, isHistory));
+    return { ...record, ...besideSchema.parse(json), ...(sourceRetiring && { sourceRetiring }) };
+  });
 }
 
 export function decodeEvacuation(key: string, data: Uint8Array, isHistory = false): EvacuationRecord {
@@ -407,8 +291,16 @@ export function decodeHistory(key: string, value: unknown): History {
   return readable(key, () => history.parse(value));
 }
 
-export function decodeAddressRecords(address: string, data: Uint8Array): z.infer<typeof addressRecords> {
-  return readable(`the records of ${address}`, () => addressRecords.parse(JSON.parse(utf8.decode(data))));
+export function decodeAddressRecords(address: string, data: Uint8Array): AddressRecords {
+  return readable(`the records of ${address}`, () => {
+    const json = jsonOf(data);
+    const { entry, remaps } = addressRecords.parse(json);
+    const fields = receiptFieldsSchema.parse(json);
+    return {
+      entry,
+      remaps: remaps.map((record) => ({ ...withRetirementInDrain(record), ...besideFieldsIn(fields, record.id) })),
+    };
+  });
 }
 
 /** What can be said of a remap's record before it is decoded. */

@@ -1,9 +1,12 @@
 /** The files in golden have the bytes that version 0.5.0 stores. They must not change: earlier versions read them. */
 import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
+import { z } from "zod";
 import { openReceipt, sealReceipt } from "../../../src/coordinator/adoption/receipt.ts";
 import { Seal } from "../../../src/coordinator/adoption/seal.ts";
 import { withEarlierPolicy, withEarlierSettings } from "../../../src/coordinator/store/later-settings.ts";
+import { recordSchema, splitRemap } from "../../../src/coordinator/store/remap-schema.ts";
+import { type CompleteSchema, complete } from "../../../src/coordinator/store/schema.ts";
 import {
   decodeEvacuation,
   decodeInventoryEntry,
@@ -178,4 +181,26 @@ describe("the store writes and reads the bytes of version 0.5.0", () => {
     const bytes = golden(entry.kind, encodeEntry(entry, "leader 1", audit, 6, withEarlierSettings(entry)));
     expect(decodeInventoryEntry("key", readEnvelope("key", bytes).value)).toEqual(entry);
   });
+});
+
+it("a remap's record has only the fields that version 0.5.0 reads, and a new field is stored beside it", () => {
+  const fields = recordSchema instanceof z.ZodObject ? Object.keys(recordSchema.shape) : [];
+  const stored = JSON.parse(readFileSync(new URL("golden/remap-full.json", import.meta.url), "utf8"));
+  expect(fields.sort()).toEqual(Object.keys(stored.whole).sort());
+  expect(Object.keys(splitRemap(full).record).sort()).toEqual(fields);
+});
+
+/** `npm run check` fails if the compiler accepts one of the marked lines. */
+it("the compiler refuses a schema that would not read an optional field, at any depth", () => {
+  type Example = { readonly a?: number; readonly list: readonly { readonly b?: number }[] };
+  const optional = z.exactOptional(z.number());
+  const list = z.array(z.strictObject({ b: optional }));
+  const schemas: CompleteSchema<Example>[] = [
+    complete(z.strictObject({ a: optional, list })),
+    // @ts-expect-error: it lacks a
+    complete(z.strictObject({ list })),
+    // @ts-expect-error: it lacks b
+    complete(z.strictObject({ a: optional, list: z.array(z.strictObject({ c: optional })) })),
+  ];
+  expect(schemas.map((schema) => schema.safeParse({ a: 1, list: [{ b: 2 }] }).success)).toEqual([true, false, false]);
 });
