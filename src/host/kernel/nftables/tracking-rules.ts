@@ -24,11 +24,14 @@ const needing = encoded([
 ]);
 const exempting = encoded(["notrack", "CT", "NOTRACK"]);
 
-/** @param socket of the family netfilter */
+/**
+ * @param socket of the family netfilter
+ * @throws KernelError if the kernel refuses the listing
+ */
 export function readForeignTracking(socket: NetlinkSocket): ForeignTracking {
   if (hasLegacyTables()) return { needs: true, exempts: true };
-  const rules = socket.tryDump(nftMessage.getRule, header, "list the rules of nftables");
-  const foreign = (rules.ok ? rules.messages : []).flatMap(({ payload }) => {
+  const rules = socket.dump(nftMessage.getRule, header, "list the rules of nftables");
+  const foreign = rules.flatMap(({ payload }) => {
     const rule = decodeAttributes(payload.subarray(header.length));
     if (rule === undefined || rule.text(ruleField.table)?.startsWith("baton")) return [];
     return [Buffer.from(rule.bytes(ruleField.expressions) ?? [])];
