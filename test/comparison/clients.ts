@@ -10,6 +10,8 @@ const keepAliveMs = 1_000;
 const uploadBytes = 40_000;
 const queuedMs = 2_500;
 
+type ClientPlace = Pick<Figures, "isKept" | "isAtStandby">;
+
 export abstract class Client implements Disposable {
   protected readonly target: Target;
   /** The name in the last answer. */
@@ -20,7 +22,7 @@ export abstract class Client implements Disposable {
   #waitingSinceMs: number | undefined;
   #longestWaitMs = 0;
   #earlierBreaks = 0;
-  #isKept = false;
+  #place = { isKept: false, isAtStandby: false };
 
   constructor(target: Target) {
     this.target = target;
@@ -40,9 +42,9 @@ export abstract class Client implements Disposable {
   }
 
   /** Begins the figures of an event. */
-  begin(isKept: boolean): void {
+  begin(place: ClientPlace): void {
     this.#earlierBreaks += this.breaks;
-    this.#isKept = isKept;
+    this.#place = place;
     this.breaks = this.failures = this.#longestWaitMs = 0;
   }
 
@@ -53,7 +55,7 @@ export abstract class Client implements Disposable {
       breaks: this.breaks,
       earlierBreaks: this.#earlierBreaks,
       failures: this.failures,
-      isKept: this.#isKept,
+      ...this.#place,
     };
   }
 

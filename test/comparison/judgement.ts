@@ -25,6 +25,8 @@ export interface Figures {
   readonly failures: number;
   /** When the event began, the client still had a connection at the old holder. */
   readonly isKept: boolean;
+  /** When the event began, the standby's server answered the client. So a cut at the holder can't end its connection. */
+  readonly isAtStandby: boolean;
 }
 
 export interface GroupFigures {
@@ -88,13 +90,19 @@ const waited: Rule = (client, { control, kind }, { silenceMs = 0, lagMs = 0, ope
   return client.waitMs > limitMs && `waited at least ${client.waitMs} ms, and ${controlMs} ms in the control`;
 };
 
-/** A connection that the control lost in an earlier event, or that hangs there, may break. So may one that the operator cuts. */
-const broke: Rule = (client, { control }, { operatorMs }) =>
-  operatorMs === undefined &&
-  client.breaks > 0 &&
-  control.every(({ breaks, waitMs }) => breaks === 0 && waitMs <= laterMsMax) &&
-  allBreaks(client) > most(control, allBreaks) &&
-  "lost a connection that survived in the control";
+/**
+ * A connection that the control lost in an earlier event, or that hangs there, may break. So may one that the operator cuts: that is
+ * the one which the client had at the holder when the event began.
+ */
+const broke: Rule = (client, { control }, { operatorMs }) => {
+  const cut = operatorMs !== undefined && !client.isAtStandby ? 1 : 0;
+  return (
+    client.breaks > cut &&
+    control.every(({ breaks, waitMs }) => breaks === 0 && waitMs <= laterMsMax) &&
+    allBreaks(client) - cut > most(control, allBreaks) &&
+    "lost a connection that survived in the control"
+  );
+};
 
 const notKept: Rule = (client, { kind, mayLetGo }, { keeps, silenceMs = 0 }) =>
   !mayLetGo &&

@@ -69,7 +69,9 @@ export class Traffic implements Disposable {
 
   /** A server behind the pair does not say which host has passed a connection on, so after a move it may be either. */
   begin(hasMoved: boolean): void {
-    for (const client of this.#clients) client.begin(hasMoved && client.server !== this.#pair.holder);
+    const { holder, standby } = this.#pair;
+    for (const client of this.#clients)
+      client.begin({ isKept: hasMoved && client.server !== holder, isAtStandby: client.server === standby });
   }
 
   [Symbol.dispose](): void {

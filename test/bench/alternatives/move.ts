@@ -49,7 +49,7 @@ export async function measureMove(setUp: SetUp, pair: Pair): Promise<Move> {
   const all = [...tcp, ...udp];
   using asking = keepAsking(tcp, udp);
   await machines.until(`answers with ${setUp.name}`, () => all.every((client) => client.server === server()), 20_000);
-  for (const client of all) client.begin(false);
+  for (const client of all) client.begin({ isKept: false, isAtStandby: false });
 
   const { promise, resolve } = Promise.withResolvers<Move>();
   await setUp.move(pair, async () => {

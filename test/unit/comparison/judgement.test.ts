@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { type Figures, type GroupFigures, judge, type Terms } from "../../comparison/judgement.ts";
 
-const well: Figures = { waitMs: 5, breaks: 0, earlierBreaks: 0, failures: 0, isKept: false };
+const well: Figures = { waitMs: 5, breaks: 0, earlierBreaks: 0, failures: 0, isKept: false, isAtStandby: false };
 
 /** Each pair has a second client, which is well. */
 function broken(
@@ -40,6 +40,13 @@ test("a connection may break only if the control's breaks, hangs or has broken b
   expect(broken({ earlierBreaks: 1 }, { breaks: 1, earlierBreaks: 1 })).toEqual(["broke"]);
   for (const control of [{ breaks: 1 }, { waitMs: 5_000 }, { earlierBreaks: 1 }])
     expect(broken(control, { breaks: 1 })).toEqual([]);
+});
+
+test("an operator's cut excuses only the connection that a client had at the holder", () => {
+  const cut = { operatorMs: 15_000 };
+  expect(broken({}, { breaks: 1 }, cut)).toEqual([]);
+  expect(broken({}, { breaks: 2 }, cut)).toEqual(["broke"]);
+  expect(broken({}, { breaks: 1, isAtStandby: true }, cut)).toEqual(["broke"]);
 });
 
 test("a baton that does nothing fails a planned move, unless the set-up lets it", () => {
