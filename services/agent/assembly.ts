@@ -1,8 +1,14 @@
-/** Creates the agent's parts and connects them to each other. */
+/**
+ * Creates the agent's parts and connects them to each other. They are disposed in the reverse order of their creation.
+ * part-order.ts has the order in which the agent calls them.
+ */
 
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
-import { Agent, type AgentDesired, type AgentParts } from "../../src/agent/agent.ts";
+import { AddressFaultReport } from "../../src/agent/address-fault-report.ts";
+import { Agent } from "../../src/agent/agent.ts";
+import type { AgentDesired } from "../../src/agent/agent-part.ts";
+import { LinkCounters } from "../../src/agent/channels/link-counters.ts";
 import { LinkProbes } from "../../src/agent/channels/link-probes.ts";
 import { SshTunnels } from "../../src/agent/channels/ssh-tunnels.ts";
 import { Listeners } from "../../src/agent/checks/listeners.ts";
@@ -22,6 +28,7 @@ import type { FlowObserver } from "../../src/agent/flows/flow-observer.ts";
 import { HostListings } from "../../src/agent/flows/host-listings.ts";
 import type { Tracking } from "../../src/agent/flows/tracking.ts";
 import { FollowSets } from "../../src/agent/follow/follow-sets.ts";
+import { OwnConnections } from "../../src/agent/follow/own-connections.ts";
 import { RelayClients } from "../../src/agent/follow/relay-clients.ts";
 import { untrackedPorts, visitEntries } from "../../src/agent/follow/set-entries.ts";
 import { UnknownPackets } from "../../src/agent/follow/unknown-packets.ts";
@@ -37,8 +44,8 @@ import { liveEndpoints } from "../../src/cluster/rpc/known-endpoints.ts";
 import type { ChannelKind } from "../../src/core/api/policy.ts";
 import type { FlowKey } from "../../src/core/flow/flow.ts";
 import type { Fence } from "../../src/core/node/fence.ts";
-import type { WatchOrder } from "../../src/core/node/state.ts";
-import type { NodeHello } from "../../src/core/node/status.ts";
+import type { Link, WatchOrder } from "../../src/core/node/state.ts";
+import type { NodeHello, NodeStatus } from "../../src/core/node/status.ts";
 import { IpvsEntries } from "../../src/host/connections/ipvs-entries.ts";
 import { KernelConnections } from "../../src/host/connections/kernel-connections.ts";
 import { eachEntry, sampleEntries, sampleSockets } from "../../src/host/connections/kernel-samples.ts";
@@ -70,6 +77,7 @@ import { version } from "../../src/runtime/version.ts";
 import type { ClusterFloating } from "./cluster-floating.ts";
 import { connectionHost } from "./connection-host.ts";
 import { trackingOf } from "./kernel-events.ts";
+import { orderParts } from "./part-order.ts";
 import { serviceParts } from "./service-parts.ts";
 
 export interface Surroundings {
@@ -105,19 +113,81 @@ export interface Parts {
 export const stateCodec = desiredStateCodec("agent");
 
 export function assemble(surroundings: Surroundings, resources: AsyncDisposableStack): Parts {
-  const { config, kernel, floating, log } = surroundings;
+  const { config, kernel, floating, hosting, log } = surroundings;
   const boot = randomBytes(16);
   const sshTunnels = openSshTunnels(surroundings, resources);
   const channels = [...kernel.channels(), ...(sshTunnels === undefined ? [] : (["ssh"] as const))];
   kernel.reservePorts(channels);
   const resets = canReset();
   warnWithoutTunnels(channels, log);
-  const listings = resources.use(new HostListings());
   const endpoints = liveEndpoints("coordinators", config.coordinators);
   const trackers = resources.use(new TrackerClient(liveEndpoints("trackers", config.trackers), endpoints));
-  const flowSources = { listings, listed: floating.flows(listings), trackers };
-  const host = connectionHost(surroundings, { tracking: () => tracking, health: () => health }, resources);
-  const flowEvents = openFlowEvents({ ...flowSources, config, boot, host, log }, resources);
+  // Connection events ask `health`, which needs their bus and is therefore created later.
+  const flows = openFlows(surroundings, { boot, trackers, health: () => health }, resources);
+  const { flowEvents, observer, tracking, unknownPackets, datagrams, translatedResets } = flows;
+  const devices = new DeviceReport(() => kernel.devices(), config, floating.agent);
+  const pace = new Pace();
+  let client: NodeClient<"agent"> | undefined;
+  const send = (status: NodeStatus): void => client?.report({ ...status, floating: floating.reports });
+  const abilities = { channels, resets, sshTunnels };
+  const { agent, keeper, edges, health } = openAgent(surroundings, { flows, abilities, devices, send }, resources);
+  if (hosting !== undefined) hosting.onChange = () => agent.report();
+  const hello = (held: Fence | undefined = agent.standing): NodeHello =>
+    helloOf(surroundings, { boot, channels, resets, sshTunnels, devices, keeper }, held);
+  const connect = (): NodeClient<"agent"> => {
+    const receipts = resources.use(new ReceiptFile(config.stateDirectory, log));
+    const { onEvent, onWatch } = clientHandlers({ agent, edges, pace, log });
+    client = resources.use(new NodeClient({ endpoints, codec: stateCodec, hello, receipts, onEvent, onWatch }));
+    agent.report();
+    return client;
+  };
+  return {
+    agent,
+    keeper,
+    connect,
+    observer,
+    flowEvents,
+    trackers,
+    tracking,
+    pace,
+    unknownPackets,
+    datagrams,
+    translatedResets,
+    log,
+  };
+}
+
+/** The parts that find, track and publish this host's flows. None of them calls the agent. */
+interface Flows {
+  readonly trackers: TrackerClient;
+  readonly listings: HostListings;
+  readonly flowEvents: FlowEvents;
+  readonly observer: FlowObserver;
+  readonly ipvsEntries: IpvsEntries;
+  readonly datagrams: DatagramFlows;
+  readonly unknownPackets: UnknownPackets;
+  readonly translatedResets: TranslatedResets;
+  readonly listeners: Listeners;
+  readonly tracking: Tracking;
+}
+
+interface FlowSources {
+  readonly boot: Buffer;
+  readonly trackers: TrackerClient;
+  health(): HostHealth;
+}
+
+function openFlows(
+  surroundings: Surroundings,
+  { boot, trackers, health }: FlowSources,
+  resources: AsyncDisposableStack,
+): Flows {
+  const { config, kernel, floating, fail, log } = surroundings;
+  const listings = resources.use(new HostListings());
+  const listed = floating.flows(listings);
+  // Connection events ask `tracking`, which needs their observer and is therefore created later.
+  const host = connectionHost(surroundings, { tracking: () => tracking, health }, resources);
+  const flowEvents = openFlowEvents({ listings, listed, trackers, config, boot, host, log }, resources);
   const { observer, connections } = flowEvents;
   const ipvsEntries = resources.use(new IpvsEntries(kernel, systemClock, log));
   const datagrams = resources.use(new DatagramFlows(kernel, observer, ipvsEntries));
@@ -126,56 +196,107 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
     kernel,
     log,
   });
-  let client: NodeClient<"agent"> | undefined;
   const translatedResets = translatedResetsOf(surroundings, resources);
-  const report = (): void => agent.report();
-  const sources = { trackers, listings, observer, resets, datagrams, translatedResets };
-  const devices = new DeviceReport(() => kernel.devices(), config, floating.agent);
   const listeners = resources.use(new Listeners());
-  const tracking: Tracking = resources.use(trackingOf({ ...surroundings, ...sources, connections, listeners }));
-  const pace = new Pace();
-  const watching = serviceParts({ ...surroundings, ...sources, listeners }, report, resources);
-  const edges = resources.use(edgeTasksOf(surroundings, watching.keeper, report));
-  const health: HostHealth = healthOf(surroundings, flowEvents, tracking, watching.keeper, resources);
-  const agent: Agent = new Agent({
-    ...watching,
-    kernel,
-    ipvsEntries,
-    edges,
-    tracking,
-    devices,
-    health,
+  const tracking: Tracking = resources.use(
+    trackingOf({ config, kernel, observer, connections, listings, listeners, fail, log }),
+  );
+  return {
+    trackers,
+    listings,
+    flowEvents,
     observer,
-    followSets: resources.use(followSetsOf(surroundings, trackers, () => agent.loaded())),
-    relayClients: resources.use(relayClientsOf(surroundings, trackers, listings)),
+    ipvsEntries,
+    datagrams,
     unknownPackets,
-    barriers: resources.use(new Barriers({ publish: observer.mark.bind(observer), onPublished: report, log })),
-    ...watchDrains(surroundings, sources, report, resources),
+    translatedResets,
+    listeners,
+    tracking,
+  };
+}
+
+interface AgentSources {
+  readonly flows: Flows;
+  readonly abilities: Pick<HelloParts, "channels" | "resets" | "sshTunnels">;
+  readonly devices: DeviceReport;
+  /** Sends a status to the coordinator. */
+  send(status: NodeStatus): void;
+}
+
+/** Creates the agent, and the parts that call it. They do so only after its first state or watch order. */
+function openAgent(
+  surroundings: Surroundings,
+  { flows, abilities: { channels, resets, sshTunnels }, devices, send }: AgentSources,
+  resources: AsyncDisposableStack,
+): { readonly agent: Agent; readonly keeper: ClaimKeeper; readonly edges: EdgeTasks; readonly health: HostHealth } {
+  const { config, kernel, hosting, log } = surroundings;
+  const { trackers, listings, listeners, flowEvents, observer, tracking, ipvsEntries, unknownPackets } = flows;
+  const report = (): void => agent.report();
+  const serviceSources = { config, kernel, listings, listeners, observer, trackers, log };
+  const { services, keeper, orphans } = serviceParts(serviceSources, report, resources);
+  const edges = resources.use(edgeTasksOf(surroundings, keeper, report));
+  const health = healthOf(surroundings, flowEvents, tracking, keeper, resources);
+  const followSets = resources.use(followSetsOf(surroundings, trackers, () => agent.loaded()));
+  const relayClients = resources.use(relayClientsOf(surroundings, trackers, listings));
+  const barriers = resources.use(new Barriers({ publish: observer.mark.bind(observer), onPublished: report, log }));
+  const { drainWatch, progressWatch } = watchDrains(surroundings, flows, { resets, onCounted: report }, resources);
+  const own = ownConnectionsOf(surroundings, listings);
+  const unserved = addressFaultsOf(surroundings, channels);
+  const parts = orderParts({
+    own,
+    tracking,
+    observer,
+    ipvsEntries,
+    unknownPackets,
+    followSets,
+    barriers,
+    drainWatch,
+    progressWatch,
+    linkCounters: new LinkCounters(kernel, linkProbesOf(surroundings, resources), log),
+    services,
+    keeper,
+    orphans,
+    sshTunnels,
     offlineHook: offlineHookOf(surroundings, report),
-    hosting: surroundings.hosting,
-    linkProbes: linkProbesOf(surroundings, resources),
+    hosting,
+    health,
+    devices,
+    unserved,
+  });
+  const agent: Agent = new Agent({
+    parts,
+    kernel,
+    own,
+    unserved,
+    observer,
+    tracking,
+    followSets,
+    relayClients,
+    services,
+    edges,
+    keeper,
     sshTunnels,
     removals: new Removals({ clock: systemClock, log }),
-    channels,
     kept: resources.use(keptStateOf(surroundings)),
+    trackedConnections: conntrackUsage,
+    report: send,
+    log,
+  });
+  return { agent, keeper, edges, health };
+}
+
+function ownConnectionsOf({ kernel }: Surroundings, listings: HostListings): OwnConnections {
+  return new OwnConnections({
+    kernel,
     forgetEnded: (address) => listings.forgetEnded(address),
     boundPorts: (address) => listings.boundPorts(address),
     sockets: (address) => listings.sockets(address),
-    trackedConnections: conntrackUsage,
-    report: (status) => client?.report({ ...status, floating: floating.reports }),
-    log,
   });
-  if (surroundings.hosting !== undefined) surroundings.hosting.onChange = report;
-  const hello = (held: Fence | undefined = agent.standing): NodeHello =>
-    helloOf(surroundings, { boot, channels, resets, sshTunnels, devices, keeper: watching.keeper }, held);
-  const connect = (): NodeClient<"agent"> => {
-    const receipts = resources.use(new ReceiptFile(config.stateDirectory, log));
-    const handlers = clientHandlers({ agent, edges, pace, log });
-    client = resources.use(new NodeClient({ endpoints, codec: stateCodec, hello, receipts, ...handlers }));
-    agent.report();
-    return client;
-  };
-  return { ...sources, ...watching, agent, tracking, pace, connect, flowEvents, unknownPackets, log };
+}
+
+function addressFaultsOf({ kernel, log }: Surroundings, channels: readonly ChannelKind[]): AddressFaultReport {
+  const failureOf = (link: Link) => kernel.failureOf(link);
+  return new AddressFaultReport(() => ({ deviceOf: kernel.deviceOf, channels, failureOf }), log);
 }
 
 function clientHandlers({ agent, edges, pace, log }: Pick<Parts, "agent" | "pace" | "log"> & { edges: EdgeTasks }) {
@@ -321,21 +442,12 @@ function offlineHookOf({ config, stateFile, log }: Surroundings, onReport: () =>
   return new OfflineHook({ command, timeoutMs, instance: config.name, file: `${stateFile}.offline`, onReport, log });
 }
 
-interface DrainSources {
-  readonly trackers: TrackerClient;
-  readonly listings: HostListings;
-  readonly observer: FlowObserver;
-  readonly resets: boolean;
-  readonly datagrams: DatagramFlows;
-  readonly translatedResets: TranslatedResets;
-}
-
 function watchDrains(
   { config, kernel, log }: Surroundings,
-  { trackers, listings, observer, resets, datagrams, translatedResets }: DrainSources,
-  onCounted: () => void,
+  { trackers, listings, observer, datagrams, translatedResets }: Flows,
+  { resets, onCounted }: { readonly resets: boolean; onCounted(): void },
   resources: AsyncDisposableStack,
-): Pick<AgentParts, "drainWatch" | "progressWatch"> {
+): { readonly drainWatch: DrainWatch; readonly progressWatch: ProgressWatch } {
   const lookup = (keys: readonly FlowKey[], signal: AbortSignal) => trackers.lookup(keys, [], { signal });
   const diag = resources.use(openSockDiag());
   const silence = new SilenceWatch({
@@ -385,7 +497,7 @@ function translatedResetsOf({ kernel: { marks } }: Surroundings, resources: Asyn
       directRouting,
       intercept: (record) => setConntrackMark(conntrack, record, cutMark(marks), marks.mask) === "done",
       close: (record) => closeConntrack(conntrack, record),
-      // A segment that the host refuses leaves its connection unanswered, which the report shows.
+      // If the kernel refuses to send a segment, its connection is not reset, and the drain's report counts it.
       send: (packet, destination, end) => raw.send(packet, destination, segmentMark(marks, end)),
       clock: systemClock,
     }),
