@@ -17,7 +17,6 @@ import { FloatingAgent } from "../../src/floating/floating-agent.ts";
 import { FloatingKernelReader } from "../../src/floating/kernel-reader.ts";
 import { sysctlFile } from "../../src/floating/removal.ts";
 import { tickMs } from "../../src/floating/schedule.ts";
-import { surveyPeers } from "../../src/floating/survey.ts";
 import { peersOf } from "../../src/host/dataplane/floating/layout.ts";
 import { SavedSysctls } from "../../src/host/kernel/sysctl.ts";
 import { systemClock as clock } from "../../src/runtime/clock.ts";
@@ -85,7 +84,7 @@ export class ClusterFloating implements Disposable {
     const names = new PeerNames({ peers, list: () => coordinators.listFloatingAddresses({ instance }), clock, log });
     const onDrop = (): void => log.warn("dropped the oldest event of a move, because too many wait for NATS");
     const outbox = new Outbox({ bus: flowEvents.bus, onDrop, clock, log });
-    const survey = () => surveyPeers(agent.kernelReader, agent.addresses);
+    const survey = () => agent.surveyPeers();
     const parts = { instance, agent, survey, names, hints, outbox, clock, log };
     this.#member = new FloatingMember({ ...parts, onChange: report });
     await Promise.all([

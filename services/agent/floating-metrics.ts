@@ -2,10 +2,6 @@
 import { Registry } from "prom-client";
 import type { FloatingAgent } from "../../src/floating/floating-agent.ts";
 import { causes } from "../../src/floating/letting-go/causes.ts";
-import { surveyPeers } from "../../src/floating/survey.ts";
-import { fastTable } from "../../src/host/dataplane/floating/fast-path.ts";
-import { familiesOf, floatingTable } from "../../src/host/dataplane/floating/layout.ts";
-import { readCounters } from "../../src/host/kernel/nftables/nft-objects.ts";
 import { openOptionalPort } from "../../src/host/kernel/sockets/optional-port.ts";
 import { type AdminOptions, serveAdmin } from "../../src/runtime/admin.ts";
 import type { Logger } from "../../src/runtime/log.ts";
@@ -39,13 +35,10 @@ export function floatingMetrics(agent: FloatingAgent, registry: Registry = new R
   );
   peerMetrics(registry, {
     up: () =>
-      [...surveyPeers(agent.kernelReader, agent.addresses)].flatMap(([address, peers]) =>
+      [...agent.surveyPeers()].flatMap(([address, peers]) =>
         peers.map((peer): Sample => [[address, peer.address], Number(peer.trouble === undefined)]),
       ),
-    handed: () =>
-      (agent.addresses.length === 0 ? [] : [...familiesOf(agent.addresses).map(floatingTable), fastTable])
-        .flatMap((table) => [...readCounters(agent.kernelReader.netfilter, table).values()])
-        .map(({ packets }) => [[], Number(packets)]),
+    handed: () => agent.handedPackets().map((packets) => [[], Number(packets)]),
     letGo: () =>
       agent.addresses.flatMap(({ address }) =>
         causes.map((cause): Sample => [[address, cause], agent.lossLog.total(address, cause)]),

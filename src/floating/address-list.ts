@@ -3,7 +3,6 @@ import { isDeepStrictEqual } from "node:util";
 import { familyOf, type IpAddress } from "../core/flow/address.ts";
 import { type FloatingAddress, peersOf } from "../host/dataplane/floating/layout.ts";
 import { peerSet } from "../host/dataplane/floating/sets.ts";
-import { listDevices } from "../host/kernel/devices/device.ts";
 import type { Logger } from "../runtime/log.ts";
 import type { AddressStateFiles } from "./address-state.ts";
 import { describeDrains, entryOf, stillNeeded, type Usage, union } from "./draining.ts";
@@ -12,10 +11,11 @@ import { numberPeers, numbersOfTunnels, type PeerNumbers } from "./peer-numbers.
 import type { Roles } from "./roles.ts";
 
 type Addresses = readonly FloatingAddress[];
+type Kernel = Pick<FloatingKernelReader, "devices" | "addressesIn">;
 
 export class AddressList {
   readonly #files: AddressStateFiles;
-  readonly #kernelReader: FloatingKernelReader;
+  readonly #kernelReader: Kernel;
   readonly #log: Logger;
   #wanted: Addresses;
   #served: Addresses;
@@ -28,7 +28,7 @@ export class AddressList {
   #sourceFault: string | undefined;
   #diskFault: string | undefined;
 
-  constructor(wanted: Addresses, files: AddressStateFiles, kernelReader: FloatingKernelReader, log: Logger) {
+  constructor(wanted: Addresses, files: AddressStateFiles, kernelReader: Kernel, log: Logger) {
     this.#files = files;
     this.#kernelReader = kernelReader;
     this.#log = log;
@@ -37,10 +37,7 @@ export class AddressList {
     this.#served = union(wanted, files.withoutForced(saved?.served ?? []));
     files.clearForced();
     const peers = peersOf(this.#served);
-    this.#numbers = numberPeers(
-      peers,
-      new Map(saved?.numbers ?? numbersOfTunnels(peers, listDevices(kernelReader.routes))),
-    );
+    this.#numbers = numberPeers(peers, new Map(saved?.numbers ?? numbersOfTunnels(peers, kernelReader.devices())));
   }
 
   get served(): Addresses {
@@ -110,7 +107,7 @@ export class AddressList {
 }
 
 /** A set is missing while another program has removed the rules. Then the peer counts as active. */
-function usageOf(kernelReader: FloatingKernelReader, roles: Pick<Roles, "of">): Usage {
+function usageOf(kernelReader: Kernel, roles: Pick<Roles, "of">): Usage {
   const has = (set: string, address: IpAddress): boolean | undefined =>
     kernelReader.addressesIn(familyOf(address), set)?.has(address);
   return {

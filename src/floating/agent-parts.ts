@@ -1,7 +1,10 @@
 /** Creates the parts of the agent for floating addresses. */
 
 import type { IpAddress } from "../core/flow/address.ts";
-import { FirewallKeepAlives } from "../host/connections/firewall-keep-alives.ts";
+import { FirewallKeepAlives, type NewPath } from "../host/connections/firewall-keep-alives.ts";
+import { fastTable } from "../host/dataplane/floating/fast-path.ts";
+import { type FloatingAddress, familiesOf, floatingTable, type Peer } from "../host/dataplane/floating/layout.ts";
+import { readCounters } from "../host/kernel/nftables/nft-objects.ts";
 import { RoutingEvents } from "../host/kernel/routing/routing-events.ts";
 import type { SavedSysctls } from "../host/kernel/sysctl.ts";
 import type { Clock } from "../runtime/clock.ts";
@@ -14,6 +17,7 @@ import { CountPace } from "./counting/count-pace.ts";
 import { CountsFile } from "./counting/counts-file.ts";
 import { DatabaseWarnings } from "./databases.ts";
 import { FloatingKernel, type KernelSettings } from "./floating-kernel.ts";
+import { endFailedDrain, keepHandover } from "./handover/upkeep.ts";
 import { HistoryFile } from "./history/history-file.ts";
 import { MoveRecorder } from "./history/recorder.ts";
 import { IpvsTakeover } from "./ipvs/takeover.ts";
@@ -22,11 +26,15 @@ import { FloatingKernelReader } from "./kernel-reader.ts";
 import { LossLog } from "./letting-go/loss-log.ts";
 import { LostFlows } from "./letting-go/lost-flows.ts";
 import { StallWatch } from "./letting-go/stall-watch.ts";
+import { newPaths } from "./new-paths.ts";
 import { Pace } from "./pace.ts";
+import { hasNewLinkAddress } from "./peers.ts";
 import { Plans } from "./planned/plans.ts";
 import { Reporter } from "./reporter.ts";
 import { Roles } from "./roles.ts";
 import { drainBudget } from "./schedule.ts";
+import { type PeerView, surveyPeers } from "./survey.ts";
+import type { FloatingTables } from "./tables.ts";
 
 export interface FloatingSettings extends KernelSettings, Pick<FloatingConfig, "floating" | "hungMs"> {
   /** The caller fills each peer's set of owned flows. */
@@ -39,32 +47,47 @@ export interface AgentContext {
   readonly clock: Clock;
 }
 
-export interface AgentParts extends Disposable {
-  readonly config: FloatingSettings;
+/** What the agent reads from the kernel, beside its own tables. */
+export interface FloatingHost {
+  surveyPeers(addresses: readonly FloatingAddress[]): ReadonlyMap<IpAddress, readonly PeerView[]>;
+  hasNewLinkAddress(peers: readonly Peer[]): boolean;
+  newPaths(addresses: readonly FloatingAddress[]): readonly NewPath[];
+  handedPackets(addresses: readonly FloatingAddress[]): readonly bigint[];
+}
+
+export type StallJudge = Pick<StallWatch, "tick" | "suspectedReplies">;
+
+/** Each type names only what the agent and its readers use, so that a test can replace the parts that need a kernel. */
+export interface FloatingParts extends Disposable {
+  readonly config: Pick<FloatingSettings, "hasOwnerSets">;
   readonly log: Logger;
   readonly clock: Clock;
-  readonly kernelReader: FloatingKernelReader;
-  readonly events: RoutingEvents;
-  readonly pace: Pace;
-  readonly countPace: CountPace;
-  readonly counts: CountsFile;
+  readonly kernel: Pick<FloatingKernel, "set" | "layout" | "busy" | "tunnelFaults" | "hasOtherBusyPeers"> & {
+    readonly tables: Pick<FloatingTables, "check" | "setClients">;
+  };
+  readonly host: FloatingHost;
+  /** See handover/upkeep.ts. */
+  readonly handover: { keep(): void; endFailedDrain(): void };
+  readonly events: Pick<RoutingEvents, "take">;
+  readonly pace: Pick<Pace, "next" | "stir">;
+  readonly countPace: Pick<CountPace, "isAffordable" | "measure">;
+  readonly counts: Pick<CountsFile, "publish">;
   readonly list: AddressList;
   readonly plans: Plans;
   readonly roles: Roles;
-  readonly kernel: FloatingKernel;
-  readonly reporter: Reporter;
-  readonly lostFlows: LostFlows;
-  readonly takeover: IpvsTakeover;
-  readonly databases: DatabaseWarnings;
-  readonly keepAlives: FirewallKeepAlives;
-  readonly moves: MoveRecorder;
+  readonly reporter: Pick<Reporter, "send" | "sendToBusy" | "sendMessages" | "sendOne">;
+  readonly lostFlows: Pick<LostFlows, "take">;
+  readonly takeover: Pick<IpvsTakeover, "step">;
+  readonly databases: Pick<DatabaseWarnings, "update" | "current">;
+  readonly keepAlives: Pick<FirewallKeepAlives, "set">;
+  readonly moves: Pick<MoveRecorder, "noteRoles">;
   readonly lossLog: LossLog;
   readonly stallWarnings: LossLog;
-  watchStalls(listener: { onSuspicion(): void; onCut(): void }): StallWatch;
+  watchStalls(listener: { onSuspicion(): void; onCut(): void }): StallJudge;
 }
 
 /** @throws KernelError */
-export function openAgentParts(config: FloatingSettings, { sysctls, log, clock }: AgentContext): AgentParts {
+export function openAgentParts(config: FloatingSettings, { sysctls, log, clock }: AgentContext): FloatingParts {
   const resources = new DisposableStack();
   const kernelReader = resources.use(new FloatingKernelReader());
   const events = resources.use(new RoutingEvents());
@@ -82,7 +105,11 @@ export function openAgentParts(config: FloatingSettings, { sysctls, log, clock }
     config,
     log,
     clock,
-    kernelReader,
+    host: hostOf(kernelReader, roles, clock),
+    handover: {
+      keep: () => keepHandover(config, kernelReader.netfilter),
+      endFailedDrain: () => endFailedDrain(config, log),
+    },
     events,
     list,
     plans,
@@ -118,7 +145,22 @@ export function openAgentParts(config: FloatingSettings, { sysctls, log, clock }
   };
 }
 
-/** With `nopreempt`, only a failover moves an address back. This host's configuration stands for its peers'. True without keepalived. */
+function hostOf(kernelReader: FloatingKernelReader, roles: Roles, clock: Clock): FloatingHost {
+  return {
+    surveyPeers: (addresses) => surveyPeers(kernelReader, addresses),
+    hasNewLinkAddress: (peers) => hasNewLinkAddress(kernelReader.routes, peers),
+    newPaths: (addresses) => newPaths({ addresses, roles, kernelReader }, clock),
+    handedPackets: (addresses) =>
+      [...familiesOf(addresses).map(floatingTable), fastTable]
+        .flatMap((table) => [...readCounters(kernelReader.netfilter, table).values()])
+        .map(({ packets }) => packets),
+  };
+}
+
+/**
+ * Whether keepalived returns an address to a host that has resumed. With `nopreempt` it does not. The agent assumes that its
+ * peers are configured like this host. True without keepalived.
+ */
 function keepalivedPreempts(): boolean {
   return readKeepalived(findKeepalived()).instances.every(({ preempts }) => preempts);
 }

@@ -5,26 +5,24 @@
 
 import type { IpAddress } from "../core/flow/address.ts";
 import type { FloatingAddress } from "../host/dataplane/floating/layout.ts";
-import type { AgentParts } from "./agent-parts.ts";
-import type { DatabaseWarnings } from "./databases.ts";
-import { endFailedDrain, keepHandover } from "./handover/upkeep.ts";
-import type { FloatingKernelReader } from "./kernel-reader.ts";
-import type { LossLog } from "./letting-go/loss-log.ts";
-import type { StallWatch } from "./letting-go/stall-watch.ts";
-import { newPaths } from "./new-paths.ts";
-import { hasNewLinkAddress } from "./peers.ts";
-import type { Roles } from "./roles.ts";
+import type { FloatingParts, StallJudge } from "./agent-parts.ts";
 import { type Due, type KernelQuestions, mustReconcile, mustRestoreRules, mustUpdateRoles } from "./schedule.ts";
 import type { AddressSource } from "./sources/source.ts";
-import { surveyPeers, troublesOf } from "./survey.ts";
+import { type PeerView, troublesOf } from "./survey.ts";
+
+interface RoleUpdate {
+  /** The host's addresses have changed, so it may have held an address for a moment. */
+  readonly mayHaveHeld: boolean;
+  /** Also count the addresses that are known to have connections. */
+  readonly mayRecount: boolean;
+}
 
 export class FloatingAgent implements Disposable {
-  readonly kernelReader: FloatingKernelReader;
-  readonly roles: Roles;
-  readonly databases: DatabaseWarnings;
-  readonly lossLog: LossLog;
-  readonly #parts: AgentParts;
-  readonly #stalls: StallWatch;
+  readonly roles: FloatingParts["roles"];
+  readonly databases: FloatingParts["databases"];
+  readonly lossLog: FloatingParts["lossLog"];
+  readonly #parts: FloatingParts;
+  readonly #stalls: StallJudge;
   #hasCut = false;
   #writes = 0;
   /** Why the last tick has failed. */
@@ -32,21 +30,20 @@ export class FloatingAgent implements Disposable {
   #logged: readonly string[] = [];
 
   /** Writes the rules. The agent disposes of the parts. @throws KernelError, or Error with nft's message */
-  constructor(parts: AgentParts) {
+  constructor(parts: FloatingParts) {
     this.#parts = parts;
-    this.kernelReader = parts.kernelReader;
     this.roles = parts.roles;
     this.databases = parts.databases;
     this.lossLog = parts.lossLog;
     this.#stalls = parts.watchStalls({
-      onSuspicion: () => this.#attempt(() => this.#reconcile(parts.kernel.tables.check() === "damaged")),
+      onSuspicion: () => this.#attempt(() => this.#reconcile({ isDamaged: parts.kernel.tables.check() === "damaged" })),
       onCut: () => {
         this.#hasCut = true;
       },
     });
     this.#parts.plans.update(this.addresses, this.roles);
-    this.#reconcile(true);
-    this.#updateRoles(true);
+    this.#reconcile({ isDamaged: true });
+    this.#updateRoles({ mayHaveHeld: true, mayRecount: true });
     this.#parts.list.save(this.#fault);
   }
 
@@ -55,7 +52,7 @@ export class FloatingAgent implements Disposable {
     return this.#parts.list.served;
   }
 
-  /** No rule applies to any client. */
+  /** Whether all addresses have `keep: planned` and no drain is planned. No rule applies to any client then. */
   get isResting(): boolean {
     return this.#parts.plans.resting.length === this.addresses.length;
   }
@@ -77,14 +74,24 @@ export class FloatingAgent implements Disposable {
       else this.#parts.list.noteSourceFault(list.error);
   }
 
-  /** How often the sets may have lost their elements. */
+  /** How often the agent has written the rules with new sets. Whoever fills a set must do so again when this changes. */
   get writes(): number {
     return this.#writes;
   }
 
+  /** The peers of each address, as this host's kernel knows them. */
+  surveyPeers(): ReadonlyMap<IpAddress, readonly PeerView[]> {
+    return this.#parts.host.surveyPeers(this.addresses);
+  }
+
+  /** The values of the kernel's counters of packets that were handed to peers. */
+  handedPackets(): readonly bigint[] {
+    return this.addresses.length === 0 ? [] : this.#parts.host.handedPackets(this.addresses);
+  }
+
   /** Why connections may break at the next move, each with its remedy. */
   troubles(): string[] {
-    const ofPeers = this.addresses.length === 0 ? [] : troublesOf(surveyPeers(this.kernelReader, this.addresses));
+    const ofPeers = this.addresses.length === 0 ? [] : troublesOf(this.surveyPeers());
     return [
       ...(this.#fault === undefined ? [] : [this.#fault]),
       ...this.#parts.list.troubles,
@@ -106,7 +113,7 @@ export class FloatingAgent implements Disposable {
     if (due.report) this.#changeList(() => this.#parts.list.checkDrains(this.roles));
     this.#parts.counts.publish(this.addresses, this.roles, this.#parts.clock.monotonicMs());
     this.#stalls.tick(this.addresses);
-    if (due.report) this.#attempt(() => this.#parts.keepAlives.set(newPaths(this, this.#parts.clock)));
+    if (due.report) this.#attempt(() => this.#parts.keepAlives.set(this.#parts.host.newPaths(this.addresses)));
     for (const lossLog of [this.lossLog, this.#parts.stallWarnings])
       lossLog.flush(this.addresses, this.#parts.clock.monotonicMs());
     if (isCheck) this.databases.update(this.addresses);
@@ -134,8 +141,8 @@ export class FloatingAgent implements Disposable {
       change();
       if (this.addresses === before) return;
       this.#parts.plans.update(this.addresses, this.roles);
-      this.#reconcile(before.length > 0 && this.#parts.kernel.tables.check() === "damaged");
-      this.#updateRoles(true);
+      this.#reconcile({ isDamaged: before.length > 0 && this.#parts.kernel.tables.check() === "damaged" });
+      this.#updateRoles({ mayHaveHeld: true, mayRecount: true });
     });
     this.#parts.list.save(this.#fault);
   }
@@ -151,26 +158,29 @@ export class FloatingAgent implements Disposable {
   }
 
   #keepKernel(due: Due): void {
-    const { kernel, events, pace, plans, list, reporter, takeover, countPace } = this.#parts;
+    const { kernel, host, handover, events, pace, plans, list, reporter, takeover, countPace } = this.#parts;
     const tick = { due, tables: kernel.tables.check(), isRerouted: events.take(), hasFault: this.#fault !== undefined };
     const questions: KernelQuestions = {
       hasNewBypass: () => kernel.busy.length > 0 && this.roles.hasNewBypass(),
-      hasNewPlans: () => plans.update(this.addresses, this.roles),
       hasOtherPeers: () => (kernel.layout?.peers.length ?? 0) !== list.numbers.size || kernel.hasOtherBusyPeers(),
-      hasNewLinkAddress: () => hasNewLinkAddress(this.kernelReader.routes, kernel.layout?.peers ?? []),
+      hasNewLinkAddress: () => host.hasNewLinkAddress(kernel.layout?.peers ?? []),
     };
     if (tick.tables !== "quiet" || tick.isRerouted) pace.stir();
-    if (mustRestoreRules(tick)) this.#reconcile(true);
+    if (mustRestoreRules(tick)) this.#reconcile({ isDamaged: true });
     const count = { hasCut: this.#hasCut, isUnderWay: this.roles.isCounting, isAffordable: countPace.isAffordable() };
-    if (mustUpdateRoles(tick, count, questions)) this.#updateRoles(tick.isRerouted, count.isAffordable);
-    if (mustReconcile(tick, questions)) this.#reconcile(false);
+    if (mustUpdateRoles(tick, count, questions))
+      this.#updateRoles({ mayHaveHeld: tick.isRerouted, mayRecount: count.isAffordable });
+    // The plans depend on the roles, so they are updated after them.
+    const hasNewPlans = due.report && plans.update(this.addresses, this.roles);
+    if (mustReconcile(tick, { hasChanged: hasNewPlans }, questions)) this.#reconcile({ isDamaged: false });
     if (due.report && kernel.layout?.isFollowing) this.#tellLosses();
     if (plans.isActive && kernel.layout !== undefined) reporter.sendMessages(kernel.layout, due.report);
-    if (due.report && plans.ticket !== undefined) endFailedDrain(this.#parts.config, this.#parts.log);
+    if (due.report && plans.ticket !== undefined) handover.endFailedDrain();
     if (due.report) takeover.step(kernel.layout);
   }
 
-  #reconcile(isDamaged: boolean): void {
+  /** Brings the kernel in line with the addresses, plans and roles. With `isDamaged`, it writes all rules anew. */
+  #reconcile({ isDamaged }: { readonly isDamaged: boolean }): void {
     const { addresses, hasOwnerSets } = this;
     const wanted = {
       addresses,
@@ -186,11 +196,11 @@ export class FloatingAgent implements Disposable {
       if (hasNewSets) this.#writes++;
       this.#report(addresses.map(({ address }) => address));
     }
-    if (isDamaged) keepHandover(this.#parts.config, this.kernelReader.netfilter);
+    if (isDamaged) this.#parts.handover.keep();
     this.#fault = undefined;
   }
 
-  #updateRoles(mayHaveHeld: boolean, mayRecount = true): void {
+  #updateRoles({ mayHaveHeld, mayRecount }: RoleUpdate): void {
     const { roles, countPace, moves, log } = this.#parts;
     const { layout, tables } = this.#parts.kernel;
     if (mayRecount && !roles.isCounting) this.#hasCut = false;
@@ -202,7 +212,7 @@ export class FloatingAgent implements Disposable {
     }
     if (layout !== undefined)
       countPace.measure(() => tables.setClients(layout, (address) => roles.tally(address)?.clients));
-    if (changed.length > 0) this.#reconcile(false);
+    if (changed.length > 0) this.#reconcile({ isDamaged: false });
     moves.noteRoles(
       this.addresses.filter(({ address }) => !roles.isUncounted(address)),
       roles.countedMs,

@@ -5,6 +5,7 @@ import type { TcpConnections } from "../host/connections/open-connections.ts";
 import { type FloatingAddress, familiesOf, floatingTable } from "../host/dataplane/floating/layout.ts";
 import { type HostSet, type PeerSet, peerSet, restingSet, sharedDevicesSet } from "../host/dataplane/floating/sets.ts";
 import { openConntrack } from "../host/kernel/conntrack/conntrack.ts";
+import { listDevices, type NetworkDevice } from "../host/kernel/devices/device.ts";
 import { viewOf } from "../host/kernel/netlink/attributes.ts";
 import { streamSetElements, streamSetKeys } from "../host/kernel/nftables/set-elements.ts";
 import { isLocal } from "../host/kernel/routing/route.ts";
@@ -31,6 +32,10 @@ export class FloatingKernelReader implements Disposable {
   readonly routes = this.#resources.use(openRouteSocket());
   readonly netfilter = this.#resources.use(openConntrack());
   readonly diag = this.#resources.use(openSockDiag());
+
+  devices(): readonly NetworkDevice[] {
+    return listDevices(this.routes);
+  }
 
   holds(address: IpAddress): boolean {
     return isLocal(this.routes, address);

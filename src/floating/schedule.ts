@@ -63,10 +63,9 @@ export interface TickFacts {
   readonly hasFault: boolean;
 }
 
-/** Each answer takes requests to the kernel, so a tick asks only what is due. */
+/** Each answer takes requests to the kernel, so a tick asks only what is due. A question changes nothing. */
 export interface KernelQuestions {
   hasNewBypass(): boolean;
-  hasNewPlans(): boolean;
   hasOtherPeers(): boolean;
   hasNewLinkAddress(): boolean;
 }
@@ -89,10 +88,15 @@ export function mustUpdateRoles({ due, isRerouted }: TickFacts, count: CountFact
   return isRerouted || count.isUnderWay || (needsCount && count.isAffordable);
 }
 
-export function mustReconcile(tick: TickFacts, kernel: KernelQuestions): boolean {
+export interface PlanFacts {
+  /** A planned drain has begun or ended in this tick. */
+  readonly hasChanged: boolean;
+}
+
+export function mustReconcile(tick: TickFacts, plans: PlanFacts, kernel: KernelQuestions): boolean {
   const { due } = tick;
   const isStale =
-    (due.report && kernel.hasNewPlans()) ||
+    plans.hasChanged ||
     tick.tables === "disturbed" ||
     tick.isRerouted ||
     (due.report && kernel.hasOtherPeers()) ||

@@ -14,6 +14,8 @@ interface Scenario extends Partial<TickFacts & CountFacts> {
   /** By default something happens in every tick. */
   readonly quietSinceMs?: number;
   readonly affirmed?: keyof KernelQuestions;
+  /** The agent updates its plans with each report. */
+  readonly hasNewPlans?: boolean;
 }
 
 function workOf(scenario: Scenario) {
@@ -24,7 +26,6 @@ function workOf(scenario: Scenario) {
   };
   const kernel = {
     hasNewBypass: answer("hasNewBypass"),
-    hasNewPlans: answer("hasNewPlans"),
     hasOtherPeers: answer("hasOtherPeers"),
     hasNewLinkAddress: answer("hasNewLinkAddress"),
   };
@@ -39,7 +40,7 @@ function workOf(scenario: Scenario) {
     work.roles += Number(
       mustUpdateRoles(tick, { hasCut: false, isUnderWay: false, isAffordable: true, ...scenario }, kernel),
     );
-    work.reconciles += Number(mustReconcile(tick, kernel));
+    work.reconciles += Number(mustReconcile(tick, { hasChanged: due.report && scenario.hasNewPlans === true }, kernel));
   }
   return work;
 }
@@ -47,7 +48,7 @@ function workOf(scenario: Scenario) {
 test.each<[string, Scenario, Partial<ReturnType<typeof workOf>>]>([
   ["wakes only for its reports at rest", { quietSinceMs: -60_000 }, { ticks: 20, roles: 1, reconciles: 1 }],
   ["calms down six seconds after an event", { quietSinceMs: 0 }, { ticks: 129, reconciles: 4 }],
-  ["counts a drain every second", {}, { ticks: 200, roles: 10, reconciles: 5, restores: 0, questions: 130 }],
+  ["counts a drain every second", {}, { ticks: 200, roles: 10, reconciles: 5, restores: 0, questions: 110 }],
   ["counts in the tick after a cut", { hasCut: true }, { roles: 200 }],
   ["postpones an expensive count", { hasCut: true, isAffordable: false }, { roles: 0 }],
   ["continues a long count in every tick", { isUnderWay: true, isAffordable: false }, { roles: 200 }],
@@ -57,7 +58,7 @@ test.each<[string, Scenario, Partial<ReturnType<typeof workOf>>]>([
   ["repeats a refused restore twice a second", { tables: "damaged", hasFault: true }, { restores: 20 }],
   ["checks its rules when a firewall changes", { tables: "disturbed" }, { restores: 0, reconciles: 200 }],
   ["repeats a refused change twice a second", { tables: "disturbed", hasFault: true }, { reconciles: 20 }],
-  ["follows a plan within a report", { affirmed: "hasNewPlans" }, { reconciles: 20 }],
+  ["follows a plan within a report", { hasNewPlans: true }, { reconciles: 20 }],
   ["follows its peers within a report", { affirmed: "hasOtherPeers" }, { reconciles: 20 }],
   ["follows a link-layer address within 200 ms", { affirmed: "hasNewLinkAddress" }, { reconciles: 50 }],
 ])("the floating agent %s, and reports twice a second", (_, scenario, expected) => {
