@@ -8,7 +8,9 @@ if (Number(process.versions.node.split(".")[0]) < nodeMajor)
     `the tests need Node.js ${nodeMajor} or newer, and this is ${process.version}: run  npm test , or start it with  bin/node node_modules/vitest/vitest.mjs`,
   );
 
-/** The folders of system tests that `npm test` runs. */
+/** The system tests that `npm test` runs: one for each part of the design. */
+const tour = "test/system/tour";
+/** These system tests take little processor time, so three run at once. */
 const basic = "test/system/{kernel,basic}";
 /** These tests judge steady traffic. Another lab would take the processors from their clients. */
 const alone = "test/system/**/alone/*.test.ts";
@@ -56,10 +58,16 @@ export default defineConfig(({ mode }) => ({
           ...longTimeouts,
         },
       },
+      system("system-tour", 2, { include: [`${tour}/*.test.ts`] }),
+      system("system-tour-traffic", 1, { include: [`${tour}/alone/*.test.ts`] }),
       system("system", 3, { include: [`${basic}/**/*.test.ts`], exclude: [alone] }),
       system("system-traffic", 1, { include: [`${basic}/**/alone/*.test.ts`] }),
-      system("system-further", 2, { include: ["test/system/**/*.test.ts"], exclude: [`${basic}/**`, alone] }),
-      system("system-further-traffic", 1, { include: [alone], exclude: [`${basic}/**`] }),
+      system("system-further", 2, {
+        include: ["test/system/**/*.test.ts"],
+        exclude: [`${tour}/**`, `${basic}/**`, alone],
+      }),
+      system("system-further-traffic", 1, { include: [alone], exclude: [`${tour}/**`, `${basic}/**`] }),
+      { test: { name: "containers-tour", include: ["test/containers/tour/*.test.ts"], ...inContainers } },
       { test: { name: "containers", include: ["test/containers/*.test.ts"], ...inContainers } },
       { test: { name: "containers-long", include: ["test/containers/long/*.test.ts"], ...inContainers } },
       system("soak", 1, { include: ["test/soak/**/*.test.ts"] }),

@@ -9,17 +9,30 @@ import { runScript, runVitest } from "./run/suites.ts";
 import { exitCode, lastLine, sum, type Tally } from "./run/tally.ts";
 import { printTime } from "./run/times.ts";
 
-/** Catches a suite that hangs, also on a busy machine. */
-const limit = { limitMinutes: 60 };
-const checkSystem = ["bin/setup", "check"];
-const checkContainers = ["test/containers/engine/check"];
+/** The limit catches a suite that hangs, also on a busy machine. */
+const options = { limitMinutes: 60, isBrief: true };
 
-/** `check`: a script that fails, and prints the reasons, if the tests can't run here. */
-async function runIfSupported(project: string, check: readonly string[]): Promise<Tally> {
-  const { status, stdout, stderr } = spawnSync("sh", check, { cwd: repositoryRoot, encoding: "utf8" });
-  if (status === 0) return await runVitest([project], [], limit);
-  const reasons = `${stdout}${stderr}`.replaceAll(/\n\s+because/g, ", because").trim();
-  return { passed: 0, failed: 0, leftOut: reasons.split("\n").map((why) => `all tests of "${project}": ${why}`) };
+/** Scripts that fail, and print the reasons, if tests can't run here. Those that set up install what is missing first. */
+const needs = {
+  lab: ["bin/setup", "lab"],
+  docker: ["bin/setup", "containers"],
+  system: ["bin/setup", "check"],
+  engine: ["test/containers/engine/check"],
+} as const;
+
+/** Returns a function that runs the project, or lists it as skipped. */
+function suite(project: string, ...scripts: readonly (readonly string[])[]): () => Promise<Tally> {
+  for (const script of scripts) {
+    const { status, stdout, stderr } = spawnSync("sh", script, { cwd: repositoryRoot, encoding: "utf8" });
+    if (status === 0) {
+      process.stdout.write(stdout);
+      continue;
+    }
+    const reasons = `${stdout}${stderr}`.replaceAll(/\n\s+because/g, ", because").trim();
+    const leftOut = reasons.split("\n").map((why) => `all tests of "${project}": ${why}`);
+    return async () => ({ passed: 0, failed: 0, leftOut });
+  }
+  return () => runVitest([project], [], options);
 }
 
 /** Runs suites at the same time: one that mostly waits, and one that uses the processors meanwhile. */
@@ -31,47 +44,47 @@ async function stage(title: string, ...suites: readonly (() => Promise<Tally>)[]
   return sum(tallies);
 }
 
-/** Nothing here waits for real time, so a lab that takes the processors changes no result. */
-async function runComputations(): Promise<Tally> {
-  const checks = await runScript("test/check.ts", limit);
-  return sum([checks, await runVitest(["unit"], ["test/simulation/", "test/property/"], limit)]);
-}
-
 /** Only fills the cache. The container tests build what is missing, and report a failure. */
 async function buildImage(): Promise<Tally> {
-  // With its usual weight, the engine would take the processors from the labs.
+  // With its usual weight, the engine would take the processors from the lab.
   const env = { ...process.env, ENGINE_WEIGHT: "1" };
-  const options = { cwd: repositoryRoot, env, stdio: "ignore", timeout: limit.limitMinutes * 60_000 } as const;
-  await once(spawn("sh", ["test/containers/engine/run"], options), "exit");
+  const timeout = options.limitMinutes * 60_000;
+  await once(
+    spawn("sh", ["test/containers/engine/run"], { cwd: repositoryRoot, env, stdio: "ignore", timeout }),
+    "exit",
+  );
   return sum([]);
 }
 
-async function runBasic(): Promise<Tally> {
+/** The first stage needs only npm's packages, so a broken unit test shows before any Debian package is installed. */
+async function runFirst(): Promise<Tally> {
+  const units = await stage(
+    "checks and unit tests",
+    () => runScript("test/check.ts", options),
+    () => runVitest(["unit"], ["test/unit/", "test/property/"], options),
+  );
+  process.stdout.write("\n== set-up of the lab and of Docker\n");
+  const containers = suite("containers-tour", needs.docker, needs.engine);
   return sum([
-    await stage("checks, simulations and system tests with traffic", runComputations, () =>
-      runIfSupported("system-traffic", checkSystem),
-    ),
-    await stage(
-      "other system tests and the containers' image",
-      () => runIfSupported("system", checkSystem),
-      buildImage,
-    ),
-    await stage(
-      "unit tests and container tests",
-      () => runVitest(["unit"], ["test/unit/"], limit),
-      () => runIfSupported("containers", checkContainers),
-    ),
+    units,
+    await stage("a remap under live connections", suite("system-tour-traffic", needs.lab), buildImage),
+    await stage("trackers, events, hosting, keepalived and containers", suite("system-tour", needs.lab), containers),
   ]);
 }
 
 async function runFurther(): Promise<Tally> {
+  // No simulation waits for real time, so a lab that takes the processors changes no result.
+  const simulations = (): Promise<Tally> => runVitest(["unit"], ["test/simulation/"], options);
   return sum([
-    await stage("further system tests with traffic", () => runIfSupported("system-further-traffic", checkSystem)),
-    await stage("further system tests", () => runIfSupported("system-further", checkSystem)),
+    await stage("simulations and basic system tests with traffic", simulations, suite("system-traffic", needs.system)),
+    await stage("basic system tests", suite("system", needs.system)),
+    await stage("container tests", suite("containers", needs.engine)),
+    await stage("further system tests with traffic", suite("system-further-traffic", needs.system)),
+    await stage("further system tests", suite("system-further", needs.system)),
   ]);
 }
 
-const total = await (process.argv[2] === "further" ? runFurther() : runBasic());
+const total = await (process.argv[2] === "further" ? runFurther() : runFirst());
 if (total.leftOut.length > 0)
   process.stdout.write(`\n== skipped\n${total.leftOut.map((line) => `  ${line}\n`).join("")}`);
 process.exitCode = exitCode(total, process.env["CI"] === "true");

@@ -144,8 +144,8 @@ class NewFlows extends Client {
     this.#askOnce = ask;
   }
 
-  override begin(): void {
-    super.begin(false);
+  override begin(place: ClientPlace): void {
+    super.begin({ ...place, isKept: false });
     this.#event++;
   }
 

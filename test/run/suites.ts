@@ -5,6 +5,9 @@ import { existsSync, readFileSync } from "node:fs";
 import { mkdtempDisposable } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { createInterface } from "node:readline";
+import type { Readable } from "node:stream";
+import { stripVTControlCharacters } from "node:util";
 import { repositoryRoot } from "../check/files.ts";
 import { prioritiseSession } from "./session-priority.ts";
 import { oneFailure, readLastLine, sum, type Tally, tallyOf } from "./tally.ts";
@@ -21,11 +24,15 @@ export interface SuiteOptions {
   readonly isOneOfMany?: boolean;
   /** The priority of that session. A negative one needs root. */
   readonly nice?: number;
+  /** Vitest prints a line for each file, and details only for failures. */
+  readonly isBrief?: boolean;
 }
 
 /** Time between SIGTERM and SIGKILL for a suite that takes too long. */
 const killGraceMs = 10_000;
 const reporters = ["default", "json", "./test/run/failure-reporter.ts", "./test/run/times.ts"];
+/** Vitest lists each test that is slower than the threshold. */
+const briefOptions = ["--silent=passed-only", `--slowTestThreshold=${2 ** 31 - 1}`];
 
 /** For a script whose last line is "N passed, N failed". */
 export async function runScript(path: string, options: SuiteOptions = {}): Promise<Tally> {
@@ -45,6 +52,7 @@ export async function runVitest(
     ...[process.execPath, "node_modules/vitest/vitest.mjs", "run", `--outputFile.json=${report}`],
     ...projects.map((name) => `--project=${name}`),
     ...reporters.map((name) => `--reporter=${name}`),
+    ...(options.isBrief ? briefOptions : []),
     ...filters,
   ];
   return await counted(command, options, () =>
@@ -62,13 +70,19 @@ function interruptAtExit(child: ChildProcess): Disposable {
   return { [Symbol.dispose]: () => void process.off("exit", interrupt) };
 }
 
+/** Vitest writes colours into a pipe too. NO_COLOR would prevent that, but it would also reach the programs under test. */
+function onLine(output: Readable, hasColours: boolean, write: (line: string) => void): void {
+  createInterface(output).on("line", (line) => write(`${hasColours ? line : stripVTControlCharacters(line)}\n`));
+}
+
 /** A program that fails without a failed test, or leaves no result, counts as one failure. */
 async function counted(
   [program = "", ...args]: readonly string[],
   { environment, limitMinutes, write, isOneOfMany = false, nice = 0 }: SuiteOptions,
   read: (lastOutput: string) => Tally | undefined,
 ): Promise<Tally> {
-  const env = { ...process.env, ...(process.stdout.isTTY && !write && { FORCE_COLOR: "1" }), ...environment };
+  const hasColours = process.stdout.isTTY && !write;
+  const env = { ...process.env, ...(hasColours && { FORCE_COLOR: "1" }), ...environment };
   const child = spawn(program, args, {
     cwd: repositoryRoot,
     env,
@@ -78,13 +92,13 @@ async function counted(
   if (isOneOfMany && child.pid !== undefined && nice !== 0) prioritiseSession(child.pid, nice);
   using _interrupts = isOneOfMany ? interruptAtExit(child) : undefined;
   const print = write ?? ((output: Buffer | string): void => void process.stdout.write(output));
-  child.stderr.on("data", write ?? ((piece: Buffer) => process.stderr.write(piece)));
+  onLine(child.stderr, hasColours, write ?? ((line) => process.stderr.write(line)));
   // A process that a test has left behind may keep the standard error open.
   const ended = Promise.all([once(child, "exit"), once(child.stdout, "close")]).finally(() => child.stderr.destroy());
   let lastOutput = "";
-  child.stdout.on("data", (piece: Buffer) => {
-    lastOutput = `${lastOutput}${piece}`.slice(-1_000);
-    print(piece);
+  onLine(child.stdout, hasColours, (line) => {
+    lastOutput = `${lastOutput}${line}`.slice(-1_000);
+    print(line);
   });
   const end = (): void => {
     print(`${args.join(" ")} took longer than ${limitMinutes} minutes\n`);

@@ -1,4 +1,4 @@
-/** Prints how long stages and files took. `.ci/run` collects these lines. */
+/** Prints how long stages and files took. `.ci/run` collects these lines, and only it gets those of files. */
 import type { Reporter, TestModule } from "vitest/node";
 
 /** Shorter files would only fill the log. */
@@ -13,7 +13,7 @@ export function printTime(kind: "stage" | "file", name: string, durationMs: numb
 export default class SlowFileReporter implements Reporter {
   onTestModuleEnd(module: TestModule): void {
     const { collectDuration, duration } = module.diagnostic();
-    if (collectDuration + duration >= slowFileMs)
+    if (process.env["CI"] === "true" && collectDuration + duration >= slowFileMs)
       printTime("file", module.relativeModuleId, collectDuration + duration);
   }
 }

@@ -1,5 +1,5 @@
 /**
- * The soak's part `figures`: runs simulations that take too long for `npm test`, and prints their figures. The exit code
+ * The soak's part `figures`: runs simulations that take too long for CI, and prints their figures. The exit code
  * is 1 if a figure misses its limit or an invariant is violated. `--only NAME` runs one measurement, `--seeds N` changes
  * the number of seeds.
  */

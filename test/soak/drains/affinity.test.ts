@@ -1,4 +1,4 @@
-/** Affinity with the options that `npm test` leaves out. */
+/** Affinity with the options that CI leaves out. */
 import { describe } from "vitest";
 import { affinityRemap } from "../../system/affinity-remaps.ts";
 

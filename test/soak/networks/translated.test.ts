@@ -1,4 +1,4 @@
-/** Hosts that pass connections on, with the options of a remap that `npm test` leaves out. */
+/** Hosts that pass connections on, with the options of a remap that CI leaves out. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { protocols } from "../../../src/core/flow/flow.ts";
 import { families } from "../../system/dual-lab.ts";

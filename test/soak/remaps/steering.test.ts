@@ -1,4 +1,4 @@
-/** Steering from the source and mappings with a port, over IPv6 and with the options that `npm test` leaves out. */
+/** Steering from the source and mappings with a port, over IPv6 and with the options that CI leaves out. */
 import { describe } from "vitest";
 import { combinedRemaps } from "../../system/combined-remaps.ts";
 import { portRemaps } from "../../system/port-remaps.ts";

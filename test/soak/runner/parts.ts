@@ -28,7 +28,11 @@ function folder(name: string, about: string): Part {
 const packetsAndRemaps = {
   // The projects of the system tests, and that of the soak.
   project: "s*",
-  paths: ["test/system/kernel/packets/*.test.ts", "test/system/basic/remap/**/remap-{live,udp,tcp-edges}.test.ts"],
+  paths: [
+    "test/system/kernel/packets/*.test.ts",
+    "test/system/tour/alone/remap-live.test.ts",
+    "test/system/basic/remap/**/remap-{udp,tcp-edges}.test.ts",
+  ],
   fullPaths: ["test/system/{basic/,}remap/**/*.test.ts"],
 };
 

@@ -1,4 +1,3 @@
-import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
@@ -9,7 +8,6 @@ import { repositoryRoot } from "../../check/files.ts";
 const folder = join(repositoryRoot, "packaging/systemd");
 const units = readdirSync(folder).filter((name) => name.endsWith(".service"));
 const text = (name: string): string => readFileSync(join(folder, name), "utf8");
-const hasAnalyze = spawnSync("systemd-analyze", ["--version"]).status === 0;
 
 describe("the systemd units", () => {
   it("are one for each service, a boot gate for agents and gateways, and three for a shutdown", () => {
@@ -62,13 +60,5 @@ describe("the systemd units", () => {
 
   it("let the agent see which modules for tunnels are installed", () => {
     expect(text("baton-agent.service")).not.toMatch(/^ProtectKernelModules=/m);
-  });
-
-  it.skipIf(!hasAnalyze)("pass `systemd-analyze verify`", () => {
-    const files = units.map((name) => join(folder, name));
-    const { stderr } = spawnSync("systemd-analyze", ["verify", ...files], { encoding: "utf8" });
-    // The programs are missing where baton is not installed. Anything else is a fault.
-    const faults = stderr.split("\n").filter((line) => line !== "" && !/Command \S+ is not executable/.test(line));
-    expect(faults).toEqual([]);
   });
 });

@@ -8,8 +8,8 @@ import { afterAll, beforeAll, expect, it } from "vitest";
 import type { MemberView, ShardView } from "../../../src/core/api/views.ts";
 import { readConfigDocument, writeConfigDocument } from "../../../src/runtime/config-file.ts";
 import { killed } from "../../support/killed.ts";
+import { ProcessorGroup } from "../hosting/processor-group.ts";
 import { type Initialized, type Joined, type Launch, TypedCluster, waitMs } from "../secure/typed-cluster.ts";
-import { ProcessorGroup } from "./processor-group.ts";
 
 const name = "baton-t-hosting";
 const address = "10.77.0.100";
@@ -94,7 +94,7 @@ it("a real load moves all shards of an instance, primaries first, while look-ups
     );
   };
   await expect.poll(isReady, patience).toBe(true);
-  const script = join(import.meta.dirname, "look-ups.script.ts");
+  const script = join(import.meta.dirname, "../hosting/look-ups.script.ts");
   const identity = cluster.at("vm-a", "state/identity/agent.json");
   const lookUps = startOn("vm-a", [process.execPath, script, identity, `${cluster.address("vm-a")}:7410`, address]);
   const lines = createInterface(lookUps.stdout)[Symbol.asyncIterator]();
@@ -113,7 +113,7 @@ it("a real load moves all shards of an instance, primaries first, while look-ups
       .split("\n")
       .filter((line) => line.includes("vm-b is overloaded"));
   await expect.poll(() => reliefs().length, { timeout: waitMs, interval: 200 }).toBeGreaterThan(0);
-  process.stdout.write(`the primaries moved ${Date.now() - startMs} ms after the load began\n`);
+  console.log(`the primaries moved ${Date.now() - startMs} ms after the load began`);
   expect(reliefs()[0]).toMatch(/primary vm-b → vm-.: vm-b is overloaded by its application/);
   expect(reliefs()[0]).not.toContain("standby vm-b");
   await remap("vm-a");
@@ -125,7 +125,7 @@ it("a real load moves all shards of an instance, primaries first, while look-ups
   lookUps.stdin.end();
   const counts: unknown = JSON.parse((await lines.next()).value ?? "");
   expect(counts).toEqual({ "open: vm-b": expect.any(Number), "missing: absent": expect.any(Number) });
-  process.stdout.write(`${stdout}look-ups: ${JSON.stringify(counts)}\n`);
+  console.log(`${stdout}look-ups: ${JSON.stringify(counts)}`);
   await killed(application);
   for (const group of ["old", "new"]) await cluster.client.close(group);
 });

@@ -1,11 +1,11 @@
 /** Connections of every kind that are open at the switch (SPEC D1, D2, D10, D12, R4). */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import type { RemapJson } from "../../../../../services/lab/demo/baton.ts";
-import type { Client } from "../../../../../services/lab/traffic/driver.ts";
-import { type KindSummary, portOf } from "../../../../../services/lab/traffic/protocol.ts";
-import { LabFixture, privateOf, publicAddress, until } from "../../../lab-fixture.ts";
-import { expectFlipped, expectWhole, OriginalKernels, openEveryKind, UnwantedPackets } from "../../../live-remap.ts";
-import { Outside } from "../../../outside.ts";
+import type { RemapJson } from "../../../../services/lab/demo/baton.ts";
+import type { Client } from "../../../../services/lab/traffic/driver.ts";
+import { type KindSummary, portOf } from "../../../../services/lab/traffic/protocol.ts";
+import { LabFixture, privateOf, publicAddress, until } from "../../lab-fixture.ts";
+import { expectFlipped, expectWhole, OriginalKernels, openEveryKind, UnwantedPackets } from "../../live-remap.ts";
+import { Outside } from "../../outside.ts";
 
 const silentMs = 3_000;
 

@@ -3,11 +3,11 @@ import { writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { GenericContainer, Wait } from "testcontainers";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
-import { BatonClient } from "../../src/sdk/client/client.ts";
-import { BatonEvents } from "../../src/sdk/events/events.ts";
-import { BatonCluster, type StartedBatonCluster } from "../../src/sdk/testing/testing.ts";
-import { docker, image, leftovers, usersOf } from "./docker.ts";
-import { address, connectionsPerGroup, patient, Traffic } from "./traffic.ts";
+import { BatonClient } from "../../../src/sdk/client/client.ts";
+import { BatonEvents } from "../../../src/sdk/events/events.ts";
+import { BatonCluster, type StartedBatonCluster } from "../../../src/sdk/testing/testing.ts";
+import { docker, image, leftovers, usersOf } from "../docker.ts";
+import { address, connectionsPerGroup, patient, Traffic } from "../traffic.ts";
 
 describe("a cluster in containers", () => {
   let cluster: StartedBatonCluster;
