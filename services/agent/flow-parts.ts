@@ -1,0 +1,158 @@
+/** Creates the agent's parts that find and publish this host's flows, and those that count and cut them in a drain. */
+
+import { Listeners } from "../../src/agent/checks/listeners.ts";
+import { DatagramFlows } from "../../src/agent/drain/datagram-flows.ts";
+import { DrainWatch } from "../../src/agent/drain/drain-watch.ts";
+import { servedAddress } from "../../src/agent/drain/served-addresses.ts";
+import { SilenceWatch } from "../../src/agent/drain/silence-watch.ts";
+import { SupersededSockets } from "../../src/agent/drain/superseded-sockets.ts";
+import { type FlowEvents, openFlowEvents } from "../../src/agent/flows/flow-events.ts";
+import type { FlowObserver } from "../../src/agent/flows/flow-observer.ts";
+import { HostListings } from "../../src/agent/flows/host-listings.ts";
+import type { Tracking } from "../../src/agent/flows/tracking.ts";
+import { UnknownPackets } from "../../src/agent/follow/unknown-packets.ts";
+import type { HostHealth } from "../../src/agent/host-health.ts";
+import type { TrackerClient } from "../../src/cluster/rpc/client/tracker-client.ts";
+import type { FlowKey } from "../../src/core/flow/flow.ts";
+import { IpvsEntries } from "../../src/host/connections/ipvs-entries.ts";
+import { KernelConnections } from "../../src/host/connections/kernel-connections.ts";
+import { eachEntry, sampleEntries, sampleSockets } from "../../src/host/connections/kernel-samples.ts";
+import { externalActivity } from "../../src/host/connections/open-connections.ts";
+import { ProgressWatch } from "../../src/host/connections/progress-watch.ts";
+import { TranslatedResets } from "../../src/host/connections/translated-resets.ts";
+import { muteSockets } from "../../src/host/dataplane/agent/flow-sets.ts";
+import { cutMark, segmentMark } from "../../src/host/dataplane/nft/mark.ts";
+import {
+  closeConntrack,
+  entryTimeouts,
+  openConntrack,
+  setConntrackMark,
+} from "../../src/host/kernel/conntrack/conntrack.ts";
+import { directRouting } from "../../src/host/kernel/ipvs.ts";
+import { RawIpSocket } from "../../src/host/kernel/sockets/raw-socket.ts";
+import { openSockDiag } from "../../src/host/kernel/sockets/sock-diag.ts";
+import { countTcpSockets, listTcpActivity } from "../../src/host/kernel/sockets/tcp-activity.ts";
+import { systemClock } from "../../src/runtime/clock.ts";
+import { connectionHost } from "./connection-host.ts";
+import { trackingOf } from "./kernel-events.ts";
+import type { Surroundings } from "./surroundings.ts";
+
+/** The parts that find, track and publish this host's flows. None of them calls the agent. */
+export interface Flows {
+  readonly trackers: TrackerClient;
+  readonly listings: HostListings;
+  readonly flowEvents: FlowEvents;
+  readonly observer: FlowObserver;
+  readonly ipvsEntries: IpvsEntries;
+  readonly datagrams: DatagramFlows;
+  readonly unknownPackets: UnknownPackets;
+  readonly translatedResets: TranslatedResets;
+  readonly listeners: Listeners;
+  readonly tracking: Tracking;
+}
+
+interface FlowSources {
+  readonly boot: Buffer;
+  readonly trackers: TrackerClient;
+  health(): HostHealth;
+}
+
+export function openFlows(
+  surroundings: Surroundings,
+  { boot, trackers, health }: FlowSources,
+  resources: AsyncDisposableStack,
+): Flows {
+  const { config, kernel, floating, fail, log } = surroundings;
+  const listings = resources.use(new HostListings());
+  const listed = floating.flows(listings);
+  // Connection events ask `tracking`, which needs their observer and is therefore created later.
+  const host = connectionHost(surroundings, { tracking: () => tracking, health }, resources);
+  const flowEvents = openFlowEvents({ listings, listed, trackers, config, boot, host, log }, resources);
+  const { observer, connections } = flowEvents;
+  const ipvsEntries = resources.use(new IpvsEntries(kernel, systemClock, log));
+  const datagrams = resources.use(new DatagramFlows(kernel, observer, ipvsEntries));
+  const unknownPackets = new UnknownPackets({
+    lookup: (keys, signal) => trackers.lookup(keys, [], { signal }),
+    kernel,
+    log,
+  });
+  const translatedResets = translatedResetsOf(surroundings, resources);
+  const listeners = resources.use(new Listeners());
+  const tracking: Tracking = resources.use(
+    trackingOf({ config, kernel, observer, connections, listings, listeners, fail, log }),
+  );
+  return {
+    trackers,
+    listings,
+    flowEvents,
+    observer,
+    ipvsEntries,
+    datagrams,
+    unknownPackets,
+    translatedResets,
+    listeners,
+    tracking,
+  };
+}
+
+export function watchDrains(
+  { config, kernel, log }: Surroundings,
+  { trackers, listings, observer, datagrams, translatedResets }: Flows,
+  { resets, onCounted }: { readonly resets: boolean; onCounted(): void },
+  resources: AsyncDisposableStack,
+): { readonly drainWatch: DrainWatch; readonly progressWatch: ProgressWatch } {
+  const lookup = (keys: readonly FlowKey[], signal: AbortSignal) => trackers.lookup(keys, [], { signal });
+  const diag = resources.use(openSockDiag());
+  const silence = new SilenceWatch({
+    activity: (address, state) =>
+      externalActivity(listTcpActivity(diag, address.private), servedAddress(address, state)),
+    sockets: countTcpSockets,
+    clock: systemClock,
+    log,
+  });
+  const closed = resources.adopt(new AbortController(), (end) => end.abort(new Error("the agent is stopping")));
+  const drainWatch = new DrainWatch({
+    connections: resources.use(new KernelConnections(kernel.marks)),
+    datagrams,
+    superseded: new SupersededSockets({ instance: config.name, lookup, clock: systemClock, log }),
+    silence: resources.use(silence),
+    timeouts: { eachEntry: (own, visit) => eachEntry(own, visit, closed.signal), entryTimeouts },
+    opened: (address) => observer.opened(address),
+    flows: (address) => observer.countOf(address),
+    mute: (link, sockets) => kernel.changeSets([muteSockets(link, sockets)]),
+    destroy: (socket) => {
+      observer.expectCut(socket);
+      return listings.destroy(socket);
+    },
+    translatedResets,
+    resets,
+    onCounted,
+    onEmpty: (address) => observer.onEmpty(address),
+    clock: systemClock,
+    log,
+  });
+  const progressWatch = new ProgressWatch({
+    sockets: sampleSockets,
+    entries: sampleEntries,
+    entryTimeouts,
+    translates: (address) => drainWatch.translates(address),
+    clock: systemClock,
+    log,
+  });
+  return { drainWatch, progressWatch: resources.use(progressWatch) };
+}
+
+function translatedResetsOf({ kernel: { marks } }: Surroundings, resources: AsyncDisposableStack): TranslatedResets {
+  const conntrack = resources.use(openConntrack());
+  const raw = resources.use(new RawIpSocket());
+  return resources.use(
+    new TranslatedResets({
+      directRouting,
+      intercept: (record) => setConntrackMark(conntrack, record, cutMark(marks), marks.mask) === "done",
+      close: (record) => closeConntrack(conntrack, record),
+      // If the kernel refuses to send a segment, its connection is not reset, and the drain's report counts it.
+      send: (packet, destination, end) => raw.send(packet, destination, segmentMark(marks, end)),
+      clock: systemClock,
+    }),
+  );
+}
