@@ -111,7 +111,7 @@ export class ClusterFloating implements Disposable {
     const cost = new WorkCost();
     for (;;) {
       const beganMs = clock.monotonicMs();
-      await observer.refreshListed().catch((error: unknown) => {
+      await observer.pollListed().catch((error: unknown) => {
         signal.throwIfAborted();
         this.#log.warn({ error }, "could not list the flows of the floating addresses: trying again");
       });

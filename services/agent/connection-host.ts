@@ -34,6 +34,7 @@ export function connectionHost(
   return {
     kernel: networkIdentity(),
     readEvents: () => tracking().readEvents(),
+    isSubscribed: () => tracking().isOn,
     isTracking: () => tracking().isOn && health().report.untracked?.length === 0 && !isBypassed(),
     countsTraffic: () => readSysctl("net/netfilter/nf_conntrack_acct") === "1",
     readEntry: (record) => readConntrack(conntrack, record),

@@ -49,7 +49,8 @@ export function trackingOf(sources: TrackingSources): Tracking {
     subscribe: (onEvents) =>
       subscribeConntrack({
         handle(rows) {
-          const batch = kernel.isAtRest && config.events.windowMaxMs > 0 ? withoutSuperseded(rows) : undefined;
+          const batch =
+            kernel.isAtRest && config.events.windowMaxMs > 0 ? withoutSuperseded(rows, observer.outlasts) : undefined;
           observer.onConnections(batch?.records ?? rows, batch?.brief);
           onEvents();
         },

@@ -101,8 +101,12 @@ export class Running implements AsyncDisposable {
 }
 
 export function run(lab: OpenLab, host: string, script: string, ...args: readonly (string | number)[]): Running {
+  return runIn(hostOf(lab, host).namespace, script, ...args);
+}
+
+export function runIn(namespace: string, script: string, ...args: readonly (string | number)[]): Running {
   const file = join(repositoryRoot, "test/bench", `${script}.script.ts`);
-  const command = ["netns", "exec", hostOf(lab, host).namespace, process.execPath, file, ...args.map(String)];
+  const command = ["netns", "exec", namespace, process.execPath, file, ...args.map(String)];
   return new Running(spawn("ip", command, { stdio: ["pipe", "pipe", "inherit"] }));
 }
 

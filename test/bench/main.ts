@@ -6,6 +6,7 @@ import { armDefaults, armTable, benchArm } from "./arm.ts";
 import { atRestDefaults, atRestTable, benchAtRest } from "./at-rest.ts";
 import { benchBusy, busyDefaults, busyTable } from "./busy.ts";
 import { benchCommands, commandsDefaults, commandsTable } from "./commands.ts";
+import { benchComparing, comparingDefaults, comparingTable } from "./comparing.ts";
 import { connectionsTable } from "./connections/report.ts";
 import { benchConnections, connectionsDefaults } from "./connections.ts";
 import { benchConsole, consoleDefaults, consoleTable } from "./console.ts";
@@ -55,6 +56,8 @@ const usage = `usage: npm run bench -- NAME [--json] [OPTIONS]
              --budget ${eventsDefaults.messagesPerSecond} (messages per second in the whole cluster)
   connections  connection events beside ulogd2 and conntrack -E: processor time, delay, lost events at the highest rate
              --rounds ${connectionsDefaults.rounds}  --rate ${connectionsDefaults.rate} (connections per second)  --seconds ${connectionsDefaults.seconds} (at the highest rate)
+  comparing  an agent's comparison with the sockets: processor time with quiet connections, and of a short one beside a peer
+             --flows ${comparingDefaults.flows}  --seconds ${comparingDefaults.seconds}  --rounds ${comparingDefaults.rounds}  --peer FOLDER (another checkout)
   tracker  ingest, look-ups, memory and recovery of a tracker, compared with LevelDB alone and redis-server
              --flows ${trackerDefaults.flows}  --pairs ${trackerDefaults.pairs}
   gateway  cost of the hop through a gateway; with many addresses: time of a flip, processor time
@@ -129,6 +132,18 @@ const measurements: Readonly<
       return async (surroundings) => {
         const result = await benchBusy({ sizes, kinds, seconds, peer, ...surroundings });
         return { result, table: busyTable(result) };
+      };
+    },
+  },
+  comparing: {
+    options: ["flows", "seconds", "rounds", "peer"],
+    of: ({ peer, ...values }) => {
+      const flows = Math.trunc(within(values["flows"] ?? comparingDefaults.flows, 1, 1_000_000));
+      const seconds = within(values["seconds"] ?? comparingDefaults.seconds, 1, 3_600);
+      const rounds = Math.trunc(within(values["rounds"] ?? comparingDefaults.rounds, 1, 100));
+      return async (surroundings) => {
+        const result = await benchComparing({ flows, seconds, rounds, peer, ...surroundings });
+        return { result, table: comparingTable(result) };
       };
     },
   },

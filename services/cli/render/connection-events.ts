@@ -22,8 +22,8 @@ function endText({ end, durationMs, bytesIn, bytesOut, remap }: ConnectionClosed
   ].join(", ");
 }
 
-function gapText({ count, address, instance, from, to, cause }: ConnectionGap): string {
+function gapText({ count, address, instance, from, to, cause, translatedOnly }: ConnectionGap): string {
   const where = `${address === undefined ? "" : ` of ${address}`}${instance === undefined ? "" : ` at ${instance}`}`;
   const known = count === undefined ? "" : `, count ${count}`;
-  return `events${where} may be missing from ${from} to ${to} (${cause}${known})`;
+  return `events${translatedOnly ? " of translated connections" : ""}${where} may be missing from ${from} to ${to} (${cause}${known})`;
 }

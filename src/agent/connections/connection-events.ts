@@ -31,6 +31,8 @@ export interface ConnectionHost {
   readonly kernel: string;
   /** Reads the events that the kernel has queued. Returns whether none is left, and none was lost. */
   readEvents(): Promise<boolean>;
+  /** Whether the agent takes the kernel's events. */
+  isSubscribed(): boolean;
   /** False during a pause, and while a firewall or IPVS keeps connections of an address from being tracked. */
   isTracking(): boolean;
   countsTraffic(): boolean;
@@ -86,12 +88,12 @@ export class ConnectionEvents implements ConnectionSink {
     if (state.barriers.length > 0) this.lastRun.release();
   }
 
-  onRemoved(record: ConntrackRecord): void {
-    this.traffic.onRemoved(record);
+  get hasEvents(): boolean {
+    return this.#parts.host.isSubscribed();
   }
 
-  async readEvents(): Promise<void> {
-    if (this.log.mode !== "off") await this.#parts.host.readEvents();
+  readEvents(): Promise<unknown> {
+    return this.#parts.host.readEvents();
   }
 
   /** The agent has missed events of the kernel, or begins to. */

@@ -55,8 +55,8 @@ export class ConnectionLog implements LifecycleListener {
     return true;
   }
 
-  closed(key: FlowKey, openedAtMs: number, end: FlowEnd, record?: ConntrackRecord): void {
-    if (this.mode !== "off") this.#close(describe(this.#parts.instance, { key, openedAtMs }), end, record);
+  closed(key: FlowKey, openedAtMs: number, end: FlowEnd, record?: ConntrackRecord, isPartial = false): void {
+    if (this.mode !== "off") this.#close(describe(this.#parts.instance, { key, openedAtMs }), end, record, isPartial);
   }
 
   /** A TCP connection that began and ended within one reading, and so never enters the flow table. */
@@ -95,6 +95,15 @@ export class ConnectionLog implements LifecycleListener {
     this.#parts.onEvent();
   }
 
+  /** The agent could not see whether some translated connections of the address have ended in the last `periodMs`. */
+  missTranslated(address: IpAddress, periodMs: number): void {
+    if (this.mode === "off") return;
+    const toMs = this.#parts.clock.nowMs();
+    const fromMs = Math.floor(toMs - periodMs);
+    this.#parts.queue.addGap(address, { cause: "tracking-paused", fromMs, toMs, translatedOnly: true });
+    this.#parts.onEvent();
+  }
+
   /** Adds the events that the last run still owed. Without `end`, the connection is still open. */
   recovered(connection: UnclosedConnection, end: ConnectionEnd | undefined): void {
     const described = describe(this.#parts.instance, connection, connection.id);
@@ -114,13 +123,19 @@ export class ConnectionLog implements LifecycleListener {
     this.#parts.onEvent();
   }
 
-  #close(connection: Described, end: ConnectionEnd, record?: ConntrackRecord): void {
+  #close(connection: Described, end: ConnectionEnd, record?: ConntrackRecord, isPartial = false): void {
     const { queue, traffic, clock, onEvent } = this.#parts;
     const { key } = connection;
     const atMs = record?.atMs ?? clock.nowMs();
     const ending = { atMs, end, remap: this.#remaps.of(connection, atMs) };
     if (record === undefined || !traffic.isCounted) queue.add(key.address, closedText(connection, ending), atMs);
-    else traffic.count(key, record, (counted) => queue.add(key.address, closedText(connection, ending, counted), atMs));
+    else
+      traffic.count(
+        key,
+        record,
+        (counted) => queue.add(key.address, closedText(connection, ending, counted), atMs),
+        isPartial,
+      );
     onEvent();
   }
 }

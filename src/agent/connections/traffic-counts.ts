@@ -3,7 +3,8 @@
  *
  * The kernel reports them only when it removes an entry, which is seconds after the end of a TCP connection. So this class
  * asks for the entry. A new connection with the same ends may have replaced it; then the event of its removal counts.
- * After a server's reset, the new connection continues in the same entry. Counts that mix two connections are left out.
+ * After a server's reset, the new connection continues in the same entry. Counts that mix two connections are left out,
+ * and so are those of an entry that is younger than its connection.
  */
 import type { Traffic } from "../../core/connections/event-text.ts";
 import type { FlowKey } from "../../core/flow/flow.ts";
@@ -33,9 +34,12 @@ export class TrafficCounts {
     this.#read = read;
   }
 
-  /** Calls `done` once, at the latest in the next {@link finish}. */
-  count(key: FlowKey, record: ConntrackRecord, done: Waiting["done"]): void {
-    if (this.#reset.has(record.id)) {
+  /**
+   * Calls `done` once, at the latest in the next {@link finish}.
+   * @param isPartial the caller knows that the entry has not counted exactly this connection
+   */
+  count(key: FlowKey, record: ConntrackRecord, done: Waiting["done"], isPartial = false): void {
+    if (isPartial || record.isPickedUp === true || this.#reset.has(record.id)) {
       const earlier = this.#waiting.get(record.id);
       if (earlier !== undefined) this.#end(earlier, undefined);
       done(undefined);
@@ -49,6 +53,13 @@ export class TrafficCounts {
     else done(trafficOf(key, record, record.counters));
   }
 
+  /** An entry has seen a handshake. If an ended connection waits for its counters, they now include the next one. */
+  onHandshake({ id, original }: ConntrackRecord): void {
+    const waiting = this.#waiting.get(id);
+    if (waiting?.record.original.sourcePort === original.sourcePort) this.#end(waiting, undefined);
+  }
+
+  /** The kernel has removed the entry of a TCP connection that had ended. */
   onRemoved({ id, original, counters }: ConntrackRecord): void {
     this.#reset.delete(id);
     const waiting = this.#waiting.get(id);

@@ -13,6 +13,7 @@ import {
   ListingObserver,
   type ObservedChange,
   observeConntrack,
+  observeEvent,
 } from "../../core/flow/observe.ts";
 import { udpKey } from "../../floating/drain/flows.ts";
 import { recordOf } from "../../floating/ipvs/connections.ts";
@@ -33,6 +34,7 @@ export class FloatingFlows implements ListedFlows {
   readonly #floating: () => readonly FloatingAddress[];
   readonly #listings: Pick<HostListings, "walk">;
   readonly #kernelReader: Pick<FloatingKernelReader, "udpFlows"> & IpvsReader;
+  #scope = createFlowScope(new Map(), []);
 
   /** No other code may use `kernelReader`, because other tasks run in the middle of a listing. */
   constructor(
@@ -52,9 +54,9 @@ export class FloatingFlows implements ListedFlows {
   /** A TCP connection may begin and end between two listings. A UDP flow stays in its set for longer. */
   observer(): ((record: ConntrackRecord) => ObservedChange | undefined) | undefined {
     if (this.#floating().length === 0) return undefined;
-    const scope = this.#scope();
+    const { scope } = this;
     return (record) => {
-      if (record.protocol === "tcp") return observeConntrack(record, scope);
+      if (record.protocol === "tcp") return observeEvent(record, scope);
       // A command is about to cut the flow. The next listing shows whether it has ended.
       const cut = endOf(record) === "cut" ? observeConntrack(record, scope) : undefined;
       return cut && { ...cut, state: "closed", forgotten: true };
@@ -65,7 +67,7 @@ export class FloatingFlows implements ListedFlows {
   sideObserver(): ((record: ConntrackRecord) => ObservedChange | undefined) | undefined {
     const entries = this.#floating().filter(({ keep }) => keep !== "planned");
     if (entries.length === 0) return undefined;
-    const scope = this.#scope();
+    const { scope } = this;
     return (record) => {
       const change = record.protocol === "udp" ? observeConntrack(record, scope) : undefined;
       if (change === undefined) return undefined;
@@ -77,26 +79,31 @@ export class FloatingFlows implements ListedFlows {
     };
   }
 
-  #scope(): FlowScope {
-    return createFlowScope(new Map(this.addresses.map((address) => [address, { address, generation }])), []);
+  get scope(): FlowScope {
+    const { addresses } = this;
+    const { owned } = this.#scope;
+    if (addresses.length !== owned.size || !addresses.every((address) => owned.has(address)))
+      this.#scope = createFlowScope(new Map(addresses.map((address) => [address, { address, generation }])), []);
+    return this.#scope;
   }
 
-  async list(note: (flow: ObservedChange) => void): Promise<void> {
+  async list(note: (flow: ObservedChange) => void, only?: "udp"): Promise<void> {
     const families = familiesOf(this.#floating());
     if (families.length === 0) return;
-    const observer = new ListingObserver(this.#scope());
+    const observer = new ListingObserver(this.scope);
     const take = (flow: ObservedChange | undefined): void => flow && note(flow);
     // Outside a drain, these addresses have no set of UDP flows.
     const planned = new Set(this.#floating().flatMap(({ address, keep }) => (keep === "planned" ? [address] : [])));
-    const ofIpvs = [...listIpvsOwned(this.#kernelReader, this.addresses).values()].flat();
+    const ofIpvs = only === "udp" ? [] : [...listIpvsOwned(this.#kernelReader, this.addresses).values()].flat();
     await eachInSlices(ofIpvs, (entry) => take(observer.connection(recordOf(entry))), slices);
-    await this.#listings.walk(this.addresses.length === 1 ? this.addresses[0] : undefined, {
-      connection(record) {
-        const counts = record.protocol === "tcp" ? isTranslated(record) : planned.has(record.original.destination);
-        if (counts) take(observer.connection(record));
-      },
-      socket: (socket) => take(observer.socket(socket)),
-    });
+    if (only !== "udp" || planned.size > 0)
+      await this.#listings.walk(this.addresses.length === 1 ? this.addresses[0] : undefined, {
+        connection(record) {
+          const counts = record.protocol === "tcp" ? isTranslated(record) : planned.has(record.original.destination);
+          if (counts) take(observer.connection(record));
+        },
+        socket: (socket) => take(observer.socket(socket)),
+      });
     for (const family of families)
       await eachInSlices(this.#kernelReader.udpFlows(family), (flow) => note(changeOf(flow)), slices);
   }

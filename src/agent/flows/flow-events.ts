@@ -14,6 +14,7 @@ import { registerCount, registerCounter } from "../counts.ts";
 import { visitSent } from "../follow/set-entries.ts";
 import { FlowObserver } from "./flow-observer.ts";
 import type { HostListings } from "./host-listings.ts";
+import { HostLookups } from "./host-lookups.ts";
 import type { ListedFlows } from "./listings.ts";
 
 export interface FlowEvents {
@@ -68,12 +69,14 @@ export function openFlowEvents(parts: FlowEventsParts, resources: AsyncDisposabl
     }),
   );
   const marks = markLayout(config.markMask);
+  const lookups = resources.use(new HostLookups());
   const observer = new FlowObserver({
     instance,
     shards,
     marks,
     layouts,
     listings,
+    lookups,
     listed,
     visitSent,
     sink: publisher,
@@ -81,7 +84,7 @@ export function openFlowEvents(parts: FlowEventsParts, resources: AsyncDisposabl
     clock: systemClock,
     log,
   });
-  return { bus, observer, publisher, connections };
+  return { bus, observer: resources.use(observer), publisher, connections };
 }
 
 export function flowEventMetrics(registry: Registry, { observer, publisher, connections }: FlowEvents): void {
@@ -113,6 +116,18 @@ export function flowEventMetrics(registry: Registry, { observer, publisher, conn
     "connection_gaps",
     "Gaps reported in the connection events.",
     () => connections.queue.counts.gaps,
+  );
+  registerCounter(
+    registry,
+    "comparison_seconds",
+    "Processor time of the regular comparisons of the flows with the kernel.",
+    () => observer.comparisons.processorMs / 1_000,
+  );
+  registerCounter(
+    registry,
+    "comparisons",
+    "Comparisons of all flows with the sockets.",
+    () => observer.comparisons.scans,
   );
   gauge("connection_events_waiting", "Connection events that wait for NATS.", () => connections.queue.waiting);
   count("flows_opened", "Connections opened since the agent started.", () => observer.openedEver);

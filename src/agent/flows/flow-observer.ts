@@ -1,9 +1,9 @@
 /**
  * Tracks this instance's flows: takes kernel events and listings, and publishes flow events.
  *
- * Owns the flow table. Kernel events are published as they arrive. Where events may be missing (at the start, after an
- * overflow, after the kernel dropped a tracking entry, before a barrier), the observer first lists tracking entries and
- * sockets, and makes the table equal to them. Events are still applied while a listing runs.
+ * Owns the flow table. flow-comparer.ts keeps its TCP flows equal to the sockets. Where many events may be missing (at the start,
+ * after an overflow, before a barrier), the observer first lists tracking entries and sockets, and makes the table equal to
+ * them. Events are still applied while a listing runs.
  */
 
 import type { GapCause } from "../../core/api/connection-events.ts";
@@ -11,7 +11,7 @@ import type { Connection } from "../../core/connections/connection-id.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { Forward } from "../../core/flow/events.ts";
 import type { Flow, FlowKey, FlowState, Protocol } from "../../core/flow/flow.ts";
-import { FlowTable } from "../../core/flow/flow-table.ts";
+import { FlowTable, type ReconcileOptions } from "../../core/flow/flow-table.ts";
 import { type Digest, KeyDigest } from "../../core/flow/key-digest.ts";
 import { belongsTo, isNewerLayout, type Layout, oneBucket } from "../../core/flow/layout.ts";
 import { endOf, type FlowEnd } from "../../core/flow/lifecycle.ts";
@@ -22,23 +22,26 @@ import {
   isEndedConnection,
   ListingObserver,
   type ObservedChange,
-  observeConntrack,
+  observeEvent,
   observeOpenedSince,
   observeSocket,
   type SocketSighting,
 } from "../../core/flow/observe.ts";
-import type { Reconciliation } from "../../core/flow/reconciliation.ts";
+import type { Applied, Reconciliation } from "../../core/flow/reconciliation.ts";
 import type { EventBatch } from "../../core/flow/superseded.ts";
+import type { KnownFlow } from "../../core/flow/verdicts.ts";
 import type { AgentState, BarrierRequest } from "../../core/node/state.ts";
 import type { BarrierReport } from "../../core/node/status.ts";
 import { publicAddressOf } from "../../host/connections/served-address.ts";
 import { abortable } from "../../runtime/abortable.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 import { forwardsByShard } from "../follow/forwards.ts";
+import { ComparisonRounds } from "./comparison-rounds.ts";
+import { FlowComparer } from "./flow-comparer.ts";
+import { FlowSights } from "./flow-sights.ts";
 import { KeptDatagrams } from "./kept-datagrams.ts";
 import { ListingQueue } from "./listing-queue.ts";
 import type { ObserverParts } from "./observer-parts.ts";
-import { Relistings } from "./relistings.ts";
 
 /** Longest work on many flows before other tasks of the event loop run. */
 const sliceMs = 4;
@@ -49,12 +52,14 @@ const flowsPerLook = 32;
  */
 const emptyShardsPerTick = 2;
 
-export class FlowObserver {
+export class FlowObserver implements Disposable {
   readonly #parts: ObserverParts;
   readonly #table: FlowTable;
   #flowScope: FlowScope = createFlowScope(new Map(), []);
   readonly #opened = new Map<IpAddress, number>();
-  readonly #relistings = new Relistings();
+  readonly #sights: FlowSights;
+  readonly #comparer: FlowComparer;
+  readonly #rounds: ComparisonRounds;
   readonly #kept: KeptDatagrams;
   readonly #turns = new ListingQueue();
   /** Shards for which a snapshot is being prepared, with a reason if another one was requested meanwhile. */
@@ -78,6 +83,27 @@ export class FlowObserver {
   constructor(parts: ObserverParts) {
     this.#parts = parts;
     this.#table = new FlowTable(parts.instance, parts.flowsMax, parts.connections?.log);
+    const { connections, listed, lookups, clock, log } = parts;
+    this.#sights = new FlowSights(lookups, () => (listed ? [this.#flowScope, listed.scope] : [this.#flowScope]));
+    this.#comparer = new FlowComparer({
+      table: this.#table,
+      sights: this.#sights,
+      take: (change, record) => this.#apply(change, record),
+      publish: (address, applied) => this.#publish(address, applied),
+      readEvents: async () => connections?.readEvents(),
+      missTranslated: (address, periodMs) => connections?.log.missTranslated(address, periodMs),
+      clock,
+      log,
+    });
+    this.#rounds = new ComparisonRounds({
+      inTurn: (work) => this.#turns.take("sockets", work),
+      scan: () => this.#comparer.scan(this.addresses),
+      list: (address, isRegular) => this.#relistMapped(address, isRegular),
+      flows: () => this.#table.size,
+      processorMs: () => lookups.processorMs(),
+      clock,
+      log,
+    });
     this.#kept = new KeptDatagrams(parts.visitSent);
     this.#outdated = new Set(Array.from({ length: parts.shards }, (_, shard) => shard));
   }
@@ -93,7 +119,7 @@ export class FlowObserver {
     this.#firstState.resolve();
     this.#parts.connections?.watch(state);
     this.#drained = new Set(state.addresses.flatMap(({ address, watchDrain }) => (watchDrain ? [address] : [])));
-    for (const address of this.#kept.watch(state)) this.#relistings.certain(address, this.#parts.clock.monotonicMs());
+    for (const address of this.#kept.watch(state)) this.#rounds.listSoon(address);
     for (const { address, layout = oneBucket } of state.addresses) this.#takeLayout(address, layout);
     this.#parts.sink.speakFor(this.#ownShards());
     for (const [own, { address, generation }] of owned) {
@@ -101,7 +127,7 @@ export class FlowObserver {
       if (known?.generation !== generation) this.#opened.set(address, 0);
       if (known?.address === address) {
         // Connections that this instance has opened while the address was elsewhere are flows of it now.
-        if (known.generation !== generation) this.#relistings.certain(address, this.#parts.clock.monotonicMs());
+        if (known.generation !== generation) this.#rounds.listSoon(address);
         continue;
       }
       const outdated = this.#shardsOf(address).filter((shard) => this.#outdated.has(shard));
@@ -116,12 +142,9 @@ export class FlowObserver {
     this.#publishForwards();
   }
 
-  /**
-   * Called when the kernel has no connection of the address. If the table still has flows of it, no event reported
-   * their end, because the kernel had dropped their tracking entries earlier. The address is then listed again.
-   */
+  /** Called when a drain finds no connection of the address. Flows that the table still has get a listing soon. */
   onEmpty(address: IpAddress): void {
-    if (this.#table.countOf(address) > 0) this.#relistings.certain(address, this.#parts.clock.monotonicMs());
+    if (this.#table.countOf(address) > 0) this.#rounds.listSoon(address);
   }
 
   /** Connections opened here since the address has had its current generation. */
@@ -141,6 +164,11 @@ export class FlowObserver {
   /** Connections opened here since the agent started. */
   get openedEver(): number {
     return this.#openedEver;
+  }
+
+  /** Of the regular comparisons with the kernel. */
+  get comparisons(): ComparisonRounds["counts"] {
+    return this.#rounds.counts;
   }
 
   /** How often connection events were lost. */
@@ -180,56 +208,69 @@ export class FlowObserver {
     return flow !== undefined;
   }
 
-  /** For a connection without a tracking entry, whose end only a listing shows. */
+  /** For a connection without a tracking entry, whose end no event shows. */
   expectCut(socket: SocketSighting): void {
     const key = observeSocket(socket, this.#flowScope)?.key;
-    if (key !== undefined) this.#table.expectEnd(key, "cut");
+    if (key === undefined) return;
+    this.#table.expectEnd(key, "cut");
+    this.#comparer.doubt(key);
   }
 
   forgetReported(): void {
     this.#table.forgetReported();
   }
 
+  /** Whether a socket that has not ended has the ends of this entry. */
+  readonly outlasts = (record: ConntrackRecord): boolean => {
+    const { listed } = this.#parts;
+    const change = observeEvent(record, this.#flowScope) ?? (listed && observeEvent(record, listed.scope));
+    return change !== undefined && record.isRequested !== true && this.#hasSocket(change.key);
+  };
+
   /** `brief`: ends of connections whose beginning is not among the records. */
   onConnections(records: Iterable<ConntrackRecord>, brief?: EventBatch["brief"]): void {
-    const { clock, connections, listed } = this.#parts;
-    const nowMs = clock.monotonicMs();
+    const { connections, listed } = this.#parts;
     const watched = this.#watching && connections?.log.mode !== "off" ? listed : undefined;
     const observeListed = watched?.observer?.();
     const observeSide = watched?.sideObserver?.();
     for (const record of records) {
-      if (record.counters !== undefined && isEndedConnection(record)) connections?.onRemoved(record);
-      else {
-        const change = observeConntrack(record, this.#flowScope) ?? observeListed?.(record);
-        if (change !== undefined) this.#onChange(change, record, brief?.get(record), nowMs);
-        else this.#onSideChange(observeOpenedSince(record, this.#flowScope) ?? observeSide?.(record), record, brief);
-      }
+      const isRemoval = record.counters !== undefined && isEndedConnection(record);
+      const isNeeded = !isRemoval || this.#comparer.hasDoubts;
+      const change = isNeeded ? (observeEvent(record, this.#flowScope) ?? observeListed?.(record)) : undefined;
+      if (isRemoval) {
+        if (change !== undefined) this.#comparer.onRemoved(change.key);
+        connections?.traffic.onRemoved(record);
+      } else if (change !== undefined) this.#onChange(change, record, brief?.get(record));
+      else this.#onSideChange(observeOpenedSince(record, this.#flowScope) ?? observeSide?.(record), record, brief);
     }
   }
 
   #onSideChange(change: ObservedChange | undefined, record: ConntrackRecord, brief?: EventBatch["brief"]): void {
-    if (change === undefined) return;
+    if (change === undefined || (change.forgotten && this.#hasSocket(change.key))) return;
     const log = this.#parts.connections?.log;
     const first = brief?.get(record);
     if (first === undefined) log?.sideChange(change, record);
     else log?.brief(change.key, first, record);
   }
 
-  #onChange(change: ObservedChange, record: ConntrackRecord, first: ConntrackRecord | undefined, nowMs: number): void {
-    const { key } = change;
+  #hasSocket(key: FlowKey): boolean {
+    return (this.#sights.socket(key)?.state ?? "closed") !== "closed";
+  }
+
+  #onChange(change: ObservedChange, record: ConntrackRecord, first: ConntrackRecord | undefined): void {
+    const { key, state, forgotten } = change;
+    const log = this.#parts.connections?.log;
     // A side flow may end after its address has returned, and before a listing has found it.
-    if (change.state === "closed" && !change.forgotten) this.#parts.connections?.log.sideChange(change, record);
-    if (change.state === "closed" && this.#kept.has(key)) return;
-    if (change.unproven === true) this.#relistings.doubt(key, nowMs);
-    else if (change.forgotten) {
-      this.#table.expectEnd(key, endOf(record));
-      this.#relistings.certain(key.address, nowMs);
-    } else {
-      this.#relistings.settle(key);
-      // If the table has a flow with the ends of a brief connection, it is an earlier one.
-      this.#apply(change, first === undefined ? record : undefined, first !== undefined);
-      if (first !== undefined) this.#parts.connections?.log.brief(key, first, record);
-    }
+    if (state === "closed" && !forgotten) log?.sideChange(change, record);
+    if (first !== undefined) {
+      if (this.#comparer.hasDoubts || this.#table.known(key) !== undefined) this.#comparer.endEarlier(key);
+      this.#apply(change, undefined, true);
+      log?.brief(key, first, record);
+    } else if (key.protocol === "tcp") {
+      this.#comparer.onEvent(change, record);
+      if (record.tcpState === "ESTABLISHED") this.#parts.connections?.traffic.onHandshake(record);
+    } else if (forgotten) this.#table.expectEnd(key, endOf(record));
+    else if (state !== "closed" || !this.#kept.has(key)) this.#apply(change, record);
   }
 
   countOf(address: IpAddress): number {
@@ -266,9 +307,21 @@ export class FlowObserver {
     for (const shard of this.#ownShards()) this.publishShard(shard, reason);
   }
 
-  /** Lists the flows that no event reports, and publishes their changes. Rejects if the listing fails. */
-  refreshListed(): Promise<void> {
-    return this.#turns.take("listed flows", async () => {
+  /**
+   * Call it regularly. It lists the UDP flows of the listed addresses, which no event reports, and their TCP flows as the
+   * budget allows. Rejects if the listing fails.
+   */
+  pollListed(): Promise<void> {
+    const { connections } = this.#parts;
+    if (this.#listedAddresses().length + this.#lastListed.length === 0) return Promise.resolve();
+    if (connections === undefined || !connections.hasEvents || connections.log.isOff) return this.refreshListed();
+    return this.#rounds.listIfDue(() => this.refreshListed("regular")) ?? this.refreshListed("udp");
+  }
+
+  /** Lists the flows of the listed addresses, and publishes their changes. Rejects if the listing fails. */
+  refreshListed(kind: "all" | "regular" | "udp" = "all"): Promise<void> {
+    const only = kind === "udp" ? kind : undefined;
+    return this.#turns.take(`listed flows: ${kind}`, async () => {
       if (!this.#watching) return;
       using open = new DisposableStack();
       const listed = this.#listedAddresses();
@@ -276,12 +329,13 @@ export class FlowObserver {
       const removed = this.#lastListed.filter(
         (address) => !listed.includes(address) && this.#privateOf(address) === undefined,
       );
-      const endOfMissing = ({ protocol, address }: FlowKey): FlowEnd =>
-        protocol === "udp" && listed.includes(address) ? "timed-out" : "unknown";
-      const each = new Map(
-        [...listed, ...removed].map((address) => [address, open.use(this.#table.reconcile(address, endOfMissing))]),
-      );
-      await this.#parts.listed?.list((flow) => each.get(flow.key.address)?.note(flow));
+      const endOfMissing = ({ protocol }: FlowKey): FlowEnd => (protocol === "udp" ? "timed-out" : "unknown");
+      const options = { protocol: only, endOfMissing, stays: this.#stays(kind === "regular") };
+      const each = new Map([
+        ...listed.map((address) => [address, open.use(this.#table.reconcile(address, options))] as const),
+        ...removed.map((address) => [address, open.use(this.#table.reconcile(address))] as const),
+      ]);
+      await this.#parts.listed?.list((flow) => each.get(flow.key.address)?.note(flow), only);
       for (const [address, reconciliation] of each) await this.#finish(address, reconciliation);
       this.#lastListed = listed;
     });
@@ -337,15 +391,17 @@ export class FlowObserver {
     this.#publishForwards();
   }
 
-  /** Lists the addresses that are due, and publishes snapshots to shards that still need one. */
+  /** Starts the comparisons that are due, and publishes snapshots to shards that still need one. */
   tick(): void {
-    for (const address of this.#relistings.takeDue(this.#parts.clock.monotonicMs())) {
-      const own = this.#privateOf(address);
-      if (own !== undefined) this.#background(address, this.#relist(own, address));
-    }
+    this.#comparer.tick();
+    this.#rounds.tick(this.#watching && this.#parts.connections?.hasEvents !== false && this.addresses.length > 0);
     if (this.#watching)
       for (const shard of [...this.#outdated].slice(0, emptyShardsPerTick))
         this.publishShard(shard, "the agent started, or its last listing failed");
+  }
+
+  [Symbol.dispose](): void {
+    this.#comparer[Symbol.dispose]();
   }
 
   async #publishAddress(own: IpAddress, address: IpAddress): Promise<void> {
@@ -404,24 +460,43 @@ export class FlowObserver {
     this.#parts.sink.change(mayBeOnlyCounted ? { ...flow, opens } : flow);
   }
 
+  #publish(address: IpAddress, applied: Applied): void {
+    if (applied.kind === "event") this.#parts.sink.change(applied.flow);
+    else if (applied.kind === "full") this.#onFull(address, 1);
+  }
+
+  #stays(isRegular: boolean): (key: FlowKey, flow: KnownFlow) => boolean {
+    return (key, flow) => this.#comparer.stays(key, flow, isRegular);
+  }
+
+  /** Never rejects. */
+  async #relistMapped(address: IpAddress, isRegular: boolean): Promise<void> {
+    const own = this.#privateOf(address);
+    if (own === undefined) return;
+    const work = this.#relist(own, address, isRegular);
+    this.#background(address, work);
+    await work.catch(() => undefined);
+  }
+
   /** Makes the table equal to the kernel's connections, by a listing that starts after this call. */
-  #relist(own: IpAddress, address: IpAddress): Promise<void> {
+  #relist(own: IpAddress, address: IpAddress, isRegular = false): Promise<void> {
     return this.#turns.take(address, async () => {
-      if (this.#flowScope.owned.get(own)?.address === address) await this.#list(own, address);
+      if (this.#flowScope.owned.get(own)?.address === address)
+        await this.#list(own, address, { stays: this.#stays(isRegular) });
     });
   }
 
   /** Ends the flows of an address that this instance no longer has. */
   #forget(address: IpAddress, end: FlowEnd): void {
     const work = this.#turns.take(address, async () => {
-      if (this.#privateOf(address) === undefined) await this.#list(undefined, address, end);
+      if (this.#privateOf(address) === undefined) await this.#list(undefined, address, { endOfMissing: () => end });
     });
     this.#background(address, work);
   }
 
   /** Without a private address, all flows of the address end. */
-  async #list(own: IpAddress | undefined, address: IpAddress, end?: FlowEnd): Promise<void> {
-    using reconciliation = this.#table.reconcile(address, () => end);
+  async #list(own: IpAddress | undefined, address: IpAddress, options: ReconcileOptions): Promise<void> {
+    using reconciliation = this.#table.reconcile(address, options);
     const observer = new ListingObserver(this.#flowScope);
     const note = (change: ObservedChange | undefined) => change && reconciliation.note(change);
     if (own !== undefined)
@@ -439,7 +514,7 @@ export class FlowObserver {
     // An event that is older than the listing would otherwise open a connection a second time.
     if (connections !== undefined) await connections.readEvents();
     let refused = 0;
-    const take = (applied: ReturnType<FlowTable["apply"]>) => {
+    const take = (applied: Applied) => {
       if (applied.kind === "event") sink.change(applied.flow);
       else if (applied.kind === "full") refused++;
     };

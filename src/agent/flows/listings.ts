@@ -1,6 +1,15 @@
 /** What the flow observer needs from the kernel: tracking entries and sockets. Implemented by host-listings.ts. */
 import type { IpAddress } from "../../core/flow/address.ts";
-import type { ConntrackRecord, ObservedChange } from "../../core/flow/observe.ts";
+import type { Protocol } from "../../core/flow/flow.ts";
+import type {
+  ConntrackRecord,
+  FlowScope,
+  ObservedChange,
+  SocketEnds,
+  SocketSighting,
+  Tuple,
+} from "../../core/flow/observe.ts";
+import type { EntryTimeouts } from "../../core/flow/progress.ts";
 import type { MaskedMark } from "../../host/kernel/conntrack/conntrack-request.ts";
 import type { TcpSocket } from "../../host/kernel/sockets/sock-diag-codec.ts";
 
@@ -21,13 +30,28 @@ export interface Listings {
   walk(local: IpAddress, visitor: ListingVisitor): Promise<void>;
 }
 
+/** What the comparison with the sockets needs. Implemented by host-lookups.ts. */
+export interface Lookups {
+  /** Also a socket in TIME_WAIT, but no listener. */
+  socket(ends: SocketEnds): SocketSighting | undefined;
+  /** The TCP entry that has this tuple in either direction. */
+  entry(tuple: Tuple): ConntrackRecord | undefined;
+  removeEntry(entry: ConntrackRecord): void;
+  /** Visits the sockets that are past their handshake and have not ended, in steps. A sighting is valid during its visit. */
+  scan(visit: (socket: SocketSighting) => void): Iterable<void>;
+  timeouts(): EntryTimeouts;
+  /** Processor time of the process so far. */
+  processorMs(): number;
+}
+
 /** Addresses whose flows are listed regularly, because kernel events may not report them. */
 export interface ListedFlows {
   readonly addresses: readonly IpAddress[];
+  readonly scope: FlowScope;
   /** Returns what an event says about a flow of these addresses. Undefined if there are none. */
   observer?(): ((record: ConntrackRecord) => ObservedChange | undefined) | undefined;
   /** Likewise for the flows that {@link list} leaves out. They only get connection events. */
   sideObserver?(): ((record: ConntrackRecord) => ObservedChange | undefined) | undefined;
   /** Lists the flows of all these addresses, in slices between which other tasks run. */
-  list(note: (flow: ObservedChange) => void): Promise<void>;
+  list(note: (flow: ObservedChange) => void, only?: Extract<Protocol, "udp">): Promise<void>;
 }

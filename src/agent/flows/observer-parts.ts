@@ -5,23 +5,24 @@ import type { Forward } from "../../core/flow/events.ts";
 import type { Flow } from "../../core/flow/flow.ts";
 import type { Layout } from "../../core/flow/layout.ts";
 import type { Layouts } from "../../core/flow/layouts.ts";
-import type { ConntrackRecord } from "../../core/flow/observe.ts";
 import type { FlowChange } from "../../core/flow/sequencer.ts";
 import type { AgentState, ShardPosition } from "../../core/node/state.ts";
 import type { MarkLayout } from "../../host/dataplane/nft/mark.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { ConnectionLog } from "../connections/connection-log.ts";
+import type { TrafficCounts } from "../connections/traffic-counts.ts";
 import type { VisitSent } from "./kept-datagrams.ts";
-import type { ListedFlows, Listings } from "./listings.ts";
+import type { ListedFlows, Listings, Lookups } from "./listings.ts";
 
 /** Publishes connection events. */
 export interface ConnectionSink {
   readonly log: ConnectionLog;
+  readonly traffic: Pick<TrafficCounts, "onHandshake" | "onRemoved">;
   watch(state: AgentState): void;
+  /** False while the agent takes no events of the kernel. */
+  readonly hasEvents: boolean;
   miss(cause: GapCause): void;
-  /** The kernel has removed the entry of a TCP connection that had ended. */
-  onRemoved(record: ConntrackRecord): void;
   /** Reads the events that the kernel has queued. */
   readEvents(): Promise<unknown>;
 }
@@ -49,6 +50,7 @@ export interface ObserverParts {
   /** Bucket layouts, updated from this instance's states and shared with the sink. */
   readonly layouts: Layouts;
   readonly listings: Pick<Listings, "walk">;
+  readonly lookups: Lookups;
   /** {@link FlowObserver.refreshListed} publishes their changes. */
   readonly listed?: ListedFlows | undefined;
   readonly visitSent?: VisitSent;

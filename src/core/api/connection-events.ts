@@ -72,6 +72,7 @@ const gap = z.object({
   to: time,
   cause: z.enum(gapCauses),
   count: count.optional().describe("number of missing events, if it is known"),
+  translatedOnly: z.literal(true).optional().describe("the gap concerns only connections that the host translates"),
 });
 
 export const connectionEvent = z.discriminatedUnion("event", [opened, closed, gap]);

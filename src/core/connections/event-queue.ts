@@ -39,7 +39,7 @@ export class EventQueue {
   }
 
   addGap(address: IpAddress, gap: Gap): void {
-    const name = `${address} ${gap.cause}`;
+    const name = `${address} ${gap.cause} ${gap.translatedOnly}`;
     const known = this.#gaps.get(name);
     this.#gaps.set(name, { ...(known === undefined ? gap : merged(known, gap)), address });
   }
@@ -83,5 +83,5 @@ export class EventQueue {
 function merged(one: Gap, other: Gap): Gap {
   const period = { fromMs: Math.min(one.fromMs, other.fromMs), toMs: Math.max(one.toMs, other.toMs) };
   const count = one.count !== undefined && other.count !== undefined && { count: one.count + other.count };
-  return { cause: one.cause, ...period, ...count };
+  return { cause: one.cause, ...period, ...count, ...(one.translatedOnly && { translatedOnly: true }) };
 }

@@ -25,6 +25,7 @@ export interface Gap {
   readonly fromMs: number;
   readonly toMs: number;
   readonly count?: number;
+  readonly translatedOnly?: true;
 }
 
 /** What both events of a connection have in common. */
@@ -50,8 +51,9 @@ export function closedText({ id, fields, openedAtMs }: Described, ending: Ending
   return `{"event":"closed","id":"${id}.c","at":"${cachedTimeText(atMs)}",${fields},"durationMs":${atMs - openedAtMs},"end":"${ending.end}"${remap}${rest}`;
 }
 
-export function gapText(instance: string, address: IpAddress, { cause, fromMs, toMs, count }: Gap): string {
-  const id = [instance, address, cause, fromMs, toMs].join("/");
+export function gapText(instance: string, address: IpAddress, gap: Gap): string {
+  const { cause, fromMs, toMs, count, translatedOnly } = gap;
+  const id = [instance, address, cause, fromMs, toMs, ...(translatedOnly ? ["translated"] : [])].join("/");
   const from = timeText(Math.min(fromMs, toMs));
   const to = timeText(toMs);
   return JSON.stringify({
@@ -64,6 +66,7 @@ export function gapText(instance: string, address: IpAddress, { cause, fromMs, t
     to,
     cause,
     count,
+    translatedOnly,
   } satisfies ConnectionGap);
 }
 

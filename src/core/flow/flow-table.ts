@@ -4,28 +4,31 @@
  * Invariants: the table contains a flow exactly while the flow's last event reports it as live. {@link FlowTable.apply}
  * returns an event exactly when the table has changed. The table never exceeds its capacity.
  *
- * One address can have a million flows, so a flow takes only about 160 bytes: one short string and one small object.
+ * One address can have a million flows, so a flow takes only about 185 bytes: one short string and one small object.
  * {@link Flow} values are created only for events and iteration.
  */
 
 import type { IpAddress } from "./address.ts";
-import type { Flow, FlowKey, FlowState, LiveFlowState, Protocol } from "./flow.ts";
+import { type Flow, type FlowKey, type FlowState, type LiveFlowState, type Protocol, protocols } from "./flow.ts";
 import { KeyDigest, SlotDigests } from "./key-digest.ts";
 import { endOf, type FlowEnd, type LifecycleListener, provesConnection } from "./lifecycle.ts";
-import type { ConntrackRecord, ObservedChange } from "./observe.ts";
+import { type ConntrackRecord, type ObservedChange, type Witness, witnessOf } from "./observe.ts";
 import { PartedMap } from "./parted-map.ts";
 import type { Applied } from "./reconciliation.ts";
 import { Reconciliation } from "./reconciliation.ts";
+import type { EntryStanding, KnownFlow } from "./verdicts.ts";
 
-/** Maximum number of flows of all addresses together. They take about 320 MB. */
+/** Maximum number of flows of all addresses together. They take about 370 MB. */
 const maxFlows = 2_000_000;
 
 const portSlots = 16_384;
 const slotOf = ({ port, peerPort }: FlowKey): number => (port ^ peerPort) % portSlots;
 
-interface Entry {
+interface Entry extends KnownFlow {
   state: LiveFlowState;
   openedAtMs: number;
+  witness: Witness;
+  cookie: number;
   generation: bigint;
   /** Set while the listener knows the connection: how it has ended if no event of the kernel tells. */
   end: FlowEnd | undefined;
@@ -34,8 +37,19 @@ interface Entry {
 }
 
 interface FlowsOfAddress {
-  readonly entries: PartedMap<Entry>;
+  readonly entries: Readonly<Record<Protocol, PartedMap<Entry>>>;
   readonly digests: SlotDigests;
+  /** Number of UDP flows that a listing has found. */
+  unheardDatagrams: number;
+}
+
+export interface ReconcileOptions {
+  /** The listing has only this protocol. */
+  readonly protocol?: Protocol | undefined;
+  /** How a flow has ended that the listing lacks, if the caller knows that. */
+  readonly endOfMissing?: (key: FlowKey) => FlowEnd | undefined;
+  /** Whether a TCP flow stays although the listing lacks it. */
+  readonly stays?: (key: FlowKey, flow: KnownFlow) => boolean;
 }
 
 const unchanged: Applied = { kind: "unchanged" };
@@ -51,6 +65,12 @@ export class FlowTable {
   readonly #atSlot = new Uint32Array(portSlots);
   #size = 0;
   #reconciliations = 0;
+  /** An event is judged and then applied, which needs one look-up with this. */
+  #found: { key: FlowKey | undefined; id: string; entry: Entry | undefined } = {
+    key: undefined,
+    id: "",
+    entry: undefined,
+  };
 
   constructor(owner: string, capacity: number = maxFlows, listener?: LifecycleListener) {
     this.#listener = listener;
@@ -64,12 +84,22 @@ export class FlowTable {
 
   /** Returns the addresses that have flows. An empty map stays until then, because the next short connection needs it again. */
   addresses(): IpAddress[] {
-    for (const [address, { entries }] of this.#addresses) if (entries.size === 0) this.#addresses.delete(address);
+    for (const address of this.#addresses.keys()) if (this.countOf(address) === 0) this.#addresses.delete(address);
     return [...this.#addresses.keys()];
   }
 
   countOf(address: IpAddress): number {
-    return this.#addresses.get(address)?.entries.size ?? 0;
+    const entries = this.#addresses.get(address)?.entries;
+    return entries === undefined ? 0 : entries.tcp.size + entries.udp.size;
+  }
+
+  /** Whether the address has UDP flows whose entries may never report their end. */
+  hasUnheardDatagrams(address: IpAddress): boolean {
+    return (this.#addresses.get(address)?.unheardDatagrams ?? 0) > 0;
+  }
+
+  known(key: FlowKey): KnownFlow | undefined {
+    return this.#entryOf(key);
   }
 
   /** Returns the digest of the address's flows in the selected slots. */
@@ -80,6 +110,23 @@ export class FlowTable {
   /** `record`: the kernel's event that has shown the change. */
   apply(change: ObservedChange, nowMs: number, record?: ConntrackRecord): Applied {
     return this.#apply(change, nowMs, record, false);
+  }
+
+  /** Applies what a look at the kernel has shown. */
+  applyListed(change: ObservedChange, nowMs: number): Applied {
+    return this.#apply(change, nowMs, undefined, true);
+  }
+
+  /** `by`: the kernel's event of the end, or only how the flow has ended. An expected end takes precedence over the latter. */
+  end(key: FlowKey, nowMs: number, by?: ConntrackRecord | FlowEnd): Applied {
+    const entry = this.#entryOf(key);
+    if (typeof by === "string" && entry?.end === "unknown") entry.end = by;
+    return this.#apply(closing(key), nowMs, typeof by === "string" ? undefined : by, false);
+  }
+
+  /** An event has told something about the flow that a running listing must not overrule. */
+  touch(key: FlowKey): void {
+    if (this.#reconciling.size > 0) this.#reconciling.get(key.address)?.changed(this.#find(key).id);
   }
 
   /** Notes the cause for the case that the flow ends without an event of the kernel. */
@@ -99,36 +146,58 @@ export class FlowTable {
 
   /** The next listing then reports all connections to the listener again. */
   forgetReported(): void {
-    for (const { entries } of this.#addresses.values()) for (const [, entry] of entries) entry.end = undefined;
+    for (const address of this.#addresses.keys())
+      for (const entries of this.#mapsOf(address)) for (const [, entry] of entries) entry.end = undefined;
+  }
+
+  #mapsOf(address: IpAddress, only?: Protocol): PartedMap<Entry>[] {
+    const entries = this.#addresses.get(address)?.entries;
+    return entries === undefined ? [] : (only === undefined ? protocols : [only]).map((protocol) => entries[protocol]);
   }
 
   #entryOf(key: FlowKey): Entry | undefined {
-    return this.#addresses.get(key.address)?.entries.get(idOf(key));
+    return this.#atSlot[slotOf(key)] === 0 ? undefined : this.#find(key).entry;
+  }
+
+  #find(key: FlowKey): { readonly id: string; readonly entry: Entry | undefined } {
+    const found = this.#found;
+    if (found.key === key) return found;
+    found.key = key;
+    found.id = idOf(key);
+    found.entry = this.#addresses.get(key.address)?.entries[key.protocol].get(found.id);
+    return found;
   }
 
   #apply(change: ObservedChange, nowMs: number, record: ConntrackRecord | undefined, isListed: boolean): Applied {
-    const { key, state, generation } = change;
+    const { key, state } = change;
     if (state === "closed" && this.#reconciling.size === 0 && this.#atSlot[slotOf(key)] === 0) return unchanged;
-    const id = idOf(key);
-    if (this.#reconciling.size > 0) this.#reconciling.get(key.address)?.changed(id);
-    const entry = this.#addresses.get(key.address)?.entries.get(id);
-    if (entry === undefined) {
-      if (state === "closed") return unchanged;
-      const openedAtMs = this.#time(key, nowMs);
-      return this.#open(key, id, { state, openedAtMs, generation, end: undefined, confirmedBy: 0 }, record);
+    const { id, entry } = this.#find(key);
+    this.touch(key);
+    if (entry === undefined)
+      return state === "closed" ? unchanged : this.#open(key, id, this.#newEntry(change, state, nowMs, record), record);
+    // A listing also shows a handshake while the server has not accepted a connection.
+    if (state === "half-open" && (entry.state === state || (isListed && entry.end !== undefined))) return unchanged;
+    if (state === "half-open" || isOtherSocket(entry, change)) {
+      this.#report(key, entry, entry.state, "closed", undefined);
+      Object.assign(entry, this.#newEntry(change, state as LiveFlowState, nowMs, record));
+      this.#report(key, entry, undefined, state, record);
+      return { kind: "event", flow: this.#flow(key, entry, state) };
     }
+    if (isListed) entry.witness = change.witness ?? "socket";
+    if (change.cookie !== undefined) entry.cookie = change.cookie;
     this.#report(key, entry, entry.state, state, record);
     if (state === "closed") return this.#close(key, id, entry);
     if (entry.state === state) return unchanged;
-    // A new handshake on the tuple of an established or closing flow is a new connection. But a listing also shows a
-    // handshake while the server has not accepted a connection.
-    if (state === "half-open" && !(isListed && entry.end !== undefined)) {
-      this.#report(key, entry, entry.state, "closed", undefined);
-      entry.openedAtMs = this.#time(key, nowMs);
-      entry.generation = generation;
-    }
     entry.state = state;
     return { kind: "event", flow: this.#flow(key, entry, state) };
+  }
+
+  #newEntry(change: ObservedChange, state: LiveFlowState, nowMs: number, record: ConntrackRecord | undefined): Entry {
+    const { key, generation, cookie = 0 } = change;
+    const witness = record?.protocol === "tcp" ? witnessOf(record) : (change.witness ?? "socket");
+    const standing = firstStanding(state, record);
+    const openedAtMs = this.#time(key, nowMs);
+    return { state, openedAtMs, generation, witness, cookie, standing, end: undefined, confirmedBy: 0 };
   }
 
   #time(key: FlowKey, nowMs: number): number {
@@ -142,7 +211,14 @@ export class FlowTable {
       if (this.#listener?.opened(key, entry.openedAtMs, isFound)) entry.end = "unknown";
     }
     if (entry.end === undefined || to !== "closed") return;
-    this.#listener?.closed(key, entry.openedAtMs, record === undefined ? entry.end : endOf(record), record);
+    const end = record === undefined ? entry.end : endOf(record);
+    this.#listener?.closed(
+      key,
+      entry.openedAtMs,
+      end,
+      record,
+      entry.standing === "partial" || entry.standing === "lost",
+    );
     entry.end = undefined;
   }
 
@@ -159,27 +235,29 @@ export class FlowTable {
    * the reconciliation is disposed of, changes can still be applied. They take precedence over the listing, because
    * they may be newer. Events from before the listing that arrive late do no harm, because they end in the state that
    * the listing shows. Each address has one reconciliation at a time; a second one replaces the first.
-   * @param endOfMissing how a flow has ended that the listing lacks, if the caller knows that
    */
-  reconcile(address: IpAddress, endOfMissing?: (key: FlowKey) => FlowEnd | undefined): Reconciliation {
+  reconcile(address: IpAddress, { protocol, endOfMissing, stays }: ReconcileOptions = {}): Reconciliation {
     const number = ++this.#reconciliations;
-    const reconciliation = new Reconciliation(address, {
+    const reconciliation = new Reconciliation(address, protocol, {
       idOf,
-      confirm: (id, state) => {
-        const entry = this.#addresses.get(address)?.entries.get(id);
+      keyOf: (id) => keyOf(address, id),
+      confirm: (id, change) => {
+        const entry = this.#addresses.get(address)?.entries[change.key.protocol].get(id);
         if (entry === undefined) return false;
-        const isConfirmed = entry.state === state && !this.#isUnreported(entry);
+        const isConfirmed = this.#agrees(entry, change);
         entry.confirmedBy = isConfirmed ? number : 0;
+        if (change.cookie !== undefined && entry.cookie <= 0) entry.cookie = 0 - change.cookie;
+        if (entry.standing === "lost" && change.witness !== undefined) entry.standing = "unheard";
         return isConfirmed;
       },
-      unconfirmed: () => this.#unconfirmed(address, number),
+      unconfirmed: () => this.#unconfirmed(address, protocol, number),
       close: (id, nowMs) => {
         const key = keyOf(address, id);
-        const entry = this.#addresses.get(address)?.entries.get(id);
-        if (entry?.end === "unknown") entry.end = endOfMissing?.(key) ?? entry.end;
-        return this.apply(closing(key), nowMs);
+        const entry = this.#entryOf(key);
+        if (entry !== undefined && key.protocol === "tcp" && stays?.(key, entry)) return unchanged;
+        return this.end(key, nowMs, endOfMissing?.(key));
       },
-      apply: (change, nowMs) => this.#apply(change, nowMs, undefined, true),
+      apply: (change, nowMs) => this.applyListed(change, nowMs),
       finished: () => {
         if (this.#reconciling.get(address) === reconciliation) this.#reconciling.delete(address);
       },
@@ -188,29 +266,45 @@ export class FlowTable {
     return reconciliation;
   }
 
-  #isUnreported({ state, end }: Entry): boolean {
-    return state === "open" && end === undefined && this.#listener !== undefined && this.#listener.isOff !== true;
+  #agrees(entry: Entry, change: ObservedChange): boolean {
+    const { state, end, witness } = entry;
+    const isUnreported = state === "open" && end === undefined && this.#listener !== undefined && !this.#listener.isOff;
+    const isSame = witness === (change.witness ?? "socket") && !isOtherSocket(entry, change);
+    return state === change.state && isSame && !isUnreported;
   }
 
-  *#unconfirmed(address: IpAddress, reconciliation: number): Generator<string | undefined> {
-    for (const [id, entry] of this.#addresses.get(address)?.entries ?? [])
-      yield entry.confirmedBy === reconciliation ? undefined : id;
+  /** The caller has read the kernel's events by now. So a socket that the listing has shown is not that of a later connection. */
+  *#unconfirmed(
+    address: IpAddress,
+    only: Protocol | undefined,
+    number: number,
+  ): Generator<[string, Entry] | undefined> {
+    for (const entries of this.#mapsOf(address, only))
+      for (const pair of entries) {
+        const entry = pair[1];
+        entry.cookie = Math.abs(entry.cookie);
+        yield entry.confirmedBy === number ? undefined : pair;
+      }
   }
 
   *#read(address: IpAddress, protocol: Protocol | undefined): Generator<Flow> {
-    for (const [id, entry] of this.#addresses.get(address)?.entries ?? [])
-      if (protocol === undefined || protocolOf(id) === protocol)
-        yield this.#flow(keyOf(address, id), entry, entry.state);
+    for (const entries of this.#mapsOf(address, protocol))
+      for (const [id, entry] of entries) yield this.#flow(keyOf(address, id), entry, entry.state);
   }
 
   #open(key: FlowKey, id: string, entry: Entry, record: ConntrackRecord | undefined): Applied {
     if (this.#size >= this.#capacity) return full;
     let flows = this.#addresses.get(key.address);
     if (flows === undefined) {
-      flows = { entries: new PartedMap(), digests: new SlotDigests() };
+      flows = {
+        entries: { tcp: new PartedMap(), udp: new PartedMap() },
+        digests: new SlotDigests(),
+        unheardDatagrams: 0,
+      };
       this.#addresses.set(key.address, flows);
     }
-    flows.entries.set(id, entry);
+    flows.entries[key.protocol].set(id, entry);
+    if (key.protocol === "udp" && entry.standing === "unheard") flows.unheardDatagrams++;
     flows.digests.add(key);
     this.#count(key, 1);
     this.#report(key, entry, undefined, entry.state, record);
@@ -219,7 +313,9 @@ export class FlowTable {
 
   #close(key: FlowKey, id: string, entry: Entry): Applied {
     const flows = this.#addresses.get(key.address);
-    if (flows?.entries.delete(id) === true) {
+    if (flows?.entries[key.protocol].delete(id) === true) {
+      if (key.protocol === "udp" && entry.standing === "unheard") flows.unheardDatagrams--;
+      if (entry.standing === "lost") entry.standing = "partial";
       this.#count(key, -1);
       flows.digests.remove(key);
     }
@@ -227,6 +323,7 @@ export class FlowTable {
   }
 
   #count(key: FlowKey, step: 1 | -1): void {
+    this.#found.key = undefined;
     this.#size += step;
     this.#atSlot[slotOf(key)] = (this.#atSlot[slotOf(key)] ?? 0) + step;
   }
@@ -234,6 +331,17 @@ export class FlowTable {
   #flow(key: FlowKey, entry: Entry, state: FlowState): Flow {
     return { key, owner: this.#owner, state, openedAtMs: entry.openedAtMs, generation: entry.generation };
   }
+}
+
+/** A socket that has closed gets a successor for TIME_WAIT, whose cookie may differ. */
+function isOtherSocket(entry: Entry, { state, cookie = 0 }: ObservedChange): boolean {
+  return state === "open" && entry.cookie > 0 && cookie > 0 && cookie !== entry.cookie;
+}
+
+/** An entry that reports a TCP connection later than with its SYN has had other packets before. */
+function firstStanding(state: LiveFlowState, record: ConntrackRecord | undefined): EntryStanding {
+  if (record === undefined) return "unheard";
+  return record.protocol === "udp" || (record.event === "new" && state === "half-open") ? "own" : "partial";
 }
 
 /** The generation is ignored: {@link FlowTable.apply} reports a closed flow with the generation from the table. */

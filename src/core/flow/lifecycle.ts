@@ -1,6 +1,6 @@
 /** Decides which changes of a flow are the beginning and the end of a connection. */
 import type { FlowKey, FlowState, LiveFlowState } from "./flow.ts";
-import type { ConntrackRecord } from "./observe.ts";
+import { type ConntrackRecord, isAssured } from "./observe.ts";
 
 /** How a flow has ended, as far as its own host can tell. */
 export type FlowEnd = "closed" | "reset" | "timed-out" | "cut" | "unknown";
@@ -13,15 +13,13 @@ export interface LifecycleListener {
   openingTime(key: FlowKey, atMs: number): number;
   /** `isFound`: no event has shown its beginning. After false, the next listing calls it again. */
   opened(key: FlowKey, openedAtMs: number, isFound: boolean): boolean;
-  closed(key: FlowKey, openedAtMs: number, end: FlowEnd, record?: ConntrackRecord): void;
+  /** `isPartial`: the record's entry has not counted exactly this connection. */
+  closed(key: FlowKey, openedAtMs: number, end: FlowEnd, record?: ConntrackRecord, isPartial?: boolean): void;
 }
 
-/** IPS_ASSURED: for TCP, the handshake is complete. */
-const assured = 4;
-
 /** For the record of a TCP connection that has left its handshake. False if that was refused or given up. */
-export function wasEstablished({ status, tcpState }: ConntrackRecord): boolean {
-  return (status & assured) !== 0 || tcpState === "FIN_WAIT" || tcpState === "TIME_WAIT";
+export function wasEstablished(record: ConntrackRecord): boolean {
+  return isAssured(record) || record.tcpState === "FIN_WAIT" || record.tcpState === "TIME_WAIT";
 }
 
 /**

@@ -56,6 +56,11 @@ export interface ConntrackRecord {
   readonly atMs?: number | undefined;
   /** A program has caused the event, and not a packet or a timeout. */
   readonly isRequested?: boolean;
+  /**
+   * The entry began in the middle of its connection, or packets bypass it through a flowtable. Its counters lack packets then.
+   * The event of its removal does not tell.
+   */
+  readonly isPickedUp?: boolean;
   /** Present in listings and at the removal, if net.netfilter.nf_conntrack_acct is set. */
   readonly counters?: EntryCounters | undefined;
 }
@@ -77,17 +82,27 @@ export type TcpSocketState =
   | "LISTEN"
   | "CLOSING";
 
-/** Ends and state of a TCP socket. IPv4 addresses are never in their IPv6-mapped form. */
-export interface SocketSighting {
+/** IPv4 addresses are never in their IPv6-mapped form. */
+export interface SocketEnds {
   readonly local: IpAddress;
   readonly localPort: number;
   readonly remote: IpAddress;
   readonly remotePort: number;
-  readonly state: TcpSocketState;
 }
+
+export interface SocketSighting extends SocketEnds {
+  readonly state: TcpSocketState;
+  /** The kernel's id of the socket. A later socket with the same ends has another one. */
+  readonly cookie?: bigint;
+}
+
+/** What shows that a TCP connection exists: its socket, or for a translated one its tracking entry, which may be one of IPVS. */
+export type Witness = "socket" | "entry" | "ipvs";
 
 /** IPS_SEEN_REPLY: there were packets in both directions. A UDP entry without it does not count as a flow. */
 const seenReply = 2;
+/** IPS_ASSURED: for TCP, both ends have sent after the first packet. */
+const assured = 4;
 /** IPS_DST_NAT */
 const destinationNat = 0x20;
 
@@ -106,12 +121,10 @@ export interface ObservedChange {
    * Conntrack also drops half-closed connections that are still open, so check the sockets first.
    */
   readonly forgotten: boolean;
-  /**
-   * Set if the flow is reported as open only because conntrack created an entry from a packet in the middle of a
-   * connection. It does so for connections that are older than tracking, but also for every stray packet. Check the
-   * sockets first, unless the entry ends before that.
-   */
-  readonly unproven?: true;
+  /** Set by a listing for a translated TCP connection. */
+  readonly witness?: Witness;
+  /** Set for a socket that is past its handshake. */
+  readonly cookie?: number;
 }
 
 export interface PublicAddress {
@@ -164,7 +177,16 @@ export function createFlowScope(
  */
 export function observeConntrack(record: ConntrackRecord, flowScope: FlowScope): ObservedChange | undefined {
   const state = flowStateOfConntrack(record);
-  if (state === undefined) return undefined;
+  return state && changeOfEntry(record, state, flowScope);
+}
+
+/** Like {@link observeConntrack}. A picked-up entry reports without a state that both ends send, which counts as open. */
+export function observeEvent(record: ConntrackRecord, flowScope: FlowScope): ObservedChange | undefined {
+  const state = flowStateOfConntrack(record) ?? (record.protocol === "tcp" && isAssured(record) ? "open" : undefined);
+  return state && changeOfEntry(record, state, flowScope);
+}
+
+function changeOfEntry(record: ConntrackRecord, state: FlowState, flowScope: FlowScope): ObservedChange | undefined {
   const forgotten = record.event === "destroy" && !endedBefore(record);
   const { protocol, original, reply } = record;
   // The wire shows the original tuple of an inbound connection, and the reversed reply tuple of an outbound one.
@@ -174,8 +196,7 @@ export function observeConntrack(record: ConntrackRecord, flowScope: FlowScope):
     const { destinationPort: port, source: peer, sourcePort: peerPort } = original;
     if (!isExternal(peer, inbound, flowScope) || !isSelected(inbound.ports, protocol, port)) return undefined;
     const key = { address: inbound.address, protocol, peer, peerPort, port };
-    const change = { key, state, direction: "in", generation: inbound.generation, forgotten } as const;
-    return isPickedUp(record) ? { ...change, unproven: true } : change;
+    return { key, state, direction: "in", generation: inbound.generation, forgotten };
   }
   const outbound = flowScope.owned.get(reply.destination);
   if (outbound === undefined || isOpenedSince(record, outbound)) return undefined;
@@ -206,14 +227,6 @@ export function isOpenedSince({ mark }: ConntrackRecord, { openedSince }: Public
 }
 
 /**
- * True if conntrack created the entry in the middle of a connection, because a handshake starts in another state.
- * Excludes connections that this host translates: they may have no local socket that could be checked.
- */
-function isPickedUp(record: ConntrackRecord): boolean {
-  return record.event === "new" && record.tcpState === "ESTABLISHED" && !isTranslated(record);
-}
-
-/**
  * Returns the flow change that a TCP socket shows; undefined for listeners and for sockets that are not flows of this
  * instance.
  */
@@ -224,10 +237,9 @@ export function observeSocket(socket: SocketSighting, flowScope: FlowScope): Obs
   const { localPort: port, remote: peer, remotePort: peerPort } = socket;
   if (!isSelected(ours.ports, "tcp", port)) return undefined;
   const key: FlowKey = { address: ours.address, protocol: "tcp", peer, peerPort, port };
-  const change = { key, state, generation: ours.generation, forgotten: false };
-  if (socket.state === "SYN_SENT") return { ...change, direction: "out" };
-  if (socket.state === "SYN_RECV") return { ...change, direction: "in" };
-  return change;
+  const { generation } = ours;
+  if (state !== "half-open") return { key, state, generation, forgotten: false, cookie: Number(socket.cookie ?? 0) };
+  return { key, state, generation, forgotten: false, direction: socket.state === "SYN_SENT" ? "out" : "in" };
 }
 
 /**
@@ -254,9 +266,13 @@ export class ListingObserver {
       if (owner !== undefined && isOpenedSince(record, owner)) this.#openedSince.add(openerEnds(record));
       return undefined;
     }
-    const translated = isTranslated(record);
-    if (translated) this.#outerForms.set(innerEnds(record, change.direction), change);
-    return translated || record.protocol === "udp" || change.state === "half-open" ? change : undefined;
+    const witness = witnessOf(record);
+    if (witness === "socket") return record.protocol === "udp" || change.state === "half-open" ? change : undefined;
+    if (record.protocol === "udp") return change;
+    const outer = { ...change, witness };
+    this.#outerForms.set(innerEnds(record, change.direction), outer);
+    // One late packet makes an entry too.
+    return record.isPickedUp === true && !isAssured(record) ? undefined : outer;
   }
 
   socket(socket: SocketSighting): ObservedChange | undefined {
@@ -279,7 +295,7 @@ export function openerEnds({ original }: Pick<ConntrackRecord, "original">): str
   return endsText(original.source, original.sourcePort, original.destination, original.destinationPort);
 }
 
-export function socketEnds({ local, localPort, remote, remotePort }: Omit<SocketSighting, "state">): string {
+export function socketEnds({ local, localPort, remote, remotePort }: SocketEnds): string {
   return endsText(local, localPort, remote, remotePort);
 }
 
@@ -302,6 +318,13 @@ export function isTranslatedByIpvs({ original, reply, status }: ConntrackRecord)
   const translated = original.destination !== reply.source || original.destinationPort !== reply.sourcePort;
   return translated && (status & destinationNat) === 0;
 }
+
+export function witnessOf(record: ConntrackRecord): Witness {
+  if (!isTranslated(record)) return "socket";
+  return isTranslatedByIpvs(record) ? "ipvs" : "entry";
+}
+
+export const isAssured = ({ status }: ConntrackRecord): boolean => (status & assured) !== 0;
 
 export const hasTrackingEntry = ({ id }: ConntrackRecord): boolean => id >= 0;
 

@@ -7,7 +7,11 @@ export interface EventBatch {
   readonly brief: ReadonlyMap<ConntrackRecord, ConntrackRecord>;
 }
 
-export function withoutSuperseded(records: Iterable<ConntrackRecord>): EventBatch {
+/** @param outlasts whether a socket may have outlasted this reset of an open connection, whose events then stay */
+export function withoutSuperseded(
+  records: Iterable<ConntrackRecord>,
+  outlasts?: (reset: ConntrackRecord) => boolean,
+): EventBatch {
   const kept: (ConntrackRecord | undefined)[] = [];
   const brief = new Map<ConntrackRecord, ConntrackRecord>();
   /** By the id of an entry: the place of its last event. */
@@ -16,7 +20,10 @@ export function withoutSuperseded(records: Iterable<ConntrackRecord>): EventBatc
   const before: (number | undefined)[] = [];
   for (const record of records) {
     const last = places.get(record.id);
-    const isSuperseded = last !== undefined && supersedes(record, kept[last], kept[before[last] ?? last]);
+    const isSuperseded =
+      last !== undefined &&
+      supersedes(record, kept[last], kept[before[last] ?? last]) &&
+      !(record.tcpState === "CLOSE" && kept[last]?.tcpState === "ESTABLISHED" && outlasts?.(record));
     const place = isSuperseded ? last : before.push(last) - 1;
     kept[place] = record;
     places.set(record.id, place);
@@ -29,20 +36,23 @@ export function withoutSuperseded(records: Iterable<ConntrackRecord>): EventBatc
 }
 
 function ends(later: ConntrackRecord, first: ConntrackRecord | undefined): boolean {
-  return isEndedConnection(later) && first?.event === "new" && first.tcpState === "SYN_SENT" && continues(later, first);
+  return isEndedConnection(later) && first !== undefined && isSyn(first) && continues(later, first);
 }
+
+const isSyn = (record: ConntrackRecord | undefined): boolean =>
+  record?.event === "new" && record.tcpState === "SYN_SENT";
 
 /**
  * After a server's reset, the kernel uses the entry again for the next connection with the same ports, and reports no new one.
- * So ESTABLISHED is the only sign of that connection, and stays unless the event before it, `first`, has created the entry.
+ * So ESTABLISHED is the only sign of that connection, and stays unless the event before it, `first`, is its SYN.
  */
 function supersedes(
   later: ConntrackRecord,
   earlier: ConntrackRecord | undefined,
   first: ConntrackRecord | undefined,
 ): boolean {
-  const isOpen = (earlier?.tcpState === "ESTABLISHED" && first?.event === "new") || earlier?.tcpState === "FIN_WAIT";
-  return isOpen && earlier.event === "update" && continues(later, earlier);
+  const isOpen = (earlier?.tcpState === "ESTABLISHED" && isSyn(first)) || earlier?.tcpState === "FIN_WAIT";
+  return isOpen && earlier.event === "update" && later.tcpState !== "ESTABLISHED" && continues(later, earlier);
 }
 
 function continues(later: ConntrackRecord, earlier: ConntrackRecord): boolean {

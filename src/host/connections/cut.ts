@@ -98,6 +98,11 @@ async function cutTranslated(chosen: ByAddress, context: CutContext): Promise<nu
     // Also after the last round, because an end may still answer that it expects another sequence number.
     await clock.sleep(roundMs, signal);
   }
+  // An agent keeps a flow whose entry only vanishes.
+  await eachInSlices([...left].filter(hasTrackingEntry), (record) => closeConntrack(conntrack, record), {
+    sliceMs,
+    signal,
+  });
   const forgotten = [...(context.forgets ? all : left)].filter(hasTrackingEntry);
   await eachInSlices(forgotten, (record) => deleteConntrack(conntrack, record), { sliceMs, signal });
   return left.size;

@@ -6,9 +6,8 @@ import { type Move, run } from "./move.ts";
 
 const address = "10.77.0.100";
 
-export async function openRemap(baton: string, overSeconds: number): Promise<Move> {
+export async function openRemap(baton: string, overSeconds: number, name = `busy${process.pid}`): Promise<Move> {
   await using resources = new AsyncDisposableStack();
-  const name = `busy${process.pid}`;
   const directory = mkdtempSync(join(tmpdir(), "baton-bench-"));
   resources.defer(() => rmSync(directory, { recursive: true, force: true }));
   const lab = (...args: string[]): Promise<string> =>

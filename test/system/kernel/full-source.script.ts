@@ -3,6 +3,7 @@
 import { randomBytes } from "node:crypto";
 import { FlowObserver } from "../../../src/agent/flows/flow-observer.ts";
 import { HostListings } from "../../../src/agent/flows/host-listings.ts";
+import { HostLookups } from "../../../src/agent/flows/host-lookups.ts";
 import { FlowPublisher } from "../../../src/cluster/bus/flow-publisher.ts";
 import { decodeFlowEventBatch } from "../../../src/cluster/rpc/codec/flow-event-codec.ts";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
@@ -53,6 +54,7 @@ const calls = {
   async publish(own: IpAddress, wasKnown: boolean): Promise<Published> {
     await using bus = await memoryBus(signal);
     using listings = new HostListings();
+    using lookups = new HostLookups();
     const layouts = new Layouts(shards);
     await using publisher = new FlowPublisher({
       bus,
@@ -64,7 +66,7 @@ const calls = {
       onError: () => undefined,
     });
     const parts = { instance: "vm-a", shards, layouts, listings, sink: publisher, clock: systemClock, log: quietLog };
-    const observer = new FlowObserver(parts);
+    using observer = new FlowObserver({ ...parts, lookups });
     const state = agentState([{ ...plain, private: own }], []);
     if (wasKnown) {
       observer.watch(state);

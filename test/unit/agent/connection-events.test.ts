@@ -11,6 +11,7 @@ import { type ConntrackRecord, reversed, type Tuple } from "../../../src/core/fl
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
 import { connectionMark, defaultMarkMask, type MarkLayout, markLayout } from "../../../src/host/dataplane/nft/mark.ts";
 import { bypassesTracking } from "../../../src/host/dataplane/nft/virtual-services.ts";
+import { lookupsOf } from "../../support/lookups.ts";
 import { SimulatedClock } from "../../support/simulated-clock.ts";
 import { agentState, ip, plain } from "../host/dataplane/agent-states.ts";
 
@@ -51,6 +52,7 @@ async function start(addresses: readonly FloatingAddress[] = []) {
     host: {
       kernel: "boot",
       readEvents: async () => kernel.isSubscribed,
+      isSubscribed: () => kernel.isSubscribed,
       isTracking: () => kernel.isSubscribed && !kernel.hasUntracked,
       countsTraffic: () => false,
       readEntry: () => undefined,
@@ -63,6 +65,7 @@ async function start(addresses: readonly FloatingAddress[] = []) {
     ...common,
     ...{ shards: 1, layouts: new Layouts(1), flowsMax: 1, marks, connections },
     listings: { walk: nothing },
+    lookups: lookupsOf(),
     listed: new FloatingFlows(() => addresses, { walk: nothing }, kernelReader),
     sink: { ...sink, change: (flow) => tracked.push(flow) },
   });

@@ -46,7 +46,10 @@ export const protocolNumber = { tcp: 6, udp: 17 } as const satisfies Record<Prot
 /** Value of `tcpState` in a row without a TCP state. */
 export const noTcpState = 0xff;
 
-const dataUnacknowledged = 0x10;
+/** IP_CT_TCP_FLAG_BE_LIBERAL and _DATA_UNACKNOWLEDGED */
+const [liberal, dataUnacknowledged] = [0x08, 0x10];
+/** IPS_OFFLOAD */
+const offloaded = 0x4000;
 const events = ["new", "update", "destroy"] as const satisfies readonly (keyof typeof eventNumber)[];
 export const tcpStates: readonly ConntrackTcpState[] = [
   "NONE",
@@ -124,7 +127,19 @@ class RowRecord implements ConntrackRecord {
   }
 
   get tcpState(): ConntrackTcpState | undefined {
-    return tcpStates[this.#bytes[this.#start + rowField.tcpState] ?? noTcpState];
+    const state = tcpStates[this.#bytes[this.#start + rowField.tcpState] ?? noTcpState];
+    return state ?? (this.#isListedAsOffloaded() ? "ESTABLISHED" : undefined);
+  }
+
+  /** A listing has neither the state nor the timeout of an entry in a flowtable. A FIN or a reset takes the entry out of it. */
+  #isListedAsOffloaded(): boolean {
+    const isListed = this.event === "update" && this.timeoutSeconds === undefined;
+    return (this.status & offloaded) !== 0 && isListed && this.protocol === "tcp";
+  }
+
+  /** The kernel does not check the windows of such an entry. */
+  get isPickedUp(): boolean {
+    return (this.#view.getUint8(this.#start + rowField.originalFlags) & liberal) !== 0;
   }
 
   get status(): number {

@@ -181,7 +181,7 @@ export type TcpSocketName = Pick<
   "socketFamily" | "local" | "localPort" | "remote" | "remotePort" | "device" | "cookie"
 >;
 
-/** Encodes the payload of {@link sockDiagMessage.destroy}. */
+/** Encodes the payload of {@link sockDiagMessage.destroy}. With `byFamily` it requests that one socket. */
 export function destroyRequest(socket: TcpSocketName): Uint8Array {
   const bytes = emptyRequest(socket.socketFamily, pooledBytes(requestBytes));
   const view = viewOf(bytes);

@@ -1,11 +1,13 @@
 /** Visits TCP sockets without an object for each, so the kernel's own work is nearly all that a listing costs. */
-import type { IpAddress } from "../../../core/flow/address.ts";
+import { familyOf, type IpAddress } from "../../../core/flow/address.ts";
+import type { SocketEnds, SocketSighting, TcpSocketState } from "../../../core/flow/observe.ts";
 import { KernelError } from "../kernel-error.ts";
 import { concatBytes } from "../netlink/attributes.ts";
 import type { NetlinkSocket, PayloadVisitor } from "../netlink/netlink.ts";
-import { type ConnectionState, connectionStates, isAbsent, openSockDiag } from "./sock-diag.ts";
+import { connectionStates, isAbsent, openSockDiag } from "./sock-diag.ts";
 import {
   answerBytes,
+  destroyRequest,
   localAddressFilter,
   lookUpRequest,
   scanRequest,
@@ -17,7 +19,7 @@ import { SocketRow } from "./socket-row.ts";
 export interface ScanQuery {
   readonly localAddress?: IpAddress;
   /** All but CLOSE and LISTEN by default. */
-  readonly states?: readonly ConnectionState[];
+  readonly states?: readonly TcpSocketState[];
   /** The rows have tcp_info, which doubles the kernel's work. */
   readonly withInfo?: boolean;
 }
@@ -48,6 +50,24 @@ export function lookUpTcpSockets(
     asRows(visit),
   ))
     if (errno !== undefined && !isAbsent(errno)) throw new KernelError(operation, errno);
+}
+
+/** INET_DIAG_NOCOOKIE */
+const anyCookie = 2n ** 64n - 1n;
+
+/** The socket that has these ends, also in TIME_WAIT. It is unbound or bound to `device`. */
+export function findTcpSocket(netlink: NetlinkSocket, ends: SocketEnds, device: number): SocketSighting | undefined {
+  const { local, localPort, remote, remotePort } = ends;
+  const name = { local, localPort, remote, remotePort, socketFamily: familyOf(local), device, cookie: anyCookie };
+  const operation = "read a TCP socket";
+  let found: SocketSighting | undefined;
+  const take = asRows(({ state, cookie }) => {
+    // Without such a connection, the kernel answers with the port's listener.
+    if (state !== "LISTEN") found = { local, localPort, remote, remotePort, state, cookie };
+  });
+  const [errno] = netlink.requestEach(sockDiagMessage.byFamily, [destroyRequest(name)], operation, take);
+  if (errno !== undefined && !isAbsent(errno)) throw new KernelError(operation, errno);
+  return found;
 }
 
 function asRows(visit: (row: SocketRow) => void): PayloadVisitor {

@@ -7,10 +7,11 @@ import {
   conntrackMessage,
   tupleAttribute,
 } from "../../../../src/host/kernel/conntrack/conntrack-codec.ts";
-import { rowFilter, setMarkRequest } from "../../../../src/host/kernel/conntrack/conntrack-request.ts";
+import { keyBytes, rowFilter, setMarkRequest } from "../../../../src/host/kernel/conntrack/conntrack-request.ts";
 import { ConntrackRows } from "../../../../src/host/kernel/conntrack/conntrack-row.ts";
 import {
   attribute,
+  be32Attribute,
   concatBytes,
   decodeAttributes,
   nestedAttribute,
@@ -63,6 +64,23 @@ describe("ConntrackRowWriter", () => {
       { ...same, event: "destroy", tcpState: "TIME_WAIT", status: 0x20e, mark: 0xf005_ff00, timeoutSeconds: 119 },
     ]);
     expect(malformed).toBe(0);
+  });
+
+  it("takes a listed TCP entry in a flowtable for established, although the kernel omits its state", () => {
+    const stateWith = (status: number, ...more: Uint8Array[]) => {
+      const [{ original: there, reply: back }] = [...decodeRows(bytesOf(fixture.established))] as [ConntrackRecord];
+      const ofReply = keyBytes({ protocol: "tcp", original: back }).slice(4);
+      ofReply[2] = conntrackAttribute.reply;
+      const statusBytes = be32Attribute(conntrackAttribute.status, status);
+      const writer = new ConntrackRowWriter();
+      const payload = concatBytes([keyBytes({ protocol: "tcp", original: there }), ofReply, statusBytes, ...more]);
+      writer.addMessage(conntrackMessage.new, 0, payload);
+      return Array.from(new ConntrackRows(writer.take()), ({ tcpState }) => tcpState);
+    };
+    expect(stateWith(0x400e)).toEqual(["ESTABLISHED"]);
+    expect(stateWith(0x000e)).toEqual([undefined]);
+    // An event has a timeout. Without a state it is no handshake.
+    expect(stateWith(0x400e, be32Attribute(conntrackAttribute.timeout, 30))).toEqual([undefined]);
   });
 
   it("decodes IPv6 and UDP", () => {

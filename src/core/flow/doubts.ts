@@ -1,0 +1,90 @@
+/**
+ * The flows whose sockets the agent has a reason to look at, and when. A reason gets a look at once, and further ones at
+ * growing intervals while the flow is unsettled. Later, the regular comparison finds its end.
+ */
+import { type FlowKey, flowKeyText } from "./flow.ts";
+import type { ConntrackRecord } from "./observe.ts";
+
+export interface Doubt {
+  readonly key: FlowKey;
+  /** Monotonic time of the event that has caused it. Undefined if a comparison has found a difference. */
+  readonly eventMs: number | undefined;
+  /** The reset that is the flow's end if its socket is gone. */
+  ending?: ConntrackRecord | undefined;
+}
+
+/** Times between two looks. */
+const pausesMs = [250, 250, 500, 1_000, 2_000, 4_000];
+/** The regular comparison finds the flows that exceed this number. */
+const doubtsMax = 200_000;
+
+interface Waiting extends Doubt {
+  readonly name: string;
+  looks: number;
+  dueMs: number;
+}
+
+export class Doubts {
+  readonly #byName = new Map<string, Waiting>();
+  /** By the number of looks. Each queue has one pause, so it is in the order of the due times. */
+  readonly #queues = [0, ...pausesMs].map(() => new Set<Waiting>());
+
+  get size(): number {
+    return this.#byName.size;
+  }
+
+  /** Infinity if nothing waits. */
+  get dueMs(): number {
+    return Math.min(...this.#queues.map(([first]) => first?.dueMs ?? Infinity));
+  }
+
+  get(key: FlowKey): Doubt | undefined {
+    return this.#byName.size === 0 ? undefined : this.#byName.get(flowKeyText(key));
+  }
+
+  /** An event replaces the flow's earlier doubt, and a comparison does not. */
+  add({ key, eventMs, ending }: Doubt, nowMs: number): void {
+    const name = flowKeyText(key);
+    const earlier = this.#byName.get(name);
+    if (earlier === undefined ? this.#byName.size >= doubtsMax : eventMs === undefined) return;
+    if (earlier !== undefined) this.#queues[earlier.looks]?.delete(earlier);
+    const waiting = { key, eventMs, ending, name, looks: 0, dueMs: nowMs };
+    this.#byName.set(name, waiting);
+    this.#queues[0]?.add(waiting);
+  }
+
+  settle(key: FlowKey): void {
+    const waiting = this.get(key) as Waiting | undefined;
+    if (waiting === undefined) return;
+    this.#byName.delete(waiting.name);
+    this.#queues[waiting.looks]?.delete(waiting);
+  }
+
+  /** Those with the fewest looks come first. They stay due until {@link looked} or {@link settle}. */
+  due(nowMs: number, countMax: number): Doubt[] {
+    const due: Doubt[] = [];
+    for (const queue of this.#queues)
+      for (const waiting of queue) {
+        if (waiting.dueMs > nowMs || due.length === countMax) break;
+        due.push(waiting);
+      }
+    return due;
+  }
+
+  /** False if a later event has replaced or settled the doubt. */
+  isCurrent(doubt: Doubt): boolean {
+    return this.#byName.get((doubt as Waiting).name) === doubt;
+  }
+
+  /** Schedules the next look at a flow that is still unsettled, if one is left. */
+  looked(doubt: Doubt, nowMs: number): void {
+    const waiting = doubt as Waiting;
+    const pauseMs = doubt.eventMs === undefined ? undefined : pausesMs[waiting.looks];
+    this.#queues[waiting.looks]?.delete(waiting);
+    if (pauseMs === undefined) this.#byName.delete(waiting.name);
+    else {
+      waiting.dueMs = nowMs + pauseMs;
+      this.#queues[++waiting.looks]?.add(waiting);
+    }
+  }
+}

@@ -1,0 +1,191 @@
+/**
+ * Decides what the kernel's news means for a TCP flow. Sockets are the truth, and tracking entries say when to look at them.
+ *
+ * An entry proves only what it has seen both ends do: a handshake, and two FINs. Its other events are reasons to look at the
+ * socket. A translated connection has no socket, so its entry is the only witness, and without one its fate is unknown.
+ */
+import type { FlowState, LiveFlowState } from "./flow.ts";
+import { endOf, wasEstablished } from "./lifecycle.ts";
+import {
+  type ConntrackRecord,
+  isAssured,
+  isEndedConnection,
+  type ObservedChange,
+  type Witness,
+  witnessOf,
+} from "./observe.ts";
+import type { EntryTimeouts } from "./progress.ts";
+
+/**
+ * What the agent knows of a flow's tracking entry.
+ * - `own`: it began with the connection, and reports events.
+ * - `partial`: it is older or younger than the connection, or gone. It may miss the end, and its counters are wrong.
+ * - `unheard`: a listing has found the flow. An entry that began without a subscriber never reports an event.
+ * - `lost`: the entry of a translated connection is gone.
+ */
+export type EntryStanding = "own" | "partial" | "unheard" | "lost";
+
+export interface KnownFlow {
+  readonly state: LiveFlowState;
+  readonly openedAtMs: number;
+  readonly witness: Witness;
+  /** Of its socket. 0 if none was seen. Negative until the events from before that sighting are read. */
+  readonly cookie: number;
+  standing: EntryStanding;
+}
+
+/**
+ * - `take`: the event is true. `take-and-look`: the entry may miss what follows.
+ * - `replace`: a new connection has the flow's ends.
+ * - `look`: only the socket can tell. `look-for-end`: likewise, and if the socket is gone, this reset is the end.
+ * - `lose`: a translated connection has lost its witness.
+ */
+export type EventVerdict = "ignore" | "take" | "take-and-look" | "replace" | "look" | "look-for-end" | "lose";
+
+export interface EventContext {
+  /** The socket that has the flow's ends now. */
+  socket(): ObservedChange | undefined;
+  timeouts(): EntryTimeouts;
+  nowMs(): number;
+}
+
+/** `state`: what the event claims. */
+export function judgeEvent(
+  flow: KnownFlow | undefined,
+  record: ConntrackRecord,
+  state: FlowState,
+  context: EventContext,
+): EventVerdict {
+  if (state === "closed") return flow === undefined ? endOfUnknown(record) : judgeEnd(flow, record, context);
+  if (state === "half-open" || completesHandshake(record)) {
+    if (flow === undefined || flow.state === "half-open") return "take";
+    return isEarlierHandshake(flow, record, context) ? "ignore" : "replace";
+  }
+  const hasState = record.tcpState !== undefined;
+  if (flow === undefined) return hasState && witnessOf(record) !== "socket" && isAssured(record) ? "take" : "look";
+  if (state === "closing") return flow.standing === "own" || flow.witness !== "socket" ? "take" : "take-and-look";
+  const isNews = flow.state === "half-open" || (record.event === "new" && record.isRequested !== true);
+  return isNews ? "look" : "ignore";
+}
+
+/** The standing of a known flow's entry after an event that leaves the flow in the table. */
+export function standingAfter({ standing }: KnownFlow, record: ConntrackRecord): EntryStanding {
+  if (record.event !== "update" || record.isPickedUp === true || standing === "lost") return "partial";
+  return standing === "unheard" ? "own" : standing;
+}
+
+/** The kernel reports ESTABLISHED only when the state changes, or when a program changes the entry. */
+function completesHandshake({ event, tcpState, isRequested }: ConntrackRecord): boolean {
+  return event === "update" && tcpState === "ESTABLISHED" && isRequested !== true;
+}
+
+/** True for a repeated packet of the flow's own handshake, and for an event that a listing has overtaken. */
+function isEarlierHandshake(flow: KnownFlow, record: ConntrackRecord, context: EventContext): boolean {
+  if (flow.cookie <= 0) return flow.standing === "unheard" && (record.atMs ?? Infinity) < flow.openedAtMs;
+  return continues(flow, context.socket());
+}
+
+function endOfUnknown(record: ConntrackRecord): EventVerdict {
+  return isEndedConnection(record) ? "take" : "ignore";
+}
+
+function judgeEnd(flow: KnownFlow, record: ConntrackRecord, context: EventContext): EventVerdict {
+  if (isEndedConnection(record)) {
+    // An entry accepts resets that the socket refuses.
+    const mayContinue = endOf(record) === "reset" && flow.witness === "socket" && flow.state !== "half-open";
+    return mayContinue && continues(flow, context.socket()) ? "look-for-end" : "take";
+  }
+  const isRemoved = record.isRequested === true;
+  if (flow.witness === "socket") return flow.state === "half-open" && !isRemoved ? "take" : "look";
+  // IPVS with direct routing: the entry sees one direction, and says nothing about the connection.
+  if (witnessOf(record) === "socket") return "ignore";
+  if (flow.state === "half-open") return "take";
+  if (isRemoved) return "lose";
+  return flow.witness === "ipvs" || hasStoppedAnswering(flow, context) ? "take" : "lose";
+}
+
+/** Whether only the timeout for unacknowledged data can explain that the entry has expired. */
+function hasStoppedAnswering({ state, openedAtMs }: KnownFlow, context: EventContext): boolean {
+  const { established, unacknowledged } = context.timeouts();
+  const ageSeconds = (context.nowMs() - openedAtMs) / 1_000;
+  return state === "open" && unacknowledged <= ageSeconds && ageSeconds < established;
+}
+
+/** Whether the socket can be that of the flow's connection, and has not ended. */
+function continues({ cookie }: KnownFlow, socket: ObservedChange | undefined): boolean {
+  if (socket === undefined || socket.state === "closed" || socket.state === "half-open") return false;
+  return cookie <= 0 || cookie === socket.cookie;
+}
+
+/** What the kernel has for a flow's ends at one moment. */
+export interface Look {
+  /** Also in TIME_WAIT. */
+  readonly socket: ObservedChange | undefined;
+  readonly entry: ConntrackRecord | undefined;
+  /** The flow that a listing would show for both. */
+  readonly listed: ObservedChange | undefined;
+}
+
+export type LookVerdict =
+  | { readonly kind: "take"; readonly change: ObservedChange }
+  /** `wait`: the connection may still get a socket. `lose`: as for an event. */
+  | { readonly kind: "keep" | "end" | "wait" | "lose" }
+  /** The socket is no flow, for example because a port is redirected to it. */
+  | { readonly kind: "dismiss" };
+
+/**
+ * Whether the entry began in the middle of a connection that has ended since. It can't see that end, and it would hide the
+ * handshake of the next connection with these ends. Without a socket, only a flow's end shows that the connection was local.
+ */
+export function isLeftOver({ socket, entry }: Look, verdict: LookVerdict): boolean {
+  if (entry?.isPickedUp !== true || isEndedConnection(entry) || witnessOf(entry) !== "socket") return false;
+  return socket === undefined ? verdict.kind === "end" : socket.state === "closed";
+}
+
+/** Whether {@link judgeLook} needs the entry, which costs more to read than the socket. */
+export function needsEntry(flow: KnownFlow | undefined, socket: ObservedChange | undefined): boolean {
+  return flow?.witness !== "socket" || socket === undefined || socket.state === "closed";
+}
+
+export function judgeLook(flow: KnownFlow | undefined, look: Look, nowMs: number): LookVerdict {
+  if (flow === undefined) return judgeUnknown(look);
+  if (flow.witness !== "socket") return judgeTranslated(flow, look);
+  const { socket, entry } = look;
+  if (socket?.state === "closed") return { kind: "end" };
+  if (socket?.state === "half-open") return { kind: flow.cookie === 0 ? "wait" : "end" };
+  if (socket !== undefined) return { kind: "take", change: socket };
+  if (entry !== undefined && isEndedConnection(entry)) return { kind: "end" };
+  return { kind: flow.cookie === 0 && nowMs - flow.openedAtMs < patienceMs(flow, entry) ? "wait" : "end" };
+}
+
+function judgeUnknown({ socket, listed }: Look): LookVerdict {
+  if (listed !== undefined && listed.state !== "closed") return { kind: "take", change: listed };
+  return { kind: socket === undefined || socket.state === "closed" ? "keep" : "dismiss" };
+}
+
+function judgeTranslated(flow: KnownFlow, { entry, listed }: Look): LookVerdict {
+  if (entry === undefined || witnessOf(entry) === "socket")
+    return { kind: flow.state === "half-open" ? "end" : "lose" };
+  if (isEndedConnection(entry)) return { kind: "end" };
+  const isNews = listed !== undefined && flow.state === "half-open" && wasEstablished(entry);
+  return isNews ? { kind: "take", change: listed } : { kind: "keep" };
+}
+
+/** A SYN cookie is valid for two minutes, and the entry of a handshake expires within that time. */
+export const handshakeMsMax = 130_000;
+/** For a connection of which nothing tells whether it waits or has ended. */
+const unsureMs = 20_000;
+
+/**
+ * How long a connection may lack its first socket. A server whose queue is full answers with a SYN cookie and keeps nothing,
+ * while the client repeats its packets.
+ */
+function patienceMs(flow: KnownFlow, entry: ConntrackRecord | undefined): number {
+  if (flow.state === "half-open" && entry !== undefined) return handshakeMsMax;
+  // The handshake may have lost its entry, and the next events may still show the connection.
+  if (flow.state === "half-open") return flow.standing === "partial" ? unsureMs : 0;
+  if (entry === undefined || entry.isPickedUp === true) return 0;
+  if (entry.counters !== undefined && flow.standing === "own")
+    return entry.counters.reply.packets <= 1 ? handshakeMsMax : 0;
+  return entry.unacknowledged === "original" ? handshakeMsMax : unsureMs;
+}
