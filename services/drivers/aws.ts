@@ -1,6 +1,9 @@
 /** The driver for AWS. A public address is an Elastic IP, and a private one a secondary address of a network interface. */
 import { z } from "zod";
 import { familyOf, type IpAddress, isPrivateAddress, parseIpAddress } from "../../src/core/flow/address.ts";
+import type { Location } from "../../src/core/remap/edges/driver-contract.ts";
+import { occupiedText, surveyOf } from "../../src/core/remap/edges/survey.ts";
+import { interfacesWith, type NetworkInterface, survey, surveyed } from "./aws-interfaces.ts";
 import { change, read } from "./aws-tool.ts";
 import { refusal, type ShippedProgram, type Surroundings } from "./driver.ts";
 
@@ -15,44 +18,27 @@ const elasticForm = z.object({
   ),
 });
 
-const interfaceForm = z.object({
-  NetworkInterfaces: z.array(
-    z.object({
-      NetworkInterfaceId: z.string(),
-      VpcId: z.string(),
-      PrivateIpAddress: z.string(),
-      PrivateIpAddresses: z.array(z.object({ PrivateIpAddress: z.string() })),
-    }),
-  ),
-});
-
 /** Of an internet gateway. */
 const internetMtu = 1_500;
 
 export const aws: ShippedProgram = {
-  async locate({ address }, around) {
-    const edge = { clientMtu: internetMtu, keepsFlows: false };
-    if (!isSecondary(address)) {
-      const { PrivateIpAddress, InstanceId, NetworkInterfaceId } = await elasticIp(address, around);
-      const place = InstanceId || NetworkInterfaceId;
-      return { ...edge, onHost: false, at: addressesIn([PrivateIpAddress ?? ""]), ...(place && { place }) };
-    }
-    const holders = await interfacesWith(address, around);
-    if (holders.some(({ PrivateIpAddress }) => PrivateIpAddress === address))
-      throw refusal(`${address} is the primary address of a network interface, and only a secondary one can move`);
-    const all = holders.flatMap(({ PrivateIpAddresses }) => PrivateIpAddresses.map((each) => each.PrivateIpAddress));
-    const place = holders.map(({ NetworkInterfaceId }) => NetworkInterfaceId).join(", ");
-    const at = addressesIn(all).filter((each) => each !== address);
-    return { ...edge, onHost: true, at, ...(place !== "" && { place }) };
+  async locate({ address, survey: asked = [] }, around) {
+    const ipv4 = asked.filter((own) => familyOf(own) === 4);
+    const [location, entries] = await Promise.all([locationOf(address, around), survey(ipv4, around)]);
+    return { ...location, ...(entries && { survey: entries }) };
   },
 
-  async move({ address, private: own }, around) {
+  async move({ address, instance, private: own }, around) {
     const [elastic, [target]] = await Promise.all([
       isSecondary(address) ? undefined : elasticIp(address, around),
-      interfacesWith(own, around),
+      interfacesOf(own, around),
     ]);
     const allocation = elastic?.AllocationId;
     if (target === undefined) throw refusal(`no network interface has the private address ${own}`);
+    const known = surveyOf(surveyed(target));
+    // EC2 would replace that address without asking.
+    if (allocation !== undefined && (known.get(own)?.public ?? address) !== address)
+      throw refusal(occupiedText(instance, own, known));
     const request =
       allocation === undefined
         ? ["assign-private-ip-addresses", "--private-ip-addresses", address, "--allow-reassignment"]
@@ -60,6 +46,22 @@ export const aws: ShippedProgram = {
     return await change([...request, "--network-interface-id", target.NetworkInterfaceId], around);
   },
 };
+
+async function locationOf(address: IpAddress, around: Surroundings): Promise<Location> {
+  const edge = { clientMtu: internetMtu, keepsFlows: false };
+  if (!isSecondary(address)) {
+    const { PrivateIpAddress, InstanceId, NetworkInterfaceId } = await elasticIp(address, around);
+    const place = InstanceId || NetworkInterfaceId;
+    return { ...edge, onHost: false, at: addressesIn([PrivateIpAddress ?? ""]), ...(place && { place }) };
+  }
+  const holders = await interfacesOf(address, around);
+  if (holders.some(({ PrivateIpAddress }) => PrivateIpAddress === address))
+    throw refusal(`${address} is the primary address of a network interface, and only a secondary one can move`);
+  const all = holders.flatMap(({ PrivateIpAddresses }) => PrivateIpAddresses.map((each) => each.PrivateIpAddress));
+  const place = holders.map(({ NetworkInterfaceId }) => NetworkInterfaceId).join(", ");
+  const at = addressesIn(all).filter((each) => each !== address);
+  return { ...edge, onHost: true, at, ...(place !== "" && { place }) };
+}
 
 function isSecondary(address: IpAddress): boolean {
   if (familyOf(address) === 6) throw refusal("the driver moves only IPv4 addresses");
@@ -77,17 +79,8 @@ async function elasticIp(
 }
 
 /** There may be two while an address moves. */
-async function interfacesWith(
-  address: IpAddress,
-  around: Surroundings,
-): Promise<z.infer<typeof interfaceForm>["NetworkInterfaces"]> {
-  const vpc = around.env["BATON_AWS_VPC"];
-  const filters = [
-    `Name=addresses.private-ip-address,Values=${address}`,
-    ...(vpc ? [`Name=vpc-id,Values=${vpc}`] : []),
-  ];
-  const args = ["describe-network-interfaces", "--filters", ...filters];
-  const found = (await read(args, interfaceForm, around)).NetworkInterfaces;
+async function interfacesOf(address: IpAddress, around: Surroundings): Promise<NetworkInterface[]> {
+  const found = await interfacesWith([address], around);
   const networks = [...new Set(found.map(({ VpcId }) => VpcId))];
   if (networks.length > 1)
     throw refusal(`${address} exists in ${networks.join(" and ")}: set BATON_AWS_VPC to one of them`);

@@ -25,8 +25,6 @@ export interface EdgePage {
   readonly reachedAt?: string;
   /** The network's own services. */
   readonly services: readonly Omit<Service, "name">[];
-  /** If the page asks for another one than `init` and `join` find. */
-  privateAddress?(host: string): string;
   /** What the reader has before baton. */
   prepare?(cluster: TypedCluster): Promise<void>;
   /** What else happens at an instance: while it holds the address, and during the drain. */
@@ -75,7 +73,6 @@ export async function followPage(page: EdgePage): Promise<void> {
   for (const host of instances) {
     const file = cluster.at(host, "agent.yaml");
     const settings = parseDocument(readFileSync(file, "utf8") + blockWith("docs/edges.md", "rehearsalPort"));
-    if (page.privateAddress) settings.set("privateAddresses", [page.privateAddress(host)]);
     writeFileSync(file, settings.toString());
     await cluster.restart(host, "agent");
   }

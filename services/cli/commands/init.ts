@@ -5,6 +5,7 @@ import { nameFault } from "../../../src/core/api/name.ts";
 import { formatPrefix, type Prefix } from "../../../src/core/flow/address.ts";
 import { catalogue } from "../catalogue.ts";
 import { action, type Host, withoutPrefixLength } from "../command.ts";
+import { isEc2Device, noSecondaryText } from "../config/secondaries.ts";
 import { withExamples } from "../examples.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
@@ -19,6 +20,7 @@ import {
   tokenLifetimeMs,
 } from "../setup/command-parts.ts";
 import type { HostFiles } from "../setup/host-files.ts";
+import type { InstanceAddresses } from "../setup/init.ts";
 import type { Shell } from "../shell.ts";
 
 interface InitOptions {
@@ -82,6 +84,7 @@ async function init(shell: Shell, prefixes: string, options: InitOptions): Promi
     terminal.json({
       cluster,
       ...(fabric && { fabric }),
+      ...(done.instance && { secondaryAddresses: [...done.instance.secondaries] }),
       plainAccepted,
       joins: joins.map((join) => ({ ...join })),
       ...startedJson(started),
@@ -91,12 +94,24 @@ async function init(shell: Shell, prefixes: string, options: InitOptions): Promi
   terminal.lines([
     [`The cluster ${cluster} has an authority, whose key is on this host only.`],
     ...(fabric === undefined ? [] : [[`Its fabric is ${fabric.join(", ")}.`]]),
+    ...(done.instance === undefined ? [] : secondaryLines(done.instance)),
     ...(options.hosting ? [["Its instances host the shards. This host's separate tracker is their reserve."]] : []),
     ...startedLines(started),
   ]);
   for (const { name, command } of joins) terminal.write(`\nOn ${name}, within 24 hours:\n${command}\n`);
   if (plainAccepted) terminal.write("\nHosts without a certificate are still accepted. `baton doctor` lists them.\n");
   return exitCodes.done;
+}
+
+function secondaryLines({ device, secondaries }: InstanceAddresses): string[][] {
+  if (secondaries.length > 0)
+    return [
+      [
+        `The agent also uses ${secondaries.join(", ")} of ${device}. An address that is to move must not be in its privateAddresses.`,
+      ],
+    ];
+  const { found, next } = noSecondaryText(device);
+  return isEc2Device(device) ? [[`${found}: ${next}.`]] : [];
 }
 
 async function change(

@@ -25,8 +25,10 @@ import {
 import { defaultMarkMask, markLayout } from "../../../src/host/dataplane/nft/mark.ts";
 import { deviceSysctlPath, readSysctl } from "../../../src/host/kernel/sysctl.ts";
 import { loadConfig } from "../../../src/runtime/config.ts";
+import { isEc2Device } from "../config/secondaries.ts";
 import type { CheckResult } from "./check.ts";
 import type { SavedState } from "./saved-state.ts";
+import { judgeSecondaries } from "./secondaries.ts";
 import { checkSshUnit } from "./ssh-unit.ts";
 
 const run = promisify(execFile);
@@ -73,7 +75,8 @@ export async function checkNetwork(directory: string): Promise<HostChecks> {
   }
   const marks = markLayout(services.agent?.markMask ?? defaultMarkMask) ?? { mask: defaultMarkMask, shift: 16 };
   const { gateway } = services;
-  const { fabric, addresses: served } = await (await import("./saved-state.ts")).savedState(services.agent, gateway);
+  const saved = await (await import("./saved-state.ts")).savedState(services.agent, gateway);
+  const { fabric, addresses: served } = saved;
   const forwards = (device: string): boolean => readSysctl(deviceSysctlPath(4, device, "forwarding")) !== "0";
   const network = readNetwork(addresses.value, routes.value, forwards);
   const isPrivate = (address: IpAddress): boolean => services.agent?.privateAddresses.includes(address) === true;
@@ -95,6 +98,7 @@ export async function checkNetwork(directory: string): Promise<HostChecks> {
             "no other program drops baton's packets",
           ),
       ...(services.agent === undefined ? [] : judgeAgent(services.agent, network, served)),
+      ...(services.agent === undefined ? [] : checkSecondaries(services.agent, network, saved)),
       ...(services.agent?.sshTunnels ? checkSshUnit() : []),
       ...(gateway === undefined ? [] : judgeGateway(gateway, network)),
       ...(services.coordinator === undefined ? [] : judgeCoordinator(services.coordinator, network)),
@@ -136,6 +140,17 @@ export function judgeAgent(
           next: `correct privateAddresses in the agent's configuration, or add the address: ip address add ${missing[0]}/24 dev DEVICE`,
         };
   return [addresses, judgeDefaultRoute(network, served)];
+}
+
+function checkSecondaries(
+  { privateAddresses, floating = [] }: AgentConfig,
+  { devices }: HostNetwork,
+  { addresses = [], spares }: SavedState,
+): readonly CheckResult[] {
+  const moving = [...addresses, ...floating].map(({ address }) => address);
+  const hasDriver = spares !== undefined || addresses.some(({ onHost, packetSize }) => !onHost && packetSize);
+  const hasProvider = (device: string): boolean => hasDriver || isEc2Device(device);
+  return judgeSecondaries({ privateAddresses, devices, moving, hasProvider });
 }
 
 /** The clients of an address that the host has itself may all be neighbours. Those of a translated address are not. */

@@ -8,8 +8,11 @@ import {
   keptFlowsText,
   type Location,
   placeText,
+  surveyMax,
 } from "../../../src/core/remap/edges/driver-contract.ts";
 import type { Clock } from "../../../src/runtime/clock.ts";
+import { checkInstances, type Instance } from "./instances.ts";
+import type { ContractResult } from "./result.ts";
 
 export interface ContractTrial {
   readonly edge: string;
@@ -17,14 +20,10 @@ export interface ContractTrial {
   readonly address: IpAddress | undefined;
   /** Private address of another machine, to which the address is moved for a moment. */
   readonly to: IpAddress | undefined;
+  /** Those of the cluster. Empty if no coordinator has answered. */
+  readonly instances: readonly Instance[];
   readonly clock: Clock;
   readonly signal: AbortSignal;
-}
-
-export interface ContractResult {
-  readonly check: string;
-  readonly ok: boolean;
-  readonly found: string;
 }
 
 /** Reserved for documentation (RFC 5737), so no account has it. */
@@ -48,11 +47,23 @@ export async function* checkContract(trial: ContractTrial): AsyncGenerator<Contr
   const astray = await driver.call("move", { address, instance, private: nowhere }, signal);
   yield refused("move refuses an unknown machine", astray);
   const [home] = location.at;
+  yield* await surveyed(trial, address, home);
   if (home === undefined) return;
   yield await moved(trial, address, home, "move accepts the present machine");
   if (to === undefined) return;
   yield await moved(trial, address, to, `move brings it to ${to}`);
   yield await moved(trial, address, home, `move brings it back to ${home}`);
+}
+
+async function surveyed(trial: ContractTrial, address: IpAddress, home?: IpAddress): Promise<ContractResult[]> {
+  const { driver, to, instances, signal } = trial;
+  const all = [home ?? [], to ?? [], ...instances.map(({ privateAddresses }) => privateAddresses)].flat();
+  const found = await driver.call("locate", { address, survey: [...new Set(all)].slice(0, surveyMax) }, signal);
+  if (!("at" in found)) return [{ check: "locate answers about the instances", ok: false, found: textOf(found) }];
+  const asked = instances.filter(({ privateAddresses }) =>
+    privateAddresses.every((own) => all.indexOf(own) < surveyMax),
+  );
+  return checkInstances(address, found, asked);
 }
 
 function refused(check: string, outcome: DriverOutcome<DriverVerb>): ContractResult {

@@ -10,6 +10,7 @@ import { CommandFailed } from "../failure.ts";
 import { paint } from "../render/text.ts";
 import type { Shell } from "../shell.ts";
 import { checkContract } from "./contract.ts";
+import type { Instance } from "./instances.ts";
 import { coordinatorSettings, runWithSettings } from "./unit.ts";
 
 export interface TestOptions {
@@ -19,6 +20,8 @@ export interface TestOptions {
 }
 
 const usualFile = "/etc/baton/coordinator.yaml";
+const settingsForm = z.looseObject({ edges: edgesField, listen: z.array(z.string()).catch([]) });
+const askMs = 10_000;
 
 export async function testDriver(
   { terminal, clock, signal, env }: Shell,
@@ -40,7 +43,8 @@ export async function testDriver(
       ...options,
     ]);
   }
-  const drivers = driverSettings(configuredDrivers(config));
+  const { edges, listen } = readSettings(config);
+  const drivers = driverSettings(edges);
   const settings = drivers.get(edge);
   if (settings === undefined)
     throw new CommandFailed(
@@ -49,9 +53,12 @@ export async function testDriver(
       `add it to edges in ${config ?? usualFile}`,
     );
   let failed = 0;
-  for await (const result of checkContract({ edge, driver: driverProgram(settings), address, to, clock, signal })) {
+  const instances = address === undefined ? [] : await instancesAt(listen, clock.timeout(askMs, signal));
+  const driver = driverProgram(settings);
+  for await (const result of checkContract({ edge, driver, address, to, instances, clock, signal })) {
     if (!result.ok) failed++;
-    const verdict = result.ok ? paint("ok    ", "green") : paint("FAILED", "red");
+    const passed = result.warning ? paint("warn  ", "yellow") : paint("ok    ", "green");
+    const verdict = result.ok ? passed : paint("FAILED", "red");
     if (json) terminal.json({ ...result });
     else terminal.lines([[verdict, `  ${result.check}: ${result.found}`]]);
   }
@@ -59,9 +66,18 @@ export async function testDriver(
   return failed === 0 ? exitCodes.done : exitCodes.failed;
 }
 
-function configuredDrivers(named: string | undefined): z.output<typeof edgesField> {
-  if (named === undefined && !existsSync(usualFile)) return [];
-  const loaded = loadConfig(z.looseObject({ edges: edgesField }), named ?? usualFile, {});
-  if (loaded.ok) return loaded.value.edges;
+/** Asks the coordinator at its socket. The driver can be tested before that one runs. */
+async function instancesAt(listen: readonly string[], signal: AbortSignal): Promise<readonly Instance[]> {
+  const socket = listen.find((endpoint) => endpoint.startsWith("unix:"));
+  if (socket === undefined || !existsSync(socket.slice("unix:".length))) return [];
+  const { BatonClient } = await import("../../../src/cluster/rpc/client/baton-client.ts");
+  using coordinator = new BatonClient(socket, { signal });
+  return await coordinator.listInstances().catch(() => []);
+}
+
+function readSettings(named: string | undefined): z.output<typeof settingsForm> {
+  if (named === undefined && !existsSync(usualFile)) return settingsForm.parse({});
+  const loaded = loadConfig(settingsForm, named ?? usualFile, {});
+  if (loaded.ok) return loaded.value;
   throw new CommandFailed(exitCodes.wrongUsage, loaded.errors.join("\n"));
 }

@@ -9,7 +9,14 @@ import { writeSecretFile } from "../../../src/cluster/authority/identity.ts";
 import { type NodeRole, nodeRoles } from "../../../src/cluster/authority/role.ts";
 import { Enrolment } from "../../../src/coordinator/authority/enrolment.ts";
 import { ports } from "../../../src/core/api/ports.ts";
-import { type Prefix, parseIpAddress } from "../../../src/core/flow/address.ts";
+import {
+  familyOf,
+  type IpAddress,
+  isPrivateAddress,
+  type Prefix,
+  parseIpAddress,
+  prefixContains,
+} from "../../../src/core/flow/address.ts";
 import { readConfigDocument } from "../../../src/runtime/config-file.ts";
 import { replaceDurableFile } from "../../../src/runtime/durable-file.ts";
 import { formatEndpoint, natsAddress } from "../../../src/runtime/endpoint.ts";
@@ -61,8 +68,15 @@ export interface Initialized {
   readonly fabric: readonly Prefix[] | undefined;
   /** Connections without a certificate are accepted, because this cluster ran without them. */
   readonly plainAccepted: boolean;
+  /** Present if this host has become an instance. */
+  readonly instance?: InstanceAddresses | undefined;
   readonly joins: readonly { readonly name: string; readonly command: string }[];
   readonly started: Started;
+}
+
+export interface InstanceAddresses {
+  readonly device: string;
+  readonly secondaries: readonly IpAddress[];
 }
 
 export async function initialize(request: InitOptions): Promise<Initialized> {
@@ -101,7 +115,8 @@ export async function initialize(request: InitOptions): Promise<Initialized> {
   const nats = plainAccepted ? {} : { nats: natsCommand(files) };
   const roles = plan.services.map(({ role }) => role);
   const own = Object.fromEntries(roles.map((role) => [role, `baton ${role} --config ${configFile(files, role)}`]));
-  return { cluster, fabric, plainAccepted, joins, started: startServices(files, { ...nats, ...own }) };
+  const started = startServices(files, { ...nats, ...own });
+  return { cluster, fabric, plainAccepted, instance: plan.instance, joins, started };
 }
 
 interface Plan {
@@ -112,6 +127,7 @@ interface Plan {
   /** Absent if this host's nats-server is configured. */
   readonly natsDraft?: string;
   readonly services: readonly PlannedService[];
+  readonly instance?: InstanceAddresses;
 }
 
 interface PlannedService {
@@ -148,6 +164,8 @@ function planNew({ files, publicPrefixes, address, fabric: named, gateway, agent
       "leave --gateway out, and let another host join with the role gateway",
     );
   const known: HostFacts = { ...facts, addresses: withOtherFamily(facts, own), defaultDevice: publicDevice };
+  const secondaries = secondariesOf(facts, own, fabric);
+  const ofAgent: HostFacts = { ...known, addresses: [...known.addresses, ...secondaries] };
   const endpoint = formatEndpoint(own.address, ports.coordinator);
   const roles = [
     "coordinator",
@@ -155,7 +173,7 @@ function planNew({ files, publicPrefixes, address, fabric: named, gateway, agent
     ...(["gateway", "agent"] as const).filter((role) => ({ gateway, agent })[role]),
   ] as const;
   const services = roles.map((role) => {
-    const draft = draftedText(role, known, { publicPrefixes, fabric });
+    const draft = draftedText(role, role === "agent" ? ofAgent : known, { publicPrefixes, fabric });
     const listen = [endpoint, `unix:${join(files.run, "coordinator.sock")}`];
     return {
       role,
@@ -164,7 +182,27 @@ function planNew({ files, publicPrefixes, address, fabric: named, gateway, agent
       settings: role === "coordinator" ? { listen, connectionEvents: true } : {},
     };
   });
-  return { endpoint, fabric, natsAddress: own.address, natsDraft: draftedText("nats", known, {}), services };
+  const instance = agent && { instance: { device: own.device, secondaries: secondaries.map((each) => each.address) } };
+  return {
+    endpoint,
+    fabric,
+    natsAddress: own.address,
+    natsDraft: draftedText("nats", known, {}),
+    services,
+    ...instance,
+  };
+}
+
+/** The other addresses of the device that are like `own`, and within the fabric. */
+function secondariesOf({ addresses }: HostFacts, own: HostAddress, fabric: readonly Prefix[]): HostAddress[] {
+  return addresses.filter(
+    ({ address, device }) =>
+      device === own.device &&
+      address !== own.address &&
+      familyOf(address) === familyOf(own.address) &&
+      isPrivateAddress(address) === isPrivateAddress(own.address) &&
+      fabric.some((prefix) => prefixContains(prefix, address)),
+  );
 }
 
 function nameIn(draft: string): string {

@@ -1,5 +1,5 @@
-/** The four calls of EC2's query API that move addresses. */
-import type { Cloud, CloudAddress, Machine } from "./cloud.ts";
+/** The calls of EC2's query API that move addresses and resize instances. */
+import { aliasOf, type Cloud, type CloudAddress, type Instance, type Machine } from "./cloud.ts";
 import type { Reply } from "./reply.ts";
 
 type Call = (cloud: Cloud, query: URLSearchParams) => Reply;
@@ -7,9 +7,13 @@ type Call = (cloud: Cloud, query: URLSearchParams) => Reply;
 const interfaceId = ({ name }: Machine): string => `eni-${name}`;
 const allocationId = ({ ip }: CloudAddress): string => `eipalloc-${ip.replaceAll(".", "")}`;
 
+const groupId = "sg-lab";
+
 const calls: Readonly<Record<string, Call>> = {
   DescribeAddresses(cloud, query) {
-    const found = cloud.addresses.filter(({ ip, kind }) => kind === "elastic" && ip === filter(query, "public-ip"));
+    const found = cloud.addresses.filter(
+      ({ ip, kind }) => kind === "elastic" && filter(query, "public-ip").includes(ip),
+    );
     const items = found.map((address) => {
       const machine = cloud.machineWith(address.holder);
       const held = machine && {
@@ -28,17 +32,43 @@ const calls: Readonly<Record<string, Call>> = {
         ({ kind, holder }) => kind === "secondary" && cloud.machineWith(holder) === machine,
       );
       const all = [...machine.addresses, ...secondary.map(({ ip }) => ip)];
-      if (!all.includes(filter(query, "addresses.private-ip-address") ?? "")) return [];
-      const privateIpAddressesSet = all.map((privateIpAddress) => ({ privateIpAddress }));
+      if (!filter(query, "addresses.private-ip-address").some((own) => all.includes(own))) return [];
+      const privateIpAddressesSet = all.map((own, index) => {
+        const publicIp = publicAt(cloud, own);
+        return { privateIpAddress: own, primary: index === 0, ...(publicIp && { association: { publicIp } }) };
+      });
       return {
         networkInterfaceId: interfaceId(machine),
         vpcId: "vpc-lab",
         privateIpAddress: all[0],
         privateIpAddressesSet,
+        groupSet: [{ groupId }],
       };
     });
     return answer({ networkInterfaceSet: items });
   },
+
+  DescribeSecurityGroups({ knobs }) {
+    const from = (cidrIp: string): object[] => [{ ipProtocol: "-1", ipRanges: [{ cidrIp }] }];
+    const ipPermissions = from(knobs.groups === "open" ? "0.0.0.0/0" : "198.51.100.0/24");
+    return answer({ securityGroupInfo: [{ groupId, ipPermissions, ipPermissionsEgress: from("0.0.0.0/0") }] });
+  },
+
+  DescribeInstances: withInstance(({ state, type }, instanceId) =>
+    answer({
+      reservationSet: [{ instancesSet: [{ instanceId, instanceType: type, instanceState: { name: state } }] }],
+    }),
+  ),
+
+  StopInstances: withInstance((instance, id, cloud) => changeState(cloud, instance, id, "stopped")),
+
+  StartInstances: withInstance((instance, id, cloud) => changeState(cloud, instance, id, "running")),
+
+  ModifyInstanceAttribute: withInstance((instance, _id, _cloud, query) => {
+    if (instance.state !== "stopped") return failure(400, "IncorrectInstanceState");
+    instance.type = query.get("InstanceType.Value") ?? instance.type;
+    return answer({ return: "true" });
+  }),
 
   AssociateAddress(cloud, query) {
     const address = cloud.addresses.find((each) => allocationId(each) === query.get("AllocationId"));
@@ -72,13 +102,32 @@ function move(cloud: Cloud, address: CloudAddress | undefined, own: string | und
   return replies[cloud.request(address, own)];
 }
 
+function publicAt({ addresses, knobs }: Cloud, own: string): string | undefined {
+  const elastic = addresses.find(({ kind, holder }) => kind === "elastic" && holder === own)?.ip;
+  return elastic ?? (knobs.ownPublic.includes(own) ? aliasOf(own) : undefined);
+}
+
+function withInstance(call: (instance: Instance, id: string, cloud: Cloud, query: URLSearchParams) => Reply): Call {
+  return (cloud, query) => {
+    const id = query.get("InstanceId.1") ?? query.get("InstanceId") ?? "";
+    const instance = cloud.instances.get(id.replace(/^i-/, ""));
+    return instance === undefined ? failure(400, "InvalidInstanceID.NotFound") : call(instance, id, cloud, query);
+  };
+}
+
+function changeState(cloud: Cloud, instance: Instance, instanceId: string, name: Instance["state"]): Reply {
+  const previousState = { name: instance.state };
+  cloud.setState(instance, name);
+  return answer({ instancesSet: [{ instanceId, previousState, currentState: { name } }] });
+}
+
 function machineOf({ machines }: Cloud, query: URLSearchParams): Machine | undefined {
   return machines.find((machine) => interfaceId(machine) === query.get("NetworkInterfaceId"));
 }
 
-function filter(query: URLSearchParams, name: string): string | null {
-  const key = [...query].find(([, value]) => value === name)?.[0] ?? "";
-  return query.get(key.replace(/Name$/, "Value.1"));
+function filter(query: URLSearchParams, name: string): string[] {
+  const prefix = [...query].find(([, value]) => value === name)?.[0].replace(/Name$/, "Value.");
+  return [...query].flatMap(([key, value]) => (prefix !== undefined && key.startsWith(prefix) ? value : []));
 }
 
 function answer(content: object): Reply {

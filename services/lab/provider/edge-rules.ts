@@ -1,9 +1,7 @@
 /** The simulated provider's network, as rules for the router and for the fabric's bridge. */
-import { type Attachment, type Cloud, type CloudAddress, type Machine, parts } from "./cloud.ts";
+import { type Attachment, aliasOf, type Cloud, type CloudAddress, type Machine, parts } from "./cloud.ts";
 
 const [outside, inside] = ["eth0", "eth1"];
-const numberOf = (own: string): number => Number(own.split(".")[3]);
-const aliasOf = (own: string): string => `203.0.113.${100 + numberOf(own)}`;
 
 const attachmentsOf = (machines: readonly Machine[]): Attachment[] =>
   machines.flatMap((machine) => [machine, ...(machine.uplink ? [machine.uplink] : [])]);
@@ -30,17 +28,47 @@ const routedOf = ({ addresses }: Cloud): string[] =>
   addresses.filter(({ kind }) => kind !== "elastic").map(({ ip }) => ip);
 
 /** A machine may send only from its own addresses, and from those that can be routed to it. */
-export function sourceChecks(cloud: Cloud): string {
+export function bridgeRuleset(cloud: Cloud): string {
   const routed = routedOf(cloud);
-  const rules = attachmentsOf(cloud.machines).map(
+  const sources = attachmentsOf(cloud.machines).map(
     ({ port, addresses: own }) => `iifname "${port}" ip saddr != { ${[...own, ...routed]} } drop`,
   );
-  return table("bridge", { "sources { type filter hook prerouting priority 0": rules });
+  const stopped = attachmentsOf(cloud.machines.filter(({ name }) => cloud.instances.get(name)?.state === "stopped"));
+  return table("bridge", {
+    "sources { type filter hook prerouting priority 0": sources,
+    "subnet { type filter hook forward priority 0": [
+      ...stopped.flatMap(({ port }) => [`iifname "${port}" drop`, `oifname "${port}" drop`]),
+      ...cloud.addresses
+        .filter(({ kind }) => kind === "secondary")
+        .flatMap((address) => secondaryRules(cloud, address)),
+    ],
+  });
+}
+
+/** The subnet passes no gratuitous ARP, and only the machine that has a secondary address gets and sends its packets. */
+function secondaryRules(cloud: Cloud, { ip, edge }: CloudAddress): string[] {
+  const having = parts.map((part) => cloud.machineWith(edge[part]));
+  return [
+    `arp saddr ip ${ip} arp daddr ip ${ip} drop`,
+    ...attachmentsOf(cloud.machines.filter((machine) => !having.includes(machine))).flatMap(({ port }) => [
+      `iifname "${port}" arp saddr ip ${ip} drop`,
+      `iifname "${port}" ip saddr ${ip} drop`,
+      `oifname "${port}" ip daddr ${ip} drop`,
+    ]),
+  ];
+}
+
+/** Drops what the firewalls take for invalid. */
+function trackingRules({ knobs, addresses }: Cloud): string[] {
+  if (knobs.groups === "tracked") return ["ct state invalid drop"];
+  return addresses
+    .filter(({ kind }) => kind === "floating")
+    .flatMap(({ ip }) => ["saddr", "daddr"].map((end) => `ip ${end} ${ip} ct state invalid drop`));
 }
 
 export function edgeRuleset(cloud: Cloud): string {
   const { addresses, machines, knobs } = cloud;
-  const aliased = knobs.unmapped === "alias" ? machines.flatMap((machine) => machine.addresses) : [];
+  const aliased = knobs.unmapped === "alias" ? machines.flatMap((machine) => machine.addresses) : knobs.ownPublic;
   const ofParts = (
     direction: "in" | "out",
     rule: (address: CloudAddress, own: string, node: number) => string,
@@ -72,10 +100,10 @@ export function edgeRuleset(cloud: Cloud): string {
       ...aliased.map((own) => `ip daddr ${aliasOf(own)} ip daddr set ${own} accept`),
       "fib daddr type != local drop",
     ],
-    // A security group in front of each machine, which picks up connections midway.
+    // A firewall in front of each machine. If it tracks connections, it picks them up midway.
     "group { type filter hook forward priority filter": [
       `iifname "${inside}" oifname "${inside}" accept`,
-      "ct state invalid drop",
+      ...trackingRules(cloud),
       ...ofParts(
         "out",
         (address, own, node) =>

@@ -5,7 +5,7 @@
  *   main.ts PORT SOCKET        passes connections from loopback to that socket
  *
  * GET /lab shows the state. POST /lab with a JSON object sets knobs (cloud.ts); with `move` and `to` it moves an address, as
- * somebody does in the provider's console.
+ * somebody does in the provider's console. With `arrive` the packets of that address go where the API shows it.
  */
 import { execFileSync } from "node:child_process";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -13,9 +13,9 @@ import { createServer as createHttpServer, type IncomingMessage } from "node:htt
 import { connect, createServer } from "node:net";
 import { pipeline } from "node:stream";
 import { text } from "node:stream/consumers";
-import { Cloud, type CloudPlan, flips, type Knobs } from "./cloud.ts";
+import { Cloud, type CloudPlan, flips, type Knobs, type Orders } from "./cloud.ts";
 import { answerEc2 } from "./ec2.ts";
-import { edgeRuleset, routeLines, sourceChecks } from "./edge-rules.ts";
+import { bridgeRuleset, edgeRuleset, routeLines } from "./edge-rules.ts";
 import { answerHcloud } from "./hcloud.ts";
 import { json, type Reply } from "./reply.ts";
 
@@ -24,13 +24,16 @@ if (planFile !== undefined) serve(JSON.parse(readFileSync(planFile, "utf8")) as 
 createServer((client) => pipeline(client, connect(socket), client, () => undefined)).listen(Number(port), "127.0.0.1");
 
 function serve(plan: CloudPlan): void {
+  let bridged = "";
   const program = (): void => {
+    const wanted = bridgeRuleset(cloud);
+    if (wanted !== bridged) execFileSync("ip", ["netns", "exec", plan.fabricNamespace, "nft", wanted]);
+    bridged = wanted;
     execFileSync("nft", [edgeRuleset(cloud)]);
     writeFileSync("/proc/sys/net/netfilter/nf_conntrack_tcp_be_liberal", cloud.knobs.windows === "ignored" ? "1" : "0");
   };
   const cloud: Cloud = new Cloud(plan, program);
   execFileSync("ip", ["-batch", "-"], { input: `${routeLines(cloud).join("\n")}\n` });
-  execFileSync("ip", ["netns", "exec", plan.fabricNamespace, "nft", sourceChecks(cloud)]);
   program();
   rmSync(socket, { force: true });
   createHttpServer(async (request, response) => {
@@ -45,7 +48,7 @@ async function answer(cloud: Cloud, request: IncomingMessage, program: () => voi
   if (path.startsWith("/v1/")) return answerHcloud(cloud, path, body);
   if (path !== "/lab") return answerEc2(cloud, body);
   if (body !== "") {
-    const { move, to, ...knobs } = JSON.parse(body) as Partial<Knobs> & { move?: string; to?: string };
+    const { move, to, arrive, ...knobs } = JSON.parse(body) as Partial<Knobs> & Orders;
     const unknown = Object.keys(knobs).find((name) => !(name in cloud.knobs));
     if (unknown !== undefined)
       throw new Error(`unknown knob ${unknown}; known: ${Object.keys(cloud.knobs).join(", ")}`);
@@ -54,6 +57,8 @@ async function answer(cloud: Cloud, request: IncomingMessage, program: () => voi
     Object.assign(cloud.knobs, knobs);
     program();
     for (const address of cloud.addresses) if (address.ip === move) cloud.move(address, to);
+    for (const address of cloud.addresses) if (address.ip === arrive) cloud.arrive(address);
   }
-  return json(200, { knobs: cloud.knobs, addresses: cloud.addresses, requests: cloud.requests });
+  const { knobs, addresses, requests } = cloud;
+  return json(200, { knobs, addresses, requests, instances: Object.fromEntries(cloud.instances) });
 }

@@ -15,6 +15,7 @@ import type { AuditEntry, EventPublisher } from "../dependencies.ts";
 import type { RemapRequests } from "../requests/remap-requests.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
 import type { DriverCalls } from "./driver-calls.ts";
+import { Surveys } from "./surveys.ts";
 
 export interface DriftWatchParts {
   readonly cluster: ClusterState;
@@ -43,20 +44,28 @@ export class DriftWatch {
   readonly #looking = new Set<IpAddress>();
   /** The address that has waited longest comes first. */
   readonly #seen = new Map<IpAddress, Sighting>();
+  readonly #surveys: Surveys;
 
   constructor(parts: DriftWatchParts) {
     this.#parts = parts;
+    this.#surveys = new Surveys(parts);
   }
 
   /** Starts the looks that are due. */
   advance(): void {
     const { cluster, calls, log } = this.#parts;
     const unseen = [...cluster.edges.driven].filter((address) => !this.#seen.has(address));
+    const outdated = new Set(this.#surveys.outdated());
     for (const address of [...unseen, ...this.#seen.keys()]) {
       const remaps = cluster.addressRemaps(address);
       const edge = remaps?.base.edge?.name;
       if (remaps === undefined || edge === undefined) this.#seen.delete(address);
-      else if (this.#looking.size < lookingMax && this.#isDue(remaps, edge) && calls.hasRoom(edge)) {
+      else if (
+        this.#looking.size < lookingMax &&
+        this.#isDue(remaps, edge, outdated.has(edge)) &&
+        calls.hasRoom(edge)
+      ) {
+        outdated.delete(edge);
         this.#looking.add(address);
         void this.#look(address, edge, holderOf(remaps).generation)
           .catch((error: unknown) => log.debug({ error, address }, "a look at an edge was interrupted"))
@@ -65,12 +74,12 @@ export class DriftWatch {
     }
   }
 
-  #isDue(remaps: AddressRemaps, edge: string): boolean {
+  #isDue(remaps: AddressRemaps, edge: string, isOutdated: boolean): boolean {
     const { calls, clock } = this.#parts;
     const { address } = remaps.base;
     const seen = this.#seen.get(address);
     if (this.#looking.has(address) || isMoving(remaps)) return false;
-    if (seen === undefined) return true;
+    if (seen === undefined || isOutdated) return true;
     const sinceMs = clock.monotonicMs() - seen.atMs;
     const pollMs = calls.drivers.get(edge)?.pollMs ?? 60_000;
     if (sinceMs >= pollMs) return true;
@@ -79,12 +88,12 @@ export class DriftWatch {
   }
 
   async #look(address: IpAddress, edge: string, generation: bigint): Promise<void> {
-    const { cluster, calls } = this.#parts;
+    const { cluster } = this.#parts;
     const present = (): AddressRemaps | undefined => {
       const remaps = cluster.addressRemaps(address);
       return remaps && !isMoving(remaps) && holderOf(remaps).generation === generation ? remaps : undefined;
     };
-    const found = await calls.call(edge, "locate", { address });
+    const found = await this.#surveys.locate(edge, address);
     const remaps = present();
     if (found === undefined || remaps === undefined) return;
     if (!("at" in found)) {

@@ -3,6 +3,7 @@
 import { agentEdges, gatewaysEdge } from "../../core/api/edge.ts";
 import type { AddressRequest } from "../../core/api/requests.ts";
 import { accept, type Result, refuse } from "../../core/api/result.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
 import type { AddressRecord } from "../../core/inventory/inventory.ts";
 import { type Location, placeText, troubleText } from "../../core/remap/edges/driver-contract.ts";
 import type { DriverCalls } from "./driver-calls.ts";
@@ -11,12 +12,13 @@ export async function locateNew(
   calls: DriverCalls,
   edge: string,
   { address }: AddressRequest,
+  survey: readonly IpAddress[],
 ): Promise<Result<Location>> {
   if (!calls.drivers.has(edge)) {
     const known = [gatewaysEdge, ...agentEdges, ...calls.drivers.keys()].join(", ");
     return refuse("INVALID_ARGUMENT", `unknown edge ${edge}; known: ${known}`);
   }
-  const found = await calls.call(edge, "locate", { address });
+  const found = await calls.call(edge, "locate", { address, survey: [...survey] });
   if (found === undefined) return refuse("NOT_LEADER", "this coordinator no longer leads: retry");
   if ("at" in found) return accept(found);
   return refuse("NODE_FAILED", `edge ${edge} did not find ${address}: ${troubleText(found)}`);

@@ -8,6 +8,7 @@ import type { ClaimOrder, LanAddress } from "../../core/node/claim.ts";
 import { type BarrierRequest, noWatch, type WatchOrder } from "../../core/node/state.ts";
 import { placementOf, relayOf } from "../../core/remap/address-remaps.ts";
 import { feedsSource, isShared } from "../../core/remap/bypass.ts";
+import { vacantFirst } from "../../core/remap/edges/survey.ts";
 import type { NodeSession } from "../nodes/fenced-node.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
 
@@ -57,9 +58,12 @@ function fedSources(cluster: ClusterState): FedSource[] {
 
 export function standbysOf(placed: AddressRecord, names: readonly string[], cluster: ClusterState): InstanceAddress[] {
   const { address, instance: holder, edge } = placed;
+  const isOnHost = edge?.onHost === true;
+  const survey = cluster.surveyAt(isOnHost ? undefined : edge?.name);
   return names.flatMap((instance) => {
     const node = instance === holder ? undefined : cluster.inventory.nodes.get(instance);
-    const chosen = node && choosePrivate(node, address, edge?.onHost === true ? [] : cluster.reservedAt(instance));
+    const offered = node && vacantFirst(node, survey, cluster.inventory);
+    const chosen = offered && choosePrivate(offered, address, isOnHost ? [] : cluster.reservedAt(instance));
     return chosen?.ok ? [{ instance, private: chosen.value }] : [];
   });
 }

@@ -6,6 +6,7 @@ import type { AddressView } from "../../core/api/views.ts";
 import { type AddressRecord, planAddress } from "../../core/inventory/inventory.ts";
 import { planEdge } from "../../core/remap/edges/address-edge.ts";
 import type { Location } from "../../core/remap/edges/driver-contract.ts";
+import { surveyOf, vacantFirst } from "../../core/remap/edges/survey.ts";
 import type { DriverCalls } from "../edges/driver-calls.ts";
 import { assignNew, locateNew } from "../edges/first-location.ts";
 import { type InquiryParts, ifFree } from "../edges/lan-inquiry.ts";
@@ -49,12 +50,11 @@ export class AddressAdditions {
   async #addDriven(request: AddressRequest, edge: string, by: string): Promise<Result<AddressView>> {
     const { cluster, calls } = this.#parts;
     const possible = planAddress(cluster.inventory, request, [], cluster.config.publicPrefixes);
-    const located = possible.ok ? await locateNew(calls, edge, request) : possible;
+    const offered = cluster.inventory.nodes.get(request.instance)?.privateAddresses ?? [];
+    const located = possible.ok ? await locateNew(calls, edge, request, offered) : possible;
     if (!located.ok) return located;
     const location = located.value;
-    const present = cluster.inventory.nodes
-      .get(request.instance)
-      ?.privateAddresses.find((own) => location.at.includes(own));
+    const present = offered.find((own) => location.at.includes(own));
     const plan = this.#plan({ ...(present && { private: present }), ...request }, location);
     if (!plan.ok) return plan;
     const assigned = await assignNew(calls, plan.value, location);
@@ -78,7 +78,10 @@ export class AddressAdditions {
     if (floating !== undefined) return reject(floating);
     const isOnHost = location?.onHost ?? request.edge !== undefined;
     const reserved = isOnHost ? [] : cluster.reservedAt(request.instance);
-    const plan = planAddress(cluster.inventory, request, reserved, cluster.config.publicPrefixes);
+    const survey = surveyOf(isOnHost ? [] : location?.survey);
+    const plan = planAddress(cluster.inventory, request, reserved, cluster.config.publicPrefixes, (node) =>
+      vacantFirst(node, survey, cluster.inventory),
+    );
     if (!plan.ok) return plan;
     const fault = cluster.claims.fault(request.instance, plan.value.private);
     if (fault !== undefined) return reject(fault);

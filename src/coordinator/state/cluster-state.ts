@@ -19,6 +19,7 @@ import type { NodeHello, NodeKind } from "../../core/node/status.ts";
 import { type AddressRemaps, addressRemapsOf, instancesOf, laterOf } from "../../core/remap/address-remaps.ts";
 import { ownChecks } from "../../core/remap/checks.ts";
 import { withCurrentLinks } from "../../core/remap/current-links.ts";
+import { type Survey, surveyOf } from "../../core/remap/edges/survey.ts";
 import { type ProjectionConfig, projectAgent, withSpares } from "../../core/remap/projection.ts";
 import type { Holdings } from "../../core/remap/proposal.ts";
 import type { RemapRecord, RemapState } from "../../core/remap/record.ts";
@@ -246,6 +247,10 @@ export class ClusterState implements Holdings {
   reserve(record: RemapRecord): Disposable {
     this.#unstored.add(record);
     return { [Symbol.dispose]: () => void this.#unstored.delete(record) };
+  }
+
+  surveyAt(edge: string | undefined): Survey {
+    return this.edges.surveys.get(edge ?? "") ?? surveyOf();
   }
 
   heldBy(instance: string): readonly IpAddress[] {

@@ -1,12 +1,15 @@
 /** The addresses that do not pass the gateways. */
 import { type AddressEdge, hasDriver } from "../../core/api/edge.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
+import type { Survey } from "../../core/remap/edges/survey.ts";
 
 export class EdgeIndex {
   readonly #foreign = new Set<IpAddress>();
   readonly #driven = new Set<IpAddress>();
   readonly #translated = new Set<IpAddress>();
   readonly #troubles = new Map<IpAddress, string>();
+  /** By edge. */
+  readonly surveys = new Map<string, Survey>();
 
   get foreign(): ReadonlySet<IpAddress> {
     return this.#foreign;

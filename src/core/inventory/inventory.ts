@@ -139,12 +139,13 @@ export function subjectOf(entry: InventoryEntry): string {
   }
 }
 
-/** Determines where a new address would be mapped, or why it cannot be mapped. */
+/** Determines where a new address would be mapped, or why it cannot be mapped. `reorder` changes the preference of private addresses. */
 export function planAddress(
   inventory: Inventory,
   request: AddressRequest,
   reserved: readonly Reservation[],
   publicPrefixes: readonly Prefix[],
+  reorder: (instance: NodeRecord) => NodeRecord = (instance) => instance,
 ): Result<AddressRecord> {
   const known = inventory.addresses.get(request.address);
   if (known !== undefined)
@@ -156,7 +157,7 @@ export function planAddress(
   if (fault !== undefined) return refuse("INVALID_ARGUMENT", fault);
   const instance = inventory.nodes.get(request.instance);
   if (instance?.kind !== "agent") return { ok: false, error: unknownInstance(inventory, request.instance) };
-  const chosen = choosePrivate(instance, request.address, reserved, request.private);
+  const chosen = choosePrivate(reorder(instance), request.address, reserved, request.private);
   if (!chosen.ok) return chosen;
   const generation = (inventory.removedGenerations.get(request.address) ?? 0n) + 1n;
   return {

@@ -16,6 +16,7 @@ import { holderOf, movingAt, remapsOfPart } from "./address-remaps.ts";
 import type { ChosenChannel } from "./channel.ts";
 import { directRoutingRefusals, withReturnPath } from "./direct-routing.ts";
 import { chooseEdge } from "./edges/edges.ts";
+import { occupiedText, otherPublicAt, vacantFirst } from "./edges/survey.ts";
 import { type PlannedOwner, planOwners, type Route } from "./owner-plan.ts";
 import type { Holdings } from "./proposal.ts";
 import { type Failover, noFlows, type RemapRecord } from "./record.ts";
@@ -96,9 +97,13 @@ export function planRemap(request: RemapRequest, input: PlanInput): Plan {
   };
   const refusals = [...first, ...refusalsOf(proposal, edge)];
   const remarks = [...remarksOf(proposal, edge), ...(inventory.cordoned.has(target) ? [`${target} is cordoned`] : [])];
-  const reserved = remaps.base.edge?.onHost === true ? [] : holdings.reservedAt(target);
-  const chosen = choosePrivate(presentFirst(node, world), address, reserved, request.adopted);
+  const isOnHost = remaps.base.edge?.onHost === true;
+  const survey = holdings.surveyAt(isOnHost ? undefined : remaps.base.edge?.name);
+  const offered = presentFirst(vacantFirst(node, survey, inventory), world);
+  const chosen = choosePrivate(offered, address, isOnHost ? [] : holdings.reservedAt(target), request.adopted);
   if (!chosen.ok) return { source, refusals: [...refusals, chosen.error], remarks };
+  if (otherPublicAt(chosen.value, survey, inventory) !== undefined)
+    remarks.push(`the driver will refuse the move, because ${occupiedText(target, chosen.value, survey)}`);
   const limits = { clientMtu: edge.clientMtu(world, input.fabric), needsTunnel: edge.needsTunnel };
   const route = { ...proposal, targetPrivate: chosen.value, limits };
   const { owners, channels, mtu, refusals: ofChannels } = planOwners(route, input.recentLinks);

@@ -5,6 +5,7 @@ import type { Port } from "../flow/port.ts";
 import type { Holder, Reservation } from "../inventory/inventory.ts";
 import type { LinkId } from "../node/state.ts";
 import type { AddressRemaps } from "./address-remaps.ts";
+import type { Survey } from "./edges/survey.ts";
 import type { Failover, RemapState } from "./record.ts";
 import type { World } from "./world.ts";
 
@@ -20,6 +21,8 @@ export interface Holdings {
   heldBy(instance: string): readonly IpAddress[];
   /** The remap that takes the instance offline now. */
   takesOffline(instance: string): RemapState | undefined;
+  /** What the driver of that edge has last said about private addresses. */
+  surveyAt(edge: string | undefined): Survey;
   readonly usedLinks: ReadonlySet<LinkId>;
 }
 

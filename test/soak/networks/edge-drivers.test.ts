@@ -7,7 +7,7 @@ import { serviceOf, untilReady } from "../../../services/lab/lab.ts";
 import { batonProgram } from "../../../services/lab/program-kind.ts";
 import { killService, startService } from "../../../services/lab/services.ts";
 import { expectProgress, LiveTraffic, runLiveSuite } from "../../system/edges/live-suite.ts";
-import { holderAt, provider, usualKnobs } from "../../system/edges/provider.ts";
+import { holderAt, provider, strictKnobs } from "../../system/edges/provider.ts";
 import { rehearsed } from "../../system/edges/rehearsed.ts";
 import { LabFixture, until } from "../../system/lab-fixture.ts";
 import { inFull } from "../extent.ts";
@@ -29,7 +29,7 @@ describe("an edge with a driver", { timeout: 900_000 }, () => {
   }, 300_000);
   afterAll(() => fixture?.[Symbol.asyncDispose]());
   beforeEach(async () => {
-    await provider(fixture, usualKnobs);
+    await provider(fixture, strictKnobs);
     await emptyFirewalls(fixture);
     traffic = new LiveTraffic(fixture);
   });

@@ -73,7 +73,6 @@ const pages: readonly EdgePage[] = [
     address: "203.0.113.10",
     services: provider,
     prepare: addressAsAws,
-    privateAddress: (host) => `10.77.0.1${numberOf(host)}`,
   },
   {
     path: "docs/openstack.md",

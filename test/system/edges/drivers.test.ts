@@ -4,7 +4,7 @@ import type { RemapJson } from "../../../services/lab/demo/baton.ts";
 import { LabFixture, privateOf, until } from "../lab-fixture.ts";
 import { leaveClosing } from "./closing.ts";
 import { LiveTraffic, moveOnce } from "./live-suite.ts";
-import { holderAt, provider, usualKnobs } from "./provider.ts";
+import { holderAt, provider, strictKnobs } from "./provider.ts";
 import { rehearsed } from "./rehearsed.ts";
 
 const [elastic, floating] = ["203.0.113.10", "203.0.113.11"];
@@ -15,7 +15,7 @@ describe("an edge with a driver, behind the simulated provider", () => {
 
   beforeAll(async () => {
     fixture = await LabFixture.start("drivers", { edge: "cloud", hosts: "real", mtu: 1450 });
-    await provider(fixture, usualKnobs);
+    await provider(fixture, strictKnobs);
   });
   afterAll(() => fixture?.[Symbol.asyncDispose]());
 
@@ -51,7 +51,7 @@ describe("an edge with a driver, behind the simulated provider", () => {
     await traffic.expectAlive();
     await traffic.end();
 
-    await provider(fixture, { ...usualKnobs, move: elastic, to: targetPrivate });
+    await provider(fixture, { ...strictKnobs, move: elastic, to: targetPrivate });
     await expect.poll(() => holderAt(fixture, elastic), waiting).toBe(targetPrivate);
     await expect.poll(() => holderAt(fixture, elastic), waiting).toBe(privateOf["vm-a"]);
     expect((await fixture.baton("addresses")).json.at(-1)).toContainEqual(

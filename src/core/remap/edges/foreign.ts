@@ -4,12 +4,13 @@ import type { BatonError } from "../../api/error.ts";
 import type { RemapPolicy } from "../../api/policy.ts";
 import { formatPrefix, prefixContains } from "../../flow/address.ts";
 import type { AgentAddress, Link } from "../../node/state.ts";
-import { type AddressRemaps, drainingOwners, holderOf, remapsInForce } from "../address-remaps.ts";
+import { type AddressRemaps, holderOf, remapsInForce } from "../address-remaps.ts";
 import type { AgentOrders, Edge } from "../edge.ts";
 import { hasReached } from "../phase.ts";
 import type { Proposal } from "../proposal.ts";
 import { lackOf } from "../world.ts";
 import { proofRequests } from "./proof-requests.ts";
+import { returnRemarks } from "./return-risk.ts";
 
 const none = (): never[] => [];
 
@@ -47,16 +48,6 @@ function refusals({ name }: AddressEdge, { policy, source, target, world }: Prop
       .filter(({ isSet }) => isSet(policy))
       .map(({ why }): BatonError => ({ code: "UNSUPPORTED", message: `edge ${name} ${why}` })),
     ...lackOf("edges", [source, target], world),
-  ];
-}
-
-/** A network that needs a tunnel filters each machine's packets. Its firewall has missed what has passed the holder. */
-function returnRemarks({ tunnel }: AddressEdge, { target, remaps }: Proposal): string[] {
-  if (tunnel !== true) return [];
-  const owners = remapsInForce(remaps).flatMap((state) => drainingOwners(remaps, state));
-  if (!owners.some(({ owner }) => owner === target)) return [];
-  return [
-    `${target} still drains, and its connections hang if the provider's firewall checks TCP windows: let the drain end first, or test the network with  baton rehearse --return`,
   ];
 }
 

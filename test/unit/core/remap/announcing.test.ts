@@ -88,6 +88,7 @@ it("a return to an instance that still drains gets a warning on a network that f
   const { record } = remap("vm-a", "vm-b", 1n, "flip");
   const away = {
     record: { ...record, id: "r1", phase: { kind: "draining" }, owners: [{ remap: "r1", owner: "vm-a" }] },
+    live: {},
   };
   const remaps = { base: { generation: 2n }, flipped: [away] };
   const remarks = (target: string, network: { tunnel?: true }): string[] => {

@@ -1,0 +1,120 @@
+/** Types the commands of docs/aws-resize.md, with the real tool `aws` against the simulated provider. */
+import { expect, it } from "vitest";
+import { providerEnvironment, providerUrl } from "../../../services/lab/foreign/provider.ts";
+import { configure, untilReady } from "../../../services/lab/lab.ts";
+import { startService } from "../../../services/lab/services.ts";
+import { commandsOf } from "../../unit/docs/documented-commands.ts";
+import { pageAt } from "../../unit/docs/pages.ts";
+import { shellAt } from "../../walkthrough/edge-page.ts";
+import { type Initialized, TypedCluster, waitMs } from "../secure/typed-cluster.ts";
+import { provider } from "./provider.ts";
+
+const address = "203.0.113.10";
+const [primaryA, primaryB] = ["10.77.0.11", "10.77.0.12"];
+const [secondaryA, secondaryB] = ["10.77.0.111", "10.77.0.112"];
+const waiting = { timeout: waitMs, interval: 500 };
+
+const cloud = (cluster: TypedCluster, change?: Parameters<typeof provider>[1]) =>
+  provider({ exec: (host, ...words) => shellAt(cluster, host, words.map((word) => `'${word}'`).join(" ")) }, change);
+
+/** As at most users: the Elastic IP is at vm-a's primary address, and that of vm-b has a public address of its own. */
+async function prepare(cluster: TypedCluster): Promise<void> {
+  const services = [
+    { name: "provider", kind: "provider", host: "router1" },
+    { name: "provider-door", kind: "provider-door", host: "c1" },
+  ] as const;
+  for (const service of services) {
+    await configure(cluster.lab, service);
+    startService(cluster.lab, service);
+  }
+  await untilReady(cluster.lab, services, AbortSignal.timeout(waitMs));
+  await cloud(cluster, { ownPublic: [primaryB], move: address, to: primaryA });
+  const first = await cluster.done<Initialized>("c1", [
+    "init",
+    "--agents",
+    "vm-a,vm-b",
+    "--directory",
+    cluster.at("c1"),
+  ]);
+  cluster.start("c1", first);
+  for (const { name, command } of first.joins) await cluster.join(name, command);
+  await untilConnected(cluster);
+  await cluster.eventually("c1", ["addresses", "add", address, "--instance", "vm-a", "--edge", "aws"]);
+}
+
+async function untilConnected(cluster: TypedCluster): Promise<void> {
+  const instances = () => cluster.eventually("c1", ["instances"]);
+  await expect.poll(instances, waiting).toMatchObject([{ connected: true }, { connected: true }]);
+}
+
+/** The leader asks the provider about an instance when its agent has connected. */
+async function untilChosen(cluster: TypedCluster, target: string, own: string): Promise<void> {
+  const preview = async () =>
+    (await cluster.run("c1", ["remap", address, "--to", target, "--dry-run", "--json"])).stdout;
+  await expect.poll(preview, waiting).toContain(`"${own}"`);
+}
+
+/** The source's connections live through the move, and the command returns when they have ended. */
+async function remap(cluster: TypedCluster, words: readonly string[], source: string, target: string): Promise<void> {
+  const old = source === "vm-a" ? "first" : `moved to ${source}`;
+  const remapped = cluster.done("c1", [...words, "--yes", "--linger", "500ms"], { timeoutMs: 2 * waitMs });
+  remapped.catch(() => undefined);
+  const lastServer = async () => (await cluster.client.report()).visits.at(-1)?.server;
+  await expect.poll(lastServer, waiting).toBe(target);
+  await cluster.connect(`moved to ${target}`, address);
+  await cluster.expectAlive(old, source);
+  await cluster.client.close(old);
+  expect(await remapped).toMatchObject({ outcome: "completed", flows: { cut: 0, lost: 0 } });
+}
+
+it("docs/aws-resize.md resizes an instance, and no client fails (X1, X4, X12)", { timeout: 900_000 }, async () => {
+  await using cluster = await TypedCluster.create({ name: "baton-t-resize", edge: "cloud", env: providerEnvironment });
+  await prepare(cluster);
+  await cluster.connect("first", address);
+  await cluster.client.visit(address, 200);
+  await untilChosen(cluster, "vm-b", secondaryB);
+
+  // Debian 12's version of the tool does not read the variable for the endpoint.
+  const aws = (words: readonly string[]) =>
+    shellAt(cluster, "c1", `aws ${words.join(" ")} --endpoint-url ${providerUrl}`);
+  const steps: Readonly<Record<string, (words: readonly string[]) => Promise<unknown>>> = {
+    "baton remap 203.0.113.10 --to vm-b": (words) => remap(cluster, words, "vm-a", "vm-b"),
+    "aws ec2 stop-instances": async (words) => {
+      await aws(words);
+      await cluster.powerOff("vm-a");
+      await cluster.expectAlive("moved to vm-b", "vm-b");
+    },
+    "aws ec2 start-instances": async (words) => {
+      await aws(words);
+      await cloud(cluster, { ownPublic: [primaryA, primaryB] });
+      await cluster.powerOn("vm-a");
+      await cluster.serve();
+      await cluster.restart("vm-a", "agent");
+    },
+    "aws ec2": aws,
+    "baton instances": () => untilConnected(cluster),
+    "baton edges test": async (words) => {
+      const { code, stdout } = await cluster.run("c1", [...words, "--config", cluster.at("c1", "coordinator.yaml")], {
+        timeoutMs: 3 * waitMs,
+      });
+      expect(stdout).toContain(`vm-a can take ${address}: at ${secondaryA}; its firewall does not track TCP 0-65535`);
+      expect(code).toBe(0);
+      await untilChosen(cluster, "vm-a", secondaryA);
+    },
+    "baton remap 203.0.113.10 --to vm-a": (words) => remap(cluster, words, "vm-b", "vm-a"),
+  };
+  for (const { text, place } of commandsOf(pageAt("docs/aws-resize.md"))) {
+    if (place !== "block") continue;
+    const step = Object.entries(steps).find(([start]) => text.startsWith(start))?.[1];
+    if (step === undefined) throw new Error(`no step for ${text}`);
+    await step(text.split(" ").slice(1));
+  }
+
+  await cluster.expectAlive("moved to vm-a", "vm-a");
+  expect((await cluster.client.rest()).filter(({ failure }) => failure !== undefined)).toEqual([]);
+  expect(await cloud(cluster)).toMatchObject({
+    instances: { "vm-a": { state: "running", type: "m7i.large" } },
+    knobs: { ownPublic: [primaryA, primaryB] },
+    addresses: expect.arrayContaining([expect.objectContaining({ ip: address, holder: secondaryA })]),
+  });
+});
