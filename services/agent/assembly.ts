@@ -135,7 +135,7 @@ function openAgent(
   const { config, kernel, hosting, log } = surroundings;
   const { trackers, listings, listeners, flowEvents, observer, tracking, ipvsEntries, unknownPackets } = flows;
   const report = (): void => agent.report();
-  const serviceSources = { config, kernel, listings, listeners, observer, trackers, log };
+  const serviceSources = { config, kernel, listeners, observer, trackers, log };
   const { services, keeper, orphans } = serviceParts(serviceSources, report, resources);
   const edges = resources.use(edgeTasksOf(surroundings, keeper, report));
   const health = healthOf(surroundings, flowEvents, tracking, keeper, resources);

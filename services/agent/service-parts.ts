@@ -9,7 +9,6 @@ import { ClaimKeeper } from "../../src/agent/claims/claim-keeper.ts";
 import type { AgentConfig } from "../../src/agent/config.ts";
 import { FlowSummaryWatch } from "../../src/agent/drain/flow-summary-watch.ts";
 import type { FlowObserver } from "../../src/agent/flows/flow-observer.ts";
-import type { HostListings } from "../../src/agent/flows/host-listings.ts";
 import { Orphans } from "../../src/agent/follow/orphans.ts";
 import type { KernelState } from "../../src/agent/kernel/kernel-state.ts";
 import { ownIdentity } from "../../src/cluster/authority/own-identity.ts";
@@ -23,7 +22,6 @@ import type { Logger } from "../../src/runtime/log.ts";
 interface Sources {
   readonly config: AgentConfig;
   readonly kernel: KernelState;
-  readonly listings: HostListings;
   readonly listeners: Listeners;
   readonly observer: FlowObserver;
   readonly trackers: TrackerClient;
@@ -34,7 +32,7 @@ interface Sources {
 const listingDeadlineMs = 10_000;
 
 export function serviceParts(
-  { config, kernel, listings, listeners, observer, trackers, log }: Sources,
+  { config, kernel, listeners, observer, trackers, log }: Sources,
   onChange: () => void,
   resources: AsyncDisposableStack,
 ): { readonly services: ServiceWatch; readonly orphans: Orphans; readonly keeper: ClaimKeeper } {
@@ -42,7 +40,7 @@ export function serviceParts(
     commands: config.checks ?? [],
     has: (address) => kernel.devices().some(({ addresses }) => addresses.some((own) => own.address === address)),
     reach: (address) => kernel.checkRoutes.reach(address),
-    isBound: (address, port) => listings.boundPorts(address).includes(port),
+    listeners: () => listeners.forCheck(),
   };
   const checks = new CheckRunner({ probe: (request, signal) => probe(request, host, signal), onChange, clock, log });
   const services = new ServiceWatch({

@@ -69,6 +69,7 @@ export class FakeNode {
   offlineHook = false;
   resetsConnections = true;
   listeners: NodeStatus["listeners"];
+  latePorts: NodeStatus["latePorts"];
   /** Result of the offline hook. If undefined, the hook never reports one. */
   hookOutcome: HookReport["outcome"] | undefined = "done";
   /** Report about the hosted tracker. Undefined if the node hosts none. */
@@ -221,6 +222,7 @@ export class FakeNode {
       ...(this.held && { applied: this.held }),
       faults: this.faults,
       ...(this.listeners && { listeners: this.listeners }),
+      ...(this.latePorts && { latePorts: this.latePorts }),
       ...(this.claims && { claims: this.claims }),
       ...(checks.length > 0 && {
         checks: checks.map(({ check, address }) => ({ check, address, passing: !this.failsChecks, message: "said" })),

@@ -29,7 +29,7 @@ export function registerEvacuate(program: Command, host: Host): void {
     usage: "evacuate",
     summary: catalogue.evacuate.summary,
     details:
-      "Each address goes to the target that has the fewest addresses. Groups stay together, and so do an instance's only IPv4 and only IPv6 address. " +
+      "Each address goes to a target that listens at its ports, and among those to the one with the fewest addresses. Groups stay together, and so do an instance's only IPv4 and only IPv6 address. " +
       "Cordoned instances get none. Without --to, instances that remaps have emptied come last. " +
       "On a terminal, baton first shows the plan and asks. " +
       "The coordinators carry the evacuation out, so it continues after Ctrl-C: `baton evacuations stop` stops it. " +

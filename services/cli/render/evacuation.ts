@@ -46,7 +46,7 @@ export function planLines(
     ...(underWay.length === 0 ? [] : [labelled("under way", listed(underWay.map(({ address }) => address)))]),
     ...(emptied.length === 0 || moves.length === 0
       ? []
-      : [labelled("emptied", `${listed(emptied)}: used only if no other instance has room, or with --to`)]),
+      : [labelled("emptied", `${listed(emptied)}: used only if no other instance has room and servers, or with --to`)]),
     ...(shards === undefined ? [] : [labelled("shards", shards)]),
     ...warningLines(findings.warnings),
     ...refusalLines(findings.refusals),
@@ -123,6 +123,7 @@ export function evacuationDetails(evacuation: Evacuation): Line[] {
     labelled("requested", `${timeText(startedAtMs)} by ${requestedBy}`),
     labelled("addresses", statesText(evacuation)),
     ...(evacuation.inUse === undefined ? [] : [labelled("at its end", paint(evacuation.inUse, "red"))]),
+    ...warningLines(evacuation.warnings),
     ...(rows.length === 0 ? [] : [[], ...table(["ADDRESS", "TARGET", "STATE", "REMAP", "ERROR"], rows)]),
   ];
 }

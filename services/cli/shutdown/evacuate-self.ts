@@ -1,4 +1,5 @@
 /** Lets the coordinators move this instance's addresses away. It acts with the agent's certificate. */
+
 import { agentConfigSchema } from "../../../src/agent/config.ts";
 import { Identity } from "../../../src/cluster/authority/identity.ts";
 import { useIdentity } from "../../../src/cluster/authority/own-identity.ts";
@@ -11,6 +12,7 @@ import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import { agentFile, type FloatingOptions } from "../floating/host-config.ts";
 import type { Shell } from "../shell.ts";
+import { warningPrinter } from "../watch.ts";
 
 const pollMs = 500;
 /** A cluster that does not answer delays the shutdown by this much. */
@@ -28,6 +30,7 @@ export async function evacuateSelf(shell: Shell, withinMs: number, options: Floa
   using coordinators = new BatonClient([...learnt, ...named], { signal, requestedBy: name });
   const request = { source: name, withinMs, idempotencyKey };
   const shown = new Set<string>();
+  const warn = warningPrinter(shell);
   let evacuation: Evacuation | undefined;
   try {
     do {
@@ -38,6 +41,7 @@ export async function evacuateSelf(shell: Shell, withinMs: number, options: Floa
         if (!shown.has(line)) terminal.lines([[line]]);
         shown.add(line);
       }
+      warn(evacuation.warnings);
     } while (isOpen(evacuation));
   } catch (error) {
     if (!(error instanceof Error && error.name === "TimeoutError")) throw error;

@@ -35,7 +35,9 @@ export class CheckRunner implements Disposable {
   /** Of several requests for one check and address, the first counts. */
   sync(requests: readonly CheckRequest[]): void {
     const first = new Map(requests.toReversed().map((one) => [`${one.check} ${one.address}`, one]));
-    const wanted = new Map([...first].map(([key, request]) => [`${key} ${request.private}`, request]));
+    const wanted = new Map(
+      [...first].map(([key, request]) => [`${key} ${request.private} ${request.onHost}`, request]),
+    );
     for (const [key, { stop }] of this.#running) {
       if (wanted.has(key)) continue;
       stop.abort();

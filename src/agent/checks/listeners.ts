@@ -1,21 +1,27 @@
-/** Lists the ports at which this host waits for clients, so that a remap can warn about one that the target lacks. */
+/** Lists the ports at which this host waits for clients, for the judge of src/core/serving and for checks. */
 
 import { type Port, partsOfPort, sortedPorts } from "../../core/flow/port.ts";
 import { type Listener, listenersMax } from "../../core/node/status.ts";
+import { everyPort, type HostPorts } from "../../core/serving/judge.ts";
+import { isHousekeepingPort } from "../../core/serving/server-ports.ts";
+import { findLateServers, latePortsOf } from "../../host/connections/late-servers.ts";
 import {
-  everyPort,
   type HostListener,
-  isHousekeepingPort,
+  listenerOf,
+  listenersOfSockets,
   listListeners,
   readEphemeralPorts,
 } from "../../host/connections/listeners.ts";
 import { openConntrack } from "../../host/kernel/conntrack/conntrack.ts";
 import { rulesetGeneration } from "../../host/kernel/nftables/forward-filters.ts";
 import { type PublishedPort, readPublishedPorts } from "../../host/kernel/nftables/published-ports.ts";
-import { openSockDiag } from "../../host/kernel/sockets/sock-diag.ts";
+import { listTcpListeners, openSockDiag } from "../../host/kernel/sockets/sock-diag.ts";
+import type { CheckedHost } from "./check-end.ts";
 
 /** A remap changes the ruleset all the time. The agent waits this many times as long as its last reading of the rules took. */
 const rulesPauseFactor = 200;
+/** A server may start without a socket. Time between two searches for those while the listeners stay the same. */
+const lateSearchMs = 30_000;
 
 export class Listeners implements Disposable {
   readonly #resources = new DisposableStack();
@@ -23,11 +29,19 @@ export class Listeners implements Disposable {
   #published: { ports: PublishedPort[]; generation: number | undefined; dueMs: number } | undefined;
   #seen: ReadonlySet<string> = new Set();
   #report: readonly Listener[] | undefined;
+  #withoutSocket: readonly HostListener[] = [];
+  #late: { readonly ports: readonly Port[]; readonly dueMs: number } = { ports: [], dueMs: 0 };
   #udpPorts: readonly Port[] = [];
 
-  /** Undefined before the first listing, and if there are too many. */
-  get report(): readonly Listener[] | undefined {
-    return this.#report;
+  /** Empty before the first listing, and if there are too many listeners. */
+  get report(): HostPorts {
+    return this.#report === undefined ? {} : { listeners: this.#report, latePorts: this.#late.ports };
+  }
+
+  /** Lists the TCP sockets again. The rest is that of the last listing. */
+  forCheck(): Omit<CheckedHost, "holds"> {
+    const sockets = listenersOfSockets("tcp", listTcpListeners(this.#sockets.diag));
+    return { listeners: [...sockets, ...this.#withoutSocket], latePorts: this.#late.ports };
   }
 
   /** The ports of UDP servers, without those of `own`. */
@@ -40,9 +54,10 @@ export class Listeners implements Disposable {
 
   /** Lists again. Returns whether the report has changed. */
   check(): boolean {
-    const found = listListeners(this.#sockets, this.#publishedPorts())
-      .filter(({ port }) => port !== everyPort)
-      .map(reportOf);
+    const before = JSON.stringify(this.report);
+    const listed = listListeners(this.#sockets, this.#publishedPorts());
+    this.#withoutSocket = listed.filter(({ via }) => via !== "socket");
+    const found = listed.filter(({ port }) => port !== everyPort).map(listenerOf);
     const isEphemeral = readEphemeralPorts();
     const all = new Map(found.map((listener) => [`${listener.port} ${listener.address}`, listener]));
     // Clients such as resolvers open many short-lived UDP sockets.
@@ -53,9 +68,12 @@ export class Listeners implements Disposable {
     this.#seen = new Set(all.keys());
     this.#udpPorts = sortedPorts(lasting.flatMap(([, { port }]) => (partsOfPort(port).protocol === "udp" ? port : [])));
     const next = lasting.length > listenersMax ? undefined : lasting.sort().map(([, listener]) => listener);
-    const changed = JSON.stringify(next) !== JSON.stringify(this.#report);
+    if (JSON.stringify(next) !== JSON.stringify(this.#report) || performance.now() >= this.#late.dueMs) {
+      const ports = latePortsOf(findLateServers(this.#sockets.diag)).slice(0, listenersMax);
+      this.#late = { ports, dueMs: performance.now() + lateSearchMs };
+    }
     this.#report = next;
-    return changed;
+    return JSON.stringify(this.report) !== before;
   }
 
   [Symbol.dispose](): void {
@@ -71,10 +89,4 @@ export class Listeners implements Disposable {
     this.#published = { ports, generation, dueMs: startMs + rulesPauseFactor * (performance.now() - startMs) };
     return ports;
   }
-}
-
-function reportOf(listener: HostListener): Listener {
-  const { protocol, port, address } = listener;
-  const isDirect = listener.via === "ipvs" && listener.directRouting;
-  return { port: `${protocol}/${port}`, address, ...(isDirect && { directRouting: true }) };
 }

@@ -8,6 +8,7 @@ import { systemClock } from "../../runtime/clock.ts";
 import { get } from "../../runtime/http.ts";
 import { failureText, runProgram } from "../../runtime/program.ts";
 import { loopbackOf } from "../kernel/check-routes.ts";
+import { type CheckedHost, checkEndOf } from "./check-end.ts";
 
 export type Finding = Omit<CheckResult, "check">;
 
@@ -22,8 +23,7 @@ export interface ProbeHost {
   readonly commands: readonly CheckCommand[];
   /** Whether a device of this host has the address. */
   has(address: IpAddress): boolean;
-  /** Whether a TCP listener is bound to exactly this address. */
-  isBound(address: IpAddress, port: number): boolean;
+  listeners(): Omit<CheckedHost, "holds">;
   /** Makes connections from the loopback address to this one stay on the host. */
   reach(address: IpAddress): void;
 }
@@ -42,14 +42,15 @@ export async function probe(request: CheckRequest, host: ProbeHost, signal: Abor
   if (parts === undefined) return { passing: false, message: "this agent does not know such a check" };
   if (parts.kind === "command") return await runCommand(parts.name, request, host, signal);
   const { address, private: own } = request;
-  const isOnAddress = host.isBound(address, parts.port);
-  if (isOnAddress) host.reach(address);
   if (!host.has(own)) return { passing: false, message: `no device of this host has ${own}` };
+  const end = checkEndOf(request, parts.port, { ...host.listeners(), holds: host.has(address) });
+  if ("failure" in end) return { passing: false, message: end.failure };
+  if (end.isPublic) host.reach(address);
   // baton's rules leave packets from the loopback address alone, so another instance can't answer in this one's place.
-  const ends = isOnAddress ? { host: address, localAddress: loopbackOf(familyOf(address)) } : { host: own };
+  const ends = { host: end.host, port: end.port, ...(end.isPublic && { localAddress: loopbackOf(familyOf(address)) }) };
   const limit = systemClock.timeout(timeoutMs);
   try {
-    return await ask(parts, { ...ends, port: parts.port, signal: AbortSignal.any([signal, limit]) }, address);
+    return await ask(parts, { ...ends, signal: AbortSignal.any([signal, limit]) }, address);
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     if (limit.aborted) return { passing: false, message: `no answer within ${timeoutMs / 1_000} s` };

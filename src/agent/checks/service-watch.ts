@@ -95,11 +95,14 @@ export class ServiceWatch {
     return JSON.stringify(before) !== JSON.stringify(this.#sides);
   }
 
-  reports(): Pick<NodeStatus, "checks" | "listeners" | "censuses" | "sides" | "hosts" | "databases" | "bgpSessions"> {
+  reports(): Pick<
+    NodeStatus,
+    "checks" | "listeners" | "latePorts" | "censuses" | "sides" | "hosts" | "databases" | "bgpSessions"
+  > {
     const { checks, listeners, summaries, hosts } = this.#parts;
     return {
       checks: checks.reports(),
-      ...(listeners.report && { listeners: listeners.report }),
+      ...listeners.report,
       ...this.#parts.daemons.report,
       censuses: summaries.reports(),
       sides: this.#sides,

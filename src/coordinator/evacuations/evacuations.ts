@@ -44,7 +44,7 @@ import type { RemapRequests } from "../requests/remap-requests.ts";
 import { SerialQueue } from "../requests/serial-queue.ts";
 import { endedEvacuationsMax } from "../store/stored-steps.ts";
 import { EvacuatedHosts } from "./evacuated-hosts.ts";
-import { type FactSources, planFacts, progressFacts } from "./facts.ts";
+import { type FactSources, planFacts, progressFacts, warningsOf } from "./facts.ts";
 
 export interface EvacuationsOptions extends FactSources, Pick<Dependencies, "clock" | "newId"> {
   readonly store: EvacuationStore;
@@ -131,7 +131,7 @@ export class Evacuations {
 
   get(id: string): Result<Evacuation> {
     const record = this.#records.get(id);
-    if (record !== undefined) return accept(this.#viewOf(record));
+    if (record !== undefined) return accept({ ...this.#viewOf(record), ...warningsOf(record, this.#options) });
     return refuse("UNKNOWN_REMAP", `there is no evacuation ${id}: run "baton evacuations list" to see all evacuations`);
   }
 

@@ -5,10 +5,13 @@ import type { Remap } from "../../core/api/remap.ts";
 import { usesOf } from "../../core/api/use.ts";
 import type { PlanFacts } from "../../core/evacuation/plan.ts";
 import type { ProgressFacts } from "../../core/evacuation/progress.ts";
-import { sortedIpAddresses } from "../../core/flow/address.ts";
+import { type IpAddress, sortedIpAddresses } from "../../core/flow/address.ts";
+import { choosePrivate } from "../../core/inventory/inventory.ts";
 import { hasEnded } from "../../core/remap/phase.ts";
 import type { RemapState } from "../../core/remap/record.ts";
+import { fitnessAt, portsServedByHolder } from "../../core/remap/serving.ts";
 import { remapOf } from "../../core/remap/view.ts";
+import { shortfallOf } from "../../core/serving/judge.ts";
 import type { InventoryRequests } from "../requests/inventory-requests.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
 
@@ -34,6 +37,24 @@ export function planFacts(
     evacuations,
     reservedAt: (instance) => cluster.reservedAt(instance),
     isOnHost: (address) => cluster.inventory.addresses.get(address)?.edge?.onHost === true,
+    shortfallAt: shortfallsOf(cluster, source),
+  };
+}
+
+function shortfallsOf(cluster: ClusterState, source: string): (instance: string, address: IpAddress) => number {
+  const { world, inventory } = cluster;
+  const held = new Map(
+    cluster.heldBy(source).map((address) => {
+      const remaps = cluster.addressRemaps(address);
+      return [address, remaps && { remaps, ports: portsServedByHolder(remaps, world) }];
+    }),
+  );
+  return (instance, address) => {
+    const { remaps, ports = [] } = held.get(address) ?? {};
+    const node = inventory.nodes.get(instance);
+    if (remaps === undefined || ports.length === 0 || node === undefined) return 0;
+    const own = choosePrivate(node, address, remaps.base.edge?.onHost === true ? [] : cluster.reservedAt(instance));
+    return own.ok ? shortfallOf(fitnessAt({ instance, private: own.value }, remaps, ports, world)) : 0;
   };
 }
 
@@ -57,4 +78,17 @@ export function progressFacts({ cluster, inventory }: FactSources): ProgressFact
         .filter(({ record }) => !hasEnded(record))
         .map(remapOf),
   };
+}
+
+const warningsMax = 20;
+
+export function warningsOf(
+  { moves }: Pick<Evacuation, "moves">,
+  { cluster }: FactSources,
+): Pick<Evacuation, "warnings"> {
+  const all = moves.flatMap(({ remap }) => {
+    const state = remap === undefined ? undefined : cluster.remaps.get(remap);
+    return state?.live.warnings ?? state?.record.warnings ?? [];
+  });
+  return all.length === 0 ? {} : { warnings: [...new Set(all)].slice(0, warningsMax) };
 }

@@ -3,6 +3,7 @@
 import { defaultPolicy } from "../../core/api/policy.ts";
 import { Brake, type BrakeLimits } from "../../core/failover/brake.ts";
 import type { Guarded } from "../../core/failover/guarded.ts";
+import { StandbyOrder } from "../../core/failover/standby-order.ts";
 import {
   candidatesOf,
   type FailoverFacts,
@@ -54,6 +55,7 @@ export class Failovers {
   readonly #parts: FailoversParts;
   readonly #brake: Brake;
   readonly #takeovers: Takeovers;
+  readonly #standbyOrder = new StandbyOrder();
   #guarded: readonly Guarded[] = [];
   #updatedMs = Number.NEGATIVE_INFINITY;
   /** For addresses whose holders fail now. */
@@ -167,7 +169,7 @@ export class Failovers {
   #update(facts: FailoverFacts, nowMs: number): void {
     const { cluster } = this.#parts;
     this.#updatedMs = nowMs;
-    this.#guarded = guardedAddresses(cluster);
+    this.#guarded = this.#standbyOrder.rank(guardedAddresses(cluster), facts.world, nowMs);
     this.#takeovers.update(this.#guarded, facts);
     this.#parts.nodes.order(this.#guarded);
     const sinceMs = new Map<IpAddress, number>();

@@ -34,6 +34,7 @@ export function guardedAddresses(cluster: ClusterState): Guarded[] {
       checks: isImplicit && fallback?.kind === "share" ? [] : checks,
       // Only named standbys allow a change at the gateways of a relayed address.
       hasGateways: edge === undefined && !(isImplicit && relay !== undefined),
+      isOnHost: edge?.onHost === true,
       isRouted: edge?.name === "routed",
       isOnLan: edge?.name === "lan",
       relay: isImplicit ? undefined : relay,
@@ -51,6 +52,7 @@ function fedSources(cluster: ClusterState): FedSource[] {
       instance: source,
       private: sourcePrivate,
       entry: view.later.holder,
+      onHost: state.record.edge?.onHost === true,
       checks: view.ownChecks ?? [],
     };
   });

@@ -7,9 +7,10 @@ import { standbyRefusals, standbyWarnings } from "../../core/failover/guarded.ts
 import { type IpAddress, sortedIpAddresses } from "../../core/flow/address.ts";
 import { type NodeRecord, unknownInstance } from "../../core/inventory/inventory.ts";
 import { planSettings, withoutStandby } from "../../core/inventory/settings.ts";
-import { holderOf } from "../../core/remap/address-remaps.ts";
+import { holderOf, placementOf } from "../../core/remap/address-remaps.ts";
 import { hasEnded, isPending } from "../../core/remap/phase.ts";
 import { addressViewOf } from "../../core/remap/view.ts";
+import { standbysOf } from "../failovers/watched-nodes.ts";
 import type { FencedNode } from "../nodes/fenced-node.ts";
 import type { Reconciler } from "../reconciler.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
@@ -63,7 +64,9 @@ export class InventoryRequests {
       const changed = await this.#storeSettings(address, settings, by);
       if (!changed.ok) return changed;
       const updated = this.address(address) as AddressView;
-      const warnings = standbyWarnings(updated, world);
+      const remaps = this.#cluster.addressRemaps(address);
+      const standbys = remaps ? standbysOf(placementOf(remaps), updated.standbys ?? [], this.#cluster) : [];
+      const warnings = remaps ? standbyWarnings(updated, remaps, standbys, world) : [];
       return accept({ ...updated, ...(warnings.length > 0 && { warnings }) });
     });
   }

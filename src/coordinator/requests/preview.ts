@@ -6,7 +6,8 @@ import { accept, type Result, reject } from "../../core/api/result.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { PortSelection } from "../../core/flow/port.ts";
 import { resultsAt, withOwnChecks } from "../../core/remap/checks.ts";
-import { listenerWarnings, silentFlowRemarks } from "../../core/remap/listeners.ts";
+import { silentFlowRemarks } from "../../core/remap/listeners.ts";
+import { lateRemarks, servingWarnings } from "../../core/remap/serving.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
 import type { RemapRequests } from "./remap-requests.ts";
 import type { Snapshots } from "./snapshots.ts";
@@ -54,12 +55,15 @@ export async function previewRemap(
   if (!snapshot.ok) return snapshot;
   const { ports = [], ...ages } = await countFlows(address, plan.source, signal, plan.moving);
   const { source, sourcePrivate, targetPrivate, channel, mtu, untrackedPorts } = plan;
-  const route = sourcePrivate && targetPrivate && { address, source, sourcePrivate, target, targetPrivate, policy };
+  const route = sourcePrivate && targetPrivate && { ...plan, address, sourcePrivate, target, targetPrivate, policy };
   const failing = resultsAt(cluster.world.agents.get(target), address, policy.checks ?? [])
     .filter(({ passing }) => !passing)
     .map(({ check, message }) => `the check ${check} fails at ${target} (${message}), so the remap would abort`);
-  const remarks = [...plan.remarks, ...(route ? silentFlowRemarks(route, ports, cluster.world) : [])];
-  const warnings = [...(route ? listenerWarnings(route, ports, cluster.world) : []), ...failing];
+  const remarks = [
+    ...plan.remarks,
+    ...(route ? [...silentFlowRemarks(route, ports, cluster.world), ...lateRemarks(route, cluster.world)] : []),
+  ];
+  const warnings = [...(route ? servingWarnings(route, ports, cluster.world) : []), ...failing];
   return accept({
     ...{ address, source, target, policy: plan.draft?.policy ?? policy, remarks, ...ages },
     refusals: [...plan.refusals, ...ofCompanions.slice(0, 1)],

@@ -32,6 +32,7 @@ const besideRecord = {
   returned: { schema: z.string(), inReceipts: true },
   takenOverAtMs: { schema: count, inReceipts: true },
   drainedMs: { schema: count, inReceipts: true },
+  servedPorts: { schema: z.array(storedPort), inReceipts: false },
 } satisfies Partial<Record<keyof RemapRecord, BesideRow>>;
 
 type BesideName = keyof typeof besideRecord;

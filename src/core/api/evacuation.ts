@@ -63,7 +63,7 @@ export interface EvacuationPlan {
   readonly moves: readonly PlannedMove[];
   /** Open remaps from the instance. The evacuation waits for them too. */
   readonly underWay: readonly Remap[];
-  /** Targets that remaps have emptied. They get only addresses for which no other target has room. */
+  /** Targets that remaps have emptied. They get only addresses for which no other target has room and servers. */
   readonly emptied: readonly string[];
   /** The moves bring addresses back to `source`. */
   readonly undo?: true;
@@ -101,6 +101,8 @@ export interface Evacuation {
   readonly stopReason?: string;
   /** Why the instance was not free when the last move ended. */
   readonly inUse?: string;
+  /** Those of its remaps, each once. Lists of evacuations leave them out. */
+  readonly warnings?: readonly string[];
   /** The moves bring addresses back to `source`. */
   readonly undo?: true;
 }
@@ -120,6 +122,7 @@ export function evacuationToJson(evacuation: Evacuation): JsonObject {
     moves: moves.map(({ error, ...move }) => ({ ...move, ...(error && { error: { ...error } }) })),
     ...(stopReason !== undefined && { stopReason }),
     ...(evacuation.inUse !== undefined && { inUse: evacuation.inUse }),
+    ...(evacuation.warnings && { warnings: evacuation.warnings }),
     ...(undo && { undo }),
   };
 }

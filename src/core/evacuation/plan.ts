@@ -29,6 +29,8 @@ export interface PlanFacts {
   reservedAt(instance: string): readonly Reservation[];
   /** Instances have the address itself, so it takes no private address. */
   isOnHost?(address: IpAddress): boolean;
+  /** How much the instance lacks of the ports that the address has at its holder; see src/core/serving/judge.ts. */
+  shortfallAt?(instance: string, address: IpAddress): number;
 }
 
 /** Instances that one message names. */
@@ -44,7 +46,7 @@ interface Candidate {
   readonly free: Record<AddressFamily, number>;
 }
 
-/** Gives each address to the instance that then has the fewest. */
+/** Among the instances that serve its ports best, gives each address to the one that then has the fewest. */
 export function planEvacuation(query: EvacuationQuery, facts: PlanFacts): Result<EvacuationPlan> {
   const { source, to, policy } = query;
   const others = facts.evacuations.filter((evacuation) => evacuation.source !== source);
@@ -198,9 +200,10 @@ function spread(
   const rank = ({ addresses }: Unit): number => (addresses.every((one) => returning.has(one)) ? 0 : addresses.length);
   const moves: PlannedMove[] = [];
   for (const { addresses, group } of [...units].sort((a, b) => rank(b) - rank(a))) {
-    const together = takeTarget(candidates, addresses);
+    const mayPart = group === undefined && isServedBetterApart(candidates, addresses, facts);
+    const together = mayPart ? undefined : takeTarget(candidates, addresses, facts);
     for (const address of addresses) {
-      const target = together ?? (group === undefined ? takeTarget(candidates, [address]) : undefined);
+      const target = together ?? (group === undefined ? takeTarget(candidates, [address], facts) : undefined);
       const what = group === undefined ? address : `all ${addresses.length} addresses of the group ${group}`;
       if (target === undefined)
         return impossible("NO_FREE_PRIVATE", `no target has room for ${what}`, roomAdvice(addresses, facts));
@@ -219,7 +222,7 @@ function roomAdvice(addresses: readonly IpAddress[], facts: PlanFacts): string {
   return `${remedy}, or name more targets with --to`;
 }
 
-/** Addresses that go to one target. Without a group they may part if no target has room for all. */
+/** Addresses that go to one target. Without a group they may part if no target has room for all, or serves all. */
 interface Unit {
   readonly addresses: readonly IpAddress[];
   readonly group?: string | undefined;
@@ -279,18 +282,48 @@ function isTarget({ name, connected, heldBack, cordoned }: InstanceView, { sourc
   return name !== source && isFit && (to.length === 0 || to.includes(name));
 }
 
-/** Undefined if no candidate has room for all of them. */
-function takeTarget(candidates: readonly Candidate[], addresses: readonly IpAddress[]): string | undefined {
-  const needed = ({ placed }: Candidate, family: AddressFamily): number =>
-    addresses.filter((address) => familyOf(address) === family && !placed.has(address)).length;
+function needed({ placed }: Candidate, addresses: readonly IpAddress[], family: AddressFamily): number {
+  return addresses.filter((address) => familyOf(address) === family && !placed.has(address)).length;
+}
+
+/** Of the candidates with room for all addresses, those that serve their ports best. */
+function fittest(
+  candidates: readonly Candidate[],
+  addresses: readonly IpAddress[],
+  facts: PlanFacts,
+): { readonly best: readonly Candidate[]; readonly shortfall: number } {
   const withRoom = candidates.filter((one) =>
-    addressFamilies.every((family) => needed(one, family) <= Math.max(0, one.free[family])),
+    addressFamilies.every((family) => needed(one, addresses, family) <= Math.max(0, one.free[family])),
   );
-  const preferred = withRoom.filter(({ emptied }) => !emptied);
-  const [first, ...others] = preferred.length > 0 ? preferred : withRoom;
+  const ranks = Map.groupBy(withRoom, ({ name }) =>
+    addresses.reduce((sum, address) => sum + (facts.shortfallAt?.(name, address) ?? 0), 0),
+  );
+  const shortfall = Math.min(...ranks.keys());
+  return { best: ranks.get(shortfall) ?? [], shortfall };
+}
+
+function isServedBetterApart(
+  candidates: readonly Candidate[],
+  addresses: readonly IpAddress[],
+  facts: PlanFacts,
+): boolean {
+  if (addresses.length === 1) return false;
+  const apart = addresses.reduce((sum, address) => sum + fittest(candidates, [address], facts).shortfall, 0);
+  return apart < fittest(candidates, addresses, facts).shortfall;
+}
+
+/** Undefined if no candidate has room for all of them. */
+function takeTarget(
+  candidates: readonly Candidate[],
+  addresses: readonly IpAddress[],
+  facts: PlanFacts,
+): string | undefined {
+  const { best } = fittest(candidates, addresses, facts);
+  const preferred = best.filter(({ emptied }) => !emptied);
+  const [first, ...others] = preferred.length > 0 ? preferred : best;
   if (first === undefined) return undefined;
-  const least = others.reduce((best, candidate) => (candidate.load < best.load ? candidate : best), first);
+  const least = others.reduce((one, other) => (other.load < one.load ? other : one), first);
   least.load += addresses.length;
-  for (const family of addressFamilies) least.free[family] -= needed(least, family);
+  for (const family of addressFamilies) least.free[family] -= needed(least, addresses, family);
   return least.name;
 }

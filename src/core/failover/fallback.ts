@@ -1,9 +1,9 @@
 /** An instance that takes an address back from a failed holder without being named as a standby. */
 import type { Check } from "../api/check.ts";
 import type { InstanceAddress } from "../inventory/inventory.ts";
-import { type AddressRemaps, holderOf, relayOf } from "../remap/address-remaps.ts";
+import { type AddressRemaps, relayOf } from "../remap/address-remaps.ts";
 import { isShared } from "../remap/bypass.ts";
-import { servesAllPorts } from "../remap/listeners.ts";
+import { fitnessAt, portsServedByHolder } from "../remap/serving.ts";
 import { lackOf, type World } from "../remap/world.ts";
 
 export interface Fallback extends InstanceAddress {
@@ -19,6 +19,13 @@ export function fallbackOf(remaps: AddressRemaps, checks: readonly Check[], worl
   const watching = [record.target, relay?.instance ?? record.source, ...world.gateways.keys()];
   if (lackOf("failover", watching, world).length > 0) return undefined;
   if (isShared(record)) return { kind: "share", instance: record.source, private: record.sourcePrivate };
-  if (relay === undefined || (checks.length === 0 && !servesAllPorts(relay, holderOf(remaps), world))) return undefined;
+  if (relay === undefined || (checks.length === 0 && !servesAllPorts(relay, remaps, world))) return undefined;
   return { kind: "relay", instance: relay.instance, private: relay.private };
+}
+
+/** Nobody has named the relay as a standby, so a port with an unknown verdict counts against it. */
+function servesAllPorts(relay: InstanceAddress, remaps: AddressRemaps, world: World): boolean {
+  const ports = portsServedByHolder(remaps, world);
+  const { lacking, unknown } = fitnessAt(relay, remaps, ports, world);
+  return ports.length > 0 && lacking.length + unknown.length === 0;
 }

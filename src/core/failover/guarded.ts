@@ -10,9 +10,11 @@ import type { IpAddress } from "../flow/address.ts";
 import type { Holder, InstanceAddress } from "../inventory/inventory.ts";
 import type { PeerEnd } from "../node/claim.ts";
 import type { CheckRequest, WatchOrder } from "../node/state.ts";
+import type { AddressRemaps } from "../remap/address-remaps.ts";
 import { checkRefusals } from "../remap/checks.ts";
 import { writersAt } from "../remap/listeners.ts";
 import { peerEndOf } from "../remap/peer-ends.ts";
+import { fitnessAt, listed, portsServedByHolder } from "../remap/serving.ts";
 import { lackOf, type World } from "../remap/world.ts";
 import type { Fallback } from "./fallback.ts";
 
@@ -23,6 +25,8 @@ export interface Guarded {
   readonly standbys: readonly InstanceAddress[];
   readonly checks: readonly Check[];
   readonly hasGateways: boolean;
+  /** The instances have the address itself. */
+  readonly isOnHost?: boolean;
   readonly isRouted?: boolean;
   readonly isOnLan?: boolean;
   /** It is among `standbys`. */
@@ -37,6 +41,7 @@ export interface Guarded {
 export interface FedSource extends InstanceAddress {
   readonly address: IpAddress;
   readonly entry: string;
+  readonly onHost: boolean;
   readonly checks: readonly Check[];
 }
 
@@ -57,17 +62,17 @@ export function watchOrders(
     return draft;
   };
   for (const guarded of all) {
-    const { address, holder, standbys, checks, hasGateways, relay } = guarded;
+    const { address, holder, standbys, checks, hasGateways, relay, isOnHost: onHost = false } = guarded;
     for (const { instance, private: own } of [holder, ...standbys])
-      draftOf(instance).checks.push(...checks.map((check) => ({ check, address, private: own })));
+      draftOf(instance).checks.push(...checks.map((check) => ({ check, address, private: own, onHost })));
     for (const witness of witnessesOf(guarded, world))
       for (const place of hasGateways ? [holder, ...standbys, relay ?? holder] : [holder])
         draftOf(witness).hosts.add(place.private);
   }
-  for (const { address, instance, private: own, entry, checks } of fed) {
+  for (const { address, instance, private: own, entry, checks, onHost } of fed) {
     if (lackOf("failover", [instance, entry], world).length > 0) continue;
     if (entry !== instance) draftOf(entry).hosts.add(own);
-    for (const check of checks) draftOf(instance).checks.push({ check, address, private: own });
+    for (const check of checks) draftOf(instance).checks.push({ check, address, private: own, onHost });
   }
   // An older agent would refuse the whole order.
   const readable = (name: string, all: readonly CheckRequest[]) =>
@@ -107,10 +112,26 @@ export function standbyRefusals(view: AddressView, world: World): BatonError[] {
 }
 
 /** What a failover with these settings may do to clients. */
-export function standbyWarnings(view: AddressView, world: World): string[] {
-  if (view.standbys === undefined || view.onFailover === "cut") return [];
-  return writersAt(view, view.address, world).map(
-    (writer) =>
-      `${view.instance} runs ${writer}. After a failover its clients would stay there, and their writes would be lost: run baton addresses set ${view.address} --on-failover cut`,
-  );
+export function standbyWarnings(
+  view: AddressView,
+  remaps: AddressRemaps,
+  standbys: readonly InstanceAddress[],
+  world: World,
+): string[] {
+  const { address, instance } = view;
+  const ports = portsServedByHolder(remaps, world);
+  const unserved = standbys.flatMap((standby) => {
+    const { lacking } = fitnessAt(standby, remaps, ports, world);
+    return lacking.length === 0
+      ? []
+      : `${instance} serves ${listed(lacking)}, but nothing listens there at ${standby.instance}`;
+  });
+  const writers = view.standbys === undefined || view.onFailover === "cut" ? [] : writersAt(view, address, world);
+  return [
+    ...unserved,
+    ...writers.map(
+      (writer) =>
+        `${instance} runs ${writer}. After a failover its clients would stay there, and their writes would be lost: run baton addresses set ${address} --on-failover cut`,
+    ),
+  ];
 }

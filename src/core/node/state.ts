@@ -51,6 +51,8 @@ export interface CheckRequest {
   readonly check: Check;
   readonly address: IpAddress;
   readonly private: IpAddress;
+  /** Clients arrive at `address`, and otherwise at `private`. Absent from coordinators of version 0.5.0 and older. */
+  readonly onHost?: boolean;
 }
 
 export interface OrphanRequest {

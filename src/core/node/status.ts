@@ -99,6 +99,8 @@ export interface NodeStatus {
   readonly checks?: readonly CheckReport[];
   /** Absent: not known. */
   readonly listeners?: readonly Listener[];
+  /** Ports of servers that bind each address when their host gets it. Absent: not known. */
+  readonly latePorts?: readonly Port[];
   readonly databases?: readonly DatabaseReport[];
   /** Number of the host's BGP sessions. Absent: not known. */
   readonly bgpSessions?: number;

@@ -19,8 +19,8 @@ import {
 } from "./checklist.ts";
 import { checkWaits, noteChecks } from "./checks.ts";
 import { companionError, companionWaits } from "./companions.ts";
-import { noteListeners } from "./listeners.ts";
 import { type RemapState, snapshotBarrierId, type Wait } from "./record.ts";
+import { noteServing } from "./serving.ts";
 import { kernelOfSource } from "./source-loss.ts";
 import {
   amend,
@@ -39,7 +39,7 @@ import { isUnheard } from "./world.ts";
 
 export function observePreparing(before: StateIn<"preparing">, _event: EventOf<"observed">, context: Context): Step {
   const { view } = context;
-  const state = noteListeners(noteChecks(before, view), view);
+  const state = noteServing(noteChecks(before, view), context);
   const linksUp = state.live.linksUp || linkWaits(state, view).length === 0;
   const waits = [...preparingWaits(state, view), ...checkWaits(state), ...watchWaits(state.record, view.world)];
   const waiting = restartTimeLimit(state, awaitingNodes(amend(state, { linksUp }), waits, context), context);

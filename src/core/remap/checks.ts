@@ -17,8 +17,13 @@ import { type AgentFacts, lackOf, type World } from "./world.ts";
 export function checkRequests(name: string, { pending, flipped: [newest] }: AddressRemaps): CheckRequest[] {
   return [pending, newest].flatMap((state) => {
     if (state?.record.target !== name || hasEnded(state.record)) return [];
-    const { policy, address, targetPrivate } = state.record;
-    return (policy.checks ?? []).map((check) => ({ check, address, private: targetPrivate }));
+    const { policy, address, targetPrivate, edge } = state.record;
+    return (policy.checks ?? []).map((check) => ({
+      check,
+      address,
+      private: targetPrivate,
+      onHost: edge?.onHost === true,
+    }));
   });
 }
 

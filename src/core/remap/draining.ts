@@ -26,10 +26,10 @@ import {
   ownerReportOf,
   withClosed,
 } from "./figures.ts";
-import { noteListeners } from "./listeners.ts";
 import type { RemapState, Wait } from "./record.ts";
 import { noteRetired, retirementWaits } from "./retirement.ts";
 import { answersDirectly } from "./return-path.ts";
+import { bindingWaits, noteServing } from "./serving.ts";
 import { advanceRamp, noteSides, shareWaits } from "./share.ts";
 import { absenceText, lossOf, noteSilence } from "./source-loss.ts";
 import { stallRemarks, stallWaits, watchStall } from "./stall-watch.ts";
@@ -73,7 +73,7 @@ export function observeDraining(state: Draining, _event: EventOf<"observed">, co
   const steered = steer(measured, context);
   if (steered.effects.length > 0) return steered;
   const looked = lookForQuiet(watchStall(steered.state, context), context);
-  const ofTarget = [...checkWaits(looked), ...shareWaits(looked, context.view)];
+  const ofTarget = [...checkWaits(looked), ...bindingWaits(looked), ...shareWaits(looked, context.view)];
   const waits = [
     ...ofTarget,
     ...withInterruption(drainWaits(looked, state.record.phase.cut, context), looked, context),
@@ -97,7 +97,7 @@ function remapBackWaits({ view: { later, remaps } }: Context): readonly Wait[] {
 /** Reads the checks and the progress, and makes the steps that follow from the policy. A deadline cuts nothing while a check fails. */
 function steer(before: Draining, context: Context): Step {
   const { view } = context;
-  const state = noteDrainProgress(noteSides(noteListeners(noteChecks(before, view), view), view), context);
+  const state = noteDrainProgress(noteSides(noteServing(noteChecks(before, view), context), view), context);
   const cuts = isDue(state, context) && state.record.policy.onDeadline === "cut" && !isCutOrdered(state.record);
   if (cuts && checkWaits(state).length === 0) return beginCut(state, context);
   return noteCutsDone(state, context) ?? storeDrainedTime(state, context) ?? advanceRamp(state, context);

@@ -12,9 +12,9 @@ import { placementOf, predecessors } from "./address-remaps.ts";
 import { edgeWaits, removalWaits, trackerNode } from "./checklist.ts";
 import { checkWaits, failedCheckOf, noteChecks } from "./checks.ts";
 import { onlyEndsRelay } from "./entry.ts";
-import { noteListeners } from "./listeners.ts";
 import { orphanWaits } from "./orphans.ts";
 import type { RemapState, Wait } from "./record.ts";
+import { noteServing } from "./serving.ts";
 import { noteTrouble } from "./switching.ts";
 import { awaiting, type Context, type EventOf, enter, type StateIn, type Step, stay } from "./transition.ts";
 import type { AgentFacts } from "./world.ts";
@@ -30,7 +30,7 @@ export function observeFinalizing(state: Finalizing, _event: EventOf<"observed">
   const { view } = context;
   const present = noteConnection(state, context);
   if (state.record.phase.offline === true) return takeOffline(present, context);
-  return removeAll(noteListeners(noteChecks(present, view), view), context);
+  return removeAll(noteServing(noteChecks(present, view), context), context);
 }
 
 function removeAll(state: Finalizing, context: Context): Step {

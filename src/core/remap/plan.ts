@@ -5,6 +5,7 @@
  * changes in between.
  */
 
+import type { AddressEdge } from "../api/edge.ts";
 import type { BatonError } from "../api/error.ts";
 import type { RemapPolicy } from "../api/policy.ts";
 import type { MtuVerdict } from "../api/remap.ts";
@@ -22,6 +23,7 @@ import type { Holdings } from "./proposal.ts";
 import { type Failover, noFlows, type RemapRecord } from "./record.ts";
 import { refusalsOf, requestRefusals } from "./refusals.ts";
 import { remarksOf, untrackedPortsOf } from "./remarks.ts";
+import { portsServedByHolder } from "./serving.ts";
 import { firstShare } from "./share.ts";
 import type { World } from "./world.ts";
 
@@ -61,6 +63,9 @@ export interface Plan {
   readonly remarks: readonly string[];
   /** Moving ports at which the source's agent can't see flows; absent if there are none. */
   readonly untrackedPorts?: readonly Port[];
+  /** As in the record. */
+  readonly edge?: AddressEdge;
+  readonly servedPorts?: readonly Port[];
   /** Present when there are no refusals. */
   readonly draft?: RemapDraft;
 }
@@ -110,7 +115,11 @@ export function planRemap(request: RemapRequest, input: PlanInput): Plan {
   const channel = channels.get(target) ?? channels.get(source);
   const moving = movingAt(remaps, source);
   const untrackedPorts = untrackedPortsOf(proposal);
+  const servedPorts = portsServedByHolder(remaps, world, policy.ports);
+  const served = servedPorts.length > 0 && { servedPorts };
   const plan = {
+    ...served,
+    ...(remaps.base.edge && { edge: remaps.base.edge }),
     ...(untrackedPorts.length > 0 && { untrackedPorts }),
     ...(moving && { moving }),
     source,
@@ -121,7 +130,9 @@ export function planRemap(request: RemapRequest, input: PlanInput): Plan {
     refusals: [...refusals, ...directRoutingRefusals(proposal, chosen.value), ...ofChannels],
     remarks,
   };
-  return plan.refusals.length > 0 ? plan : { ...plan, draft: draftOf({ ...request, policy }, route, owners) };
+  return plan.refusals.length > 0
+    ? plan
+    : { ...plan, draft: { ...draftOf({ ...request, policy }, route, owners), ...served } };
 }
 
 /** A private address that its host has lost is chosen only if no other one is free. */

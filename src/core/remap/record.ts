@@ -13,6 +13,7 @@ import type { BatonError } from "../api/error.ts";
 import type { ChannelKind, RemapPolicy } from "../api/policy.ts";
 import type { OfflineReport, RemapFlows, RemapOutcome, RemapPhase, RemapStall } from "../api/remap.ts";
 import type { IpAddress } from "../flow/address.ts";
+import type { Port } from "../flow/port.ts";
 import type { Holder } from "../inventory/inventory.ts";
 import type { CutOrder, LinkId, ShardPosition } from "../node/state.ts";
 import type { StallState } from "./stall.ts";
@@ -129,6 +130,8 @@ export interface RemapRecord {
   readonly failover?: Failover;
   /** When the target took the address over by itself. The phases began later, when a leader learnt of that. */
   readonly takenOverAtMs?: number;
+  /** The moving ports that the source served when the remap was requested. Absent: none, or not known. */
+  readonly servedPorts?: readonly Port[];
   /** The warnings that still held at the end. */
   readonly warnings?: readonly string[];
   /** Why the address had gone back to the source at the end. */
@@ -187,10 +190,12 @@ export type DriverReport =
   | { readonly kind: "moved"; readonly isCertain: boolean }
   | { readonly kind: "refused"; readonly why: string; readonly isCertain: boolean };
 
-/** A port at which the source has had clients, and the target has no listener. */
+/** A port that the source has served, and at which the target has no listener. */
 export interface UnservedPort {
-  readonly port: string;
-  /** The source had one. If not, NAT rules may serve the port at both instances. */
+  readonly port: Port;
+  /** The source has had flows there during the remap. */
+  readonly hasClients: boolean;
+  /** The source had a listener. If not, NAT rules may serve the port at both instances. */
   readonly hadListener: boolean;
 }
 
@@ -245,6 +250,8 @@ export interface RemapLive {
   readonly checks?: readonly CheckResult[] | undefined;
   readonly bypass?: Bypass | undefined;
   readonly unserved?: readonly UnservedPort[];
+  /** Since when servers of the target have yet to bind the address, monotonic milliseconds, and the ports that the drain waits for. */
+  readonly binding?: { readonly sinceMs: number; readonly ports: readonly Port[] } | undefined;
   readonly warnings?: readonly string[] | undefined;
   /** When the ramp made its last step, monotonic milliseconds; absent while it pauses. */
   readonly rampedMs?: number | undefined;

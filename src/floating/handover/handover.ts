@@ -15,10 +15,11 @@ import type { Mover } from "../movers/mover.ts";
 import type { Trouble } from "../peer-paths.ts";
 import { DrainRequestFile, prioritiesPort, type Service, servicesMax } from "../planned/drain-request.ts";
 import { floorsOf } from "../planned/priorities.ts";
+import { answerOf } from "../planned/questions.ts";
 import { type PeerReadiness, readReadiness } from "../planned/readiness.ts";
 import { HandoverFile } from "./record.ts";
 import { findServices, withConnections } from "./services.ts";
-import { hasHealthyPeers, lacksAll, objectionTo, warningsOf } from "./verdict.ts";
+import { hasHealthyPeers, lacksAll, objectionTo, unboundTrouble, unconfirmedText, warningsOf } from "./verdict.ts";
 
 /** What the operator accepts of a peer. */
 export interface Overrides {
@@ -44,6 +45,8 @@ interface Context {
 }
 
 const pollMs = 100;
+/** How long after the move a server has to bind the address, and its agent to say so. */
+const bindMs = 5_000;
 /**
  * How long an address may seem to have no holder. After a firewall has removed baton's rules, the peers' reports are missing for a
  * moment.
@@ -66,6 +69,8 @@ export class Handover implements Disposable {
   readonly #context: Context;
   readonly #atShutdown: boolean;
   readonly #overrides: Overrides;
+  /** The services that a peer has promised to bind when it has the address. */
+  #late: readonly Service[] = [];
 
   constructor(settings: HandoverSettings, context: Context) {
     this.file = new HandoverFile(settings);
@@ -140,6 +145,7 @@ export class Handover implements Disposable {
       };
       wasHealthy ||= hasHealthyPeers(readiness);
       const objection = objectionTo(readiness, lacksTooMuch, wasHealthy);
+      this.#late = [...new Set(readiness.peers.flatMap(({ late }) => late))];
       if (objection === undefined) for (const text of warningsOf(readiness)) warn(text);
       if (objection === undefined || clock.monotonicMs() - beganMs >= objection.patienceMs) return objection;
       await clock.sleep(pollMs, signal);
@@ -150,7 +156,7 @@ export class Handover implements Disposable {
   async giveUp(warn: (text: string) => void): Promise<Trouble | undefined> {
     let unproven = this.#needingProof(warn);
     const floors = this.#floors(warn);
-    this.#drainRequests.endQuestions();
+    this.#drainRequests.endQuestions(this.#late);
     this.file.update({ mover: this.mover.kind, floors });
     if (this.mover.kind === "commands") this.#drainRequests.keepAcrossBoots();
     await this.mover.drain(this.#context.signal, floors);
@@ -170,6 +176,35 @@ export class Handover implements Disposable {
             }
           : { found: `no peer has taken ${address} over`, next: this.mover.remedy },
     );
+  }
+
+  /** Returns when the new holders listen at the ports that their servers bind late, or why one does not. */
+  async confirm(warn: (text: string) => void): Promise<Trouble | undefined> {
+    if (this.#late.length === 0) return undefined;
+    const { clock, signal } = this.#context;
+    const isAnswered = (peer: IpAddress, service: Service, listens: boolean): boolean =>
+      this.#kernelReader.numbersOfPeer("answers", peer).includes(answerOf(service, listens));
+    let open = this.#addresses.flatMap((entry) =>
+      this.holdersOf(entry).map((peer) => ({
+        peer,
+        address: entry.address,
+        missing: this.#late.filter(({ address }) => address === entry.address),
+      })),
+    );
+    const keep = (isOpen: (peer: IpAddress, service: Service) => boolean): typeof open =>
+      open
+        .map((one) => ({ ...one, missing: one.missing.filter((service) => isOpen(one.peer, service)) }))
+        .filter(({ missing }) => missing.length > 0);
+    for (const endMs = clock.monotonicMs() + bindMs; ; await clock.sleep(pollMs, signal)) {
+      open = keep((peer, service) => !isAnswered(peer, service, true));
+      if (open.length === 0 || clock.monotonicMs() >= endMs) break;
+    }
+    const [lacking] = keep((peer, service) => isAnswered(peer, service, false));
+    this.#drainRequests.endQuestions();
+    // A shutdown moves the addresses anyway.
+    if (lacking !== undefined && !this.#atShutdown) return unboundTrouble(lacking);
+    for (const one of open) warn(lacking === undefined ? unconfirmedText(one) : unboundTrouble(one).found);
+    return undefined;
   }
 
   /** Returns at once while the peers keep the addresses. */

@@ -1,13 +1,9 @@
 /** Finds the ports at which this host serves clients of its floating addresses. */
-import { ports } from "../../core/api/ports.ts";
+
 import { includesPort, type PortRange } from "../../core/flow/port-range.ts";
-import {
-  everyPort,
-  type HostListener,
-  listensAt,
-  listListeners,
-  serversAmong,
-} from "../../host/connections/listeners.ts";
+import { everyPort } from "../../core/serving/judge.ts";
+import { isBatonPort } from "../../core/serving/server-ports.ts";
+import { type HostListener, listensAt, listListeners, serversAmong } from "../../host/connections/listeners.ts";
 import type { FloatingAddress } from "../../host/dataplane/floating/layout.ts";
 import { isFollowed } from "../../host/dataplane/floating/ports.ts";
 import { isTunnelPort } from "../../host/dataplane/floating/tunnel.ts";
@@ -23,7 +19,7 @@ const listedMax = 1_000;
 
 /** baton's own services and tunnels differ from host to host. */
 const mayBeBatons = ({ via, protocol, port }: HostListener): boolean =>
-  via === "socket" && (Object.values<number>(ports).includes(port) || (protocol === "udp" && isTunnelPort(port)));
+  via === "socket" && (isBatonPort(port) || (protocol === "udp" && isTunnelPort(port)));
 
 const serversOf = (listeners: readonly HostListener[]): HostListener[] =>
   serversAmong(listeners).filter((listener) => !mayBeBatons(listener));

@@ -35,6 +35,7 @@ export async function drainHost(handover: Handover, caller: DrainCaller): Promis
     caller.say("The peers are ready. This host gives up its addresses.");
     expectPeers(await handover.giveUp(warn));
     for (const entry of held) caller.say(`${handover.holdersOf(entry).join(", ")} has taken ${entry.address} over.`);
+    expectPeers(await handover.confirm(warn));
     await caller.untilFree(async () => expectPeers(await handover.check()));
   } catch (error) {
     caller.note(staysDrained ? drainedText(handover) : await takeBack(handover));

@@ -90,6 +90,18 @@ function leftOutText({ peer, address, leftOut }: PeerReadiness): string {
   return `${peer} leaves out ${leftOut.map(portOf).join(", ")} of ${address}, so a drain breaks those connections`;
 }
 
-function lackText({ peer, address, missing }: PeerReadiness): string {
+type Lack = Pick<PeerReadiness, "peer" | "address" | "missing">;
+
+/** The peer has the address, and a server has not bound it. */
+export function unboundTrouble(lack: Lack): Trouble {
+  const next = "let the server there follow the host's addresses, as dnsmasq does with bind-dynamic";
+  return { found: `${lackText(lack)}, although it has the address`, next };
+}
+
+export function unconfirmedText({ peer, address, missing }: Lack): string {
+  return `${peer} has not said whether it listens at ${missing.map(portOf).join(", ")} of ${address}`;
+}
+
+function lackText({ peer, address, missing }: Lack): string {
   return `${peer} does not listen at ${missing.map(portOf).join(", ")} of ${address}`;
 }

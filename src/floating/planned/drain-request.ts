@@ -94,10 +94,10 @@ export class DrainRequestFile {
     if (drainRequest?.phase === "leaving") this.#write({ ...drainRequest, outlastsBoot: true });
   }
 
-  /** Stops the agent's questions about ports. Call it when the peers have answered. */
-  endQuestions(): void {
+  /** Stops the agent's questions about ports, except those that stay `open`. Call it when the peers have answered. */
+  endQuestions(open: readonly Service[] = []): void {
     const drainRequest = this.read();
-    if (drainRequest?.phase === "leaving") this.#write({ ...drainRequest, services: [] });
+    if (drainRequest?.phase === "leaving") this.#write({ ...drainRequest, services: [...open] });
   }
 
   withdraw(): void {

@@ -3,8 +3,12 @@
  * receiver's kernel stores. The agent answers, because a NAT rule for local addresses does not match before the move.
  */
 import type { IpAddress } from "../../core/flow/address.ts";
+import type { Port } from "../../core/flow/port.ts";
 import { fnv1a32 } from "../../core/flow/shard.ts";
-import { type HostListener, listListeners, serves } from "../../host/connections/listeners.ts";
+import type { Listener } from "../../core/node/status.ts";
+import { type Verdict, verdictAt } from "../../core/serving/judge.ts";
+import { findLateServers, latePortsOf } from "../../host/connections/late-servers.ts";
+import { listenerOf, listListeners } from "../../host/connections/listeners.ts";
 import { type FloatingLayout, sharedWith } from "../../host/dataplane/floating/layout.ts";
 import { isFollowed } from "../../host/dataplane/floating/ports.ts";
 import type { Message } from "../../host/dataplane/floating/reports.ts";
@@ -32,13 +36,17 @@ export const answerOf = ({ address, protocol, port }: Service, listens: boolean)
 export const leftOutAnswerOf = ({ address, protocol, port }: Service): number =>
   fnv1a32(`${address} ${protocol} ${port} left out`);
 
+/** A host sends this before its answer that it does not listen, if a server will bind the address. Version 0.5.0 neither sends nor reads it. */
+export const lateAnswerOf = ({ address, protocol, port }: Service): number =>
+  fnv1a32(`${address} ${protocol} ${port} late`);
+
 /** This host's questions about the services, and its answers to the peers' recent questions. */
 export function peerMessagesOf(
   kernelReader: FloatingKernelReader,
   layout: FloatingLayout,
   services: readonly Service[],
 ): PeerMessage[] {
-  let listeners: HostListener[] | undefined;
+  const verdictOf = judgeOfHost(kernelReader);
   let priorities: number[] | undefined;
   const answersTo = (service: Service): number[] => {
     if (service.port === prioritiesPort) {
@@ -46,11 +54,15 @@ export function peerMessagesOf(
       // The last answer says that the others are complete.
       return [...priorities, answerOf(service, true)];
     }
-    listeners ??= listListeners(kernelReader);
-    const listens = listeners.some((listener) => serves(listener, service));
+    const verdict = verdictOf(service);
     const entry = entryOf(service.address, layout.addresses);
-    const isLeftOut = listens && entry !== undefined && !isFollowed(entry, service.protocol, service.port);
-    return [...(isLeftOut ? [leftOutAnswerOf(service)] : []), answerOf(service, listens)];
+    const isLeftOut =
+      verdict !== "lacking" && entry !== undefined && !isFollowed(entry, service.protocol, service.port);
+    return [
+      ...(isLeftOut ? [leftOutAnswerOf(service)] : []),
+      ...(verdict === "late" ? [lateAnswerOf(service)] : []),
+      answerOf(service, verdict === "serves"),
+    ];
   };
   return layout.peers.flatMap((peer) => {
     const shared = sharedWith(peer.address, layout.addresses);
@@ -73,6 +85,22 @@ export function peerMessagesOf(
       );
     return [...answers, ...questions];
   });
+}
+
+/** Reads the listeners at the first question, and the processes only if a port has no listener. */
+function judgeOfHost(kernelReader: FloatingKernelReader): (service: Service) => Verdict {
+  let listeners: readonly Listener[] | undefined;
+  let latePorts: readonly Port[] | undefined;
+  return ({ address, protocol, port }) => {
+    const ask = (late: readonly Port[]): Verdict => {
+      listeners ??= listListeners(kernelReader).map(listenerOf);
+      return verdictAt({ listeners, latePorts: late }, { address, isPublic: true }, `${protocol}/${port}`);
+    };
+    const verdict = ask([]);
+    if (verdict === "serves" || kernelReader.holds(address)) return verdict;
+    latePorts ??= latePortsOf(findLateServers(kernelReader.diag));
+    return ask(latePorts);
+  };
 }
 
 /** None if the configuration has a fault, because a part of it may give wrong priorities. */

@@ -14,7 +14,7 @@ import { pathToPeer, type Trouble } from "../peer-paths.ts";
 import { readHostNetwork } from "../peers.ts";
 import { surveyPeers } from "../survey.ts";
 import { type DrainRequest, prioritiesPort, type Service } from "./drain-request.ts";
-import { answerOf, leftOutAnswerOf } from "./questions.ts";
+import { answerOf, lateAnswerOf, leftOutAnswerOf } from "./questions.ts";
 
 export interface PeerReadiness {
   readonly address: IpAddress;
@@ -31,6 +31,8 @@ export interface PeerReadiness {
   readonly isOlder: boolean;
   /** The services at which the peer does not listen. */
   readonly missing: readonly Service[];
+  /** The services that a server of the peer binds only when the peer has the address. */
+  readonly late: readonly Service[];
   /** This host keeps these ports and the peer leaves them out, so the peer would reset their connections. */
   readonly leftOut: readonly Service[];
   /** The services about which the peer has not answered. The agent asks only for a minute after each announcement. */
@@ -68,7 +70,8 @@ export function readReadiness(
     const lacks = (service: Service): boolean =>
       service.port !== prioritiesPort &&
       (knowsPublishedUdp || !service.isPublishedUdp) &&
-      answers.has(answerOf(service, false));
+      answers.has(answerOf(service, false)) &&
+      !answers.has(lateAnswerOf(service));
     const path = pathToPeer(peer, addresses, host);
     return sharedWith(peer, addresses).map((address): PeerReadiness => {
       const trouble = views.get(address)?.find((view) => view.address === peer)?.trouble;
@@ -86,6 +89,7 @@ export function readReadiness(
         goesFirst: !path.ok || peer < path.value.local,
         isOlder,
         missing: own.filter(lacks),
+        late: own.filter((service) => answers.has(lateAnswerOf(service))),
         leftOut: kept.filter((service) => answers.has(leftOutAnswerOf(service))),
         unanswered: own.filter((service) => ![true, false].some((listens) => answers.has(answerOf(service, listens)))),
         ...(trouble && { trouble }),

@@ -1,7 +1,9 @@
 /** What a drain does with the connections of each port. */
+
 import type { IpAddress } from "../../core/flow/address.ts";
 import { type Port, partsOfPort } from "../../core/flow/port.ts";
-import { everyPort, listensAt, listListeners, serversAmong } from "../../host/connections/listeners.ts";
+import { everyPort } from "../../core/serving/judge.ts";
+import { listensAt, listListeners, serversAmong } from "../../host/connections/listeners.ts";
 import type { FloatingAddress } from "../../host/dataplane/floating/layout.ts";
 import { isFollowed } from "../../host/dataplane/floating/ports.ts";
 import type { FloatingKernelReader } from "../kernel-reader.ts";

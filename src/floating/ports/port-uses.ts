@@ -1,34 +1,37 @@
 /** Finds out which program uses each port of an address on this host, and whether keeping its connections is safe. */
+
 import { basename } from "node:path";
 import { familyOf, type IpAddress } from "../../core/flow/address.ts";
+import { partsOfPort } from "../../core/flow/port.ts";
 import { formatInterval, type PortRange } from "../../core/flow/port-range.ts";
+import { everyPort } from "../../core/serving/judge.ts";
+import { firstEphemeralPort, isHousekeepingPort } from "../../core/serving/server-ports.ts";
+import { findLateServers, type LateServer } from "../../host/connections/late-servers.ts";
 import { readListenerPrograms } from "../../host/connections/listener-programs.ts";
 import {
-  everyPort,
   type HostListener,
   type HostSockets,
-  isHousekeepingPort,
   listensAt,
   listListeners,
   readEphemeralPorts,
 } from "../../host/connections/listeners.ts";
 import { kindOf } from "../../host/databases/kinds.ts";
-import { commandLineOf, listProcesses, type Process } from "../../host/kernel/processes.ts";
+import { addressesBeside, commandLineOf, listProcesses, type Process } from "../../host/kernel/processes.ts";
 import { readSysctl } from "../../host/kernel/sysctl.ts";
 import type { PortUse } from "./port-list.ts";
 import { type Judgement, judgeProgram } from "./programs.ts";
 
 type Judged = HostListener & Judgement & { readonly program: string };
 
-/** Linux's default. Servers listen below it. */
-const firstEphemeralPort = 32_768;
-
 /** Reads the host once. The result lists each port once, sorted by number. @throws KernelError */
 export function readPortUses(sockets: HostSockets): (address: IpAddress) => PortUse[] {
-  const listeners = judgeListeners(sockets).sort((left, right) => left.port - right.port);
+  const listeners = judgeListeners(sockets);
   const isEphemeral = readEphemeralPorts();
+  const late = findLateServers(sockets.diag);
+  const held = late.length === 0 ? [] : addressesBeside("self");
   return (address) => {
-    const own = listeners.filter((each) => listensAt(each, address));
+    const coming = held.includes(address) ? [] : late.flatMap((server) => comingListeners(server, address));
+    const own = [...listeners.filter((each) => listensAt(each, address)), ...coming].sort((a, b) => a.port - b.port);
     // Proxies and DNS servers send their own queries from such sockets. QUIC has a TCP listener with the same number.
     const isClientSocket = (each: Judged): boolean =>
       each.isSafe &&
@@ -40,6 +43,14 @@ export function readPortUses(sockets: HostSockets): (address: IpAddress) => Port
     const uses = Array.from(Map.groupBy(servers, rangeOf), ([port, sharing]) => useOf(port, sharing));
     return familyOf(address) === 6 && uses.some(({ isSafe }) => isSafe) ? [...uses, outgoingUse()] : uses;
   };
+}
+
+/** The listeners that the server will have when this host gets the address. */
+function comingListeners({ program, ports }: LateServer, address: IpAddress): Judged[] {
+  return ports.map(partsOfPort).map(({ protocol, number: port }) => {
+    const listener = { via: "socket", protocol, address, port, inode: 0 } as const;
+    return { ...listener, ...judgeProgram(program, listener, []), program };
+  });
 }
 
 /** The ports that the kernel gives to outgoing TCP connections. */

@@ -10,7 +10,7 @@ import {
   type Process,
   socketInodesOf,
 } from "../kernel/processes.ts";
-import { type HostListener, listenersOfSockets, type ServicePort, serves } from "./listeners.ts";
+import { type HostListener, listenersOfSockets, listensAt, type ServicePort } from "./listeners.ts";
 
 /** A busy server has a file for each connection, but it usually opens its listeners first. */
 const firstFiles = 1_024;
@@ -46,7 +46,7 @@ export function readListenerPrograms(): (listener: HostListener) => Process | un
     const socket = addresses
       .filter(({ own }) => own.includes(target.address))
       .flatMap(({ pid }) => listenersOfSockets(target.protocol, listenersBeside(pid, target.protocol)))
-      .find((each) => serves(each, target));
+      .find((each) => each.port === target.port && listensAt(each, target.address));
     return socket && ownerOf(socket.inode);
   };
 

@@ -1,6 +1,10 @@
 /** Lists where this host accepts clients: at sockets, at ports that DNAT rules publish, and at services of IPVS. */
-import { type AddressFamily, familyOf, type IpAddress } from "../../core/flow/address.ts";
+
+import type { AddressFamily, IpAddress } from "../../core/flow/address.ts";
 import type { Protocol } from "../../core/flow/flow.ts";
+import type { Listener } from "../../core/node/status.ts";
+import { accepts, everyPort } from "../../core/serving/judge.ts";
+import { firstEphemeralPort, isHousekeepingPort } from "../../core/serving/server-ports.ts";
 import { routesDirectly } from "../dataplane/nft/virtual-services.ts";
 import { listIpvsServices } from "../kernel/ipvs.ts";
 import { KernelError } from "../kernel/kernel-error.ts";
@@ -30,14 +34,8 @@ export const wildcards: Readonly<Record<AddressFamily, IpAddress>> = {
   4: "0.0.0.0" as IpAddress,
   6: "::" as IpAddress,
 };
-export const everyPort = 0;
 
-/** Ports at which a host has sockets for its own needs: DHCP clients, rpcbind, NTP, SNMP, multicast DNS and LLMNR. */
-const housekeepingPorts: Readonly<Record<Protocol, readonly number[]>> = {
-  tcp: [5355],
-  udp: [68, 111, 123, 161, 546, 5353, 5355],
-};
-const defaultEphemeral = { first: 32_768, last: 60_999 } as const;
+const defaultEphemeral = { first: firstEphemeralPort, last: 60_999 } as const;
 
 /**
  * Leaves out loopback addresses. A port appears once for each socket, rule and address family.
@@ -55,21 +53,23 @@ export function listListeners(
       ({ family, address = wildcards[family], ...rest }): HostListener => ({ via: "dnat", address, ...rest }),
     ),
     ...ipvsListeners(),
-  ].filter(({ address }) => !address.startsWith("127.") && address !== "::1");
+  ].filter(({ address }) => !isLoopback(address));
+}
+
+export function isLoopback(address: IpAddress): boolean {
+  return address.startsWith("127.") || address === "::1";
+}
+
+/** The form in which agents report a listener, and the judge reads it. */
+export function listenerOf(listener: HostListener): Listener {
+  const { protocol, port, address } = listener;
+  const isDirect = listener.via === "ipvs" && listener.directRouting;
+  return { port: `${protocol}/${port}`, address, ...(isDirect && { directRouting: true }) };
 }
 
 /** Whether the listener gets clients of the address. The host need not hold the address. */
 export function listensAt(listener: ServicePort, address: IpAddress): boolean {
-  return listener.address === address || listener.address === wildcards[familyOf(address)];
-}
-
-export function serves(listener: ServicePort, { protocol, address, port }: ServicePort): boolean {
-  const hasPort = listener.port === port || listener.port === everyPort;
-  return hasPort && listener.protocol === protocol && listensAt(listener, address);
-}
-
-export function isHousekeepingPort(protocol: Protocol, port: number): boolean {
-  return housekeepingPorts[protocol].includes(port);
+  return accepts(listener.address, address);
 }
 
 /**
@@ -103,7 +103,7 @@ export function listenersOfSockets(
     });
 }
 
-function udpSockets(diag: NetlinkSocket): TcpListener[] {
+export function udpSockets(diag: NetlinkSocket): TcpListener[] {
   try {
     return listUdpListeners(diag);
   } catch (error) {

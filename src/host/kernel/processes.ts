@@ -84,7 +84,7 @@ export function listenersBeside(pid: number | "self", protocol: Protocol = "tcp"
 }
 
 /** The addresses in the process's network namespace, without those of loopback. */
-export function addressesBeside(pid: number): IpAddress[] {
+export function addressesBeside(pid: number | "self"): IpAddress[] {
   const ipv4 = read(pid, "net/fib_trie").match(/[\d.]+(?=\n\s+\/32 host LOCAL)/g) ?? [];
   const ipv6 = read(pid, "net/if_inet6").match(/^[0-9a-f]{32}/gm) ?? [];
   return [

@@ -41,7 +41,7 @@ test.each([
   const host: ProbeHost = {
     commands: [{ name: "ready", command, timeoutMs }],
     has: () => true,
-    isBound: () => false,
+    listeners: () => ({ listeners: [], latePorts: [] }),
     reach: () => undefined,
   };
   expect(await probe({ ...request, check }, host, new AbortController().signal)).toMatchObject({ passing });

@@ -12,7 +12,12 @@ async function check(form: string, server: Server): Promise<Finding> {
   await once(server.listen(0, "127.0.0.1"), "listening");
   onTestFinished(() => void server.close());
   const text = form.replace("PORT", String((server.address() as AddressInfo).port));
-  const host = { commands: [], has: () => true, isBound: () => false, reach: () => undefined };
+  const host = {
+    commands: [],
+    has: () => true,
+    listeners: () => ({ listeners: [], latePorts: [] }),
+    reach: () => undefined,
+  };
   return await probe(
     { check: text, address: ip("203.0.113.10"), private: ip("127.0.0.1") },
     host,

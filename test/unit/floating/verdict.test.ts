@@ -12,6 +12,7 @@ const ready = {
   wantsToDrain: false,
   goesFirst: false,
   isOlder: false,
+  late: [],
   leftOut: [],
   unanswered: [],
 };

@@ -43,15 +43,16 @@ export function readCheckResult({ check, passing, message }: CheckResult, field:
   return { check: readText(`${field}.check`, check), passing, message: readText(`${field}.message`, message) };
 }
 
-export function checkRequestToProto({ check, address, private: privateAddress }: CheckRequest): proto.CheckRequest {
-  return { check, address, privateAddress };
+export function checkRequestToProto({ private: privateAddress, ...request }: CheckRequest): proto.CheckRequest {
+  return { ...request, privateAddress };
 }
 
 export function readCheckRequests(messages: readonly proto.CheckRequest[]): readonly CheckRequest[] {
-  return readList("checks", messages, requestsMax, ({ check, address, privateAddress }, field) => ({
+  return readList("checks", messages, requestsMax, ({ check, address, privateAddress, onHost }, field) => ({
     check: readCheck(check, `${field}.check`),
     address: readAddress(`${field}.address`, address),
     private: readAddress(`${field}.private_address`, privateAddress),
+    ...(onHost !== undefined && { onHost }),
   }));
 }
 

@@ -22,7 +22,7 @@ import { nodesMax } from "../limits.ts";
 import { readEnum } from "./enums.ts";
 import { decode, readAddress, readCount, readId, readInteger, readList, readName, readText } from "./fields.ts";
 import { policyRequestToProto, policyToProto, readPolicy } from "./policy-codec.ts";
-import { errorToProto, readError, readIdempotencyKey, readRemap, remapToProto } from "./remap-codec.ts";
+import { errorToProto, readError, readIdempotencyKey, readRemap, readRemarks, remapToProto } from "./remap-codec.ts";
 
 const phases: Record<EvacuationPhase, proto.EvacuationPhase> = {
   moving: proto.EvacuationPhase.MOVING,
@@ -115,6 +115,7 @@ export function evacuationToProto(evacuation: Evacuation): proto.Evacuation {
     })),
     stopReason: evacuation.stopReason ?? "",
     inUse: evacuation.inUse ?? "",
+    warnings: [...(evacuation.warnings ?? [])],
     undo: evacuation.undo ?? false,
   };
 }
@@ -130,6 +131,7 @@ export function evacuationFromProto(message: proto.Evacuation): Result<Evacuatio
     policy: readPolicy(message.policy),
     moves: readList("moves", message.moves, movesMax, readEvacuationMove),
     ...(message.inUse !== "" && { inUse: readText("in_use", message.inUse) }),
+    ...(message.warnings.length > 0 && { warnings: readRemarks(message.warnings) }),
     ...(message.stopReason !== "" && { stopReason: readText("stop_reason", message.stopReason) }),
     ...(message.undo && { undo: true }),
   }));

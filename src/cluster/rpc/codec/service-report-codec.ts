@@ -12,10 +12,13 @@ import { readServicePort } from "./port-codec.ts";
 type Field = "checks" | "listeners" | "censuses" | "sides" | "hosts" | "databases" | "bgpSessions" | "claims";
 
 export function serviceReportsToProto(status: NodeStatus): Pick<proto.NodeStatus, Field> {
-  const { checks = [], listeners, censuses = [], sides = [], hosts = [] } = status;
+  const { checks = [], listeners, latePorts, censuses = [], sides = [], hosts = [] } = status;
   return {
     checks: checks.map(({ address, ...result }) => ({ address, result })),
-    listeners: listeners && { listeners: listeners.map((each) => ({ directRouting: false, ...each })) },
+    listeners: listeners && {
+      listeners: listeners.map((each) => ({ directRouting: false, ...each })),
+      late: latePorts && { ports: [...latePorts] },
+    },
     censuses: censuses.map((summary) => ({ address: summary.address, groups: groupsToProto(summary) })),
     sides: sides.map((side) => ({ address: side.address, counts: sideToProto(side) })),
     hosts: [...hosts],
@@ -25,7 +28,8 @@ export function serviceReportsToProto(status: NodeStatus): Pick<proto.NodeStatus
   };
 }
 
-export function readServiceReports(message: proto.NodeStatus): Pick<NodeStatus, Field> {
+export function readServiceReports(message: proto.NodeStatus): Pick<NodeStatus, Field | "latePorts"> {
+  const late = message.listeners?.late;
   const addressOf = ({ address }: { address: string }, field: string) => ({
     address: readAddress(`${field}.address`, address),
   });
@@ -58,6 +62,7 @@ export function readServiceReports(message: proto.NodeStatus): Pick<NodeStatus, 
   return {
     ...(checks.length > 0 && { checks }),
     ...(message.listeners && { listeners }),
+    ...(late && { latePorts: readList("listeners.late", late.ports, listenersMax, readServicePort) }),
     ...(databases.length > 0 && { databases }),
     ...(message.bgpSessions !== undefined && { bgpSessions: message.bgpSessions }),
     ...(censuses.length > 0 && { censuses }),

@@ -46,6 +46,32 @@ test("an evacuation gives each address to a connected instance with a private ad
   expect(plan([], { addresses: twoFamilies })).toMatchObject(going("four", "six"));
 });
 
+const lacking = (...names: readonly string[]): Partial<PlanFacts> => ({
+  instances: [...instances, { ...instance("used", "10.0.0.5"), addresses: [other] }],
+  shortfallAt: (name) => Number(names.includes(name)),
+});
+
+test("an evacuation prefers an instance that serves the ports to one with fewer addresses (R28)", () => {
+  expect(plan([], lacking("four"))).toMatchObject(going("used"));
+  expect(plan(["four", "used"], lacking("four"))).toMatchObject(going("used"));
+});
+
+test("an evacuation prefers an emptied instance that serves the ports to one that does not (R28)", () => {
+  expect(plan([], { ...lacking("used"), left: new Set(["four"]) })).toMatchObject(going("four"));
+});
+
+test("an evacuation is not refused if no instance serves the ports, because a script may start the servers", () => {
+  expect(plan([], lacking("four", "used"))).toMatchObject(going("four"));
+  expect(plan(["four"], lacking("four"))).toMatchObject(going("four"));
+});
+
+test("an evacuation parts an IPv4 and an IPv6 address if only different instances serve them (R28)", () => {
+  const dual = { ...instance("with-both", "10.0.0.6"), privateAddresses: [ip("10.0.0.6"), ip("fd00::6")] };
+  const shortfallAt = (name: string) => Number(name === "with-both");
+  const facts = { addresses: twoFamilies, instances: [...instances, dual], shortfallAt };
+  expect(plan([], facts)).toMatchObject(going("four", "six"));
+});
+
 test("an evacuation keeps an instance's only IPv4 and only IPv6 address together", () => {
   const dual = { ...instance("with-both", "10.0.0.6"), privateAddresses: [ip("10.0.0.6"), ip("fd00::6")] };
   const facts = { addresses: twoFamilies, instances: [...instances, dual] };

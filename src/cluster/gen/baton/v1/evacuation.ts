@@ -167,6 +167,8 @@ export interface Evacuation {
   undo: boolean;
   /** Why the instance was not free when the last move ended. It may have got another address meanwhile. */
   inUse: string;
+  /** Those of its remaps, each once, at most 20. ListEvacuations leaves them out. */
+  warnings: string[];
 }
 
 export interface GetEvacuationRequest {
@@ -840,6 +842,7 @@ function createBaseEvacuation(): Evacuation {
     stopReason: "",
     undo: false,
     inUse: "",
+    warnings: [],
   };
 }
 
@@ -880,6 +883,9 @@ export const Evacuation: MessageFns<Evacuation> = {
     }
     if (message.inUse !== "") {
       writer.uint32(90).string(message.inUse);
+    }
+    for (const v of message.warnings) {
+      writer.uint32(98).string(v!);
     }
     return writer;
   },
@@ -985,6 +991,14 @@ export const Evacuation: MessageFns<Evacuation> = {
             message.inUse = reader.string();
             continue;
           }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.warnings.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1017,6 +1031,7 @@ export const Evacuation: MessageFns<Evacuation> = {
     message.stopReason = object.stopReason ?? "";
     message.undo = object.undo ?? false;
     message.inUse = object.inUse ?? "";
+    message.warnings = object.warnings?.map((e) => e) || [];
     return message;
   },
 };

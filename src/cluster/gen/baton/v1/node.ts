@@ -196,6 +196,8 @@ export interface CheckRequest {
   /** Public address. */
   address: string;
   privateAddress: string;
+  /** Whether clients arrive at the public address, or at the private one. Absent: not known. */
+  onHost?: boolean | undefined;
 }
 
 /**
@@ -686,6 +688,14 @@ export interface DatabaseReport {
 
 export interface Listeners {
   listeners: Listener[];
+  /** Absent: not known. */
+  late: LatePorts | undefined;
+}
+
+/** Ports of servers that bind each address when their host gets it, as BIND does. */
+export interface LatePorts {
+  /** "udp/53" */
+  ports: string[];
 }
 
 export interface Listener {
@@ -1819,7 +1829,7 @@ export const PeerEnd: MessageFns<PeerEnd> = {
 };
 
 function createBaseCheckRequest(): CheckRequest {
-  return { check: "", address: "", privateAddress: "" };
+  return { check: "", address: "", privateAddress: "", onHost: undefined };
 }
 
 export const CheckRequest: MessageFns<CheckRequest> = {
@@ -1832,6 +1842,9 @@ export const CheckRequest: MessageFns<CheckRequest> = {
     }
     if (message.privateAddress !== "") {
       writer.uint32(26).string(message.privateAddress);
+    }
+    if (message.onHost !== undefined) {
+      writer.uint32(32).bool(message.onHost);
     }
     return writer;
   },
@@ -1873,6 +1886,14 @@ export const CheckRequest: MessageFns<CheckRequest> = {
             message.privateAddress = reader.string();
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.onHost = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1893,6 +1914,7 @@ export const CheckRequest: MessageFns<CheckRequest> = {
     message.check = object.check ?? "";
     message.address = object.address ?? "";
     message.privateAddress = object.privateAddress ?? "";
+    message.onHost = object.onHost ?? undefined;
     return message;
   },
 };
@@ -5287,13 +5309,16 @@ export const DatabaseReport: MessageFns<DatabaseReport> = {
 };
 
 function createBaseListeners(): Listeners {
-  return { listeners: [] };
+  return { listeners: [], late: undefined };
 }
 
 export const Listeners: MessageFns<Listeners> = {
   encode(message: Listeners, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.listeners) {
       Listener.encode(v!, writer.uint32(10).fork()).join();
+    }
+    if (message.late !== undefined) {
+      LatePorts.encode(message.late, writer.uint32(18).fork()).join();
     }
     return writer;
   },
@@ -5319,6 +5344,14 @@ export const Listeners: MessageFns<Listeners> = {
             message.listeners.push(Listener.decode(reader, reader.uint32()));
             continue;
           }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.late = LatePorts.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5337,6 +5370,62 @@ export const Listeners: MessageFns<Listeners> = {
   fromPartial<I extends Exact<DeepPartial<Listeners>, I>>(object: I): Listeners {
     const message = createBaseListeners();
     message.listeners = object.listeners?.map((e) => Listener.fromPartial(e)) || [];
+    message.late = (object.late !== undefined && object.late !== null) ? LatePorts.fromPartial(object.late) : undefined;
+    return message;
+  },
+};
+
+function createBaseLatePorts(): LatePorts {
+  return { ports: [] };
+}
+
+export const LatePorts: MessageFns<LatePorts> = {
+  encode(message: LatePorts, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.ports) {
+      writer.uint32(10).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LatePorts {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLatePorts();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.ports.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<LatePorts>, I>>(base?: I): LatePorts {
+    return LatePorts.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<LatePorts>, I>>(object: I): LatePorts {
+    const message = createBaseLatePorts();
+    message.ports = object.ports?.map((e) => e) || [];
     return message;
   },
 };

@@ -1,0 +1,95 @@
+/**
+ * Decides whether a host serves the ports of an address. Every way of moving an address asks here: remaps, evacuations,
+ * failovers, shutdowns and the drains of floating addresses. The judge compares listeners, so it needs no open connection.
+ */
+import type { AddressEdge } from "../api/edge.ts";
+import { familyOf, type IpAddress } from "../flow/address.ts";
+import { type Port, partsOfPort, sortedPorts } from "../flow/port.ts";
+import type { Listener, NodeStatus } from "../node/status.ts";
+import { firstEphemeralPort, isBatonPort, isHousekeepingPort } from "./server-ports.ts";
+
+export type HostPorts = Pick<NodeStatus, "listeners" | "latePorts">;
+
+/** The destination address of the clients' packets when they arrive at a host. */
+export interface Destination {
+  readonly address: IpAddress;
+  /** It is the public address, which the host has only while it is the holder. Otherwise it is a private address. */
+  readonly isPublic: boolean;
+}
+
+/**
+ * - `late`: a server runs that binds the address when its host gets it. The move must confirm that.
+ * - `unknown`: the host's report is missing, or can't tell. That is no reason against the host.
+ */
+export type Verdict = "serves" | "late" | "unknown" | "lacking";
+
+/** The ports with each verdict except `serves`. */
+export type Fitness = Readonly<Record<Exclude<Verdict, "serves">, readonly Port[]>>;
+
+/** A service of IPVS with this port takes all ports. */
+export const everyPort = 0;
+const firstRegisteredPort = 1_024;
+
+/** `edge`: undefined for the gateways. */
+export function destinationOf(
+  address: IpAddress,
+  own: IpAddress,
+  edge: Pick<AddressEdge, "onHost"> | undefined,
+): Destination {
+  return edge?.onHost === true ? { address, isPublic: true } : { address: own, isPublic: false };
+}
+
+/** Whether a listener that is bound to `bound` gets packets for the address. */
+export function accepts(bound: IpAddress, address: IpAddress): boolean {
+  return bound === address || bound === (familyOf(address) === 4 ? "0.0.0.0" : "::");
+}
+
+/**
+ * The ports at which the host serves clients; undefined without a report. The host's and baton's own ports count only if the
+ * listener names the public address.
+ */
+export function servedPorts(host: HostPorts | undefined, destination: Destination): readonly Port[] | undefined {
+  const isServer = ({ port, address }: Listener): boolean => {
+    const { protocol, number } = partsOfPort(port);
+    if (number === everyPort || number >= firstEphemeralPort) return false;
+    const isNamed = destination.isPublic && address === destination.address;
+    return !isHousekeepingPort(protocol, number) && (isNamed || !isBatonPort(number));
+  };
+  const servers = host?.listeners?.filter((one) => accepts(one.address, destination.address) && isServer(one));
+  return servers && sortedPorts(servers.map(({ port }) => port));
+}
+
+export function verdictAt(host: HostPorts | undefined, { address, isPublic }: Destination, port: Port): Verdict {
+  if (host?.listeners === undefined) return "unknown";
+  const index = indexOf(host.listeners);
+  const ofPort = index.get(port) ?? [];
+  const ofEvery = index.get(`${partsOfPort(port).protocol}/${everyPort}`) ?? [];
+  if ([...ofPort, ...ofEvery].some((listener) => accepts(listener.address, address))) return "serves";
+  if (!isPublic) return "lacking";
+  // Up to version 0.5.0, an agent does not say whether the server at its own address binds further ones.
+  if (host.latePorts === undefined) return ofPort.length > 0 ? "unknown" : "lacking";
+  return host.latePorts.includes(port) ? "late" : "lacking";
+}
+
+export function judge(host: HostPorts | undefined, destination: Destination, ports: readonly Port[]): Fitness {
+  const { lacking = [], late = [], unknown = [] } = Object.groupBy(ports, (port) => verdictAt(host, destination, port));
+  return { lacking, late, unknown };
+}
+
+/**
+ * Ranks the hosts among which baton chooses; lower is better. A host's other programs, such as an exporter of metrics, rarely
+ * have a well-known port, so such a port weighs more than all others. A late server may still fail to bind, and weighs least.
+ */
+export function shortfallOf({ lacking, late }: Fitness): number {
+  const weightOf = (port: Port): number => (partsOfPort(port).number < firstRegisteredPort ? 2 ** 20 : 2 ** 10);
+  return lacking.reduce((sum, port) => sum + weightOf(port), late.length);
+}
+
+/** An evacuation asks about each host for each of its addresses. */
+const indexes = new WeakMap<readonly Listener[], ReadonlyMap<Port, readonly Listener[]>>();
+
+function indexOf(listeners: readonly Listener[]): ReadonlyMap<Port, readonly Listener[]> {
+  const index = indexes.get(listeners) ?? Map.groupBy(listeners, ({ port }) => port);
+  indexes.set(listeners, index);
+  return index;
+}

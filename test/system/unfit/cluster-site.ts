@@ -1,0 +1,119 @@
+/** A lab with three instances as a site of the table. */
+import { copyFileSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect } from "vitest";
+import { outsideEndpoints } from "../../../services/lab/config-files.ts";
+import { hostOf } from "../../../services/lab/lab.ts";
+import { fabricAddress } from "../../../services/lab/plan.ts";
+import { hasEnded } from "../../../src/core/api/goal.ts";
+import { repositoryRoot } from "../../check/files.ts";
+import { OperatedLab } from "../operated-lab.ts";
+import { type Outcome, type Service, Site, type SiteKind, web, withinMs } from "./site.ts";
+
+const patiently = { timeout: withinMs, interval: 100 };
+
+export class ClusterSite extends Site {
+  readonly lab: OperatedLab;
+  readonly address: string;
+  readonly isOnHost: boolean;
+  readonly source = "vm-a";
+  readonly target = "vm-c";
+  readonly others = ["vm-b"];
+  readonly client = "client1";
+  /** Has the source's configuration, as `--directory` expects it. */
+  readonly directory = mkdtempSync(join(tmpdir(), "baton-unfit-"));
+  #markerPort = 20_000;
+
+  private constructor(lab: OperatedLab, kind: SiteKind) {
+    super();
+    this.lab = lab;
+    this.address = lab.address;
+    this.isOnHost = kind === "lan" || kind === "bgp";
+    copyFileSync(lab.fixture.lab.directory.config("agent-vm-a"), join(this.directory, "agent.yaml"));
+  }
+
+  static async start(kind: Exclude<SiteKind, "pair">, theme: string): Promise<ClusterSite> {
+    const options = { edge: kind, instances: 3, ...(kind === "cloud" && ({ hosts: "real", mtu: 1450 } as const)) };
+    const lab = await OperatedLab.start(`${theme}-${kind}`, options);
+    // The target has fewer addresses than the other host, and never counts as emptied.
+    const further = kind === "lan" ? { "10.77.0.102": "vm-b", "10.77.0.103": "vm-c" } : {};
+    for (const [address, instance] of Object.entries(further))
+      await lab.baton("addresses", "add", address, "--instance", instance, "--edge", "lan");
+    return new ClusterSite(lab, kind);
+  }
+
+  inside(host: string): string[] {
+    return this.lab.fixture.inside(host);
+  }
+
+  ownAddress(host: string): string {
+    return fabricAddress(hostOf(this.lab.fixture.lab, host));
+  }
+
+  /** Runs a command as an operator sees it, without `--json`. */
+  baton(...args: readonly string[]): Promise<Outcome> {
+    const { plan, directory } = this.lab.fixture.lab;
+    const endpoint = `BATON_ENDPOINT=${outsideEndpoints(plan, directory).join(",")}`;
+    return this.run("coordinator1", "env", endpoint, join(repositoryRoot, "bin/baton"), ...args);
+  }
+
+  holder(): Promise<string | undefined> {
+    return this.lab.holder();
+  }
+
+  status(): Promise<Outcome> {
+    return this.baton("status");
+  }
+
+  /** Opens one more port at each host, and waits until the previews show that. A report has all listeners of its host. */
+  async untilKnown(): Promise<void> {
+    const port = ++this.#markerPort;
+    const marker: Service = {
+      ...web,
+      port,
+      server: () => [process.execPath, "-e", `net.createServer().listen(${port})`],
+    };
+    const targets = [this.target, ...this.others];
+    const warned = (): Promise<boolean[]> =>
+      Promise.all(
+        targets.map(async (target) => {
+          const { warnings = [] } = await this.lab.calls.previewRemap({ address: this.address, target });
+          return warnings.join().includes(`tcp/${port}`);
+        }),
+      );
+    await this.serve(this.source, marker);
+    await expect.poll(warned, patiently).not.toContain(false);
+    await Promise.all(targets.map((host) => this.serve(host, marker)));
+    await expect.poll(warned, patiently).not.toContain(true);
+  }
+
+  async reset(): Promise<void> {
+    const { lab, source, address } = this;
+    await lab.calls.updateAddress(address, { standbys: [], checks: [] });
+    await lab.setCable(source, "up");
+    for (const host of [source, this.target, ...this.others]) {
+      await lab.connected(host);
+      await lab.calls.cordonInstance(host, false);
+    }
+    if ((await this.holder()) !== source)
+      await expect.poll(() => this.#moveBack(), { ...patiently, interval: 500 }).toBe(0);
+    await expect.poll(async () => (await lab.calls.listRemaps()).every(hasEnded), patiently).toBe(true);
+  }
+
+  /** A host that has been unplugged may still count as connected. */
+  async #moveBack(): Promise<number> {
+    const options = ["--yes", "--linger", "200ms", "--wait", "completed"];
+    return (await this.baton("remap", this.address, "--to", this.source, ...options)).code;
+  }
+
+  logs(): string {
+    return this.lab.fixture.logs();
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.stopServers();
+    await this.lab[Symbol.asyncDispose]();
+    rmSync(this.directory, { recursive: true });
+  }
+}

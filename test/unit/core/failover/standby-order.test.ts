@@ -1,0 +1,45 @@
+import { expect, it } from "vitest";
+import type { Guarded } from "../../../../src/core/failover/guarded.ts";
+import { StandbyOrder } from "../../../../src/core/failover/standby-order.ts";
+import type { HostPorts } from "../../../../src/core/serving/judge.ts";
+import { ip } from "../../cluster/rpc/remap-samples.ts";
+import { hostWith, worldOf } from "../serving/hosts.ts";
+
+const guarded: Guarded = {
+  address: ip("10.0.1.100"),
+  holder: { instance: "a", private: ip("10.0.1.11"), generation: 1n },
+  standbys: [
+    { instance: "b", private: ip("10.0.1.12") },
+    { instance: "c", private: ip("10.0.1.13") },
+  ],
+  checks: [],
+  hasGateways: false,
+  isOnHost: true,
+};
+const web = hostWith(["tcp/80 0.0.0.0"]);
+const empty = hostWith([]);
+
+function first(hosts: Record<string, HostPorts>, order = new StandbyOrder(), nowMs = 0, checks: string[] = []) {
+  return order.rank([{ ...guarded, checks }], worldOf({ a: web, c: web, ...hosts }), nowMs)[0]?.standbys[0]?.instance;
+}
+
+it.each([
+  ["serves the port", web, "b"],
+  ["has no server", empty, "c"],
+  ["listens at its own address", hostWith(["tcp/80 10.0.1.12"]), "c"],
+  ["binds the port late, and the second one listens already", hostWith([], ["tcp/80"]), "c"],
+  ["has not reported", {}, "b"],
+])("the first standby %s (R28)", (_, b, expected) => {
+  expect(first({ b })).toBe(expected);
+});
+
+it("keeps the operator's order if no standby serves the port, or if a check decides about it", () => {
+  expect(first({ b: empty, c: empty })).toBe("b");
+  expect(first({ b: empty }, new StandbyOrder(), 0, ["http:80/"])).toBe("b");
+});
+
+it("remembers for ten minutes a port whose server has ended at the holder (R28)", () => {
+  const order = new StandbyOrder();
+  first({ b: empty }, order);
+  expect([599_000, 600_000].map((nowMs) => first({ a: empty, b: empty }, order, nowMs))).toEqual(["c", "b"]);
+});
