@@ -33,6 +33,7 @@ import { ReceiptFile } from "../../src/cluster/rpc/client/receipt-file.ts";
 import { TrackerClient } from "../../src/cluster/rpc/client/tracker-client.ts";
 import { desiredStateCodec } from "../../src/cluster/rpc/codec/desired-state.ts";
 import { liveEndpoints } from "../../src/cluster/rpc/known-endpoints.ts";
+import { type Explanation, withCause } from "../../src/core/api/cause.ts";
 import type { ChannelKind } from "../../src/core/api/policy.ts";
 import type { Fence } from "../../src/core/node/fence.ts";
 import type { Link, WatchOrder } from "../../src/core/node/state.ts";
@@ -316,11 +317,14 @@ function healthOf(
       log,
     ),
   );
-  const others = (): readonly string[] => [
-    ...(disk.trouble === undefined ? [] : [`${disk.trouble}; free space on that disk, or make it writable`]),
-    ...keeper.claims.troubles(),
-    ...tracking.troubles,
-    ...floating.agent.troubles(),
+  const others = (): readonly Explanation[] => [
+    ...withCause(
+      "disk",
+      disk.trouble === undefined ? [] : [`${disk.trouble}; free space on that disk, or make it writable`],
+    ),
+    ...withCause("takeover", keeper.claims.troubles()),
+    ...withCause("tracking", tracking.troubles),
+    ...withCause("floating", floating.agent.troubles()),
   ];
   return new HostHealth({
     privateAddresses,

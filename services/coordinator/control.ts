@@ -1,12 +1,12 @@
 /** The coordinator's part in the control hosts: it answers requests about them, and manages the NATS server beside it. */
 
 import { dirname, join } from "node:path";
-import { revokedReason } from "../../src/cluster/authority/call-access.ts";
 import type { Identity } from "../../src/cluster/authority/identity.ts";
 import type { NatsBus } from "../../src/cluster/bus/nats.ts";
 import { streamsLackingCopies } from "../../src/cluster/bus/stream-copies.ts";
 import type { Membership } from "../../src/cluster/membership/membership.ts";
 import { ControlClient } from "../../src/cluster/rpc/client/control-client.ts";
+import { hasCause } from "../../src/cluster/rpc/client/failover.ts";
 import { accessBucketName } from "../../src/coordinator/authority/access-store.ts";
 import type { ClusterAuthority } from "../../src/coordinator/authority/cluster-authority.ts";
 import type { CoordinatorConfig } from "../../src/coordinator/config.ts";
@@ -15,7 +15,7 @@ import type { OwnServices } from "../../src/coordinator/control-hosts/first-host
 import { keysFileBeside } from "../../src/coordinator/control-hosts/host-keys.ts";
 import { ControlKeeper, type PeerAnswer } from "../../src/coordinator/control-hosts/keeper.ts";
 import { LocalServer } from "../../src/coordinator/control-hosts/local-server.ts";
-import { type ControlHost, parsedOr, planSchema } from "../../src/coordinator/control-hosts/plan.ts";
+import { parsedOr, planSchema } from "../../src/coordinator/control-hosts/plan.ts";
 import { SavedStore, savedStoreBeside } from "../../src/coordinator/control-hosts/saved-store.ts";
 import { hostNameOf } from "../../src/core/api/control-host.ts";
 import { accept, type Result } from "../../src/core/api/result.ts";
@@ -82,7 +82,7 @@ function keeperOf(parts: ControlParts, authority: ClusterAuthority, identity: Id
     }),
     bucket: accessBucketName,
     ownServices: (signal) => ownServices(parts, identity, signal),
-    askPeer: (host, signal) => askPeer(host, identity, signal),
+    askPeer: (host, signal) => askPeer(host.endpoints.coordinator, identity, signal),
     isInformed: () => bus.connected && hasLeader(),
     revoke: ({ coordinator, tracker }) =>
       revokeAll(authority, [coordinator, ...(tracker ? [tracker] : [])], config.name),
@@ -109,13 +109,12 @@ async function ownServices(parts: ControlParts, identity: Identity, signal: Abor
   };
 }
 
-async function askPeer({ endpoints }: ControlHost, identity: Identity, signal: AbortSignal): Promise<PeerAnswer> {
-  using client = new ControlClient({ endpoints: [endpoints.coordinator], identity, signal });
+export async function askPeer(endpoint: string, identity: Identity, signal: AbortSignal): Promise<PeerAnswer> {
+  using client = new ControlClient({ endpoints: [endpoint], identity, signal });
   try {
     return parsedOr(planSchema, await client.plan());
   } catch (error) {
-    const isRevoked = error instanceof Error && error.message.includes(revokedReason(identity.subject.name));
-    return isRevoked ? "this host is revoked" : undefined;
+    return hasCause(error, "revoked") ? "revoked" : undefined;
   }
 }
 

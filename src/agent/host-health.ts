@@ -4,6 +4,7 @@
  */
 
 import { troublesMax } from "../cluster/rpc/limits.ts";
+import { type Explanation, type TroubleLists, troubleLists, withCause } from "../core/api/cause.ts";
 import { formatPrefix, type IpAddress, type Prefix, prefixContains } from "../core/flow/address.ts";
 import type { Port } from "../core/flow/port.ts";
 import type { AgentState } from "../core/node/state.ts";
@@ -16,11 +17,12 @@ export interface HostHealthParts {
   /** Ports of a private address whose traffic is exempt from connection tracking. */
   untrackedPorts(own: IpAddress): readonly Port[];
   /** Troubles of other parts of the agent. */
-  others?(): readonly string[];
+  others?(): readonly Explanation[];
   readonly bus: { readonly trouble: string | undefined };
 }
 
-type HealthReport = Required<Pick<NodeStatus, "troubles" | "flowsUnpublished" | "defaultHops" | "untracked">>;
+type HealthReport = TroubleLists &
+  Required<Pick<NodeStatus, "troubles" | "flowsUnpublished" | "defaultHops" | "untracked">>;
 
 export class HostHealth {
   readonly #parts: HostHealthParts;
@@ -39,13 +41,14 @@ export class HostHealth {
     const { bus, privateAddresses } = this.#parts;
     const unpublished =
       bus.trouble === undefined ? [] : [`${bus.trouble}; new connections are unknown to the trackers`];
+    const troubles = [
+      ...withCause("flows-unpublished", unpublished),
+      ...withCause("private-address", missingAddresses(privateAddresses, this.#parts.devices())),
+      ...withCause("private-address", outside(privateAddresses, fabric)),
+      ...(this.#parts.others?.() ?? []),
+    ];
     const next: HealthReport = {
-      troubles: [
-        ...unpublished,
-        ...missingAddresses(privateAddresses, this.#parts.devices()),
-        ...outside(privateAddresses, fabric),
-        ...(this.#parts.others?.() ?? []),
-      ].slice(0, troublesMax),
+      ...troubleLists(troubles.slice(0, troublesMax)),
       flowsUnpublished: bus.trouble !== undefined,
       defaultHops: this.#parts.defaultHops(),
       untracked: addresses

@@ -3,8 +3,7 @@ import type { ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import type { Registry } from "prom-client";
 import { createServer } from "./http.ts";
-import { listenFault } from "./listen-fault.ts";
-import { ServiceError } from "./service-error.ts";
+import { ListenFault } from "./listen-fault.ts";
 
 export interface AdminOptions {
   /** Port 0 selects any free port. */
@@ -30,8 +29,7 @@ export async function serveAdmin(options: AdminOptions): Promise<AdminServer> {
   });
   await new Promise<void>((resolve, reject) => {
     const { host, port } = options.listen;
-    const fail = (error: Error): void =>
-      reject(new ServiceError(listenFault("admin.listen", `${host}:${port}`, error)));
+    const fail = (error: Error): void => reject(new ListenFault("admin.listen", `${host}:${port}`, error));
     server.once("error", fail);
     server.listen(port, host, () => {
       server.off("error", fail);

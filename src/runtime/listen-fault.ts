@@ -1,4 +1,5 @@
 /** Explains to operators why a service can't listen at an address. */
+import { ServiceError } from "./service-error.ts";
 
 const causes: Readonly<Record<string, string>> = {
   EADDRINUSE: "another process listens there: stop it, or choose another port",
@@ -6,16 +7,21 @@ const causes: Readonly<Record<string, string>> = {
   EADDRNOTAVAIL: "this host does not have the address: choose one of its own, or 0.0.0.0",
 };
 
-/** `what` is the setting, such as "admin.listen". */
-export function listenFault(what: string, address: string, error: Error): string {
-  const code = "code" in error ? String(error.code) : /\bE[A-Z]+\b/.exec(error.message)?.[0];
-  const cause = code === undefined ? undefined : causes[code];
-  return cause === undefined
-    ? `${what} ${address}: can't listen there: ${error.message}`
-    : `${what} ${address}: ${cause} (${code})`;
+export class ListenFault extends ServiceError {
+  /** The system's code, such as "EADDRINUSE". */
+  readonly errno: string | undefined;
+
+  /** `what` is the setting, such as "admin.listen". grpc-js has the system's code only in its message. */
+  constructor(what: string, address: string, error: Error) {
+    const errno = "code" in error ? String(error.code) : /\bE[A-Z]+\b/.exec(error.message)?.[0];
+    const cause = errno === undefined ? undefined : causes[errno];
+    super(
+      `${what} ${address}: ${cause === undefined ? `can't listen there: ${error.message}` : `${cause} (${errno})`}`,
+    );
+    this.errno = errno;
+  }
 }
 
-/** For an error whose message comes from {@link listenFault}. */
 export function isPortInUse(error: unknown): boolean {
-  return error instanceof Error && error.message.endsWith("(EADDRINUSE)");
+  return error instanceof ListenFault && error.errno === "EADDRINUSE";
 }

@@ -6,7 +6,7 @@ import { ports } from "../../../src/core/api/ports.ts";
 import { parseIpAddress } from "../../../src/core/flow/address.ts";
 import { openBrowser } from "../../../src/runtime/browser.ts";
 import { formatEndpoint, isLoopback, parseEndpoint } from "../../../src/runtime/endpoint.ts";
-import { listenFault } from "../../../src/runtime/listen-fault.ts";
+import { ListenFault } from "../../../src/runtime/listen-fault.ts";
 import { Board } from "../../console/board.ts";
 import { loadPageFiles } from "../../console/http/page-files.ts";
 import { ConsoleServer } from "../../console/http/server.ts";
@@ -48,7 +48,7 @@ export async function serveConsole(shell: Shell, options: ConsoleOptions): Promi
   using server = new ConsoleServer({ source, board, clock, faultOf, ...served });
   const bound = await server.listen(host, port).catch((error: Error) => {
     if (options.listen === undefined) return server.listen(host, 0);
-    throw new CommandFailed(exitCodes.failed, listenFault("--listen", options.listen, error));
+    throw new CommandFailed(exitCodes.failed, new ListenFault("--listen", options.listen, error).message);
   });
   const origin = `http://${formatEndpoint(host === "0.0.0.0" || host === "::" ? hostname() : host, bound)}`;
   const url = `${origin}/#token=${token}`;

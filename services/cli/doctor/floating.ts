@@ -6,7 +6,7 @@ import { findObstacles } from "../../../src/floating/handover/obstacles.ts";
 import { findKeepalived } from "../../../src/floating/keepalived/host-source.ts";
 import { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
 import { recentLosses } from "../../../src/floating/letting-go/loss-log.ts";
-import { notRunning } from "../../../src/floating/movers/keepalived-obstacles.ts";
+import type { Obstacle } from "../../../src/floating/movers/mover.ts";
 import { findOwnConnections } from "../../../src/floating/own-connections.ts";
 import { findScreeningWarnings } from "../../../src/floating/screening.ts";
 import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
@@ -45,18 +45,21 @@ export function checkPeers(
       others.push({ name: "own connections", state: "limited", ...trouble });
     for (const trouble of findScreeningWarnings(kernelReader, addresses))
       others.push({ name: "floating UDP flows", state: "limited", ...trouble });
-    // A host without keepalived or commands may never drain.
     const drainsAtShutdown = readShutdownLimit() !== "off";
     const drain = drainsAtShutdown ? "drain at shutdown" : "floating drain";
-    for (const { found, next } of addresses.length > 0
-      ? findObstacles(kernelReader, { ...config, served: addresses })
-      : [])
-      if (drainsAtShutdown || findKeepalived().length > 0 || found !== notRunning)
-        others.push({ name: drain, state: "limited", found, next });
+    const obstacles = addresses.length > 0 ? findObstacles(kernelReader, { ...config, served: addresses }) : [];
+    others.push(...obstacleChecks(drain, obstacles, drainsAtShutdown || findKeepalived().length > 0));
     if (troubles.length === 0) return [{ name, state: "ok", found: "all return test packets of full size" }, ...others];
     return [...troubles.map((trouble): CheckResult => ({ name, state: "failed", ...trouble })), ...others];
   } catch (error) {
     const found = error instanceof Error ? error.message : String(error);
     return [{ name, state: "unknown", found, next: "run baton doctor as root" }];
   }
+}
+
+/** A host without keepalived or commands may never drain. Then it needs no mover. */
+export function obstacleChecks(name: string, obstacles: readonly Obstacle[], needsMover: boolean): CheckResult[] {
+  return obstacles
+    .filter(({ isMoverAbsent }) => needsMover || !isMoverAbsent)
+    .map(({ found, next }) => ({ name, state: "limited", found, next }));
 }

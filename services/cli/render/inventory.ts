@@ -2,7 +2,7 @@
 
 import { formatDuration } from "../../../src/core/api/duration.ts";
 import { gatewaysEdge } from "../../../src/core/api/edge.ts";
-import type { Json } from "../../../src/core/api/json.ts";
+import type { Json, JsonObject } from "../../../src/core/api/json.ts";
 import { timeText } from "../../../src/core/api/json.ts";
 import type { AddressView, FloatingAddressView, GatewayView, InstanceView } from "../../../src/core/api/views.ts";
 import { table } from "./table.ts";
@@ -115,8 +115,7 @@ export function instanceJson(view: InstanceView): Json {
     ...(view.cordoned === true && { cordoned: true }),
     ...(view.lastSeenMs !== undefined && { lastSeen: timeText(view.lastSeenMs) }),
     version: view.version,
-    ...(view.heldBack !== undefined && { heldBack: view.heldBack }),
-    ...(view.troubles !== undefined && view.troubles.length > 0 && { troubles: [...view.troubles] }),
+    ...troubleJson(view),
   };
 }
 
@@ -139,8 +138,7 @@ export function gatewayJson(view: GatewayView): Json {
     ...(view.lastSeenMs !== undefined && { lastSeen: timeText(view.lastSeenMs) }),
     version: view.version,
     current: view.current,
-    ...(view.heldBack !== undefined && { heldBack: view.heldBack }),
-    ...(view.troubles !== undefined && view.troubles.length > 0 && { troubles: [...view.troubles] }),
+    ...troubleJson(view),
   };
 }
 
@@ -155,7 +153,14 @@ export function gatewayTable(views: readonly GatewayView[], nowMs: number): Line
   return [...table(["GATEWAY", "STATE", "TABLE", "VERSION"], rows), ...troubleLines(views)];
 }
 
-type Troubled = Pick<InstanceView, "name" | "heldBack" | "troubles">;
+type Troubled = Pick<InstanceView, "name" | "heldBack" | "heldBackCause" | "troubles" | "troubleCauses">;
+
+function troubleJson({ heldBack, heldBackCause, troubles = [], troubleCauses = [] }: Troubled): JsonObject {
+  return {
+    ...(heldBack !== undefined && { heldBack, heldBackCause: heldBackCause ?? "other" }),
+    ...(troubles.length > 0 && { troubles: [...troubles], troubleCauses: [...troubleCauses] }),
+  };
+}
 
 /** Explains below the table why nodes are held back, and what an operator should fix. */
 function troubleLines(views: readonly Troubled[]): Line[] {

@@ -1,7 +1,7 @@
 /** Renders remaps as a table, in detail and as a preview. The live view is in live.ts. */
 
 import { formatDuration } from "../../../src/core/api/duration.ts";
-import type { BatonError } from "../../../src/core/api/error.ts";
+import type { BatonError, DetailedError } from "../../../src/core/api/error.ts";
 import type { Json } from "../../../src/core/api/json.ts";
 import { timeText } from "../../../src/core/api/json.ts";
 import type { RemapPolicy } from "../../../src/core/api/policy.ts";
@@ -290,6 +290,6 @@ function mtuText({ needed, carried, fits }: MtuVerdict): Span {
   return fits ? text : paint(`${text}, which is too small`, "red");
 }
 
-export function errorJson({ code, message }: BatonError): Json {
-  return { code, message };
+export function errorJson({ code, message, cause }: DetailedError): Json {
+  return { code, message, ...(cause && { cause }) };
 }

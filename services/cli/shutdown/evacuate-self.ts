@@ -6,7 +6,6 @@ import { useIdentity } from "../../../src/cluster/authority/own-identity.ts";
 import { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
 import { knownEndpoints } from "../../../src/cluster/rpc/known-endpoints.ts";
 import { type Evacuation, isOpen } from "../../../src/core/api/evacuation.ts";
-import { isFloatingUseText } from "../../../src/core/api/use.ts";
 import { loadConfig } from "../../../src/runtime/config.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
@@ -53,8 +52,13 @@ export async function evacuateSelf(shell: Shell, withinMs: number, options: Floa
 }
 
 /** Floating addresses drain at the same time, and that drain has its own result. */
-export function expectEvacuated({ id, phase, inUse }: Pick<Evacuation, "id" | "phase" | "inUse">): void {
+export function expectEvacuated({
+  id,
+  phase,
+  inUse,
+  inUseCause,
+}: Pick<Evacuation, "id" | "phase" | "inUse" | "inUseCause">): void {
   if (phase !== "completed")
     throw new CommandFailed(exitCodes.failed, `evacuation ${id} is not completed, but ${phase}`);
-  if (inUse !== undefined && !isFloatingUseText(inUse)) throw new CommandFailed(exitCodes.failed, inUse);
+  if (inUse !== undefined && inUseCause !== "floating-in-use") throw new CommandFailed(exitCodes.failed, inUse);
 }

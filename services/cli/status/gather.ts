@@ -1,6 +1,5 @@
 /** Gathers the facts about a cluster, with calls that every member may make. */
 
-import { notValidNow } from "../../../src/cluster/authority/validity.ts";
 import { natsUpgradeAdvice } from "../../../src/cluster/bus/nats-program.ts";
 import { AuthorityClient } from "../../../src/cluster/rpc/client/authority-client.ts";
 import { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
@@ -60,13 +59,13 @@ function isLeaderless({ leader, storeTrouble, services }: ControlStatus): boolea
 }
 
 /** Undefined if the call ends with the signal, or for want of a coordinator that can answer it. */
-async function unlessSilent<T>(call: Promise<T>, signal: AbortSignal): Promise<T | undefined> {
+export async function unlessSilent<T>(call: Promise<T>, signal: AbortSignal): Promise<T | undefined> {
   try {
     return await call;
   } catch (error) {
     if (signal.aborted) return undefined;
     // A leader with a wrong clock refuses everybody. The status of another coordinator then names that clock.
-    if (error instanceof CallFailed && (error.code !== "ACCESS_DENIED" || error.message.includes(notValidNow)))
+    if (error instanceof CallFailed && (error.code !== "ACCESS_DENIED" || error.received.cause === "clock"))
       return undefined;
     throw error;
   }

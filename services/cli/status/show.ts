@@ -1,5 +1,5 @@
 /** `baton status`: finds the cluster, or else this host's floating addresses, and prints the judgement. */
-import { CallFailed } from "../../../src/cluster/rpc/client/failover.ts";
+import { CallFailed, hasCause } from "../../../src/cluster/rpc/client/failover.ts";
 import type { Finding } from "../../../src/core/status/findings.ts";
 import { type Health, judge } from "../../../src/core/status/judge.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
@@ -56,11 +56,9 @@ export async function showStatus(shell: Shell, options: StatusOptions): Promise<
   }
 }
 
-/** Coordinators of 0.3.0 refuse the roles of nodes. Only the message tells that from a revoked certificate. */
-function withUpgradeAdvice(error: unknown): unknown {
-  const isOfRole =
-    error instanceof CallFailed && error.code === "ACCESS_DENIED" && / has the role /.test(error.received.message);
-  if (!isOfRole) return error;
+/** Coordinators of 0.3.0 refuse the roles of nodes. */
+export function withUpgradeAdvice(error: unknown): unknown {
+  if (!hasCause(error, "role")) return error;
   const message = "the coordinator's version shows the status only to people and control hosts";
   return new CommandFailed(
     exitCodes.refused,
@@ -80,5 +78,12 @@ async function showUnknown(shell: Shell, options: StatusOptions, error: unknown)
 
 function unanswered(error: unknown): Finding {
   const [text = "", next] = explainFailure(error).lines.map((line) => line.replace(/^\w+: /, ""));
-  return { id: "no-answer", severity: "failure", text, ...(next !== undefined && { next }) };
+  const cause = error instanceof CallFailed ? error.received.cause : undefined;
+  return {
+    id: "no-answer",
+    severity: "failure",
+    text,
+    ...(next !== undefined && { next }),
+    ...(cause && { causes: [cause] }),
+  };
 }

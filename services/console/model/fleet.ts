@@ -1,7 +1,7 @@
 /** Answers which instances are free, and what keeps the others busy. Pure. */
 
+import { type Explanation, troublesIn } from "../../../src/core/api/cause.ts";
 import { allUses, type Use } from "../../../src/core/api/use.ts";
-import { noStandbyText } from "../../../src/core/api/views.ts";
 import { isEnded } from "./curve.ts";
 import type { AddressRow, InstanceRow, RemapRow, Tables } from "./tables.ts";
 
@@ -70,7 +70,9 @@ export function fleetOf(tables: FleetTables): readonly FleetInstance[] {
       leaving,
       arriving,
       troubles: troublesOf(row, leaving, arriving),
-      risks: row.troubles?.filter(isRisk) ?? [],
+      risks: troublesIn(row)
+        .filter(isRisk)
+        .map(({ text }) => text),
     };
     const held = new Set(byStandby.has(row.name) ? known.holdings.map(({ address }) => address) : []);
     const standbyOf = (byStandby.get(row.name) ?? [])
@@ -118,19 +120,16 @@ function holdingsOf(uses: readonly Use[], { addresses }: FleetTables): readonly 
   return [...holdings.values()].sort((a, b) => byName(a.address, b.address));
 }
 
-function isRisk(trouble: string): boolean {
-  return trouble.includes(noStandbyText);
+function isRisk({ cause }: Explanation): boolean {
+  return cause === "no-standby";
 }
 
-function troublesOf(
-  { connected, heldBack, troubles = [] }: InstanceRow,
-  leaving: readonly RemapRow[],
-  arriving: readonly RemapRow[],
-): string[] {
+function troublesOf(row: InstanceRow, leaving: readonly RemapRow[], arriving: readonly RemapRow[]): string[] {
+  const { connected, heldBack } = row;
   return [
     ...(connected ? [] : ["Its agent is not connected"]),
     ...(heldBack === undefined ? [] : [`It is held back: ${heldBack}`]),
-    ...troubles.filter((trouble) => !isRisk(trouble)),
+    ...troublesIn(row).flatMap((trouble) => (isRisk(trouble) ? [] : trouble.text)),
     ...leaving.flatMap(({ stall }) => stall?.message ?? []),
     ...arriving
       .flatMap(({ checks = [] }) => checks.filter(({ passing }) => !passing))

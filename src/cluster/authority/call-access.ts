@@ -2,6 +2,7 @@
  * Who may make which gRPC call: the one table that servers, the documentation and the tests use. A call that is not in it
  * is refused.
  */
+import type { Explanation } from "../../core/api/cause.ts";
 import { nodeRoles, type Role, type Subject, userRoles } from "./role.ts";
 
 /** `guest`: a client that uses TLS without a certificate, as before it joins. */
@@ -112,26 +113,27 @@ export type Caller =
   /** Without TLS. */
   | { readonly kind: "plain" }
   /** With a certificate that is not valid. */
-  | { readonly kind: "invalid"; readonly reason: string };
+  | { readonly kind: "invalid"; readonly refusal: Explanation };
 
 /** Why the caller may not make the call. Undefined: it may. `plainAccepted`: callers without TLS are not refused yet. */
-export function refusalOf(caller: Caller, call: string, plainAccepted: boolean): string | undefined {
+export function refusalOf(caller: Caller, call: string, plainAccepted: boolean): Explanation | undefined {
   switch (caller.kind) {
     case "local":
       return undefined;
     case "plain":
-      if (!plainAccepted) return `this cluster accepts only members with a certificate: ${howToJoin}`;
-      return needsTls(call) ? `${call} needs TLS: ${howToJoin}` : undefined;
+      if (!plainAccepted) return uncertified("this cluster accepts only members with a certificate");
+      return needsTls(call) ? uncertified(`${call} needs TLS`) : undefined;
     case "invalid":
-      return caller.reason;
+      return caller.refusal;
     case "guest":
       if (callAccess[call]?.includes("guest")) return undefined;
-      return `${call} needs a certificate: ${howToJoin}`;
+      return uncertified(`${call} needs a certificate`);
     case "certified": {
       const { role, name } = caller.subject;
       const roles = callAccess[call] ?? [];
       if (roles.includes(role)) return undefined;
-      return `${name} has the role ${role}, and ${call} is for ${roles.length === 0 ? "nobody" : roles.join(", ")}`;
+      const allowed = roles.length === 0 ? "nobody" : roles.join(", ");
+      return { cause: "role", text: `${name} has the role ${role}, and ${call} is for ${allowed}` };
     }
     default:
       return caller satisfies never;
@@ -139,8 +141,18 @@ export function refusalOf(caller: Caller, call: string, plainAccepted: boolean):
 }
 
 /** The refusal by which a member learns that it is revoked. */
-export function revokedReason(name: string): string {
-  return `the certificate of ${name} is revoked`;
+export function revokedRefusal(name: string): Explanation {
+  return { cause: "revoked", text: `the certificate of ${name} is revoked` };
+}
+
+/** `code`: OpenSSL's. */
+export function dateRefusal(code: string): Explanation {
+  const next = "check the clocks of both hosts; if they are right, join again with a new token";
+  return { cause: "clock", text: `the certificate is not valid now (${code}): ${next}` };
+}
+
+function uncertified(found: string): Explanation {
+  return { cause: "certificate", text: `${found}: ${howToJoin}` };
 }
 
 const howToJoin = "on a host use `baton join`, as a person ask an administrator for `baton users add`";

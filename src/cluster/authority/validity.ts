@@ -26,5 +26,7 @@ export function faultAt({ validFromMs, expiresAtMs }: Validity, nowMs: number): 
   return nowMs < validFromMs ? "not-yet-valid" : undefined;
 }
 
-/** Part of every refusal of a certificate for its dates, in all versions. */
-export const notValidNow = "is not valid now";
+/** Whether the text contains a code with which OpenSSL refuses a certificate for its dates. */
+export function isDateCode(text: string): boolean {
+  return /\bCERT_(?:HAS_EXPIRED|NOT_YET_VALID)\b/.test(text);
+}

@@ -30,14 +30,13 @@ const noReplicas =
 
 export const streamMissing = "trackers create the stream: is one running?";
 
+const storageCodes: readonly number[] = [10002, apiCodes.insufficientResources, 10047];
+
 /** Causes by JetStream's error code. */
 const causes: Readonly<Record<number, string>> = {
   10076: jetStreamOff,
   10008: "the JetStream cluster has no leader: check that most of the NATS servers run",
   10039: "JetStream is not enabled for this NATS account: enable it in the configuration of nats-server",
-  10002: noStorage,
-  10023: noStorage,
-  10047: noStorage,
   10026: "the stream has as many consumers as nats-server allows: raise max_consumers of the stream or of its account",
   10005: noReplicas,
   10074: noReplicas,
@@ -61,7 +60,12 @@ export async function translated<T>(what: string, work: Promise<T>, unanswered =
 }
 
 export function lacksStorage(error: unknown): boolean {
-  return error instanceof BusError && error.message.includes(noStorage);
+  return error instanceof BusError && error.cause instanceof NatsError && isStorageError(error.cause);
+}
+
+/** A cluster has one code for too few servers and for servers without room. Only NATS's text tells them apart. */
+function isStorageError(error: NatsError): boolean {
+  return storageCodes.includes(apiCode(error) ?? 0) || error.message.includes("insufficient storage");
 }
 
 /** Why the client could not connect. */
@@ -72,8 +76,7 @@ export function connectFault(error: unknown): string {
 
 function causeOf(error: NatsError, unanswered: string): string {
   const code = apiCode(error);
-  // A cluster has one code for too few servers and for servers without room.
-  if (error.message.includes("insufficient storage")) return `${noStorage} (${error.message})`;
+  if (isStorageError(error)) return `${noStorage} (${error.message})`;
   const known = code === undefined ? undefined : causes[code];
   if (known !== undefined) return `${known} (${error.message})`;
   if (code === apiCodes.streamNotFound) return `${error.message}; ${streamMissing}`;

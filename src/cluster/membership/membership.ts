@@ -11,7 +11,7 @@ import type { Registry } from "prom-client";
 import { Gauge } from "prom-client";
 import type { HostingReadiness } from "../../core/placement/candidate.ts";
 import { type Clock, systemClock } from "../../runtime/clock.ts";
-import { listenFault } from "../../runtime/listen-fault.ts";
+import { ListenFault } from "../../runtime/listen-fault.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { isAbort, sleep } from "../../runtime/retry.ts";
 import { ServiceError } from "../../runtime/service-error.ts";
@@ -159,7 +159,7 @@ export class ClusterMembership implements Membership, AsyncDisposable {
     const { host, port } = section.listen;
     const transport = await openSockets({ host, port }).catch((error: unknown) => {
       const cause = error instanceof Error ? error : new Error(String(error));
-      throw new ServiceError(listenFault("gossip.listen", `${host}:${port}`, cause));
+      throw new ListenFault("gossip.listen", `${host}:${port}`, cause);
     });
     const gossip = new Gossip(
       {

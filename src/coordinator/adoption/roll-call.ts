@@ -5,7 +5,6 @@
  * an address that has moved since.
  */
 import type { NodeRecord } from "../../core/inventory/inventory.ts";
-import { restoredCause } from "../../core/status/findings.ts";
 import { listed } from "../../core/status/words.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { Audit } from "../dependencies.ts";
@@ -79,7 +78,7 @@ export class RollCall {
 }
 
 function reasonOf(awaited: readonly string[]): string {
-  const cause = `${restoredCause}, and the leader waits to hear from`;
+  const cause = "the store was restored, and the leader waits to hear from";
   return awaited.length === 0
     ? `${cause} the members: wait a few seconds`
     : `${cause} ${listed(awaited)}: run "baton reconnect" there if the restore said so, or go on without them with "baton cluster begin-anew"`;

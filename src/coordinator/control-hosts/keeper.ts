@@ -24,7 +24,7 @@ import type { RestartableServer } from "./server-recovery.ts";
 import { type Situation, StoreMove, type StoreMoveOptions } from "./store-move.ts";
 
 /** What another control host knows. */
-export type PeerAnswer = ControlPlan | "this host is revoked" | undefined;
+export type PeerAnswer = ControlPlan | "revoked" | undefined;
 
 export interface KeeperOptions extends StoreMoveOptions {
   readonly keysFile: string;
@@ -247,7 +247,7 @@ export class ControlKeeper {
     const timeoutOf = ({ name }: ControlHost): number => (name === plan.move?.by ? moveAskTimeoutMs : askTimeoutMs);
     const answers = await Promise.all(others.map((other) => askPeer(other, clock.timeout(timeoutOf(other), signal))));
     this.#askedAtMs = clock.monotonicMs();
-    if (answers.includes("this host is revoked")) {
+    if (answers.includes("revoked")) {
       this.#keep({ ...keys, isRemoved: true });
       return await plans.adoptPlan(plan);
     }

@@ -4,6 +4,7 @@
  * Invariant: requests and the starts of remaps take turns, so no remap of an evacuation starts after its stop is stored.
  */
 
+import type { Cause } from "../../core/api/cause.ts";
 import {
   type Evacuation,
   type EvacuationMove,
@@ -15,6 +16,7 @@ import {
 } from "../../core/api/evacuation.ts";
 import type { Remap } from "../../core/api/remap.ts";
 import { accept, type Failure, type Result, refuse } from "../../core/api/result.ts";
+import { useCause } from "../../core/api/use.ts";
 import { confirmPlan, planEvacuation } from "../../core/evacuation/plan.ts";
 import {
   beginEvacuation,
@@ -67,6 +69,8 @@ export class Evacuations {
   readonly #records = new Map<string, EvacuationRecord>();
   /** Ids of the evacuations that have ended, in the order of their ends. */
   readonly #ended = new Set<string>();
+  /** The causes of `inUse` by id. The store has only the text, so the records of earlier leaders have none. */
+  readonly #useCauses = new Map<string, Cause>();
   /** When the records that differ from the store are to be written, monotonic milliseconds. */
   readonly #storeAtMs = new Map<string, number>();
   /** Ids of the evacuations that the next turn advances. */
@@ -88,7 +92,7 @@ export class Evacuations {
   plan(query: EvacuationQuery): Result<EvacuationPlan> {
     const rollCall = this.#options.cluster.rollCall?.reason;
     if (rollCall !== undefined)
-      return refuse("NODE_HELD_BACK", `the addresses of ${query.source} are not known yet: ${rollCall}`);
+      return refuse("NODE_HELD_BACK", `the addresses of ${query.source} are not known yet: ${rollCall}`, "roll-call");
     const open = this.#open().map((record) => observe(record, this.#facts));
     const facts = planFacts(this.#options, query.source, open);
     if (query.undo !== true) return planEvacuation(query, facts);
@@ -164,7 +168,9 @@ export class Evacuations {
 
   /** The remaps of a stopped evacuation continue, and its record does not follow them. */
   #viewOf(record: EvacuationRecord): Evacuation {
-    return evacuationOf(record.phase === "stopped" ? observe(record, this.#facts) : record);
+    const view = evacuationOf(record.phase === "stopped" ? observe(record, this.#facts) : record);
+    const inUseCause = this.#useCauses.get(record.id);
+    return inUseCause === undefined ? view : { ...view, inUseCause };
   }
 
   #advanceLater(records: readonly EvacuationRecord[]): void {
@@ -231,13 +237,15 @@ export class Evacuations {
   async #store(changed: EvacuationRecord, audit?: Audit): Promise<Result<Evacuation>> {
     const { reconciler, store, clock, log } = this.#options;
     const record = { ...concluded(changed, this.#facts), step: changed.step + 1, storedAtMs: clock.nowMs() };
+    const [use] = record.inUse === undefined ? [] : this.#facts.usesOf(record.source);
+    if (use !== undefined) this.#useCauses.set(record.id, useCause(use));
     const written = await reconciler.write(() => store.putEvacuation(record, audit));
     if (!written.ok) return written;
     const { id, source, phase } = record;
     if (phase !== this.#records.get(id)?.phase) log.info({ evacuation: id, source, phase }, "evacuation advanced");
     this.#storeAtMs.delete(id);
     this.#keep(record);
-    return accept(evacuationOf(record));
+    return accept(this.#viewOf(record));
   }
 
   #keep(record: EvacuationRecord): void {
@@ -248,6 +256,7 @@ export class Evacuations {
       if (this.#ended.size <= endedEvacuationsMax) break;
       this.#ended.delete(oldest);
       this.#records.delete(oldest);
+      this.#useCauses.delete(oldest);
     }
     for (const watcher of this.#watchers) watcher(record.id);
   }

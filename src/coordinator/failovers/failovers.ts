@@ -1,5 +1,6 @@
 /** Starts a remap to a standby when the holder of a guarded address has failed. src/core/failover decides; this file acts. */
 
+import { type Explanation, withCause } from "../../core/api/cause.ts";
 import { defaultPolicy } from "../../core/api/policy.ts";
 import { Brake, type BrakeLimits } from "../../core/failover/brake.ts";
 import type { Guarded } from "../../core/failover/guarded.ts";
@@ -173,30 +174,37 @@ export class Failovers {
     this.#takeovers.update(this.#guarded, facts);
     this.#parts.nodes.order(this.#guarded);
     const sinceMs = new Map<IpAddress, number>();
-    const troubles = new Map<string, string[]>();
+    const troubles = new Map<string, Explanation[]>();
     for (const guarded of this.#guarded) {
       const { address, holder } = guarded;
       const trouble = this.#troubleOf(guarded, facts);
       if (trouble === undefined) continue;
       sinceMs.set(address, this.#troubledSinceMs.get(address) ?? nowMs);
       const known = troubles.get(holder.instance) ?? [];
-      if (nowMs - (sinceMs.get(address) ?? nowMs) >= troubleMs && known.length < namedMax && !known.includes(trouble))
+      const isNew = known.every(({ text }) => text !== trouble.text);
+      if (nowMs - (sinceMs.get(address) ?? nowMs) >= troubleMs && known.length < namedMax && isNew)
         troubles.set(holder.instance, [...known, trouble]);
     }
     for (const state of cluster.openRemaps()) {
       const name = state.live.bypass?.instance;
       if (name !== undefined)
-        troubles.set(name, [...(troubles.get(name) ?? []), ...bypassWarnings(state)].slice(0, namedMax));
+        troubles.set(
+          name,
+          [...(troubles.get(name) ?? []), ...withCause("bypassed", bypassWarnings(state))].slice(0, namedMax),
+        );
     }
-    for (const [instance, trouble] of this.#takeovers.troubles().slice(0, namedMax))
-      troubles.set(instance, [...(troubles.get(instance) ?? []), trouble]);
+    for (const [instance, text] of this.#takeovers.troubles().slice(0, namedMax))
+      troubles.set(instance, [...(troubles.get(instance) ?? []), { cause: "takeover", text }]);
     this.#troubledSinceMs = sinceMs;
     cluster.failoverTroubles = troubles;
   }
 
-  #troubleOf(guarded: Guarded, facts: FailoverFacts): string | undefined {
-    if (this.#braked.includes(guarded.holder.instance)) return this.#brakeText();
+  #troubleOf(guarded: Guarded, facts: FailoverFacts): Explanation | undefined {
+    const cause = "failover-blocked";
+    if (this.#braked.includes(guarded.holder.instance)) return { cause, text: this.#brakeText() };
     const refusal = this.#attempts.get(guarded.address)?.refusal;
-    return refusal === undefined ? troubleOf(guarded, facts) : `${guarded.address} can't fail over: ${refusal}`;
+    return refusal === undefined
+      ? troubleOf(guarded, facts)
+      : { cause, text: `${guarded.address} can't fail over: ${refusal}` };
   }
 }

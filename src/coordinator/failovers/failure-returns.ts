@@ -1,5 +1,6 @@
 /** Moves an address back when a check of its remap fails, if the policy says so. */
-import { reasonToReturn, requesterFor } from "../../core/remap/checks.ts";
+import { requesterFor } from "../../core/api/released-phrases.ts";
+import { reasonToReturn } from "../../core/remap/checks.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { RemapRequests } from "../requests/remap-requests.ts";

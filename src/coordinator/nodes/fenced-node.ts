@@ -16,6 +16,7 @@ import { digestOfState } from "../../cluster/rpc/codec/fields.ts";
 import { digestOfGateway } from "../../cluster/rpc/codec/gateway-digest.ts";
 import type { DesiredState } from "../../cluster/rpc/codec/node-codec.ts";
 import type { NodePace } from "../../cluster/rpc/server/node-stream.ts";
+import type { Cause } from "../../core/api/cause.ts";
 import type { DetailedError } from "../../core/api/error.ts";
 import type { Fence } from "../../core/node/fence.ts";
 import type { DueReceipts, Receipts } from "../../core/node/receipts.ts";
@@ -129,6 +130,13 @@ export class FencedNode {
   get unexplained(): string | undefined {
     if (this.awaitsOthers) return this.#leadership.rollCall?.reason ?? othersPending.reason;
     return this.#session === undefined ? undefined : this.#unexplained?.reason;
+  }
+
+  /** Of {@link unexplained}. */
+  get heldBackCause(): Cause {
+    if (this.awaitsOthers) return "roll-call";
+    if (this.awaitsReceipts) return "adoption";
+    return this.acceptable ? "unknown-state" : "invalid-state";
   }
 
   get session(): NodeSession | undefined {

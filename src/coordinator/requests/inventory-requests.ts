@@ -1,8 +1,9 @@
 /** The leader's handlers for requests about addresses, instances and gateways. */
 
+import { troubleLists, withCause } from "../../core/api/cause.ts";
 import type { AddressQuery, AddressRequest, AddressUpdate, Page, PageQuery } from "../../core/api/requests.ts";
 import { accept, type Result, refuse, reject } from "../../core/api/result.ts";
-import type { AddressView, GatewayView, InstanceView } from "../../core/api/views.ts";
+import type { AddressView, GatewayView, HeldBack, InstanceView } from "../../core/api/views.ts";
 import { standbyRefusals, standbyWarnings } from "../../core/failover/guarded.ts";
 import { type IpAddress, sortedIpAddresses } from "../../core/flow/address.ts";
 import { type NodeRecord, unknownInstance } from "../../core/inventory/inventory.ts";
@@ -130,6 +131,7 @@ export class InventoryRequests {
   gateways(): readonly GatewayView[] {
     return this.#nodesOf("gateway").map(({ name, version }) => {
       const node = this.#cluster.nodes.get(name);
+      const faults = node?.connected === true ? node.facts().faults : [];
       return {
         name,
         connected: node?.connected === true,
@@ -137,7 +139,7 @@ export class InventoryRequests {
         version,
         current: node?.connected === true && node.current,
         ...heldBackOf(node),
-        troubles: node?.connected === true ? node.facts().faults.map(({ message }) => message) : [],
+        ...troubleLists(faults.map(({ message }) => ({ cause: "node-fault", text: message }))),
       };
     });
   }
@@ -187,7 +189,11 @@ export class InventoryRequests {
       if (first === undefined)
         return refuse("WRONG_PHASE", "no connected node is held back, so there is nothing to accept");
       if (this.#cluster.unexplained().every(({ acceptable }) => !acceptable))
-        return refuse("NODE_HELD_BACK", `the state of ${first.name} can't be accepted: ${first.unexplained}`);
+        return refuse(
+          "NODE_HELD_BACK",
+          `the state of ${first.name} can't be accepted: ${first.unexplained}`,
+          first.heldBackCause,
+        );
       const nodes = this.#cluster.unexplained().filter(({ acceptable }) => acceptable);
       const entry = { by, nodes: nodes.length, first: nodes[0]?.name ?? "" };
       return await this.#reconciler.beginAnew({ action: "begin-anew", entry });
@@ -241,12 +247,12 @@ export class InventoryRequests {
       ...(node?.lastSeenMs !== undefined && { lastSeenMs: node.lastSeenMs }),
       version,
       ...heldBackOf(node),
-      troubles: [
+      ...troubleLists([
         ...claims.troubles(name),
-        ...this.#mappedFloating(name),
-        ...ofEdges,
+        ...withCause("floating", this.#mappedFloating(name)),
+        ...withCause("edge", ofEdges),
         ...(this.#cluster.failoverTroubles.get(name) ?? []),
-      ],
+      ]),
       ...(this.#cluster.inventory.cordoned.has(name) && { cordoned: true }),
       flowsUnknown: node?.connected !== true || status?.flowsUnpublished === true,
       ...(status?.tracking?.bySnapshot && { flowsOnDemand: true }),
@@ -280,6 +286,6 @@ export class InventoryRequests {
   }
 }
 
-function heldBackOf(node: FencedNode | undefined): { readonly heldBack?: string } {
-  return node?.unexplained === undefined ? {} : { heldBack: node.unexplained };
+function heldBackOf(node: FencedNode | undefined): HeldBack {
+  return node?.unexplained === undefined ? {} : { heldBack: node.unexplained, heldBackCause: node.heldBackCause };
 }

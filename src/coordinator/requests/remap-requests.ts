@@ -6,7 +6,7 @@
  */
 
 import { isDeepStrictEqual } from "node:util";
-import type { BatonError } from "../../core/api/error.ts";
+import type { DetailedError } from "../../core/api/error.ts";
 import { type OptionName, policyFrom, type RemapPolicy } from "../../core/api/policy.ts";
 import type { Remap } from "../../core/api/remap.ts";
 import type { Page, RemapQuery } from "../../core/api/requests.ts";
@@ -162,13 +162,17 @@ export class RemapRequests {
    * Refuses a remap that needs a held-back node: any gateway, or an agent that takes part. If the address is unknown
    * (`any`), every held-back node counts, because a lost store is then the likely cause.
    */
-  #heldBack(agents: readonly string[], any: boolean): BatonError | undefined {
+  #heldBack(agents: readonly string[], any: boolean): DetailedError | undefined {
     const nodes = this.#cluster.unexplained();
     const inTheWay = nodes.filter(({ name, kind }) => any || kind === "gateway" || agents.includes(name));
     const [first, ...others] = inTheWay;
     if (first === undefined) return undefined;
     const more = others.length === 0 ? "" : ` (and ${others.length} more)`;
-    return { code: "NODE_HELD_BACK", message: `${first.name}${more} is held back: ${first.unexplained}` };
+    return {
+      code: "NODE_HELD_BACK",
+      message: `${first.name}${more} is held back: ${first.unexplained}`,
+      cause: first.heldBackCause,
+    };
   }
 
   get(id: string): Result<Remap> {
@@ -271,9 +275,9 @@ function detailsOf(event: RemapCommand): AuditEntry {
   }
 }
 
-function refusalOf({ address }: RemapRequest, { code, message }: BatonError, isAsked: boolean): Failure {
+function refusalOf({ address }: RemapRequest, { code, message, cause }: DetailedError, isAsked: boolean): Failure {
   const text = isAsked ? message : `${address} is in the same group, and can't move: ${message}`;
-  return reject({ code, message: text, details: { address } });
+  return reject({ code, message: text, details: { address }, ...(cause && { cause }) });
 }
 
 /** Grows with the time at which the remap began. */

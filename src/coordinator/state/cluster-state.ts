@@ -4,6 +4,7 @@
  * All methods are synchronous.
  */
 
+import type { Explanation } from "../../core/api/cause.ts";
 import { type IpAddress, prefixContains } from "../../core/flow/address.ts";
 import { changedLayouts, type LayoutMap } from "../../core/flow/layout.ts";
 import {
@@ -53,7 +54,7 @@ export class ClusterState implements Holdings {
   readonly floating = new FloatingIndex();
   readonly edges = new EdgeIndex();
   /** Why addresses of an instance have no working failover, by its name. */
-  failoverTroubles: ReadonlyMap<string, readonly string[]> = new Map();
+  failoverTroubles: ReadonlyMap<string, readonly Explanation[]> = new Map();
   /** Addresses that a standby is ready to take over without a leader. */
   covered: ReadonlySet<IpAddress> = new Set();
   /** The instances whose takeovers are not adopted yet. */

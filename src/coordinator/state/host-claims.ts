@@ -3,6 +3,7 @@
  * An object is valid for one state of the world.
  */
 
+import { type Explanation, troublesIn, withCause } from "../../core/api/cause.ts";
 import type { BatonError } from "../../core/api/error.ts";
 import { formatPrefix, type IpAddress, type Prefix, prefixContains } from "../../core/flow/address.ts";
 import { faultText } from "../../core/node/status.ts";
@@ -45,16 +46,22 @@ export class HostClaims {
   }
 
   /** What an operator should mend at an instance. */
-  troubles(instance: string): readonly string[] {
+  troubles(instance: string): readonly Explanation[] {
     const agent = this.#world.agents.get(instance);
     if (agent?.connected !== true || agent.hello === undefined) return [];
     const claims = agent.hello.privateAddresses.flatMap((own) => this.fault(instance, own)?.message ?? []);
-    const { troubles = [], defaultHops = [] } = agent.status;
+    const { defaultHops = [] } = agent.status;
     const faults = agent.faults.map(faultText);
     const held = agent.applied?.addresses ?? [];
     const isForeign = held.every(({ address }) => this.#foreign.has(address));
     const needsNoGateway = isForeign && (agent.status.floating !== undefined || this.#foreign.size > 0);
-    return [...new Set([...faults, ...troubles, ...claims, ...(needsNoGateway ? [] : this.#strayHops(defaultHops))])];
+    const all = [
+      ...withCause("node-fault", faults),
+      ...troublesIn(agent.status),
+      ...withCause("private-address", claims),
+      ...withCause("default-route", needsNoGateway ? [] : this.#strayHops(defaultHops)),
+    ];
+    return [...new Map(all.map((trouble) => [trouble.text, trouble])).values()];
   }
 
   #holdersOf(address: IpAddress): readonly string[] {

@@ -1,4 +1,5 @@
 /** Finds the instances and addresses whose views may have changed. That costs far less than computing all views. */
+import type { Explanation } from "../../core/api/cause.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { AgentFacts } from "../../core/remap/world.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
@@ -13,7 +14,7 @@ export class StaleRows implements Disposable {
   readonly #listening: Disposable;
   readonly #agents = new Copy<string, AgentFacts>();
   readonly #heldBack = new Copy<string, unknown>();
-  readonly #failoverTroubles = new Copy<string, readonly string[]>();
+  readonly #failoverTroubles = new Copy<string, readonly Explanation[]>();
   readonly #ofAll = new Copy<string, unknown>();
   readonly #takers = new Copy<IpAddress, unknown>();
   readonly #covered = new Copy<IpAddress, unknown>();
@@ -41,7 +42,7 @@ export class StaleRows implements Disposable {
     const heldBack = new Map(this.#cluster.unexplained().map(({ name, unexplained }) => [name, unexplained]));
     this.#heldBack.update(heldBack, (name) => this.instances.add(name));
     this.#failoverTroubles.update(failoverTroubles, (name, before, now) => {
-      if (before?.join() !== now?.join()) this.instances.add(name);
+      if (JSON.stringify(before) !== JSON.stringify(now)) this.instances.add(name);
     });
     const noteAddress = (address: IpAddress): void => this.#noteAddress(address);
     this.#takers.update(new Map(Array.from(takers, ([address, { instance }]) => [address, instance])), noteAddress);

@@ -1,4 +1,5 @@
 /** Error codes of refusals and failures. The list is the same as in proto/baton/v1/remap.proto. */
+import type { Cause } from "./cause.ts";
 
 export const errorCodes = [
   "INVALID_ARGUMENT",
@@ -57,4 +58,6 @@ export type ErrorDetails = Readonly<Record<string, string>>;
  */
 export interface DetailedError extends BatonError {
   readonly details?: ErrorDetails;
+  /** Tells refusals with the same code apart. The store keeps only code and message. */
+  readonly cause?: Cause;
 }

@@ -1,5 +1,7 @@
 /** An evacuation moves every address of an instance to other instances: its requests, its plan and its public form. */
+
 import type { IpAddress } from "../flow/address.ts";
+import type { Cause } from "./cause.ts";
 import type { BatonError } from "./error.ts";
 import { type JsonObject, timeText } from "./json.ts";
 import { policyToJson, type RemapPolicy } from "./policy.ts";
@@ -101,6 +103,7 @@ export interface Evacuation {
   readonly stopReason?: string;
   /** Why the instance was not free when the last move ended. */
   readonly inUse?: string;
+  readonly inUseCause?: Cause;
   /** Those of its remaps, each once. Lists of evacuations leave them out. */
   readonly warnings?: readonly string[];
   /** The moves bring addresses back to `source`. */
@@ -121,8 +124,8 @@ export function evacuationToJson(evacuation: Evacuation): JsonObject {
     ...{ id, source, phase, requestedBy, startedAt: timeText(startedAtMs), parallel, policy: policyToJson(policy) },
     moves: moves.map(({ error, ...move }) => ({ ...move, ...(error && { error: { ...error } }) })),
     ...(stopReason !== undefined && { stopReason }),
-    ...(evacuation.inUse !== undefined && { inUse: evacuation.inUse }),
     ...(evacuation.warnings && { warnings: evacuation.warnings }),
+    ...(evacuation.inUse !== undefined && { inUse: evacuation.inUse, inUseCause: evacuation.inUseCause ?? "other" }),
     ...(undo && { undo }),
   };
 }

@@ -15,12 +15,8 @@ export function hasReached(remap: Remap, goal: RemapGoal): boolean {
   return remap.phase === "finalizing" || (remap.phase === "draining" && !expectsCount(remap));
 }
 
-/** What a drain waits for before the source's first report. The leader appends a note if the source is not connected. */
-export const countWaitText = "to report its open connections";
-
 /** A working source counts its connections just after the switch. Nobody waits for one that may have failed. */
 function expectsCount({ flowsUnknown, policy, failover, error, waitingFor }: Remap): boolean {
   if (!flowsUnknown || !policy.follow || failover !== undefined || error !== undefined) return false;
-  const isSourceAway = waitingFor.some(({ what }) => what.startsWith(countWaitText) && what !== countWaitText);
-  return !isSourceAway;
+  return !waitingFor.some(({ cause }) => cause === "source-offline");
 }

@@ -10,6 +10,7 @@ import type { IpAddress } from "../flow/address.ts";
 import { errorCodes } from "./error.ts";
 import { jsonCount as count, type JsonObject, jsonTime as time, timeText } from "./json.ts";
 import { type ChannelKind, policyMessage, policyOfMessage, policyToJson } from "./policy.ts";
+import { receivedCause } from "./released-phrases.ts";
 import { hookOutcomes, type Remap, type RemapChannel, remapPhases } from "./remap.ts";
 
 const byteCount = z.number().min(0);
@@ -80,7 +81,14 @@ export const remapMessage = z
     followed: z.object({ packets: byteCount, bytes: byteCount }),
     switchMs: z.number().optional(),
     longestSilenceMs: z.number().optional(),
-    waitingFor: z.array(z.object({ node: z.string(), since: time, what: z.string() })),
+    waitingFor: z.array(
+      z.object({
+        node: z.string(),
+        since: time,
+        what: z.string(),
+        cause: z.string().optional().describe("a code for programs; later versions add some"),
+      }),
+    ),
     stall: z
       .object({ place: z.string().describe("where the packets are lost"), message: z.string() })
       .optional()
@@ -129,7 +137,12 @@ export function remapToJson(remap: Remap): JsonObject {
     followed: { packets: Number(remap.followed.packets), bytes: Number(remap.followed.bytes) },
     ...(remap.switchMs !== undefined && { switchMs: remap.switchMs }),
     ...(remap.longestSilenceMs !== undefined && { longestSilenceMs: remap.longestSilenceMs }),
-    waitingFor: remap.waitingFor.map(({ node, sinceMs, what }) => ({ node, since: timeText(sinceMs), what })),
+    waitingFor: remap.waitingFor.map(({ node, sinceMs, what, cause }) => ({
+      node,
+      since: timeText(sinceMs),
+      what,
+      ...(cause && { cause }),
+    })),
     ...(remap.stall && { stall: { place: remap.stall.place, message: remap.stall.message } }),
     ...(error && { error: { code: error.code, message: error.message } }),
     ...(remap.offline && { offline: { outcome: remap.offline.outcome, message: remap.offline.message } }),
@@ -177,7 +190,10 @@ export function remapOfMessage(
     ...(message.takenOverAt !== undefined && { takenOverAtMs: Date.parse(message.takenOverAt) }),
     policy: policyOfMessage(policy),
     followed: { packets: BigInt(message.followed.packets), bytes: BigInt(message.followed.bytes) },
-    waitingFor: message.waitingFor.map(({ node, since, what }) => ({ node, sinceMs: Date.parse(since), what })),
+    waitingFor: message.waitingFor.map(({ node, since, what, cause: sent }) => {
+      const cause = receivedCause("wait", what, sent);
+      return { node, sinceMs: Date.parse(since), what, ...(cause && { cause }) };
+    }),
     ...(message.outcome !== undefined && { outcome: message.outcome }),
     ...(channel !== undefined && {
       channel: {

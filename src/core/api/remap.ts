@@ -2,9 +2,10 @@
 
 import type { IpAddress } from "../flow/address.ts";
 import type { Port } from "../flow/port.ts";
+import type { Cause } from "./cause.ts";
 import type { CheckResult } from "./check.ts";
 import type { DrainEstimate, DrainSample, FlowGroups, RemapSides } from "./drain.ts";
-import type { BatonError } from "./error.ts";
+import type { BatonError, DetailedError } from "./error.ts";
 import type { ChannelKind, RemapPolicy } from "./policy.ts";
 
 export const remapPhases = [
@@ -53,6 +54,8 @@ export interface WaitingFor {
   readonly node: string;
   readonly sinceMs: number;
   readonly what: string;
+  /** It may be absent from coordinators up to version 0.5.0. */
+  readonly cause?: Cause;
 }
 
 /** The old connections of a drain don't work. */
@@ -140,7 +143,7 @@ export interface RemapPreview {
   readonly medianAgeMs?: number;
   readonly oldestAgeMs?: number;
   /** All reasons for which the remap would be refused; empty if it would start. */
-  readonly refusals: readonly BatonError[];
+  readonly refusals: readonly DetailedError[];
   /** Absent if no path between the two instances is known. */
   readonly mtu?: MtuVerdict;
   /** Further remarks for the operator. */

@@ -1,4 +1,5 @@
 /** The value of an operation that can be refused or can fail in an expected way. */
+import type { Cause } from "./cause.ts";
 import type { DetailedError, ErrorCode } from "./error.ts";
 
 /** Parsers use `Result<T, string>`: the error says what is wrong with the input. */
@@ -17,6 +18,6 @@ export function reject<E = DetailedError>(error: E): Failure<E> {
   return { ok: false, error };
 }
 
-export function refuse(code: ErrorCode, message: string): Failure {
-  return reject({ code, message });
+export function refuse(code: ErrorCode, message: string, cause?: Cause): Failure {
+  return reject({ code, message, ...(cause && { cause }) });
 }

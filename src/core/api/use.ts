@@ -1,4 +1,5 @@
 /** Decides whether an instance is free: it is if it has no use. Commands, evacuations and the console all ask here. */
+import type { Cause } from "./cause.ts";
 
 /** Why clients of an address depend on an instance. */
 export interface Use {
@@ -120,7 +121,8 @@ export function useText({ instance, address, kind, ports, remap }: Use): string 
   return `${instance} is in use: ${texts[kind]}`;
 }
 
-/** For a text of {@link useText}. Floating uses come last, so an instance whose first use is floating has no other kind. */
-export function isFloatingUseText(text: string): boolean {
-  return text.includes(" the floating address ");
+/** Of an instance's first use. Floating uses come last, so an instance whose first use is floating has no other kind. */
+export function useCause({ kind }: Use): Cause {
+  const isFloating = kind === "floating" || kind === "floating-connections" || kind === "floating-packets";
+  return isFloating ? "floating-in-use" : "address-in-use";
 }

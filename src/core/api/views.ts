@@ -6,6 +6,7 @@ import type { Port } from "../flow/port.ts";
 import type { LastMove } from "../placement/assignment.ts";
 import type { HostingReadiness } from "../placement/candidate.ts";
 import type { ReplicaPhase } from "../placement/replica-phase.ts";
+import type { Cause, TroubleLists } from "./cause.ts";
 import type { AddressEdge } from "./edge.ts";
 import type { AddressUpdate } from "./requests.ts";
 
@@ -54,7 +55,14 @@ export interface FloatingHostView {
   readonly ownAddresses: readonly IpAddress[];
 }
 
-export interface InstanceView {
+export interface HeldBack {
+  /** Why the coordinator sends the node no states; absent if it does. */
+  readonly heldBack?: string;
+  /** It may be absent from coordinators up to version 0.5.0. */
+  readonly heldBackCause?: Cause;
+}
+
+export interface InstanceView extends HeldBack, TroubleLists {
   readonly name: string;
   readonly privateAddresses: readonly IpAddress[];
   /** Public addresses mapped to it. */
@@ -63,10 +71,6 @@ export interface InstanceView {
   /** Milliseconds since the Unix epoch; absent if it was never connected. */
   readonly lastSeenMs?: number;
   readonly version: string;
-  /** Why the coordinator sends it no states; absent if it does. */
-  readonly heldBack?: string;
-  /** Conditions that an operator should mend, in words. */
-  readonly troubles?: readonly string[];
   /** Trackers may not know all connections of the instance. */
   readonly flowsUnknown?: boolean;
   /** The agent publishes no flow events at present. Trackers have its connections as of its last snapshot. */
@@ -77,16 +81,13 @@ export interface InstanceView {
   readonly cordoned?: boolean;
 }
 
-export interface GatewayView {
+export interface GatewayView extends HeldBack, TroubleLists {
   readonly name: string;
   readonly connected: boolean;
   readonly lastSeenMs?: number;
   readonly version: string;
   /** The gateway has applied the newest address table. */
   readonly current: boolean;
-  /** Why the coordinator sends it no states; absent if it does. */
-  readonly heldBack?: string;
-  readonly troubles?: readonly string[];
 }
 
 export interface MemberView {
@@ -135,6 +136,3 @@ export interface BucketsSet {
   readonly epoch: bigint;
   readonly layout: Layout;
 }
-
-/** Part of a trouble that the leader lists at an address's holder, although the holder works. */
-export const noStandbyText = "has no healthy standby";

@@ -124,8 +124,8 @@ export function queryRefusal({ source, to, policy }: EvacuationQuery, { instance
   const unknown = [source, ...to].find((name) => !known.has(name));
   if (unknown !== undefined)
     return impossible("UNKNOWN_INSTANCE", `there is no instance ${unknown}`, "list them: baton instances");
-  const heldBack = instances.find(({ name }) => name === source)?.heldBack;
-  if (heldBack !== undefined) return refuse("NODE_HELD_BACK", `${source} is held back: ${heldBack}`);
+  const { heldBack, heldBackCause } = instances.find(({ name }) => name === source) ?? {};
+  if (heldBack !== undefined) return refuse("NODE_HELD_BACK", `${source} is held back: ${heldBack}`, heldBackCause);
   if (to.includes(source))
     return impossible("SOURCE_IS_TARGET", `${source} can't be its own target`, "name others with --to");
   const cordoned = instances.filter((one) => one.cordoned === true && to.includes(one.name)).map(({ name }) => name);

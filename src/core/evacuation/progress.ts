@@ -22,7 +22,7 @@ import type { AddressView } from "../api/views.ts";
 import type { IpAddress } from "../flow/address.ts";
 import { isBeforeFlip, isLeaving, obstacleAt } from "./plan.ts";
 
-export interface EvacuationRecord extends Omit<Evacuation, "warnings"> {
+export interface EvacuationRecord extends Omit<Evacuation, "warnings" | "inUseCause"> {
   /** Version of this record, from 1. It is part of the key in the store. */
   readonly step: number;
   /** Milliseconds since the Unix epoch. */

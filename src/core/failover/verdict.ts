@@ -5,7 +5,7 @@
  * agent, so a killed agent is no failure. A host that has never answered proves nothing, because a firewall may be the cause.
  */
 
-import { noStandbyText } from "../api/views.ts";
+import type { Explanation } from "../api/cause.ts";
 import type { IpAddress } from "../flow/address.ts";
 import type { InstanceAddress } from "../inventory/inventory.ts";
 import type { HostReport } from "../node/status.ts";
@@ -75,8 +75,8 @@ export function obstacleAt(standby: InstanceAddress, guarded: Guarded, facts: Fa
   return open && `the check ${open} does not pass at ${instance}`;
 }
 
-/** What would keep the address from failing over, in words; undefined if nothing would. */
-export function troubleOf(guarded: Guarded, facts: FailoverFacts): string | undefined {
+/** What would keep the address from failing over; undefined if nothing would. */
+export function troubleOf(guarded: Guarded, facts: FailoverFacts): Explanation | undefined {
   const { address, holder, standbys } = guarded;
   if (guarded.isImplicit) return undefined;
   const obstacles = standbys.map((standby) => obstacleAt(standby, guarded, facts));
@@ -84,14 +84,13 @@ export function troubleOf(guarded: Guarded, facts: FailoverFacts): string | unde
     const why =
       obstacles.join("; ") ||
       `name one besides its holder, with a ${guarded.hasGateways ? "free " : ""}private address of its family`;
-    return `${address} ${noStandbyText}: ${why}${splitRisk(guarded, facts)}`;
+    return { cause: "no-standby", text: `${address} has no healthy standby: ${why}${splitRisk(guarded, facts)}` };
   }
   const heard = witnessesOf(guarded, facts.world).filter((name) => isHeard(name, facts));
   const blind = heard.find((name) => answers(name, holder.private, facts) !== true);
-  return (
-    blind &&
-    `${holder.private} does not answer echo requests of ${blind}, so baton can't tell whether ${address} must fail over: check the network, and allow ICMP between them`
-  );
+  if (blind === undefined) return undefined;
+  const text = `${holder.private} does not answer echo requests of ${blind}, so baton can't tell whether ${address} must fail over: check the network, and allow ICMP between them`;
+  return { cause: "failover-blocked", text };
 }
 
 /** A standby on a LAN that hears neither the holder nor a leader takes the address. */

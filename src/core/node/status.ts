@@ -3,6 +3,7 @@
  * of proto/baton/v1/node.proto, which documents their fields.
  */
 
+import type { TroubleLists } from "../api/cause.ts";
 import type { CheckResult } from "../api/check.ts";
 import type { FlowGroups, SideCounts } from "../api/drain.ts";
 import type { ErrorCode } from "../api/error.ts";
@@ -73,7 +74,7 @@ export interface Device {
   readonly addresses: readonly { readonly address: IpAddress; readonly prefixLength: number }[];
 }
 
-export interface NodeStatus {
+export interface NodeStatus extends TroubleLists {
   readonly applied?: Fence;
   readonly faults: readonly NodeFault[];
   readonly barriers: readonly BarrierReport[];
@@ -85,8 +86,6 @@ export interface NodeStatus {
   readonly hooks?: readonly HookReport[];
   /** Absent if the agent cannot host a tracker. */
   readonly hosting?: HostingReport;
-  /** Conditions that an operator should mend, in words. */
-  readonly troubles?: readonly string[];
   /** Trackers do not know the newest connections, because the agent can't publish them. */
   readonly flowsUnpublished?: boolean;
   /** Next hops of the host's IPv4 default routes. */

@@ -9,7 +9,7 @@ import type { Inventory } from "../inventory/inventory.ts";
 import type { CheckRequest } from "../node/state.ts";
 import type { AddressRemaps } from "./address-remaps.ts";
 import { hasEnded } from "./phase.ts";
-import type { RemapRecord, RemapState, Wait } from "./record.ts";
+import type { RemapState, Wait } from "./record.ts";
 import { amend } from "./transition.ts";
 import type { View } from "./waits.ts";
 import { type AgentFacts, lackOf, type World } from "./world.ts";
@@ -59,15 +59,6 @@ export function checkWaits({ record: { policy, target }, live: { checks } }: Rem
 export function reasonToReturn({ record: { policy, phase }, live }: RemapState): CheckResult | undefined {
   const isOpen = phase.kind === "draining" || (phase.kind === "finalizing" && phase.offline !== true);
   return isOpen && policy.onFailure === "return" ? live.checks?.find(({ passing }) => !passing) : undefined;
-}
-
-const requesterPrefix = "check ";
-
-/** Who requests the remap back when this check fails. */
-export const requesterFor = (check: Check): string => `${requesterPrefix}${check}`;
-
-export function failedCheckOf({ requestedBy }: RemapRecord): Check | undefined {
-  return requestedBy.startsWith(requesterPrefix) ? requestedBy.slice(requesterPrefix.length) : undefined;
 }
 
 /** The address's own checks that concern these ports. Without ports: the rest of the address. */

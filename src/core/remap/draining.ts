@@ -8,7 +8,6 @@
  * packets are counted at the source.
  */
 
-import { countWaitText } from "../api/goal.ts";
 import type { DrainReport } from "../node/status.ts";
 import { stayingAt } from "./address-remaps.ts";
 import { noteBypass } from "./bypass.ts";
@@ -191,8 +190,9 @@ function drainWaits(state: RemapState, cut: boolean, context: Context): readonly
   const drain = drainReportOf(state, context);
   const node = record.source;
   if (drain === undefined) {
-    const note = context.view.world.agents.get(node)?.connected === true ? "" : absenceText(state, context);
-    return [{ node, what: `${countWaitText}${note}`, kind: "node" }];
+    const what = "to report its open connections";
+    if (context.view.world.agents.get(node)?.connected === true) return [{ node, what, kind: "node" }];
+    return [{ node, what: `${what}${absenceText(state, context)}`, kind: "node", cause: "source-offline" }];
   }
   if (openOf(drain, cut) !== 0) return [{ node, what: openConnections(state, drain.open, cut, context), kind: "node" }];
   // The source may have accepted connections since its last report.

@@ -5,12 +5,13 @@
  * therefore waits for the result while the agent is connected, and {@link unheardMs} longer after it has disconnected.
  */
 
+import { checkIn } from "../api/released-phrases.ts";
 import type { OfflineReport } from "../api/remap.ts";
 import { usesOf } from "../api/use.ts";
 import type { HostingReport } from "../node/status.ts";
 import { placementOf, predecessors } from "./address-remaps.ts";
 import { edgeWaits, removalWaits, trackerNode } from "./checklist.ts";
-import { checkWaits, failedCheckOf, noteChecks } from "./checks.ts";
+import { checkWaits, noteChecks } from "./checks.ts";
 import { onlyEndsRelay } from "./entry.ts";
 import { orphanWaits } from "./orphans.ts";
 import type { RemapState, Wait } from "./record.ts";
@@ -150,7 +151,7 @@ function whyReturned({ record }: RemapState, { view }: Context): string | undefi
     .map((state) => state.record)
     .findLast(({ generation, target }) => generation > record.generation && target === record.source);
   if (back === undefined || onlyEndsRelay(record)) return undefined;
-  const check = failedCheckOf(back);
+  const check = checkIn(back.requestedBy);
   if (check !== undefined) return `the check ${check} failed at ${back.source}`;
   return back.failover?.reason ?? `${back.requestedBy || "somebody"} moved it back`;
 }

@@ -6,7 +6,7 @@
  */
 
 import type { AddressEdge } from "../api/edge.ts";
-import type { BatonError } from "../api/error.ts";
+import type { DetailedError } from "../api/error.ts";
 import type { RemapPolicy } from "../api/policy.ts";
 import type { MtuVerdict } from "../api/remap.ts";
 import type { IpAddress, Prefix } from "../flow/address.ts";
@@ -58,7 +58,7 @@ export interface Plan {
   readonly channel?: ChosenChannel;
   /** MTU check of that channel; also present if the channel is refused because of it. */
   readonly mtu?: MtuVerdict;
-  readonly refusals: readonly BatonError[];
+  readonly refusals: readonly DetailedError[];
   /** Consequences that the operator should know, but that are no reason to refuse. */
   readonly remarks: readonly string[];
   /** Moving ports at which the source's agent can't see flows; absent if there are none. */

@@ -6,6 +6,7 @@
  * from the nodes' statuses.
  */
 
+import type { Cause } from "../api/cause.ts";
 import type { CheckResult } from "../api/check.ts";
 import type { DrainEstimate, DrainSample, FlowGroups, RemapSides } from "../api/drain.ts";
 import type { AddressEdge } from "../api/edge.ts";
@@ -178,6 +179,8 @@ export interface Wait {
    * the result of a check, the full share, or the other remaps of a group.
    */
   readonly kind: "node" | "proof" | "size" | "tracker" | "edge" | "packets" | "check" | "share" | "group";
+  /** Absent: the cause that follows from `kind`. */
+  readonly cause?: Cause;
   /** The wait ends by itself after this time. It must be the only one of its step. */
   readonly forMs?: number;
   /** When that time has passed, by the monotonic clock. The wall clock may jump. */

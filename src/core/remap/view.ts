@@ -47,7 +47,12 @@ export function remapOf(state: RemapState): Remap {
     },
     ...(record.switchMs !== undefined && { switchMs: toMicroseconds(record.switchMs) }),
     ...(record.longestSilenceMs !== undefined && { longestSilenceMs: record.longestSilenceMs }),
-    waitingFor: live.waits.map(({ node, what, sinceMs }) => ({ node, what, sinceMs })),
+    waitingFor: live.waits.map(({ node, what, sinceMs, kind, cause }) => ({
+      node,
+      what,
+      sinceMs,
+      cause: cause ?? `awaits-${kind}`,
+    })),
     ...(stall !== undefined && { stall: { place: stall.place, message: stall.message } }),
     ...(error !== undefined && { error }),
     ...(record.offline !== undefined && { offline: record.offline }),

@@ -1,5 +1,6 @@
 /** What can be wrong with a cluster: one entry of {@link checks} for each kind. Pure. */
 
+import { type Cause, troublesIn } from "../api/cause.ts";
 import type { ShardCopies } from "../api/status.ts";
 import { certificatesFinding, clocksFinding, hasDateFault, nodeRoles } from "./dates.ts";
 import type { Facts, NodeFacts } from "./facts.ts";
@@ -14,6 +15,8 @@ export type Severity = (typeof severities)[number];
 interface Observation {
   readonly text: string;
   readonly next?: string;
+  /** Of the refusal, waits, troubles or held-back nodes that the text sums up. */
+  readonly causes?: readonly Cause[];
 }
 
 export interface Finding extends Observation {
@@ -34,9 +37,6 @@ const remapWaitMs = 60_000;
 export const storeLostAdvice = 'follow "The store was lost" in docs/runbook.md';
 
 export const moverAdvice = "check on each host that keepalived, or what else moves the address, and baton's agent run";
-
-/** The beginning of the reason for which nodes are held back during a roll call. */
-export const restoredCause = "the store was restored";
 
 /** Of the same severity, the earlier ones are shown first. */
 const checks: readonly Check[] = [
@@ -113,17 +113,24 @@ function controlHostsChange({ control: { controlChange } }: Facts): Observation 
 }
 
 export function heldBack({ instances, gateways }: Pick<NodeFacts, "instances" | "gateways">): Observation | undefined {
-  const names = [...gateways, ...instances].filter((node) => node.heldBack !== undefined).map(({ name }) => name);
-  if (names.length === 0) return undefined;
-  const rollCall = [...gateways, ...instances].find((node) => node.heldBack?.startsWith(restoredCause))?.heldBack;
+  const nodes = [...gateways, ...instances].filter((node) => node.heldBack !== undefined);
+  if (nodes.length === 0) return undefined;
+  const names = nodes.map(({ name }) => name);
+  const causes = distinctCauses(nodes.map(({ heldBackCause }) => heldBackCause));
+  const rollCall = nodes.find(({ heldBackCause }) => heldBackCause === "roll-call")?.heldBack;
   if (rollCall !== undefined) {
-    const [cause, next = ""] = rollCall.split(": ");
-    return { text: `No node gets orders, because ${cause}. The nodes keep their last rules.`, next };
+    const [reason, next = ""] = rollCall.split(": ");
+    return { text: `No node gets orders, because ${reason}. The nodes keep their last rules.`, next, causes };
   }
   return {
     text: `${subject(names, "is", "are")} held back, because the store lacks what the nodes have. The store may be lost or outdated. The nodes keep their last rules, and remaps are refused.`,
     next: storeLostAdvice,
+    causes,
   };
+}
+
+function distinctCauses(all: readonly (Cause | undefined)[]): readonly Cause[] {
+  return [...new Set(all.map((cause) => cause ?? "other"))];
 }
 
 function noGatewayConnected({ nodes }: Facts): Observation | undefined {
@@ -315,6 +322,7 @@ function nodeTroubles({ nodes }: Facts): Observation | undefined {
   return {
     text: `${first.name}: ${first.troubles?.[0]}.${more}`,
     next: `baton instances  ${nodes?.gateways.length ? "and  baton gateways  list" : "lists"} all troubles`,
+    causes: distinctCauses([first, ...others].flatMap(troublesIn).map(({ cause }) => cause)),
   };
 }
 
@@ -337,7 +345,11 @@ function remapsWaiting({ nodes, nowMs }: Facts): Observation | undefined {
   if (waits[0] === undefined) return undefined;
   const remaps = count(new Set(waits.map(({ id }) => id)).size, "remap has", "remaps have");
   const awaited = listed(waits.map(({ node, what }) => node || what));
-  return { text: `${remaps} waited more than a minute for ${awaited}.`, next: `baton remaps show ${waits[0].id}` };
+  return {
+    text: `${remaps} waited more than a minute for ${awaited}.`,
+    next: `baton remaps show ${waits[0].id}`,
+    causes: distinctCauses(waits.map(({ cause }) => cause)),
+  };
 }
 
 /** Those whose newest certificate expires within the time, the earliest first. */

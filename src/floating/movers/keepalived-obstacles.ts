@@ -12,7 +12,6 @@ import type { Inspection, Obstacle } from "./mover.ts";
 
 const authenticationHeader = 51;
 const commands = "set mover.drain and mover.resume in the agent's configuration";
-export const notRunning = "keepalived does not run on this host";
 const advertisementWaitMs = 5_000;
 const pollMs = 100;
 
@@ -32,7 +31,7 @@ export function keepalivedObstacles({ instances, faults }: KeepalivedAddresses, 
     const who = `${place}: the instance ${name}`;
     return [hasHmac ? signs(who) : [], priority === ownerPriority ? owns(who) : []].flat();
   });
-  const obstacles = refusals.map((trouble) => ({ ...trouble, refuses: true }));
+  const obstacles: Obstacle[] = refusals.map((trouble) => ({ ...trouble, refuses: true }));
   if (protocols.includes(authenticationHeader))
     obstacles.push({
       found: "keepalived uses auth_type AH, so baton can't lower its priority",
@@ -41,7 +40,8 @@ export function keepalivedObstacles({ instances, faults }: KeepalivedAddresses, 
     });
   else if (!protocols.includes(vrrpProtocol))
     obstacles.push({
-      found: notRunning,
+      found: "keepalived does not run on this host",
+      isMoverAbsent: true,
       next: `if another program moves the addresses, ${commands}`,
       refuses: holdsAny,
     });

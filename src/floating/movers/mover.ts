@@ -10,6 +10,8 @@ export const moverKinds = ["keepalived", "commands"] as const;
 export interface Obstacle extends Trouble {
   /** A drain that begins now is refused. If false, the drain only warns, for example because this host holds no address. */
   readonly refuses: boolean;
+  /** The mover does not run at all. */
+  readonly isMoverAbsent?: true;
 }
 
 /** Watches the running mover for an obstacle, and changes nothing. */

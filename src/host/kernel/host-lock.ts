@@ -7,8 +7,10 @@
  * The holder also listens at an abstract unix socket, and tells other processes who it is. That socket is the only lock of
  * versions up to 0.4.0, and on kernels without nflog. Any user can bind it, so it counts only if its owner has privileges.
  */
+
 import { once } from "node:events";
 import { connect, createServer } from "node:net";
+import { lockHolderText, pidIn } from "../../core/api/released-phrases.ts";
 import { openLater } from "../../runtime/open-later.ts";
 import { logGroups } from "../dataplane/nft/names.ts";
 import { NetlinkSocket, netlinkFamily } from "./netlink/netlink.ts";
@@ -49,15 +51,14 @@ export async function lockHost(service: string): Promise<HostLock> {
 export async function lockHolderPid(): Promise<number | "none" | "unknown"> {
   const holder = await findHolder();
   if (holder === undefined) return "none";
-  const pid = /\(process (\d+)\)$/.exec(holder)?.[1];
-  return pid === undefined ? "unknown" : Number(pid);
+  return pidIn(holder) ?? "unknown";
 }
 
 async function answerAs(service: string): Promise<AsyncDisposable> {
   const server = createServer((socket) => {
     socket.on("error", () => undefined);
     // A client that stays connected must not delay the release.
-    socket.end(`${service} (process ${process.pid})`, () => socket.destroy());
+    socket.end(lockHolderText(service, process.pid), () => socket.destroy());
   });
   await once(server.listen(path), "listening");
   return { [Symbol.asyncDispose]: () => new Promise<void>((resolve) => server.close(() => resolve())) };
@@ -71,7 +72,8 @@ function groupHolder(): string | undefined {
   // A process's first netlink socket has the process id as its port, unless another socket has that port.
   const port = boundGroups().get(logGroups.hostLock);
   if (port === undefined) return undefined;
-  return `the program with nflog group ${logGroups.hostLock}${port > 0 && port <= pidMax ? ` (process ${port})` : ""}`;
+  const program = `the program with nflog group ${logGroups.hostLock}`;
+  return port > 0 && port <= pidMax ? lockHolderText(program, port) : program;
 }
 
 /** Undefined if no process with privileges listens. */

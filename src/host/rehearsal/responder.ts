@@ -2,8 +2,7 @@
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { createServer, type Socket } from "node:net";
-import { listenFault } from "../../runtime/listen-fault.ts";
-import { ServiceError } from "../../runtime/service-error.ts";
+import { ListenFault } from "../../runtime/listen-fault.ts";
 import { intervalMs, numberedLine, type Order, onLines, pushRequest, waitRequest } from "./protocol.ts";
 
 const connectionsMax = 64;
@@ -39,7 +38,7 @@ export async function answerRehearsals(instance: string, port: number): Promise<
     await once(datagrams.bind(port), "listening");
     for (const listener of [server, datagrams]) listener.on("error", () => undefined);
   } catch (error) {
-    throw new ServiceError(listenFault("rehearsalPort", `:${port}`, error as Error));
+    throw new ListenFault("rehearsalPort", `:${port}`, error as Error);
   }
   return resources.move();
 }

@@ -6,6 +6,7 @@ export { BatonClient } from "../../cluster/rpc/client/baton-client.ts";
 export type { TlsOptions } from "../../cluster/rpc/client/client.ts";
 export { CallFailed } from "../../cluster/rpc/client/failover.ts";
 export type { CallOptions } from "../../cluster/rpc/client/leader-calls.ts";
+export type { Cause } from "../../core/api/cause.ts";
 export type { Check, CheckResult } from "../../core/api/check.ts";
 export type { AddressConnections, ClusterAccess, ClusterChange, TableChange } from "../../core/api/cluster-change.ts";
 export type {

@@ -1,6 +1,7 @@
 /** Judges the simulated cluster with the code of `baton status`. The trackers and the copies of the store are models. */
+import { troubleLists, troublesIn } from "../../../src/core/api/cause.ts";
 import type { ControlStatus, ServiceStatus } from "../../../src/core/api/status.ts";
-import { type InstanceView, noStandbyText } from "../../../src/core/api/views.ts";
+import type { InstanceView } from "../../../src/core/api/views.ts";
 import type { NodeFacts } from "../../../src/core/status/facts.ts";
 import { judge } from "../../../src/core/status/judge.ts";
 import type { World } from "./world.ts";
@@ -40,9 +41,9 @@ function withoutLayoutTroubles(
 ): InstanceView {
   const expected = addresses
     .filter(({ standbys }) => standbys.every((name) => name === instance.name || full.includes(name)))
-    .map(({ address }) => `${address} ${noStandbyText}: name one`);
-  const troubles = (instance.troubles ?? []).filter((text) => !expected.some((start) => text.startsWith(start)));
-  return { ...instance, troubles };
+    .map(({ address }) => `${address} has no healthy standby: name one`);
+  const troubles = troublesIn(instance).filter(({ text }) => !expected.some((start) => text.startsWith(start)));
+  return { ...instance, troubleCauses: [], ...troubleLists(troubles) };
 }
 
 function controlOf({ leaders, coordinators, store, storeServer, layout }: World): ControlStatus {

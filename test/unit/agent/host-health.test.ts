@@ -26,6 +26,7 @@ describe("an agent's health", () => {
     expect(watched.report).toMatchObject({ flowsUnpublished: true, defaultHops: ["10.77.0.1"] });
     expect(watched.report.troubles).toEqual([expect.stringContaining("no connection to NATS at 10.77.0.21:4222")]);
     expect(watched.check({ fabric, addresses: [] })).toBe(false);
+    expect(watched.report.troubleCauses).toEqual(["flows-unpublished"]);
     bus.trouble = undefined;
     expect(watched.check({ fabric, addresses: [] })).toBe(true);
     expect(watched.report).toMatchObject({ flowsUnpublished: false, troubles: [] });

@@ -10,7 +10,6 @@ import { connectionsByOwner, fleetOf, matching } from "../../../services/console
 import { outlookOf } from "../../../services/console/model/outlook.ts";
 import type { Tables } from "../../../services/console/model/tables.ts";
 import { trafficOf } from "../../../services/console/model/traffic.ts";
-import { noStandbyText } from "../../../src/core/api/views.ts";
 import { address, instance, remap, tablesOf } from "./rows.ts";
 
 const [a, b, c] = [instance("vm-a"), instance("vm-b"), instance("vm-c")];
@@ -51,8 +50,8 @@ describe("the fleet", () => {
   });
 
   it("does not put a holder in trouble because its standby is away", () => {
-    const troubles = [`203.0.113.10 ${noStandbyText}: vm-b is not connected`];
-    expect(fleetOf(tablesOf([instance("vm-a", { troubles })], [atA]))).toMatchObject([
+    const troubles = ["203.0.113.10 has no healthy standby: vm-b is not connected"];
+    expect(fleetOf(tablesOf([instance("vm-a", { troubles, troubleCauses: ["no-standby"] })], [atA]))).toMatchObject([
       { states: ["serving"], risks: troubles },
     ]);
   });

@@ -37,7 +37,7 @@ describe("a private address", () => {
   test("can't be used by an instance with a copied configuration (B7)", () => {
     const fault = claimsOf(world, fabric).fault("vm-b", ip("10.77.0.11"));
     expect(fault?.message).toContain("the host of vm-b does not have the address 10.77.0.11: correct privateAddresses");
-    expect(claimsOf(world, fabric).troubles("vm-b")).toEqual([fault?.message]);
+    expect(claimsOf(world, fabric).troubles("vm-b")).toEqual([{ cause: "private-address", text: fault?.message }]);
   });
 
   test("can't be used while two hosts have it (B7)", () => {
@@ -54,11 +54,20 @@ describe("a private address", () => {
 test("an instance whose default route does not lead to a gateway is named", () => {
   const agents = new Map([
     node("vm-a", "10.77.0.11", { defaultHops: [ip("10.77.0.254")] }),
-    node("vm-b", "10.77.0.12", { defaultHops: [ip("10.77.0.1")], troubles: ["no connection to NATS"] }),
+    node("vm-b", "10.77.0.12", {
+      defaultHops: [ip("10.77.0.1")],
+      troubles: ["no connection to NATS"],
+      troubleCauses: ["flows-unpublished"],
+    }),
   ]);
   const world: World = { agents, gateways: new Map([node("gw1", "10.77.0.1")]) };
   expect(claimsOf(world, fabric).troubles("vm-a")).toEqual([
-    expect.stringContaining("its default route leads to 10.77.0.254, which is not an address of a gateway"),
+    {
+      cause: "default-route",
+      text: expect.stringContaining("its default route leads to 10.77.0.254, which is not an address of a gateway"),
+    },
   ]);
-  expect(claimsOf(world, fabric).troubles("vm-b")).toEqual(["no connection to NATS"]);
+  expect(claimsOf(world, fabric).troubles("vm-b")).toEqual([
+    { cause: "flows-unpublished", text: "no connection to NATS" },
+  ]);
 });

@@ -109,7 +109,10 @@ describe("the tables of a watch (E18)", () => {
 
   it.each([
     [{ covered: new Set([publicA]) }, { instances: { rows: [{ coveredAddresses: [publicA] }] } }],
-    [{ failoverTroubles: new Map([["vm-a", ["alone"]]]) }, { instances: { rows: [{ troubles: ["alone"] }] } }],
+    [
+      { failoverTroubles: new Map([["vm-a", [{ cause: "no-standby", text: "alone" }]]]) },
+      { instances: { rows: [{ troubles: ["alone"], troubleCauses: ["no-standby"] }] } },
+    ],
     [{ takers: new Map([[publicA, { instance: "vm-b" }]]) }, { addresses: { rows: [{ takenBy: "vm-b" }] } }],
   ])("follow what the leader concludes about failovers: %o", async (conclusion, change) => {
     await expectLists();

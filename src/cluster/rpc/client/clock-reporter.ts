@@ -2,11 +2,12 @@
  * Tells all coordinators this node's time while it may differ from theirs, so that each can name the difference.
  * Coordinators always tell each other, because the nodes may all use one of them.
  */
+
 import { clocksDiffer } from "../../../core/api/status.ts";
 import { stepDetector, systemClock } from "../../../runtime/clock.ts";
 import type { Identity } from "../../authority/identity.ts";
-import { notValidNow } from "../../authority/validity.ts";
 import { compareClock, exchangeIntervalMs } from "../clock-exchange.ts";
+import { hasCause } from "./failover.ts";
 
 const lookMs = 2_000;
 
@@ -31,7 +32,7 @@ export class ClockReporter implements Disposable {
   }
 
   noteFailure(error: unknown): void {
-    if (String(error).includes(notValidNow)) this.#setDoubt(true);
+    if (hasCause(error, "clock")) this.#setDoubt(true);
   }
 
   [Symbol.dispose](): void {

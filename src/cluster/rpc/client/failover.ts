@@ -2,12 +2,13 @@
  * Calls the leading coordinator. Skips coordinators that do not answer, follows a follower's hint to the leader, and
  * retries while a leader is being elected. Owns one connection for each service and endpoint that it has called.
  */
+
 import type { Client } from "@grpc/grpc-js";
+import type { Cause } from "../../../core/api/cause.ts";
 import type { ErrorCode } from "../../../core/api/error.ts";
 import { currentEndpoints, type EndpointList, endpointForms, parseEndpoint } from "../../../runtime/endpoint.ts";
 import { sleep } from "../../../runtime/retry.ts";
 import type { Identity } from "../../authority/identity.ts";
-import { notValidNow } from "../../authority/validity.ts";
 import {
   causeOf,
   fromServiceError,
@@ -51,6 +52,10 @@ export class CallFailed extends Error {
   get code(): ErrorCode {
     return this.received.code;
   }
+}
+
+export function hasCause(error: unknown, cause: Cause): boolean {
+  return error instanceof CallFailed && error.received.cause === cause;
 }
 
 /** Time limit for one coordinator to answer one call. */
@@ -190,6 +195,7 @@ export class Failover implements Disposable {
     let told = false;
     let unconfirmed = 0;
     let inDoubt = false;
+    let cause: Cause | undefined;
     let endpoint = route.first();
     for (;;) {
       try {
@@ -203,6 +209,8 @@ export class Failover implements Disposable {
         const received = fromServiceError(error);
         const isUnconfirmed = received.stated && received.code === "STORE_UNAVAILABLE";
         const isLost = isUnreachable(received) && !wasNeverSent(received);
+        // A wrong clock explains why no leader answers, also if only one coordinator has shown it.
+        if (cause !== "clock") cause = received.cause;
         inDoubt ||= isUnconfirmed || isLost;
         const repeats =
           repeatable && (isUnconfirmed || (persistent === true && isLost)) && ++unconfirmed < unconfirmedMax;
@@ -212,7 +220,7 @@ export class Failover implements Disposable {
         if (outcome === undefined) throw new CallFailed(received, false, inDoubt);
         if (!repeatable && isLost) throw new CallFailed(withUnknownOutcome(received), true, true);
         const next = route.after(endpoint, outcome, performance.now() - startMs);
-        if (next.kind === "give-up") throw new CallFailed(withoutLeader(received, next.reasons), true, inDoubt);
+        if (next.kind === "give-up") throw new CallFailed(withoutLeader(received, next.reasons, cause), true, inDoubt);
         const elapsedMs = performance.now() - startMs;
         if (!told && next.reasons !== undefined && elapsedMs >= tellWaitingMs) {
           told = true;
@@ -273,7 +281,7 @@ function routable(
   endpoints: readonly string[],
   skipsUnsupported = false,
 ): TryOutcome | undefined {
-  const othersMayAnswer = received.code === "UNSUPPORTED" || received.message.includes(notValidNow);
+  const othersMayAnswer = received.code === "UNSUPPORTED" || received.cause === "clock";
   if (isUnreachable(received) || (skipsUnsupported && othersMayAnswer))
     return { kind: "unreachable", cause: causeOf(received) };
   if (received.code !== "NOT_LEADER") return undefined;
@@ -296,6 +304,6 @@ export function withUnknownOutcome(received: ReceivedError): ReceivedError {
   };
 }
 
-function withoutLeader(received: ReceivedError, reasons: readonly string[]): ReceivedError {
-  return { ...received, message: `no leading coordinator answered: ${reasons.join("; ")}` };
+function withoutLeader(received: ReceivedError, reasons: readonly string[], cause: Cause | undefined): ReceivedError {
+  return { ...received, ...(cause && { cause }), message: `no leading coordinator answered: ${reasons.join("; ")}` };
 }

@@ -9,7 +9,7 @@ import { isLoopback, parseEndpoint } from "../../../runtime/endpoint.ts";
 import type { Logger } from "../../../runtime/log.ts";
 import { backoffBoundMs, isAbort, sleep } from "../../../runtime/retry.ts";
 import { AccessReceiptFile } from "../../authority/access-receipt.ts";
-import { revokedReason } from "../../authority/call-access.ts";
+import { revokedRefusal } from "../../authority/call-access.ts";
 import { Identity, type Trust } from "../../authority/identity.ts";
 import { ownIdentity, useIdentity } from "../../authority/own-identity.ts";
 import { faultAt } from "../../authority/validity.ts";
@@ -17,7 +17,7 @@ import { AuthorityServiceClient, type Trust as TrustMessage } from "../../gen/ba
 import { knownEndpoints } from "../known-endpoints.ts";
 import { ClockReporter } from "./clock-reporter.ts";
 import { EndpointLearner } from "./endpoint-learner.ts";
-import { CallFailed, Failover } from "./failover.ts";
+import { Failover, hasCause } from "./failover.ts";
 import { Renewal } from "./renewal.ts";
 import { TrustCall } from "./trust-call.ts";
 
@@ -62,7 +62,7 @@ export function identityTroubles(): readonly string[] {
   if (identity === undefined) return [];
   const { name, role } = identity.subject;
   const next = `run  baton nodes add ${name} --role ${role}  on a control host, and the line that it prints here`;
-  if (identity.isRevoked) return [`${revokedReason(name)}: to join again, ${next}`];
+  if (identity.isRevoked) return [`${revokedRefusal(name).text}: to join again, ${next}`];
   const fault = faultAt(identity.validity, Date.now());
   return fault
     ? [`the certificate of ${name} ${certificateFaults[fault]}: if this host's clock is right, ${next}`]
@@ -141,8 +141,7 @@ async function refresh(
     identity.replace({ trust: trustOf(answer) });
     return answer;
   } catch (error) {
-    if (error instanceof CallFailed && error.message.includes(revokedReason(identity.subject.name)))
-      identity.noteRevoked();
+    if (hasCause(error, "revoked")) identity.noteRevoked();
     throw error;
   }
 }

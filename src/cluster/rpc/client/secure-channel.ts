@@ -11,7 +11,7 @@ import { mayServe, needsTls } from "../../authority/call-access.ts";
 import type { Identity, Trust } from "../../authority/identity.ts";
 import { readSubject } from "../../authority/subject.ts";
 import { issuerIn } from "../../authority/trusted-authorities.ts";
-import { notValidNow } from "../../authority/validity.ts";
+import { isDateCode } from "../../authority/validity.ts";
 
 type SecureConnector = ReturnType<ChannelCredentials["_createSecureConnector"]>;
 type SecureConnection = Awaited<ReturnType<SecureConnector["connect"]>>;
@@ -135,8 +135,8 @@ function serverFault(certificate: PeerCertificate, identity: Identity, service: 
 
 function explained(error: unknown, cause: string): string {
   const code = error instanceof Error && "code" in error ? String(error.code) : "";
-  if (code.includes("EXPIRED") || code.includes("NOT_YET_VALID"))
-    return `the server's certificate ${notValidNow} (${code}): check the clocks of both hosts`;
+  // The caller finds the cause by the code in the text.
+  if (isDateCode(code)) return `the server's certificate is not valid now (${code}): check the clocks of both hosts`;
   if (code.includes("SELF_SIGNED") || code.includes("VERIFY") || code.includes("ISSUER"))
     return `the server's certificate was issued by another cluster's authority (${code}), or this identity has missed a rotation of the authority`;
   return cause;

@@ -2,7 +2,9 @@
  * Converts errors at the boundary of a gRPC call. A {@link BatonError} becomes a gRPC status with google.rpc.ErrorInfo
  * in the trailer `grpc-status-details-bin`, and vice versa. No other part of an error is sent.
  */
+
 import { Metadata, type ServiceError, status } from "@grpc/grpc-js";
+import type { Cause } from "../../../core/api/cause.ts";
 import {
   type BatonError,
   type DetailedError,
@@ -10,6 +12,8 @@ import {
   type ErrorDetails,
   errorCodes,
 } from "../../../core/api/error.ts";
+import { receivedCause } from "../../../core/api/released-phrases.ts";
+import { isDateCode } from "../../authority/validity.ts";
 import { ErrorInfo, Status } from "../../gen/google/rpc/status.ts";
 import { errorMessageCharactersMax } from "../limits.ts";
 
@@ -23,6 +27,10 @@ export interface ReceivedError extends BatonError {
   readonly details: ErrorDetails;
   /** The server sent baton's error code. False: the code was derived from the gRPC status. */
   readonly stated: boolean;
+  /** It may be absent if the server has not answered, or is of version 0.5.0 or earlier. */
+  readonly cause?: Cause;
+  /** This process has ended its own wait for a connection. */
+  readonly unconnected?: true;
 }
 
 /** The gRPC status for each error code. */
@@ -68,7 +76,11 @@ const statusOf: Record<ErrorCode, status> = {
 export function toServiceError(error: DetailedError): ServiceError {
   const code = statusOf[error.code];
   const message = error.message.slice(0, errorMessageCharactersMax);
-  const info = ErrorInfo.encode({ reason: error.code, domain, metadata: { ...error.details } }).finish();
+  const info = ErrorInfo.encode({
+    reason: error.code,
+    domain,
+    metadata: { ...error.details, cause: error.cause ?? "other" },
+  }).finish();
   const encoded = Status.encode({
     code,
     message,
@@ -87,13 +99,23 @@ export function fromServiceError(error: unknown): ReceivedError {
   if (!isServiceError(error))
     return { code: "INTERNAL", message: messageOf(error), grpcCode: status.UNKNOWN, details: {}, stated: false };
   const info = readErrorInfo(error.metadata);
+  const message = error.details || error.message;
+  const { cause: sent, ...details } = info?.details ?? {};
+  const cause = info === undefined ? handshakeCause(message) : receivedCause("refusal", message, sent);
   return {
     code: info?.code ?? nearestCode(error.code),
-    message: error.details || error.message,
+    message,
     grpcCode: error.code,
-    details: info?.details ?? {},
+    details,
     stated: info !== undefined,
+    ...(cause && { cause }),
+    ...(error instanceof ConnectionTimeout && { unconnected: true }),
   };
+}
+
+/** grpc-js passes on only the text of a failed handshake. That text contains OpenSSL's code. */
+function handshakeCause(message: string): Cause | undefined {
+  return isDateCode(message) ? "clock" : undefined;
 }
 
 /** CANCELLED is included because a server that shuts down cancels its calls. */
@@ -109,7 +131,7 @@ export function isUnreachable(error: ReceivedError): boolean {
 
 /** There was no connection, so the server never received the call. grpc-js reports this only in its message. */
 export function wasNeverSent(error: ReceivedError): boolean {
-  return isUnreachable(error) && /^(?:No connection established|no connection within)/.test(error.message);
+  return isUnreachable(error) && (error.unconnected === true || error.message.startsWith("No connection established"));
 }
 
 /** The message without the text that grpc-js adds around it. */
@@ -121,10 +143,12 @@ export function causeOf(error: ReceivedError): string {
   return /Last error: (?:Error: )?(.+?)\.? Resolution note:/.exec(error.message)?.[1] ?? error.message;
 }
 
+class ConnectionTimeout extends Error {}
+
 /** An error like that of grpc-js for an expired deadline, for waits that grpc-js does not limit itself. */
 export function timeoutError(waitedMs: number, awaited: "answer" | "connection" = "answer"): ServiceError {
   const message = `no ${awaited} within ${waitedMs} ms`;
-  return Object.assign(new Error(message), {
+  return Object.assign(awaited === "connection" ? new ConnectionTimeout(message) : new Error(message), {
     code: status.DEADLINE_EXCEEDED,
     details: message,
     metadata: new Metadata(),

@@ -15,6 +15,7 @@ import {
   parallelMax,
 } from "../../../core/api/evacuation.ts";
 import { defaultPolicy } from "../../../core/api/policy.ts";
+import { receivedCause } from "../../../core/api/released-phrases.ts";
 import type { Result } from "../../../core/api/result.ts";
 import { cutWithin } from "../../../core/evacuation/time-limit.ts";
 import * as proto from "../../gen/baton/v1/evacuation.ts";
@@ -116,6 +117,7 @@ export function evacuationToProto(evacuation: Evacuation): proto.Evacuation {
     stopReason: evacuation.stopReason ?? "",
     inUse: evacuation.inUse ?? "",
     warnings: [...(evacuation.warnings ?? [])],
+    inUseCause: evacuation.inUseCause ?? "",
     undo: evacuation.undo ?? false,
   };
 }
@@ -130,8 +132,11 @@ export function evacuationFromProto(message: proto.Evacuation): Result<Evacuatio
     parallel: readInteger("parallel", message.parallel, 1, parallelMax),
     policy: readPolicy(message.policy),
     moves: readList("moves", message.moves, movesMax, readEvacuationMove),
-    ...(message.inUse !== "" && { inUse: readText("in_use", message.inUse) }),
     ...(message.warnings.length > 0 && { warnings: readRemarks(message.warnings) }),
+    ...(message.inUse !== "" && {
+      inUse: readText("in_use", message.inUse),
+      inUseCause: receivedCause("inUse", message.inUse, message.inUseCause) ?? "other",
+    }),
     ...(message.stopReason !== "" && { stopReason: readText("stop_reason", message.stopReason) }),
     ...(message.undo && { undo: true }),
   }));

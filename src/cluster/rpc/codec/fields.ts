@@ -6,7 +6,7 @@ import { hash } from "node:crypto";
 import { type NameUse, nameFault } from "../../../core/api/name.ts";
 import type { Result } from "../../../core/api/result.ts";
 import { type IpAddress, type Prefix, parseIpAddress, parsePrefix } from "../../../core/flow/address.ts";
-import { idCharactersMax, textCharactersMax, troublesMax } from "../limits.ts";
+import { idCharactersMax, textCharactersMax } from "../limits.ts";
 
 /** A field has an invalid value. Callers quote received text with JSON.stringify before they pass it as `found`. */
 export class FieldFault extends Error {
@@ -145,9 +145,4 @@ export function hexToBytes(hex: string): Uint8Array {
 /** SHA-256 of an encoded state, hexadecimal. */
 export function digestOfState(bytes: Uint8Array): string {
   return hash("sha256", bytes);
-}
-
-/** Conditions that an operator should mend, in words. */
-export function readTroubles(field: string, texts: readonly string[]): readonly string[] {
-  return readList(field, texts, troublesMax, (text, at) => readText(at, text));
 }

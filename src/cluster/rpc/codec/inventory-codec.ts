@@ -14,8 +14,9 @@ import type {
   UpdateAddressRequest,
 } from "../../gen/baton/v1/inventory.ts";
 import { addressesMax, addressesPerDeviceMax, nodesMax } from "../limits.ts";
+import { heldBackToProto, readHeldBack, readTroubles, troublesToProto } from "./cause-codec.ts";
 import { checksToProto, checkTextsOf, readChecks } from "./check-codec.ts";
-import { decode, readAddress, readCount, readId, readList, readName, readText, readTroubles } from "./fields.ts";
+import { decode, readAddress, readCount, readId, readList, readName, readText } from "./fields.ts";
 import { readServicePort } from "./port-codec.ts";
 import { readRemarks } from "./remap-codec.ts";
 
@@ -133,8 +134,8 @@ export function instanceToProto(view: InstanceView): InstanceMessage {
     connected: view.connected,
     lastSeenMs: BigInt(view.lastSeenMs ?? 0),
     version: view.version,
-    heldBack: view.heldBack ?? "",
-    troubles: [...(view.troubles ?? [])],
+    ...heldBackToProto(view),
+    ...troublesToProto(view),
     flowsUnknown: view.flowsUnknown ?? false,
     flowsOnDemand: view.flowsOnDemand ?? false,
     coveredAddresses: [...(view.coveredAddresses ?? [])],
@@ -152,8 +153,8 @@ export function instanceFromProto(message: InstanceMessage): Result<InstanceView
     connected: message.connected,
     ...readLastSeen(message.lastSeenMs),
     version: readText("version", message.version),
-    ...readHeldBack(message.heldBack),
-    ...(message.troubles.length > 0 && { troubles: readTroubles("troubles", message.troubles) }),
+    ...readHeldBack(message),
+    ...readTroubles(message),
     ...(message.flowsUnknown && { flowsUnknown: true }),
     ...(message.flowsOnDemand && { flowsOnDemand: true }),
     ...(message.coveredAddresses.length > 0 && {
@@ -166,8 +167,7 @@ export function instanceFromProto(message: InstanceMessage): Result<InstanceView
 }
 
 export function gatewayToProto(view: GatewayView): GatewayMessage {
-  const { lastSeenMs = 0, heldBack = "", troubles = [], ...same } = view;
-  return { ...same, lastSeenMs: BigInt(lastSeenMs), heldBack, troubles: [...troubles] };
+  return { ...view, lastSeenMs: BigInt(view.lastSeenMs ?? 0), ...heldBackToProto(view), ...troublesToProto(view) };
 }
 
 export function gatewayFromProto(message: GatewayMessage): Result<GatewayView, string> {
@@ -177,13 +177,9 @@ export function gatewayFromProto(message: GatewayMessage): Result<GatewayView, s
     ...readLastSeen(message.lastSeenMs),
     version: readText("version", message.version),
     current: message.current,
-    ...readHeldBack(message.heldBack),
-    ...(message.troubles.length > 0 && { troubles: readTroubles("troubles", message.troubles) }),
+    ...readHeldBack(message),
+    ...readTroubles(message),
   }));
-}
-
-function readHeldBack(text: string): { readonly heldBack?: string } {
-  return text === "" ? {} : { heldBack: readText("held_back", text) };
 }
 
 function readLastSeen(ms: bigint): { readonly lastSeenMs?: number } {

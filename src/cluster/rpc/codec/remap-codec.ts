@@ -1,6 +1,8 @@
 /** Converts remaps, policies and previews to and from protobuf messages. */
 
-import type { BatonError } from "../../../core/api/error.ts";
+import { knownCause } from "../../../core/api/cause.ts";
+import type { DetailedError } from "../../../core/api/error.ts";
+import { receivedCause } from "../../../core/api/released-phrases.ts";
 import type { OfflineReport } from "../../../core/api/remap.ts";
 import {
   type MtuVerdict,
@@ -10,6 +12,7 @@ import {
   type RemapPhase,
   type RemapPreview,
   remapPhases,
+  type WaitingFor,
 } from "../../../core/api/remap.ts";
 import type { Result } from "../../../core/api/result.ts";
 import type {
@@ -17,6 +20,7 @@ import type {
   RemapError as RemapErrorMessage,
   Remap as RemapMessage,
   RemapPreview as RemapPreviewMessage,
+  WaitingFor as WaitingForMessage,
 } from "../../gen/baton/v1/remap.ts";
 import { remapsPerPageMax, waitingForMax } from "../limits.ts";
 import { drainToProto, readDrainFields } from "./drain-codec.ts";
@@ -78,7 +82,12 @@ export function remapToProto(remap: Remap): RemapMessage {
     followed: { ...remap.followed },
     switchMs: remap.switchMs,
     longestSilenceMs: remap.longestSilenceMs,
-    waitingFor: remap.waitingFor.map(({ node, sinceMs, what }) => ({ node, sinceMs: BigInt(sinceMs), what })),
+    waitingFor: remap.waitingFor.map(({ node, sinceMs, what, cause }) => ({
+      node,
+      sinceMs: BigInt(sinceMs),
+      what,
+      cause: cause ?? "",
+    })),
     error: remap.error && errorToProto(remap.error),
     offline: remap.offline && { ...remap.offline, outcome: hookOutcomeNumbers[remap.offline.outcome] },
     remarks: [...(remap.remarks ?? [])],
@@ -125,11 +134,7 @@ export function readRemap(message: RemapMessage): Remap {
     ...(message.longestSilenceMs !== undefined && {
       longestSilenceMs: readDecimal("longest_silence_ms", message.longestSilenceMs),
     }),
-    waitingFor: readList("waiting_for", message.waitingFor, waitingForMax, ({ node, sinceMs, what }, field) => ({
-      node: readText(`${field}.node`, node),
-      sinceMs: readCount(`${field}.since_ms`, sinceMs),
-      what: readText(`${field}.what`, what),
-    })),
+    waitingFor: readList("waiting_for", message.waitingFor, waitingForMax, readWait),
     ...(message.error && { error: readError("error", message.error) }),
     ...(message.offline && { offline: readOffline("offline", message.offline) }),
     ...(message.remarks.length > 0 && { remarks: readRemarks(message.remarks) }),
@@ -205,8 +210,19 @@ function channelToProto(channel: RemapChannel): RemapChannelMessage {
   return { ...channel, kind: channelKinds[channel.kind], reason: channel.reason ?? "" };
 }
 
-export function errorToProto({ code, message }: BatonError): RemapErrorMessage {
-  return { code: errorCodeNumbers[code], message };
+export function errorToProto({ code, message, cause }: DetailedError): RemapErrorMessage {
+  return { code: errorCodeNumbers[code], message, cause: cause ?? "" };
+}
+
+function readWait(message: WaitingForMessage, field: string): WaitingFor {
+  const what = readText(`${field}.what`, message.what);
+  const cause = receivedCause("wait", what, message.cause);
+  return {
+    node: readText(`${field}.node`, message.node),
+    sinceMs: readCount(`${field}.since_ms`, message.sinceMs),
+    what,
+    ...(cause && { cause }),
+  };
 }
 
 function readChannel(field: string, message: RemapChannelMessage): RemapChannel {
@@ -221,8 +237,12 @@ function readChannel(field: string, message: RemapChannelMessage): RemapChannel 
   };
 }
 
-export function readError(field: string, { code, message }: RemapErrorMessage): BatonError {
-  return { code: readEnum(`${field}.code`, errorCodeNumbers, code), message: readText(`${field}.message`, message) };
+export function readError(field: string, { code, message, cause }: RemapErrorMessage): DetailedError {
+  return {
+    ...(cause !== "" && { cause: knownCause(cause) }),
+    code: readEnum(`${field}.code`, errorCodeNumbers, code),
+    message: readText(`${field}.message`, message),
+  };
 }
 
 function readVerdict({ needed, carried, fits }: NonNullable<RemapPreviewMessage["mtu"]>): MtuVerdict {

@@ -30,6 +30,7 @@ import type {
   NodeStatus as NodeStatusMessage,
 } from "../../gen/baton/v1/node.ts";
 import * as limits from "../limits.ts";
+import { readTroubles, troublesToProto } from "./cause-codec.ts";
 import { peersToProto, readPeers } from "./claim-codec.ts";
 import { channelKinds, errorCodeNumbers, hookOutcomeNumbers, nodeKinds, readEnum } from "./enums.ts";
 import {
@@ -48,7 +49,6 @@ import {
   readList,
   readName,
   readText,
-  readTroubles,
 } from "./fields.ts";
 import { fenceToProto, positionToProto, readFence, readLinkId, readMtu, readPosition, shardMax } from "./node-codec.ts";
 import { readPorts } from "./port-codec.ts";
@@ -147,7 +147,7 @@ export function statusToProto(status: NodeStatus): NodeStatusMessage {
       message,
     })),
     hosting: status.hosting && { ...status.hosting, shards: [...status.hosting.shards] },
-    troubles: [...(status.troubles ?? [])],
+    ...troublesToProto(status),
     flowsUnpublished: status.flowsUnpublished ?? false,
     defaultHops: [...(status.defaultHops ?? [])],
     devices: (status.devices ?? []).map(deviceToProto),
@@ -194,7 +194,7 @@ export function statusFromProto(message: NodeStatusMessage): Result<NodeStatus, 
     }),
     ...(message.hooks.length > 0 && { hooks: readList("hooks", message.hooks, max, readHook) }),
     ...(message.hosting && { hosting: readHosting("hosting", message.hosting) }),
-    ...(message.troubles.length > 0 && { troubles: readTroubles("troubles", message.troubles) }),
+    ...readTroubles(message),
     ...(message.devices.length > 0 && { devices: readList("devices", message.devices, limits.devicesMax, readDevice) }),
     ...(message.flowsUnpublished && { flowsUnpublished: true }),
     ...(message.defaultHops.length > 0 && {

@@ -4,6 +4,7 @@
  */
 
 import { ServerInterceptingCall, type ServerInterceptingCallInterface, type ServerInterceptor } from "@grpc/grpc-js";
+import type { Explanation } from "../../../core/api/cause.ts";
 import { systemClock } from "../../../runtime/clock.ts";
 import type { Logger } from "../../../runtime/log.ts";
 import { type Caller, provenName, refusalOf } from "../../authority/call-access.ts";
@@ -33,9 +34,9 @@ export function accessControl({ identity, callerAt, onRefused }: AccessOptions):
     const called = path.slice(1);
     const ends = call.getConnectionInfo();
     const caller = callerAt(ends);
-    const refuse = (reason: string): void => {
-      onRefused({ by: textOf(caller, ends), call: called, reason });
-      deny(call, reason);
+    const refuse = (refusal: Explanation): void => {
+      onRefused({ by: textOf(caller, ends), call: called, reason: refusal.text });
+      deny(call, refusal);
     };
     return new ServerInterceptingCall(call, {
       start: (next) =>
@@ -51,15 +52,15 @@ export function accessControl({ identity, callerAt, onRefused }: AccessOptions):
             if (caller.kind !== "certified") return pass(message);
             const claim = claimedNode(message, caller.subject) ?? claimedSource(called, message, caller.subject);
             if (claim === undefined) pass(withProvenName(message, provenName(caller)));
-            else refuse(claim);
+            else refuse({ cause: "other", text: claim });
           },
         }),
     });
   };
 }
 
-function deny(call: ServerInterceptingCallInterface, reason: string): void {
-  const { code, details, metadata } = toServiceError({ code: "ACCESS_DENIED", message: reason });
+function deny(call: ServerInterceptingCallInterface, { cause, text }: Explanation): void {
+  const { code, details, metadata } = toServiceError({ code: "ACCESS_DENIED", message: text, cause });
   call.sendStatus({ code, details, metadata });
 }
 

@@ -123,5 +123,6 @@ function passedOn(error: unknown, repeatable: boolean): ServiceError {
   const received = fromServiceError(error);
   const isLost = repeatable ? isUnreachable(received) : wasNeverSent(received);
   if (!isLost) return toServiceError(received);
-  return toServiceError({ code: "NOT_LEADER", message: `the leader does not answer: ${causeOf(received)}` });
+  const message = `the leader does not answer: ${causeOf(received)}`;
+  return toServiceError({ code: "NOT_LEADER", message, cause: received.cause ?? "other" });
 }

@@ -6,11 +6,12 @@
 import { createServer, type Server as NetServer, type Socket } from "node:net";
 import { createServer as createTlsServer, type TLSSocket } from "node:tls";
 import { type Server, ServerCredentials } from "@grpc/grpc-js";
-import { type Caller, revokedReason } from "../../authority/call-access.ts";
+import type { Explanation } from "../../../core/api/cause.ts";
+import { type Caller, dateRefusal, revokedRefusal } from "../../authority/call-access.ts";
 import type { Identity } from "../../authority/identity.ts";
 import { readSubject } from "../../authority/subject.ts";
 import { generationsIn } from "../../authority/trusted-authorities.ts";
-import { notValidNow } from "../../authority/validity.ts";
+import { isDateCode } from "../../authority/validity.ts";
 import { clockProtocol, exchangeTime } from "../clock-exchange.ts";
 import type { ClockReadings } from "./clock-readings.ts";
 
@@ -123,11 +124,15 @@ export class SecurePort implements AsyncDisposable {
   #identify(socket: TLSSocket): Caller {
     const { raw, serialNumber, subjectaltname, valid_to } = socket.getPeerCertificate();
     if (raw === undefined) return { kind: "guest" };
-    if (!socket.authorized) return { kind: "invalid", reason: whyUnauthorized(String(socket.authorizationError)) };
+    if (!socket.authorized) return { kind: "invalid", refusal: whyUnauthorized(String(socket.authorizationError)) };
     const subject = readSubject(this.#identity.content.cluster, subjectaltname);
-    if (subject === undefined) return { kind: "invalid", reason: "the certificate names no member of this cluster" };
+    if (subject === undefined)
+      return {
+        kind: "invalid",
+        refusal: { cause: "certificate", text: "the certificate names no member of this cluster" },
+      };
     if (this.#identity.trust.revoked.includes(serialNumber))
-      return { kind: "invalid", reason: revokedReason(subject.name) };
+      return { kind: "invalid", refusal: revokedRefusal(subject.name) };
     const entry = { socket, serial: serialNumber, expiresAtMs: Date.parse(valid_to) };
     this.#certified.add(entry);
     socket.once("close", () => this.#certified.delete(entry));
@@ -148,10 +153,10 @@ export class SecurePort implements AsyncDisposable {
   }
 }
 
-function whyUnauthorized(code: string): string {
-  if (code.includes("EXPIRED") || code.includes("NOT_YET_VALID"))
-    return `the certificate ${notValidNow} (${code}): check the clocks of both hosts; if they are right, join again with a new token`;
-  return `the certificate was issued by another cluster's authority, or by one that was replaced (${code}): join this cluster with a token of its own`;
+function whyUnauthorized(code: string): Explanation {
+  if (isDateCode(code)) return dateRefusal(code);
+  const text = `the certificate was issued by another cluster's authority, or by one that was replaced (${code}): join this cluster with a token of its own`;
+  return { cause: "certificate", text };
 }
 
 function keyOf({ localAddress, localPort, remoteAddress, remotePort }: ConnectionEnds): string {

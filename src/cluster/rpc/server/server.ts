@@ -16,7 +16,7 @@ import {
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
 import { type Endpoint, endpointForms, parseEndpoint } from "../../../runtime/endpoint.ts";
-import { listenFault } from "../../../runtime/listen-fault.ts";
+import { ListenFault } from "../../../runtime/listen-fault.ts";
 import { ServiceError } from "../../../runtime/service-error.ts";
 import type { Caller } from "../../authority/call-access.ts";
 import type { Identity } from "../../authority/identity.ts";
@@ -125,14 +125,14 @@ function callerOf(ports: readonly SecurePort[], ends: ConnectionEnds): Caller {
     const caller = port.callerAt(ends);
     if (caller !== undefined) return caller;
   }
-  return { kind: "invalid", reason: "the connection has ended" };
+  return { kind: "invalid", refusal: { cause: "other", text: "the connection has ended" } };
 }
 
 async function listenSecurely(port: SecurePort, { host, port: wanted, text }: TcpEndpoint): Promise<number> {
   try {
     return await port.listen(host, wanted);
   } catch (error) {
-    throw new ServiceError(listenFault("listen", text, error instanceof Error ? error : new Error(String(error))));
+    throw new ListenFault("listen", text, error instanceof Error ? error : new Error(String(error)));
   }
 }
 
@@ -154,7 +154,7 @@ async function bind(server: Server, endpoint: Endpoint): Promise<string> {
   const port = await new Promise<number>((resolve, reject) => {
     server.bindAsync(text, ServerCredentials.createInsecure(), (error, boundPort) => {
       if (error === null) resolve(boundPort);
-      else reject(new ServiceError(listenFault("listen", text, error)));
+      else reject(new ListenFault("listen", text, error));
     });
   });
   if (endpoint.kind === "tcp") return withPort(text, port);

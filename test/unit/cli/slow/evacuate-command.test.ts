@@ -89,7 +89,7 @@ test("--wait completed fails if an address has returned, and so does the evacuat
   expect(ran).toMatchObject({ code: 1, err: expect.stringContaining(inUse) });
   expect(ran.out).toContain("completed (returned), the address went back because the check tcp:443 failed at vm-b");
   expect(JSON.parse((await run(cluster, "evacuations --json")).out)).toMatchObject([
-    { phase: "failed", inUse, moves: [{ state: "failed" }, { state: "completed" }] },
+    { phase: "failed", inUse, inUseCause: "address-in-use", moves: [{ state: "failed" }, { state: "completed" }] },
   ]);
 });
 

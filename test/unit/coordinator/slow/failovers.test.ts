@@ -105,6 +105,8 @@ describe("a guarded address", () => {
     for (const node of cluster.nodes) node.failsChecks = true;
     expect(await holdersAfter(cluster, 10_000)).toEqual(["vm-a"]);
     expect(await troubles(cluster)).toContain("has no healthy standby: the check tcp:443 does not pass at vm-b");
+    const { items } = await cluster.ask((leader) => leader.listInstances({ pageSize: 0, pageToken: "" }));
+    expect(items.flatMap(({ troubleCauses = [] }) => troubleCauses)).toEqual(["no-standby"]);
   });
 
   it("is guarded and followed under the next leader, also if the holder died before that one heard it", async () => {

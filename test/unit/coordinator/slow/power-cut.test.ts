@@ -353,7 +353,10 @@ describe("the roll call after a restore", () => {
     await site.cutPower(site.store.revision);
     await site.clock.advance(2 * longMs);
     expect([orders(), site.heldBack]).toEqual([0, ["gw1", "vm-a", "vm-c"]]);
-    expect(site.state?.nodes.get("vm-a")?.unexplained).toContain("waits to hear from vm-b");
+    expect(site.state?.nodes.get("vm-a")).toMatchObject({
+      unexplained: expect.stringMatching(/^the store was restored.* waits to hear from vm-b/),
+      heldBackCause: "roll-call",
+    });
     site.cutOff.clear();
     await site.clock.advance(longMs);
     expect([site.heldBack, await site.mappings()]).toEqual([[], { [publicA]: "vm-b" }]);

@@ -4,8 +4,10 @@
  * difference from the node's previous state.
  */
 
+import { expect } from "vitest";
 import { parse } from "yaml";
 import type { RemapPolicy } from "../../../../src/core/api/policy.ts";
+import { receivedCause } from "../../../../src/core/api/released-phrases.ts";
 import type { Remap } from "../../../../src/core/api/remap.ts";
 import { FakeCluster, ip } from "../../../support/fake-cluster.ts";
 import type { FakeNode } from "../../../support/fake-node.ts";
@@ -85,7 +87,11 @@ class Run {
     await this.cluster.settle();
     this.#notePhases();
     for (const { id, waitingFor } of this.cluster.remaps.list(undefined, true))
-      for (const { node, what } of waitingFor) this.#write(`${id} waits for ${node} ${what}`);
+      for (const { node, what, cause } of waitingFor) {
+        // Version 0.5.0 decides by the text what later ones decide by the cause.
+        expect(receivedCause("wait", what, "") === "source-offline").toBe(cause === "source-offline");
+        this.#write(`${id} waits for ${node} ${what}`);
+      }
   }
 
   async answer(asked: ReturnType<FakeCluster["create"]>): Promise<void> {

@@ -169,6 +169,8 @@ export interface Evacuation {
   inUse: string;
   /** Those of its remaps, each once, at most 20. ListEvacuations leaves them out. */
   warnings: string[];
+  /** The cause of `in_use`. See WaitingFor.cause. */
+  inUseCause: string;
 }
 
 export interface GetEvacuationRequest {
@@ -843,6 +845,7 @@ function createBaseEvacuation(): Evacuation {
     undo: false,
     inUse: "",
     warnings: [],
+    inUseCause: "",
   };
 }
 
@@ -886,6 +889,9 @@ export const Evacuation: MessageFns<Evacuation> = {
     }
     for (const v of message.warnings) {
       writer.uint32(98).string(v!);
+    }
+    if (message.inUseCause !== "") {
+      writer.uint32(106).string(message.inUseCause);
     }
     return writer;
   },
@@ -999,6 +1005,14 @@ export const Evacuation: MessageFns<Evacuation> = {
             message.warnings.push(reader.string());
             continue;
           }
+          case 13: {
+            if (tag !== 106) {
+              break;
+            }
+
+            message.inUseCause = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1032,6 +1046,7 @@ export const Evacuation: MessageFns<Evacuation> = {
     message.undo = object.undo ?? false;
     message.inUse = object.inUse ?? "";
     message.warnings = object.warnings?.map((e) => e) || [];
+    message.inUseCause = object.inUseCause ?? "";
     return message;
   },
 };

@@ -173,6 +173,10 @@ export interface Instance {
   flowsOnDemand: boolean;
   /** Those of `addresses` that a standby is ready to take over without a leader. */
   coveredAddresses: string[];
+  /** The cause of `held_back`. See WaitingFor.cause. */
+  heldBackCause: string;
+  /** The cause of each of `troubles`, in the same order. See WaitingFor.cause. */
+  troubleCauses: string[];
 }
 
 export interface ListInstancesRequest {
@@ -213,6 +217,8 @@ export interface Gateway {
   /** See Instance. */
   heldBack: string;
   troubles: string[];
+  heldBackCause: string;
+  troubleCauses: string[];
 }
 
 export interface ListGatewaysRequest {
@@ -1520,6 +1526,8 @@ function createBaseInstance(): Instance {
     cordoned: false,
     flowsOnDemand: false,
     coveredAddresses: [],
+    heldBackCause: "",
+    troubleCauses: [],
   };
 }
 
@@ -1563,6 +1571,12 @@ export const Instance: MessageFns<Instance> = {
     }
     for (const v of message.coveredAddresses) {
       writer.uint32(162).string(v!);
+    }
+    if (message.heldBackCause !== "") {
+      writer.uint32(242).string(message.heldBackCause);
+    }
+    for (const v of message.troubleCauses) {
+      writer.uint32(250).string(v!);
     }
     return writer;
   },
@@ -1676,6 +1690,22 @@ export const Instance: MessageFns<Instance> = {
             message.coveredAddresses.push(reader.string());
             continue;
           }
+          case 30: {
+            if (tag !== 242) {
+              break;
+            }
+
+            message.heldBackCause = reader.string();
+            continue;
+          }
+          case 31: {
+            if (tag !== 250) {
+              break;
+            }
+
+            message.troubleCauses.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1707,6 +1737,8 @@ export const Instance: MessageFns<Instance> = {
     message.cordoned = object.cordoned ?? false;
     message.flowsOnDemand = object.flowsOnDemand ?? false;
     message.coveredAddresses = object.coveredAddresses?.map((e) => e) || [];
+    message.heldBackCause = object.heldBackCause ?? "";
+    message.troubleCauses = object.troubleCauses?.map((e) => e) || [];
     return message;
   },
 };
@@ -2035,7 +2067,17 @@ export const RemoveInstanceResponse: MessageFns<RemoveInstanceResponse> = {
 };
 
 function createBaseGateway(): Gateway {
-  return { name: "", connected: false, lastSeenMs: 0n, version: "", current: false, heldBack: "", troubles: [] };
+  return {
+    name: "",
+    connected: false,
+    lastSeenMs: 0n,
+    version: "",
+    current: false,
+    heldBack: "",
+    troubles: [],
+    heldBackCause: "",
+    troubleCauses: [],
+  };
 }
 
 export const Gateway: MessageFns<Gateway> = {
@@ -2063,6 +2105,12 @@ export const Gateway: MessageFns<Gateway> = {
     }
     for (const v of message.troubles) {
       writer.uint32(58).string(v!);
+    }
+    if (message.heldBackCause !== "") {
+      writer.uint32(242).string(message.heldBackCause);
+    }
+    for (const v of message.troubleCauses) {
+      writer.uint32(250).string(v!);
     }
     return writer;
   },
@@ -2136,6 +2184,22 @@ export const Gateway: MessageFns<Gateway> = {
             message.troubles.push(reader.string());
             continue;
           }
+          case 30: {
+            if (tag !== 242) {
+              break;
+            }
+
+            message.heldBackCause = reader.string();
+            continue;
+          }
+          case 31: {
+            if (tag !== 250) {
+              break;
+            }
+
+            message.troubleCauses.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2162,6 +2226,8 @@ export const Gateway: MessageFns<Gateway> = {
     message.current = object.current ?? false;
     message.heldBack = object.heldBack ?? "";
     message.troubles = object.troubles?.map((e) => e) || [];
+    message.heldBackCause = object.heldBackCause ?? "";
+    message.troubleCauses = object.troubleCauses?.map((e) => e) || [];
     return message;
   },
 };

@@ -622,6 +622,8 @@ export interface NodeStatus {
     | undefined;
   /** Conditions of the host or its surroundings that an operator should mend. The newest state is applied nevertheless. */
   troubles: string[];
+  /** The cause of each of `troubles`, in the same order. See WaitingFor.cause. */
+  troubleCauses: string[];
   /** The agent can't publish its flow events, so trackers do not know its newest connections. */
   flowsUnpublished: boolean;
   /** Next hops of the host's IPv4 default routes. Agents only; empty: not known. */
@@ -4680,6 +4682,7 @@ function createBaseNodeStatus(): NodeStatus {
     hooks: [],
     hosting: undefined,
     troubles: [],
+    troubleCauses: [],
     flowsUnpublished: false,
     defaultHops: [],
     floating: [],
@@ -4732,6 +4735,9 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     }
     for (const v of message.troubles) {
       writer.uint32(90).string(v!);
+    }
+    for (const v of message.troubleCauses) {
+      writer.uint32(338).string(v!);
     }
     if (message.flowsUnpublished !== false) {
       writer.uint32(96).bool(message.flowsUnpublished);
@@ -4880,6 +4886,14 @@ export const NodeStatus: MessageFns<NodeStatus> = {
             }
 
             message.troubles.push(reader.string());
+            continue;
+          }
+          case 42: {
+            if (tag !== 338) {
+              break;
+            }
+
+            message.troubleCauses.push(reader.string());
             continue;
           }
           case 12: {
@@ -5034,6 +5048,7 @@ export const NodeStatus: MessageFns<NodeStatus> = {
       ? HostingReport.fromPartial(object.hosting)
       : undefined;
     message.troubles = object.troubles?.map((e) => e) || [];
+    message.troubleCauses = object.troubleCauses?.map((e) => e) || [];
     message.flowsUnpublished = object.flowsUnpublished ?? false;
     message.defaultHops = object.defaultHops?.map((e) => e) || [];
     message.floating = object.floating?.map((e) => FloatingReport.fromPartial(e)) || [];

@@ -663,11 +663,18 @@ export interface WaitingFor {
   node: string;
   sinceMs: bigint;
   what: string;
+  /**
+   * A code for programs, which stays when the text changes. src/core/api/cause.ts lists the causes. Later versions add
+   * some, so treat an unknown one as "other". Empty from versions up to 0.5.0.
+   */
+  cause: string;
 }
 
 export interface RemapError {
   code: ErrorCode;
   message: string;
+  /** Empty: `code` says all. See WaitingFor.cause. */
+  cause: string;
 }
 
 export interface GetRemapRequest {
@@ -3441,7 +3448,7 @@ export const FollowedTraffic: MessageFns<FollowedTraffic> = {
 };
 
 function createBaseWaitingFor(): WaitingFor {
-  return { node: "", sinceMs: 0n, what: "" };
+  return { node: "", sinceMs: 0n, what: "", cause: "" };
 }
 
 export const WaitingFor: MessageFns<WaitingFor> = {
@@ -3457,6 +3464,9 @@ export const WaitingFor: MessageFns<WaitingFor> = {
     }
     if (message.what !== "") {
       writer.uint32(26).string(message.what);
+    }
+    if (message.cause !== "") {
+      writer.uint32(34).string(message.cause);
     }
     return writer;
   },
@@ -3498,6 +3508,14 @@ export const WaitingFor: MessageFns<WaitingFor> = {
             message.what = reader.string();
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.cause = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3518,12 +3536,13 @@ export const WaitingFor: MessageFns<WaitingFor> = {
     message.node = object.node ?? "";
     message.sinceMs = (object.sinceMs !== undefined && object.sinceMs !== null) ? BigInt(object.sinceMs) : 0n;
     message.what = object.what ?? "";
+    message.cause = object.cause ?? "";
     return message;
   },
 };
 
 function createBaseRemapError(): RemapError {
-  return { code: 0, message: "" };
+  return { code: 0, message: "", cause: "" };
 }
 
 export const RemapError: MessageFns<RemapError> = {
@@ -3533,6 +3552,9 @@ export const RemapError: MessageFns<RemapError> = {
     }
     if (message.message !== "") {
       writer.uint32(18).string(message.message);
+    }
+    if (message.cause !== "") {
+      writer.uint32(26).string(message.cause);
     }
     return writer;
   },
@@ -3566,6 +3588,14 @@ export const RemapError: MessageFns<RemapError> = {
             message.message = reader.string();
             continue;
           }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.cause = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3585,6 +3615,7 @@ export const RemapError: MessageFns<RemapError> = {
     const message = createBaseRemapError();
     message.code = object.code ?? 0;
     message.message = object.message ?? "";
+    message.cause = object.cause ?? "";
     return message;
   },
 };
