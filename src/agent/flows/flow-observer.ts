@@ -394,7 +394,10 @@ export class FlowObserver implements Disposable {
   /** Starts the comparisons that are due, and publishes snapshots to shards that still need one. */
   tick(): void {
     this.#comparer.tick();
-    this.#rounds.tick(this.#watching && this.#parts.connections?.hasEvents !== false && this.addresses.length > 0);
+    const { connections } = this.#parts;
+    // While the log recovers, all found flows are unreported, and would differ in each scan.
+    const isFollowing = connections === undefined || (connections.hasEvents && connections.log.mode !== "recovering");
+    this.#rounds.tick(this.#watching && isFollowing && this.addresses.length > 0);
     if (this.#watching)
       for (const shard of [...this.#outdated].slice(0, emptyShardsPerTick))
         this.publishShard(shard, "the agent started, or its last listing failed");

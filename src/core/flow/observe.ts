@@ -54,6 +54,8 @@ export interface ConntrackRecord {
   readonly unacknowledged?: "original" | "reply" | "both" | undefined;
   /** Time of the event. Linux reports it from 6.14 on, if net.netfilter.nf_conntrack_timestamp is set. */
   readonly atMs?: number | undefined;
+  /** When the entry began. Present in listings and at the removal, if that sysctl was set then. */
+  readonly startMs?: number | undefined;
   /** A program has caused the event, and not a packet or a timeout. */
   readonly isRequested?: boolean;
   /**

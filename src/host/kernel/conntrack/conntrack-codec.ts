@@ -34,6 +34,7 @@ export const conntrackAttribute = {
   originalCounters: 9,
   replyCounters: 10,
   id: 12,
+  timestamps: 20,
   markMask: 21,
   filter: 25,
   statusMask: 26,
@@ -43,6 +44,7 @@ export const tupleAttribute = { ip: 1, protocol: 2 } as const;
 export const ipAttribute = { ipv4Source: 1, ipv4Destination: 2, ipv6Source: 3, ipv6Destination: 4 } as const;
 export const portAttribute = { protocol: 1, source: 2, destination: 3 } as const;
 const counterAttribute = { packets: 1, bytes: 2 } as const;
+const startTimestamp = 1;
 const protocolInfoTcp = 1;
 const protocolInfoTcpState = 1;
 /** Each is a struct nf_ct_tcp_flags: the flags, and a mask. */
@@ -181,6 +183,9 @@ export class ConntrackRowWriter {
       case conntrackAttribute.eventTime:
         this.#copy(this.#row + rowField.timeNs, start, end, 8);
         return;
+      case conntrackAttribute.timestamps:
+        this.#walk(start, end, this.#visitTimestamp);
+        return;
       case conntrackAttribute.originalCounters:
         this.#readCounters(rowField.originalCounters, start, end);
         return;
@@ -228,6 +233,10 @@ export class ConntrackRowWriter {
     if (type === protocolInfoTcpState) this.#copy(this.#row + rowField.tcpState, start, end, 1);
     else if (type === tcpFlagsAttribute.original) this.#copy(this.#row + rowField.originalFlags, start, start + 1, 1);
     else if (type === tcpFlagsAttribute.reply) this.#copy(this.#row + rowField.replyFlags, start, start + 1, 1);
+  };
+
+  readonly #visitTimestamp = (type: number, start: number, end: number): void => {
+    if (type === startTimestamp) this.#copy(this.#row + rowField.startNs, start, end, 8);
   };
 
   readonly #visitCounter = (type: number, start: number, end: number): void => {

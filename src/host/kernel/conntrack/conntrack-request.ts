@@ -1,15 +1,24 @@
 /** Encodes requests to ctnetlink, and filters the rows of a listing. */
-import { familyOf, type IpAddress, ipAddressToBytes, mappedBytes } from "../../../core/flow/address.ts";
+import {
+  familyOf,
+  type IpAddress,
+  ipAddressToBytes,
+  mappedBytes,
+  writeIpAddressWords,
+} from "../../../core/flow/address.ts";
 import type { Protocol } from "../../../core/flow/flow.ts";
 import type { ConntrackRecord, ConntrackTcpState, Tuple } from "../../../core/flow/observe.ts";
 import {
+  align4,
   attribute,
-  be16Attribute,
   be32Attribute,
   concatBytes,
   nestedAttribute,
+  nestedFlag,
+  pooledBytes,
   u8Attribute,
   u32Attribute,
+  viewOf,
 } from "../netlink/attributes.ts";
 import { conntrackAttribute, ipAttribute, portAttribute, type RowFilter, tupleAttribute } from "./conntrack-codec.ts";
 import { protocolNumber, rowField, tcpStates, tupleField } from "./conntrack-row.ts";
@@ -187,29 +196,50 @@ function holds(rows: Uint8Array, start: number, address: Uint8Array): boolean {
 }
 
 export function keyBytes({ protocol, original }: ConntrackKey): Uint8Array {
-  const header = netfilterHeader(familyNumber[familyOf(original.source)]);
-  return concatBytes([header, tupleBytes(conntrackAttribute.original, protocol, original)]);
+  return tupleBytes(conntrackAttribute.original, protocol, original, netfilterHeaderBytes);
 }
 
-function tupleBytes(direction: number, protocol: Protocol, tuple: Tuple): Uint8Array {
-  const isIpv4 = familyOf(tuple.source) === 4;
-  const source = isIpv4 ? ipAttribute.ipv4Source : ipAttribute.ipv6Source;
-  const destination = isIpv4 ? ipAttribute.ipv4Destination : ipAttribute.ipv6Destination;
-  const address = (value: IpAddress) => ipAddressToBytes(value).slice(isIpv4 ? 12 : 0);
-  return nestedAttribute(
-    direction,
-    nestedAttribute(
-      tupleAttribute.ip,
-      attribute(source, address(tuple.source)),
-      attribute(destination, address(tuple.destination)),
-    ),
-    nestedAttribute(
-      tupleAttribute.protocol,
-      u8Attribute(portAttribute.protocol, protocolNumber[protocol]),
-      be16Attribute(portAttribute.source, tuple.sourcePort),
-      be16Attribute(portAttribute.destination, tuple.destinationPort),
-    ),
-  );
+const netfilterHeaderBytes = 4;
+/** The attribute of the protocol has three more of eight bytes each. */
+const portsBytes = 28;
+const words = new Uint32Array(4);
+
+/**
+ * Writes in place, because the agent requests the entry of each connection that ends.
+ * @param start 4 puts a struct nfgenmsg first
+ */
+function tupleBytes(direction: number, protocol: Protocol, tuple: Tuple, start = 0): Uint8Array {
+  const { source, destination } = tuple;
+  const family = familyOf(source);
+  const addressBytes = family === 4 ? 4 : mappedBytes;
+  const ipBytes = 4 + 2 * (4 + addressBytes);
+  const bytes = pooledBytes(start + 4 + ipBytes + portsBytes);
+  const view = viewOf(bytes);
+  if (start > 0) bytes[0] = familyNumber[family];
+  let at = start;
+  /** Returns the offset of the value. */
+  const begin = (type: number, length: number): number => {
+    view.setUint16(at, length, true);
+    view.setUint16(at + 2, type, true);
+    const value = at + 4;
+    at = (type & nestedFlag) === 0 ? at + align4(length) : value;
+    return value;
+  };
+  const writeAddress = (type: number, address: IpAddress): void => {
+    const value = begin(type, 4 + addressBytes);
+    writeIpAddressWords(address, words);
+    for (let i = 0; i < addressBytes; i += 4)
+      view.setUint32(value + i, words[(mappedBytes - addressBytes + i) / 4] ?? 0);
+  };
+  begin(direction | nestedFlag, bytes.length - start);
+  begin(tupleAttribute.ip | nestedFlag, ipBytes);
+  writeAddress(family === 4 ? ipAttribute.ipv4Source : ipAttribute.ipv6Source, source);
+  writeAddress(family === 4 ? ipAttribute.ipv4Destination : ipAttribute.ipv6Destination, destination);
+  begin(tupleAttribute.protocol | nestedFlag, portsBytes);
+  view.setUint8(begin(portAttribute.protocol, 5), protocolNumber[protocol]);
+  view.setUint16(begin(portAttribute.source, 6), tuple.sourcePort);
+  view.setUint16(begin(portAttribute.destination, 6), tuple.destinationPort);
+  return bytes;
 }
 
 /** struct nfgenmsg: family, version 0, resource 0. */

@@ -31,16 +31,17 @@ export const rowField = {
   requested: 94,
   /** 1 if the counters are known. */
   counted: 95,
-  /** These have 64 bits in network order. The time is 0 if it is unknown. Counters are packets, then bytes. */
+  /** These have 64 bits in network order. A time is 0 if it is unknown. Counters are packets, then bytes. */
   timeNs: 96,
   originalCounters: 104,
   replyCounters: 120,
+  startNs: 136,
 } as const;
 
 /** Offsets within `original` and `reply`. */
 export const tupleField = { source: 0, destination: 16, sourcePort: 32, destinationPort: 34 } as const;
 
-export const conntrackRowBytes = 136;
+export const conntrackRowBytes = 144;
 export const eventNumber = { new: 0, update: 1, destroy: 2 } as const;
 export const protocolNumber = { tcp: 6, udp: 17 } as const satisfies Record<Protocol, number>;
 /** Value of `tcpState` in a row without a TCP state. */
@@ -161,6 +162,10 @@ class RowRecord implements ConntrackRecord {
 
   get atMs(): number | undefined {
     return Math.floor(this.#long(rowField.timeNs) / 1e6) || undefined;
+  }
+
+  get startMs(): number | undefined {
+    return Math.floor(this.#long(rowField.startNs) / 1e6) || undefined;
   }
 
   get isRequested(): boolean {

@@ -7,7 +7,7 @@
 import { readFileSync } from "node:fs";
 import type { ConntrackRecord } from "../../../core/flow/observe.ts";
 import type { EntryTimeouts } from "../../../core/flow/progress.ts";
-import { messageFlags, NetlinkSocket, netlinkFamily } from "../netlink/netlink.ts";
+import { messageFlags, NetlinkSocket, netlinkFamily, type PayloadVisitor } from "../netlink/netlink.ts";
 import { ConntrackRowWriter, conntrackMessage } from "./conntrack-codec.ts";
 import {
   type ConntrackFilter,
@@ -71,12 +71,14 @@ function* streamPass(netlink: NetlinkSocket, filter: ConntrackFilter): Generator
 
 /** Undefined if the kernel does not have the entry, or refuses the request. */
 export function readConntrack(netlink: NetlinkSocket, key: ConntrackKey): ConntrackRecord | undefined {
-  const outcome = netlink.tryRequest(conntrackMessage.get, 0, keyBytes(key), "read a conntrack entry");
-  if (!outcome.ok) return undefined;
-  for (const { type, flags, payload } of outcome.messages) entryWriter.addMessage(type, flags, payload);
+  netlink.requestEach(conntrackMessage.get, [keyBytes(key)], "read a conntrack entry", takeEntry);
+  if (entryWriter.count === 0) return undefined;
   const [entry] = new ConntrackRows(entryWriter.take());
   return entry;
 }
+
+const takeEntry: PayloadVisitor = (view, start, end) =>
+  entryWriter.addMessage(conntrackMessage.new, 0, new Uint8Array(view.buffer, view.byteOffset + start, end - start));
 
 /** Sharing it is safe because its use is synchronous. */
 const entryWriter = new ConntrackRowWriter();

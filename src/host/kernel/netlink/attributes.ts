@@ -17,7 +17,7 @@ export interface NetlinkMessage {
 
 const messageHeaderBytes = 16;
 const attributeHeaderBytes = 4;
-const nestedFlag = 0x8000;
+export const nestedFlag = 0x8000;
 /** Removes the flags "nested" and "network byte order". */
 const attributeTypeMask = 0x3fff;
 
