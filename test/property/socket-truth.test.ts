@@ -254,6 +254,18 @@ describe("the comparison with the sockets", () => {
     expect(agent.ports).toHaveLength(99);
   });
 
+  it.each(["event", "listing", "scan"] as const)("ends a refused handshake by the next %s (T8)", async (by) => {
+    const agent = await quiet(0, 0);
+    agent.kernel.packet(7, "client", "syn", 40);
+    await agent.clock.advance(300);
+    expect(agent.ports).toEqual([7]);
+    agent.kernel.packet(7, "server", "rst", 40);
+    if (by !== "event") agent.kernel.takeEvents();
+    if (by === "listing") void agent.observer.listAll();
+    await agent.clock.advance(by === "scan" ? 29_000 : 300);
+    expect([agent.ports, agent.events]).toEqual([[], []]);
+  });
+
   it("looks at a doubted flow before the next scan (T8)", async () => {
     const agent = await quiet(100, 10);
     agent.kernel.packet(7, "client", "ack", 40);

@@ -153,6 +153,10 @@ export class ModelKernel implements Lookups {
     entry.counted[from].bytes += bytes;
     if (segment === "syn-ack" && entry.hasIgnoredSyn) Object.assign(entry, { state: "SYN_RECV", isLiberal: false });
     else entry.state = segment === "rst" ? "CLOSE" : (changes[segment]?.[state] ?? state);
+    if (segment === "rst" && (status & seenReply) === 0) {
+      this.drop(port, "expired");
+      return;
+    }
     entry.hasIgnoredSyn = segment === "syn" && state !== "SYN_SENT";
     if (entry.state === "ESTABLISHED" && (status & seenReply) !== 0 && !isHandshake) entry.status |= assured;
     if (from !== entry.opener && !isHandshake) entry.status |= seenReply;

@@ -15,13 +15,13 @@ import { type ConntrackRecord, isEndedConnection, type ObservedChange } from "..
 import type { Applied } from "../../core/flow/reconciliation.ts";
 import {
   type EventContext,
-  handshakeMsMax,
   isLeftOver,
   judgeEvent,
   judgeLook,
   type KnownFlow,
   type Look,
   standingAfter,
+  unsureMs,
 } from "../../core/flow/verdicts.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
@@ -115,7 +115,7 @@ export class FlowComparer {
    * @param isRegular the last listing is recent. An entry that is gone has then hardly had the time to end and expire.
    */
   stays(key: FlowKey, flow: KnownFlow, isRegular: boolean): boolean {
-    if (flow.standing === "lost" || this.#isHandshaking(flow)) return true;
+    if (flow.standing === "lost" || (isRegular && this.#isHandshaking(flow))) return true;
     // The listing of a floating address has the table of IPVS, whose tracking entries outlive their connections.
     if (flow.witness === "ipvs") return false;
     const { sights, clock } = this.#parts;
@@ -180,9 +180,9 @@ export class FlowComparer {
     return { socket: () => sights.socket(key), timeouts: () => sights.timeouts(), nowMs: () => clock.nowMs() };
   }
 
-  /** Its entry reports how a handshake ends, and a flood of them must not cause looks. */
+  /** Its entry reports how a handshake ends, and a flood of them should cause few looks. */
   #isHandshaking({ state, standing, openedAtMs }: KnownFlow): boolean {
-    return state === "half-open" && standing === "own" && this.#parts.clock.nowMs() - openedAtMs < handshakeMsMax;
+    return state === "half-open" && standing === "own" && this.#parts.clock.nowMs() - openedAtMs < unsureMs;
   }
 
   #lose(key: FlowKey, flow: KnownFlow, isNoticedAtOnce: boolean): void {

@@ -20,6 +20,7 @@ import {
   createFlowScope,
   type FlowScope,
   isEndedConnection,
+  isUnanswered,
   ListingObserver,
   type ObservedChange,
   observeEvent,
@@ -234,7 +235,7 @@ export class FlowObserver implements Disposable {
     const observeListed = watched?.observer?.();
     const observeSide = watched?.sideObserver?.();
     for (const record of records) {
-      const isRemoval = record.counters !== undefined && isEndedConnection(record);
+      const isRemoval = record.counters !== undefined && isEndedConnection(record) && !isUnanswered(record);
       const isNeeded = !isRemoval || this.#comparer.hasDoubts;
       const change = isNeeded ? (observeEvent(record, this.#flowScope) ?? observeListed?.(record)) : undefined;
       if (isRemoval) {

@@ -10,6 +10,7 @@ import {
   type ConntrackRecord,
   isAssured,
   isEndedConnection,
+  isUnanswered,
   type ObservedChange,
   type Witness,
   witnessOf,
@@ -172,16 +173,16 @@ function judgeTranslated(flow: KnownFlow, { entry, listed }: Look): LookVerdict 
 }
 
 /** A SYN cookie is valid for two minutes, and the entry of a handshake expires within that time. */
-export const handshakeMsMax = 130_000;
+const handshakeMsMax = 130_000;
 /** For a connection of which nothing tells whether it waits or has ended. */
-const unsureMs = 20_000;
+export const unsureMs = 20_000;
 
 /**
  * How long a connection may lack its first socket. A server whose queue is full answers with a SYN cookie and keeps nothing,
  * while the client repeats its packets.
  */
 function patienceMs(flow: KnownFlow, entry: ConntrackRecord | undefined): number {
-  if (flow.state === "half-open" && entry !== undefined) return handshakeMsMax;
+  if (flow.state === "half-open" && entry !== undefined) return isUnanswered(entry) ? unsureMs : handshakeMsMax;
   // The handshake may have lost its entry, and the next events may still show the connection.
   if (flow.state === "half-open") return flow.standing === "partial" ? unsureMs : 0;
   if (entry === undefined || entry.isPickedUp === true) return 0;

@@ -60,6 +60,12 @@ describe("conntrack", () => {
     await expect.poll(() => host.call("flowStates", port), patience).toEqual(["half-open", "open", "closed"]);
   });
 
+  it("reports the end of a refused handshake, which only the removal of its entry shows", async () => {
+    const closedPort = serverPort + 7;
+    await expect(host.call("connect", clientAddress, closedPort)).rejects.toThrow(/ECONNREFUSED/);
+    await expect.poll(() => host.call("flowStates", closedPort), patience).toEqual(["half-open", "closed"]);
+  });
+
   it("reports a connection that this host opened by its public address and local port", async () => {
     const port = await host.call("connect", clientAddress, serverPort);
     await expect.poll(() => host.call("flowStates", serverPort), patience).toEqual(["half-open", "open"]);

@@ -16,6 +16,7 @@ function accepts(message: {
   created: boolean;
   state: number | undefined;
   counters?: number;
+  isUnanswered?: boolean;
 }): boolean {
   const found = message.state === undefined ? 0 : 100;
   const loaded = new Map([
@@ -30,6 +31,7 @@ function accepts(message: {
     // The attribute 9 has counters.
     if (code === 0x01 && value === 9) loaded.set(0xffff_f00c, message.counters ?? 0);
     if (code === 0x30) accumulator = loaded.get(value) ?? 0;
+    else if (code === 0x50 && value === 7) accumulator = message.isUnanswered ? 0x08 : 0x0e;
     else if (code === 0x50) accumulator = message.state ?? 0;
     else if (code === 0x15) at += accumulator === value ? yes : no;
     else if (code === 0x45) at += (accumulator & value) !== 0 ? yes : no;
@@ -64,6 +66,10 @@ test("accepts only updates that change a flow's state in baton", () => {
 test("accepts the removal of an entry only if no earlier event has reported the end of its connection", () => {
   const accepted = ["NONE", "SYN_SENT", "SYN_RECV", "ESTABLISHED", "FIN_WAIT", "CLOSE_WAIT", "LAST_ACK"];
   expect(passing({ subtype: 2, created: false })).toEqual(accepted);
+});
+
+test("accepts the removal of an entry whose first answer was a reset", () => {
+  expect(accepts({ subtype: 2, created: false, state: states.indexOf("CLOSE"), isUnanswered: true })).toBe(true);
 });
 
 test("accepts every event without a TCP state", () => {
