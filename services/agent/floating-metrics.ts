@@ -1,7 +1,7 @@
 /** Metrics and readiness of an agent for floating addresses. */
 import { Registry } from "prom-client";
 import type { FloatingAgent } from "../../src/floating/floating-agent.ts";
-import { causes } from "../../src/floating/letting-go/causes.ts";
+import { lossCauses } from "../../src/floating/letting-go/causes.ts";
 import { openOptionalPort } from "../../src/host/kernel/sockets/optional-port.ts";
 import { type AdminOptions, serveAdmin } from "../../src/runtime/admin.ts";
 import type { Logger } from "../../src/runtime/log.ts";
@@ -41,7 +41,7 @@ export function floatingMetrics(agent: FloatingAgent, registry: Registry = new R
     handed: () => agent.handedPackets().map((packets) => [[], Number(packets)]),
     letGo: () =>
       agent.addresses.flatMap(({ address }) =>
-        causes.map((cause): Sample => [[address, cause], agent.lossLog.total(address, cause)]),
+        lossCauses.map((cause): Sample => [[address, cause], agent.lossLog.total(address, cause)]),
       ),
   });
   return registry;

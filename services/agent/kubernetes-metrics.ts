@@ -1,10 +1,10 @@
 /** Metrics of an agent on a Kubernetes node. */
 import { Registry } from "prom-client";
-import type { Cause } from "../../src/floating/letting-go/causes.ts";
+import type { LossCause } from "../../src/floating/letting-go/causes.ts";
 import type { NodeAgent } from "../../src/kubernetes/node-agent.ts";
 import { peerMetrics, readMetrics, type Sample } from "./peer-metrics.ts";
 
-const causes = ["peer-dead", "peer-filter", "replies-lost"] as const satisfies readonly Cause[];
+const causes = ["peer-dead", "peer-filter", "replies-lost"] as const satisfies readonly LossCause[];
 
 export function kubernetesMetrics(agent: NodeAgent): Registry {
   const registry = new Registry();

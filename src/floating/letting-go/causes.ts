@@ -3,7 +3,7 @@ import { counted } from "../../core/api/units.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { Trouble } from "../peer-paths.ts";
 
-type CauseDetails = {
+type LossDetails = {
   readonly peer?: IpAddress;
   readonly port?: number;
 };
@@ -37,14 +37,14 @@ const table = {
     found: `${peer}, which had them, stopped answering`,
     next: `check ${peer} and its link; run  baton floating wait  there before you shut it down`,
   }),
-} satisfies Record<string, (place: CauseDetails) => Trouble>;
+} satisfies Record<string, (details: LossDetails) => Trouble>;
 
-export type Cause = keyof typeof table;
-export const causes = Object.keys(table) as Cause[];
+export type LossCause = keyof typeof table;
+export const lossCauses = Object.keys(table) as LossCause[];
 
-export type Loss = CauseDetails & {
+export type Loss = LossDetails & {
   readonly address: IpAddress;
-  readonly cause: Cause;
+  readonly cause: LossCause;
   /** Connections and UDP flows. */
   readonly count: number;
 };

@@ -10,7 +10,7 @@ import { addressField } from "../../runtime/config-fields.ts";
 import { readDurableFile } from "../../runtime/durable-file.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { Trouble } from "../peer-paths.ts";
-import { type Cause, causes, describeLoss, describeStallWarning, type Loss } from "./causes.ts";
+import { describeLoss, describeStallWarning, type Loss, type LossCause, lossCauses } from "./causes.ts";
 
 type Directory = { readonly stateDirectory: string };
 type Addresses = readonly { readonly address: IpAddress }[];
@@ -24,7 +24,7 @@ const logEveryMs = 10_000;
 const entriesSchema = z.array(
   z.object({
     address: addressField,
-    cause: z.enum(causes),
+    cause: z.enum(lossCauses),
     count: z.int(),
     peer: addressField.exactOptional(),
     port: z.int().exactOptional(),
@@ -97,7 +97,7 @@ export class LossLog {
   }
 
   /** The number of connections recorded since the agent started. */
-  total(address: IpAddress, cause: Cause): number {
+  total(address: IpAddress, cause: LossCause): number {
     return this.#tallies.get(`${address} ${cause}`)?.total ?? 0;
   }
 
