@@ -228,6 +228,15 @@ it("a translated connection that never gets an entry again ends within gaps (T10
   expect(coveredMs).toBe(Date.parse(agent.events.find(({ event }) => event === "closed")?.at ?? ""));
 }, 120_000);
 
+it("a translated connection without an entry holds up an empty drain for 10 s (T10)", async () => {
+  const { agent, told } = await withoutEntry("mapped", "flushed");
+  agent.observer.onEmpty(agent.address);
+  await agent.clock.advance(9_000);
+  expect(told()).toEqual(["opened"]);
+  await agent.clock.advance(4_000);
+  expect(told()).toEqual(["opened", "unknown"]);
+});
+
 describe("the comparison with the sockets", () => {
   async function quiet(connections: number, scanMsPerSocket: number): Promise<ModelAgent> {
     const agent = new ModelAgent("mapped");

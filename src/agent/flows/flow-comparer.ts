@@ -160,6 +160,11 @@ export class FlowComparer {
     return unheard;
   }
 
+  /** A drain has found no connection of the address. */
+  onEmpty(address: IpAddress): void {
+    this.#lost.hurry(address, this.#parts.clock.monotonicMs());
+  }
+
   /** Reports the gaps of lost flows, and ends those whose time is over. */
   tick(): void {
     const nowMs = this.#parts.clock.monotonicMs();

@@ -145,6 +145,7 @@ export class FlowObserver implements Disposable {
 
   /** Called when a drain finds no connection of the address. Flows that the table still has get a listing soon. */
   onEmpty(address: IpAddress): void {
+    this.#comparer.onEmpty(address);
     if (this.#table.countOf(address) > 0) this.#rounds.listSoon(address);
   }
 

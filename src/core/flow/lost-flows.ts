@@ -15,11 +15,12 @@ const keptMs = { entry: 135 * minuteMs, ipvs: 15 * minuteMs, closing: minuteMs }
 /** A busy connection has a new entry by then, and causes no gap. */
 const firstGapMs = 2_000;
 const nextGapMs = minuteMs;
+const drainedMs = 10_000;
 
 interface Lost {
   readonly key: FlowKey;
   /** These times are monotonic. */
-  readonly endMs: number;
+  endMs: number;
   gapFromMs: number;
   gapDueMs: number;
 }
@@ -44,6 +45,12 @@ export class LostFlows {
     if (flow.standing === "lost") return;
     this.#flows.set(flow, { key, endMs: nowMs + keptMsOf(flow), gapFromMs: seenMs, gapDueMs: nowMs + firstGapMs });
     flow.standing = "lost";
+  }
+
+  /** A drain that has no other connection waits only briefly for lost ones. */
+  hurry(address: IpAddress, nowMs: number): void {
+    for (const lost of this.#flows.values())
+      if (lost.key.address === address) lost.endMs = Math.min(lost.endMs, nowMs + drainedMs);
   }
 
   review(nowMs: number): LostReview {
