@@ -1,13 +1,16 @@
 /** What connection events need from this host's kernel. */
+
 import type { ConnectionHost } from "../../src/agent/connections/connection-events.ts";
 import type { Tracking } from "../../src/agent/flows/tracking.ts";
 import type { HostHealth } from "../../src/agent/host-health.ts";
+import { accounting } from "../../src/agent/kernel/host-tracking.ts";
 import type { KernelState } from "../../src/agent/kernel/kernel-state.ts";
 import type { IpAddress } from "../../src/core/flow/address.ts";
 import { readIpvsLayout } from "../../src/floating/ipvs/listing.ts";
 import { bypassesTracking } from "../../src/host/dataplane/nft/virtual-services.ts";
 import { openConntrack, readConntrack } from "../../src/host/kernel/conntrack/conntrack.ts";
 import { networkIdentity } from "../../src/host/kernel/network-identity.ts";
+import { listTcpListeners, openSockDiag } from "../../src/host/kernel/sockets/sock-diag.ts";
 import { readSysctl } from "../../src/host/kernel/sysctl.ts";
 import type { Logger } from "../../src/runtime/log.ts";
 import type { ClusterFloating } from "./cluster-floating.ts";
@@ -24,6 +27,7 @@ export function connectionHost(
   resources: AsyncDisposableStack,
 ): ConnectionHost {
   const conntrack = resources.use(openConntrack());
+  const sockets = resources.use(openSockDiag());
   let prepared = "";
   let tracked: readonly IpAddress[] = [];
   const floatingAddresses = () => floating.agent.addresses.map(({ address }) => address);
@@ -36,10 +40,19 @@ export function connectionHost(
     readEvents: () => tracking().readEvents(),
     isSubscribed: () => tracking().isOn,
     isTracking: () => tracking().isOn && health().report.untracked?.length === 0 && !isBypassed(),
-    countsTraffic: () => readSysctl("net/netfilter/nf_conntrack_acct") === "1",
+    countsTraffic: () => readSysctl(accounting.path) === accounting.value,
     readEntry: (record) => readConntrack(conntrack, record),
-    prepare(isOn) {
-      const needs = isOn ? { floating: floatingAddresses() } : undefined;
+    listenerPorts() {
+      try {
+        return new Set(listTcpListeners(sockets).map(({ localPort }) => localPort));
+      } catch (error) {
+        log.warn({ error }, "could not list the listeners, so the direction of some connections stays unknown");
+        return new Set();
+      }
+    },
+    monotonicOriginMs: Number(process.hrtime.bigint()) / 1e6 - performance.now(),
+    prepare(events) {
+      const needs = events && { ...events, floating: floatingAddresses() };
       const wanted = JSON.stringify(needs) ?? "";
       if (wanted === prepared) return false;
       try {

@@ -62,6 +62,8 @@ const settings = z.strictObject({
       waitingMax: z.int().min(1).max(10_000_000).default(defaultBufferedMax),
       /** Connection events that wait for NATS. Further ones are dropped, and reported as a gap. */
       connectionBufferBytes: z.int().min(65_536).max(1_073_741_824).default(67_108_864),
+      /** Makes the kernel count for connection events. Default: true, unless the host has had them under version 0.5.0. */
+      countBytes: z.boolean().optional(),
     })
     .prefault({})
     .refine(({ windowMinMs, windowMaxMs }) => windowMinMs <= windowMaxMs, {

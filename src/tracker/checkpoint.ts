@@ -8,6 +8,7 @@
 import { type IpAddress, ipAddressFromWords, mappedBytes, writeIpAddressWords } from "../core/flow/address.ts";
 import {
   changedAtAt,
+  directionMask,
   keyFromWords,
   kindAt,
   kindOf,
@@ -30,6 +31,8 @@ const rowsPerPage = 512;
 const textBytesMax = 65_536;
 const pageKinds = { flows: 1, ended: 2, senders: 3, places: 4 } as const;
 const rowBytes = rowWords * Uint32Array.BYTES_PER_ELEMENT;
+/** Offset of the lowest byte of a row's kind. */
+const kindByte = kindAt * Uint32Array.BYTES_PER_ELEMENT;
 /** Kind, length of the owner's name, address. */
 const headBytes = 1 + 1 + mappedBytes;
 
@@ -51,6 +54,32 @@ export function* pagesOf(table: ShardTable): Generator<Buffer, void, undefined> 
   yield* endedPages(table.tombstones());
   yield* textPages(pageKinds.senders, table.senders(), encodeSender);
   yield* textPages(pageKinds.places, table.places(), encodePlace);
+}
+
+/**
+ * Moves the directions out of a page of live flows, because version 0.5.0 would take their bits for a part of the state.
+ * Returns one byte for each flow; undefined for other pages.
+ */
+export function takeDirections(page: Buffer): Buffer | undefined {
+  if (page[0] !== pageKinds.flows) return undefined;
+  const directions = Buffer.alloc((page.length - rowsBegin(page)) / rowBytes);
+  for (let row = 0, at = rowsBegin(page) + kindByte; row < directions.length; row++, at += rowBytes) {
+    directions[row] = (page[at] ?? 0) & directionMask;
+    page[at] = (page[at] ?? 0) & ~directionMask;
+  }
+  return directions;
+}
+
+/** The inverse of {@link takeDirections}. */
+export function putDirections(page: Buffer, directions: Buffer): void {
+  if (page[0] !== pageKinds.flows || rowsBegin(page) + directions.length * rowBytes !== page.length)
+    throw new RecordFault(`${directions.length} directions don't fit their page`);
+  for (let row = 0, at = rowsBegin(page) + kindByte; row < directions.length; row++, at += rowBytes)
+    page[at] = (page[at] ?? 0) | ((directions[row] ?? 0) & directionMask);
+}
+
+function rowsBegin(page: Buffer): number {
+  return headBytes + (page[1] ?? 0);
 }
 
 /** An ended flow, and its position in the order in which flows ended. */
@@ -149,7 +178,7 @@ function rowsPage(kind: number, owner: string, address: IpAddress, words: Uint32
 }
 
 function readRows(page: Buffer): { readonly owner: string; readonly address: IpAddress; readonly words: Uint32Array } {
-  const begin = headBytes + (page[1] ?? 0);
+  const begin = rowsBegin(page);
   if (page.length < begin || (page.length - begin) % rowBytes !== 0)
     throw new RecordFault(`a page of flows has an invalid length of ${page.length} bytes`);
   const addressWords = Uint32Array.from({ length: mappedBytes / 4 }, (_, n) => page.readUInt32BE(2 + 4 * n));

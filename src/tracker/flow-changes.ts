@@ -2,9 +2,20 @@
  * The flow changes of one message, in order and packed. Objects are created only for changes that are read, because
  * most never are.
  */
+
 import type { IpAddress } from "../core/flow/address.ts";
 import type { Flow } from "../core/flow/flow.ts";
-import { generationAt, keyFromWords, longAt, openedAtAt, rowWords, stateAt, timeAt } from "../core/flow/flow-words.ts";
+import { directed } from "../core/flow/flow.ts";
+import {
+  directionAt,
+  generationAt,
+  keyFromWords,
+  longAt,
+  openedAtAt,
+  rowWords,
+  stateAt,
+  timeAt,
+} from "../core/flow/flow-words.ts";
 
 /** Consecutive changes of one owner's flows at one address. */
 interface Run {
@@ -71,14 +82,14 @@ export class FlowChanges implements Iterable<Flow> {
   *#flowsOf({ address, owner, via, words = this.#copied, begin, end }: Run): Generator<Flow, void, undefined> {
     for (let n = begin; n < end; n++) {
       const at = rowWords * n;
-      const flow = {
+      const flow: Flow = {
         key: keyFromWords(address, words, at),
         owner,
         state: stateAt(words, at),
         openedAtMs: timeAt(words, at + openedAtAt),
         generation: longAt(words, at + generationAt),
       };
-      yield via === undefined ? flow : { ...flow, via };
+      yield directed(via === undefined ? flow : { ...flow, via }, directionAt(words, at));
     }
   }
 

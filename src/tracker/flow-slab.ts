@@ -8,9 +8,11 @@
 
 import { randomInt } from "node:crypto";
 import type { IpAddress } from "../core/flow/address.ts";
-import type { FlowKey, LiveFlowState } from "../core/flow/flow.ts";
+import type { FlowDirection, FlowKey, LiveFlowState } from "../core/flow/flow.ts";
 import {
   changedAtAt,
+  directionAt,
+  factsMask,
   generationAt,
   keyFromWords,
   keyWords,
@@ -19,7 +21,6 @@ import {
   openedAtAt,
   rowWords,
   stateAt,
-  stateMask,
   timeAt,
 } from "../core/flow/flow-words.ts";
 import { slotOfWords } from "../core/flow/key-digest.ts";
@@ -80,6 +81,7 @@ export class FlowSlab {
       state: this.stateAt(slot),
       openedAtMs: timeAt(words, at + openedAtAt),
       generation: longAt(words, at + generationAt),
+      direction: this.directionAt(slot),
       changedAt: longAt(words, at + changedAtAt),
     };
   }
@@ -108,6 +110,10 @@ export class FlowSlab {
 
   stateAt(slot: number): LiveFlowState {
     return stateAt(this.#words, slot * rowWords) as LiveFlowState;
+  }
+
+  directionAt(slot: number): FlowDirection | undefined {
+    return directionAt(this.#words, slot * rowWords);
   }
 
   /** Inserts or replaces a flow's row. Returns the previous state if the flow was known. */
@@ -229,7 +235,7 @@ export class FlowSlab {
     const word = slot * rowWords;
     const words = this.#words;
     for (let n = kindAt - 1; n >= 0; n--) if (words[word + n] !== wanted[n]) return false;
-    return ((words[word + kindAt] ?? 0) & ~stateMask) === wanted[kindAt];
+    return ((words[word + kindAt] ?? 0) & ~factsMask) === wanted[kindAt];
   }
 
   /** Frees an entry of the hash table, and moves later entries that a search would no longer find. */
@@ -267,7 +273,7 @@ export class FlowSlab {
 /** Sets the wanted key. */
 function want(words: Uint32Array, at: number): void {
   for (let n = 0; n < kindAt; n++) wanted[n] = words[at + n] ?? 0;
-  wanted[kindAt] = (words[at + kindAt] ?? 0) & ~stateMask;
+  wanted[kindAt] = (words[at + kindAt] ?? 0) & ~factsMask;
 }
 
 function grown(capacity: number): number {

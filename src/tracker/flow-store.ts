@@ -14,7 +14,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync } from "node:f
 import { join } from "node:path";
 import { Level } from "level";
 import type { ShardRow } from "../core/placement/peers.ts";
-import { isCheckpointDue, PageReader, pagesOf } from "./checkpoint.ts";
+import { isCheckpointDue, PageReader, pagesOf, putDirections, takeDirections } from "./checkpoint.ts";
 import { DatabaseFault, storeFault } from "./database-fault.ts";
 import { applyMessage } from "./message.ts";
 import {
@@ -168,6 +168,9 @@ export class FlowStore implements AsyncDisposable {
       let part: PutRow[] = [];
       let bytes = 0;
       for (const page of pagesOf(table)) {
+        const directions = takeDirections(page);
+        if (directions?.some((bits) => bits !== 0))
+          part.push(put(pageKey(shard, id, pages, rowKinds.directions), directions));
         part.push(put(pageKey(shard, id, pages++), page));
         bytes += page.length;
         if (bytes < partBytesMax) continue;
@@ -302,10 +305,19 @@ async function readPages(db: Level<Buffer, Buffer>, shard: number, checkpoint: C
   const { id, sequence, pages } = checkpoint;
   const table = new ShardTable(sequence);
   const reader = new PageReader(table);
+  const nameOf = (key: Buffer): string => readKey(key).name.toString("hex");
+  const directions = new Map<string, Buffer>();
+  for await (const rows of rowsOf(db, pagesOfCheckpoint(shard, id, rowKinds.directions)))
+    for (const [key, sealed] of rows) directions.set(nameOf(key), unseal(key, sealed));
+  const read = (key: Buffer, page: Buffer): void => {
+    const own = directions.get(nameOf(key));
+    if (own !== undefined) putDirections(page, own);
+    reader.read(page);
+  };
   let found = 0;
   for await (const rows of rowsOf(db, pagesOfCheckpoint(shard, id))) {
     found += rows.length;
-    for (const [key, sealed] of rows) readable(() => reader.read(unseal(key, sealed)));
+    for (const [key, sealed] of rows) readable(() => read(key, unseal(key, sealed)));
   }
   if (found !== pages) throw new RecordFault(`a checkpoint has ${found} pages instead of ${pages}`);
   reader.end();

@@ -1,7 +1,9 @@
 /** The live flows of a shard by address, owner and key. Counts are kept up to date, so reading them is cheap. */
+
 import type { ChangedCounts } from "../cluster/rpc/client/tracker-queries.ts";
 import type { IpAddress } from "../core/flow/address.ts";
 import type { FlowState, LiveFlow, LiveFlowState } from "../core/flow/flow.ts";
+import { directed } from "../core/flow/flow.ts";
 import { rowWords, stateAt } from "../core/flow/flow-words.ts";
 import { KeyDigest } from "../core/flow/key-digest.ts";
 import { CountChanges } from "./count-changes.ts";
@@ -242,8 +244,8 @@ function* flowsIn(view: SlabView, owner: string): Generator<LiveFlow | undefined
       yield undefined;
       continue;
     }
-    const { state, openedAtMs, generation } = entry.facts;
-    yield { key: entry.key, owner, state, openedAtMs, generation };
+    const { state, openedAtMs, generation, direction } = entry.facts;
+    yield directed<LiveFlow>({ key: entry.key, owner, state, openedAtMs, generation }, direction);
   }
 }
 

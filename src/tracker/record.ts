@@ -31,7 +31,7 @@ export interface Checkpoint {
 }
 
 /** 2 to 4 are reserved: an earlier version stored single flows under them. */
-export const rowKinds = { position: 1, page: 5, message: 6 } as const;
+export const rowKinds = { position: 1, page: 5, message: 6, directions: 7 } as const;
 
 /** The only version that this program writes and reads. */
 const positionVersion = 2;
@@ -51,11 +51,14 @@ export function positionKey(shard: number): Buffer {
   return keyOf(shard, rowKinds.position);
 }
 
-export function pageKey(shard: number, checkpoint: bigint, page: number): Buffer {
+/** A page of live flows has a second row with their directions. Version 0.5.0 neither reads nor writes these rows. */
+export type PageRowKind = typeof rowKinds.page | typeof rowKinds.directions;
+
+export function pageKey(shard: number, checkpoint: bigint, page: number, kind: PageRowKind = rowKinds.page): Buffer {
   const name = Buffer.alloc(12);
   name.writeBigUInt64BE(checkpoint);
   name.writeUInt32BE(page, 8);
-  return keyOf(shard, rowKinds.page, name);
+  return keyOf(shard, kind, name);
 }
 
 export function messageKey(shard: number, sequence: bigint): Buffer {
@@ -74,15 +77,15 @@ export function shardRange(shard: number): KeyRange {
   return { gte: keyOf(shard, 0), lt: keyOf(shard + 1, 0) };
 }
 
-export function pagesOfCheckpoint(shard: number, id: bigint): KeyRange {
-  return { gte: pageKey(shard, id, 0), lt: pageKey(shard, id, pageMax) };
+export function pagesOfCheckpoint(shard: number, id: bigint, kind: PageRowKind = rowKinds.page): KeyRange {
+  return { gte: pageKey(shard, id, 0, kind), lt: pageKey(shard, id, pageMax, kind) };
 }
 
 export function pagesOfOthers(shard: number, id: bigint): readonly KeyRange[] {
-  return [
-    { gte: keyOf(shard, rowKinds.page), lt: pageKey(shard, id, 0) },
-    { gte: pageKey(shard, id, pageMax), lt: keyOf(shard, rowKinds.page + 1) },
-  ];
+  return [rowKinds.page, rowKinds.directions].flatMap((kind) => [
+    { gte: keyOf(shard, kind), lt: pageKey(shard, id, 0, kind) },
+    { gte: pageKey(shard, id, pageMax, kind), lt: keyOf(shard, kind + 1) },
+  ]);
 }
 
 /** Messages after this one. */

@@ -2,9 +2,11 @@
  * The live and ended flows of a shard. Applies the rows of messages and the ends of flows, and collects the resulting
  * changes for watchers.
  */
+
 import type { IpAddress } from "../core/flow/address.ts";
 import {
   changedAtAt,
+  directionMask,
   keyFromWords,
   kindAt,
   kindOf,
@@ -86,12 +88,12 @@ export class ShardFlows {
     this.index.delete(owner, address, closing, 0);
     const key = keyFromWords(address, closing);
     this.tombstones.put({ key, owner, closedAt: longAt(closing, changedAtAt) });
-    closing[kindAt] = kindOf(key.protocol, "closed");
+    closing[kindAt] = kindOf(key.protocol, "closed") | ((closing[kindAt] ?? 0) & directionMask);
     changes.add(address, owner, closing, 0);
   }
 }
 
-/** Compares the state, the opening time and the generation. */
+/** Compares the state, the direction, the opening time and the generation. */
 function isUnchanged(slab: FlowSlab, slot: number, words: Uint32Array, at: number): boolean {
   for (let word = kindAt; word < changedAtAt; word++) if (slab.wordAt(slot, word) !== words[at + word]) return false;
   return true;

@@ -6,7 +6,7 @@
  */
 
 import { type IpAddress, writeIpAddressWords } from "../core/flow/address.ts";
-import type { FlowKey, LiveFlowState } from "../core/flow/flow.ts";
+import type { FlowDirection, FlowKey, LiveFlowState } from "../core/flow/flow.ts";
 import { peerWords } from "../core/flow/flow-words.ts";
 
 /** The data of a flow besides its key. */
@@ -14,6 +14,7 @@ export interface FlowFacts {
   readonly state: LiveFlowState;
   readonly openedAtMs: number;
   readonly generation: bigint;
+  readonly direction: FlowDirection | undefined;
   /** Stream sequence of the last message that reported the flow. */
   readonly changedAt: bigint;
 }

@@ -10,10 +10,12 @@
  * (SPEC K4). If messages of a sender are missing, the sender is `broken` and the shard incomplete until a snapshot of
  * all of the sender's flows arrives.
  */
+
 import type { ChangedCounts } from "../cluster/rpc/client/tracker-queries.ts";
 import type { IpAddress } from "../core/flow/address.ts";
 import type { FlowEvent, FlowEventBatch } from "../core/flow/events.ts";
-import type { Flow, FlowKey } from "../core/flow/flow.ts";
+import type { Flow, FlowKey, LiveFlow } from "../core/flow/flow.ts";
+import { directed } from "../core/flow/flow.ts";
 import { keyWords, writeKeyWords, writeLong } from "../core/flow/flow-words.ts";
 import { isSameDigest } from "../core/flow/key-digest.ts";
 import { type AddressPlace, belongsTo, type ShardPart } from "../core/flow/layout.ts";
@@ -105,8 +107,8 @@ export class ShardTable {
     const place = this.at(key.address).find(soughtKey);
     if (place === undefined) return this.ended(key);
     const { owner, via, slab, slot } = place;
-    const { state, openedAtMs, generation } = slab.factsAt(slot);
-    const flow = { key, owner, state, openedAtMs, generation };
+    const { state, openedAtMs, generation, direction } = slab.factsAt(slot);
+    const flow = directed<LiveFlow>({ key, owner, state, openedAtMs, generation }, direction);
     return { kind: "owned", flow: via === undefined ? flow : { ...flow, via } };
   }
 

@@ -140,7 +140,7 @@ function expectMatch([opened, closed]: ReturnType<typeof pairsOf>[number], truth
   expect(lateMs).toBeGreaterThanOrEqual(0);
   expect(lateMs).toBeLessThan(closed.end === "closed" || closed.end === "reset" ? 2_000 : 30_000);
   if (closed.bytesIn !== undefined) expect({ client: closed.bytesIn, server: closed.bytesOut }).toEqual(truth.bytes);
-  if (truth.isPlain) expect([opened.found, closed.end]).toEqual([undefined, truth.end]);
+  if (truth.isPlain) expect([opened.found, closed.end, closed.direction]).toEqual([undefined, truth.end, "in"]);
   if (truth.isPlain && truth.end === "closed") expect(closed.bytesIn).toBeDefined();
 }
 

@@ -3,6 +3,7 @@
 import fc from "fast-check";
 import { type IpAddress, parseIpAddress } from "../../src/core/flow/address.ts";
 import type { Flow, FlowKey, FlowRow, FlowState, LiveFlowState } from "../../src/core/flow/flow.ts";
+import { flowDirections } from "../../src/core/flow/flow.ts";
 
 export function ip(text: string): IpAddress {
   const address = parseIpAddress(text);
@@ -38,9 +39,13 @@ export const anyKey: fc.Arbitrary<FlowKey> = fc.record({
   port,
 });
 
-export const anyRow: fc.Arbitrary<FlowRow> = fc.record({
-  key: anyKey,
-  state: fc.constantFrom("half-open" as const, "open" as const, "closing" as const, "closed" as const),
-  openedAtMs: fc.integer({ min: 1_700_000_000_000, max: 1_700_000_000_000 + 0xffff_ffff }),
-  generation: fc.bigInt({ min: 0n, max: 0xffff_ffffn }),
-});
+export const anyRow: fc.Arbitrary<FlowRow> = fc.record(
+  {
+    key: anyKey,
+    state: fc.constantFrom("half-open" as const, "open" as const, "closing" as const, "closed" as const),
+    openedAtMs: fc.integer({ min: 1_700_000_000_000, max: 1_700_000_000_000 + 0xffff_ffff }),
+    generation: fc.bigInt({ min: 0n, max: 0xffff_ffffn }),
+    direction: fc.constantFrom(...flowDirections),
+  },
+  { requiredKeys: ["key", "state", "openedAtMs", "generation"] },
+);

@@ -1,10 +1,13 @@
 /** The agent's flow observer and connection log on a model kernel, in simulated time. */
+
 import { pino } from "pino";
 import { ConnectionLog } from "../../src/agent/connections/connection-log.ts";
+import { DatagramCounts } from "../../src/agent/connections/datagram-counts.ts";
 import { TrafficCounts } from "../../src/agent/connections/traffic-counts.ts";
 import { FloatingFlows } from "../../src/agent/floating/flows.ts";
 import { FlowObserver } from "../../src/agent/flows/flow-observer.ts";
 import { type ConnectionEvent, connectionBatch } from "../../src/core/api/connection-events.ts";
+import { ClockHistory } from "../../src/core/connections/clock-history.ts";
 import { EventQueue } from "../../src/core/connections/event-queue.ts";
 import type { IpAddress } from "../../src/core/flow/address.ts";
 import { Layouts } from "../../src/core/flow/layouts.ts";
@@ -35,7 +38,12 @@ export class ModelAgent {
     this.#kind = kind;
     this.address = kind === "mapped" ? plain.address : own;
     this.#traffic.isCounted = true;
+    const steadyMs = (): number => clock.monotonicMs();
+    const datagrams = new DatagramCounts(() => undefined, steadyMs);
     const log = new ConnectionLog({
+      datagrams,
+      directions: { of: () => undefined },
+      clockHistory: new ClockHistory({ wallMs: () => clock.nowMs(), steadyMs }),
       instance: "vm-a",
       queue: this.#queue,
       traffic: this.#traffic,
@@ -58,7 +66,7 @@ export class ModelAgent {
         speakFor() {},
       },
       connections: {
-        ...{ log, hasEvents: true, watch() {}, miss() {} },
+        ...{ log, datagrams, hasEvents: true, watch() {}, miss() {} },
         traffic: this.#traffic,
         readEvents: () => this.#read(),
       },

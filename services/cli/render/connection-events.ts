@@ -9,7 +9,10 @@ const eventPaint: Record<ConnectionEvent["event"], Paint> = { opened: "green", c
 export function eventLine(event: ConnectionEvent): Line {
   const head = [`${event.at}  `, paint(event.event.padEnd("opened".length), eventPaint[event.event])];
   if (event.event === "gap") return [...head, `  ${gapText(event)}`];
-  const ends = `${formatEndpoint(event.peer, event.peerPort)} -> ${formatEndpoint(event.address, event.port)}`;
+  const [peer, own] = [formatEndpoint(event.peer, event.peerPort), formatEndpoint(event.address, event.port)];
+  const ends = { in: `${peer} -> ${own}`, out: `${own} -> ${peer}`, unknown: `${peer} -- ${own}` }[
+    event.direction ?? "unknown"
+  ];
   const details = event.event === "closed" ? endText(event) : event.found && "began earlier";
   return [...head, `  ${event.protocol}  ${ends}  ${event.instance}  ${details ?? ""}`];
 }

@@ -2,11 +2,13 @@
 
 import { formatDuration } from "../../../src/core/api/duration.ts";
 import { type Json, timeText } from "../../../src/core/api/json.ts";
-import type { Flow, FlowState } from "../../../src/core/flow/flow.ts";
+import type { Flow, FlowDirection, FlowState } from "../../../src/core/flow/flow.ts";
 import { table } from "./table.ts";
 import { type Line, type Paint, paint } from "./text.ts";
 
 const statePaint: Record<FlowState, Paint> = { "half-open": "yellow", open: "green", closing: "yellow", closed: "dim" };
+
+const beginners: Record<FlowDirection, string> = { in: "peer", out: "owner" };
 
 export function flowJson(flow: Flow): Json {
   const { key } = flow;
@@ -21,6 +23,7 @@ export function flowJson(flow: Flow): Json {
     state: flow.state,
     openedAt: timeText(flow.openedAtMs),
     generation: Number(flow.generation),
+    ...(flow.direction !== undefined && { direction: flow.direction }),
   };
 }
 
@@ -37,6 +40,7 @@ export function flowTable(flows: readonly Flow[], nowMs: number, showsAddress = 
     paint(flow.state, statePaint[flow.state]),
     formatDuration(Math.max(0, nowMs - flow.openedAtMs)),
     String(flow.generation),
+    flow.direction === undefined ? "" : beginners[flow.direction],
   ]);
   const header = [
     "PROTO",
@@ -49,6 +53,7 @@ export function flowTable(flows: readonly Flow[], nowMs: number, showsAddress = 
     "STATE",
     "AGE",
     "GENERATION",
+    "BEGUN BY",
   ];
   return table(header, rows, ["PEER PORT", "PORT", "AGE", "GENERATION"]);
 }

@@ -2,10 +2,13 @@
  * Runs an agent's connection events: follows whether they are on, continues the last run, and reports a gap for each period
  * in which the agent did not see the kernel's events.
  */
+
 import type { GapCause } from "../../core/api/connection-events.ts";
+import { ClockHistory } from "../../core/connections/clock-history.ts";
 import { EventQueue } from "../../core/connections/event-queue.ts";
 import type { UnclosedConnection } from "../../core/connections/unclosed.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
+import type { FlowKey } from "../../core/flow/flow.ts";
 import type { ConntrackRecord } from "../../core/flow/observe.ts";
 import type { AgentState } from "../../core/node/state.ts";
 import { isAbort, retry } from "../../runtime/retry.ts";
@@ -13,7 +16,9 @@ import { eachInSlices } from "../../runtime/slices.ts";
 import type { FlowObserver } from "../flows/flow-observer.ts";
 import type { ConnectionSink } from "../flows/observer-parts.ts";
 import { ConnectionLog } from "./connection-log.ts";
+import { DatagramCounts } from "./datagram-counts.ts";
 import { EventSender, EventsOff, type SenderParts } from "./event-sender.ts";
+import { FoundDirections } from "./found-directions.ts";
 import { LastRun, type LastRunParts, type RunEnd } from "./last-run.ts";
 import type { Run, RunFile } from "./run-file.ts";
 import { TrafficCounts } from "./traffic-counts.ts";
@@ -21,9 +26,14 @@ import { TrafficCounts } from "./traffic-counts.ts";
 export type ConnectionEventsParts = LastRunParts &
   Pick<SenderParts, "bus" | "log"> & {
     readonly bufferBytes: number;
+    /** Whether to make the kernel count bytes. Default: unless the last run was one of version 0.5.0. */
+    readonly countBytes?: boolean | undefined;
     readonly file: RunFile;
     readonly host: ConnectionHost;
-    observer(): Pick<FlowObserver, "addresses" | "listAll" | "resume" | "forgetReported" | "untilWatching">;
+    observer(): Pick<
+      FlowObserver,
+      "addresses" | "listAll" | "resume" | "forgetReported" | "untilWatching" | "wireEnds"
+    >;
   };
 
 export interface ConnectionHost {
@@ -36,9 +46,13 @@ export interface ConnectionHost {
   /** False during a pause, and while a firewall or IPVS keeps connections of an address from being tracked. */
   isTracking(): boolean;
   countsTraffic(): boolean;
-  readEntry(record: ConntrackRecord): ConntrackRecord | undefined;
+  readEntry(ends: Pick<ConntrackRecord, "protocol" | "original">): ConntrackRecord | undefined;
+  /** Of TCP. */
+  listenerPorts(): ReadonlySet<number>;
+  /** The kernel's monotonic time when that of this process was 0. */
+  readonly monotonicOriginMs: number;
   /** Makes the kernel track what the events need, or no longer. Returns whether that adds a floating address. */
-  prepare(isOn: boolean): boolean;
+  prepare(needs: { readonly countsBytes: boolean } | undefined): boolean;
 }
 
 const tickMs = 2_000;
@@ -55,7 +69,11 @@ export class ConnectionEvents implements ConnectionSink {
   readonly lastRun: LastRun;
   readonly sender: EventSender;
   readonly traffic: TrafficCounts;
+  readonly datagrams: DatagramCounts;
   readonly #parts: ConnectionEventsParts;
+  /** All times of this class are its steady times. */
+  readonly #clockHistory: ClockHistory;
+  readonly #countsBytes: boolean;
   readonly #startedAtMs: number;
   /** The beginnings of the gaps that are not reported yet. */
   readonly #missed = new Map<GapCause, number>();
@@ -71,15 +89,39 @@ export class ConnectionEvents implements ConnectionSink {
     const queue = new EventQueue(instance, parts.bufferBytes);
     const traffic = new TrafficCounts(host.readEntry);
     this.#parts = parts;
-    this.#startedAtMs = clock.nowMs();
+    const saved = parts.file.read();
+    const steadyMs = (): number => host.monotonicOriginMs + clock.monotonicMs();
+    const periods = saved?.kernel === host.kernel ? saved.clock : undefined;
+    const clockHistory = new ClockHistory({ wallMs: () => clock.nowMs(), steadyMs }, periods);
+    const entryOf = (key: FlowKey) =>
+      host.readEntry({ protocol: key.protocol, original: parts.observer().wireEnds(key) });
+    const datagrams = new DatagramCounts(entryOf, () => clockHistory.nowMs());
+    const directions = new FoundDirections({ entryOf, listenerPorts: host.listenerPorts, steadyMs });
+    this.#clockHistory = clockHistory;
+    this.#countsBytes = parts.countBytes ?? countedByDefault(saved);
+    this.datagrams = datagrams;
+    this.#startedAtMs = clockHistory.nowMs();
     this.#readUntilMs = this.#startedAtMs;
     this.queue = queue;
     this.traffic = traffic;
     traffic.isCounted = host.countsTraffic();
-    this.lastRun = new LastRun(parts, parts.file.read());
+    this.lastRun = new LastRun(parts, saved);
     const onLost = (): void => this.#reportGap("stream-lost", this.#startedAtMs);
-    this.sender = new EventSender({ ...parts, queue, onLost, prepare: () => traffic.finish(host.readEvents) });
-    this.log = new ConnectionLog({ instance, queue, traffic, clock, onEvent: () => this.sender.wake() });
+    const prepare = async (): Promise<void> => {
+      await traffic.finish(host.readEvents);
+      await datagrams.finish(host.readEvents);
+    };
+    this.sender = new EventSender({ ...parts, queue, onLost, prepare });
+    this.log = new ConnectionLog({
+      instance,
+      queue,
+      traffic,
+      datagrams,
+      directions,
+      clockHistory,
+      clock,
+      onEvent: () => this.sender.wake(),
+    });
   }
 
   watch(state: AgentState): void {
@@ -105,12 +147,15 @@ export class ConnectionEvents implements ConnectionSink {
   #missFrom(cause: GapCause, fromMs: number): void {
     for (const address of this.#parts.observer().addresses) this.#missedAt.add(address);
     this.#missed.set(cause, fromMs);
+    this.datagrams.setComplete(false);
   }
 
   /** A floating address has clients before the cluster answers, and the kernel does not track all of them by itself. */
   #prepare(): void {
-    if (this.#parts.host.prepare(true))
+    const { host } = this.#parts;
+    if (host.prepare({ countsBytes: this.#countsBytes }))
       this.#missFrom("tracking-paused", this.#missed.get("tracking-paused") ?? this.#readUntilMs);
+    this.traffic.isCounted = host.countsTraffic();
   }
 
   /** Ends shortly after the signal aborts. */
@@ -118,7 +163,7 @@ export class ConnectionEvents implements ConnectionSink {
     const { saved } = this.lastRun;
     const noted = saved && this.#save({ ...saved, isRecovered: false });
     const asked = Promise.allSettled([this.lastRun.askTrackers(signal), noted]);
-    if (saved !== undefined) this.#parts.host.prepare(true);
+    if (saved !== undefined) this.#parts.host.prepare({ countsBytes: this.#countsBytes });
     try {
       for (;;) {
         await this.#whileOn(asked, signal);
@@ -143,7 +188,10 @@ export class ConnectionEvents implements ConnectionSink {
       const watch = async (): Promise<never> => {
         await asked;
         await this.#recover(ends, signal);
-        return await this.#tick(Math.min(this.#readUntilMs, ...ends.map((each) => each.completeUntilMs)), signal);
+        return await this.#tick(
+          Math.min(this.#readUntilMs, ...ends.map((each) => this.#clockHistory.steadyOfLastRun(each.completeUntilMs))),
+          signal,
+        );
       };
       await Promise.all([this.sender.run(signal), watch()]);
     } catch (error) {
@@ -154,19 +202,20 @@ export class ConnectionEvents implements ConnectionSink {
   }
 
   async #whileOff(signal: AbortSignal): Promise<void> {
-    const { host, file, observer, clock, log } = this.#parts;
+    const { host, file, observer, log } = this.#parts;
     log.info("connection events are off; a coordinator's setting connectionEvents turns them on");
     this.log.mode = "off";
     this.log.dropSideFlows();
     this.queue.clear();
-    host.prepare(false);
+    host.prepare(undefined);
     await file.remove().catch(() => undefined);
     await this.sender.untilTurnedOn(signal);
     log.info("connection events are on");
     observer().forgetReported();
     this.log.mode = "on";
     this.#missed.clear();
-    this.#readUntilMs = clock.nowMs();
+    this.#readUntilMs = this.#clockHistory.nowMs();
+    this.datagrams.setComplete(false);
     if (this.sender.stored > 0 || this.lastRun.saved !== undefined) this.#missed.set("stream-lost", this.#startedAtMs);
   }
 
@@ -175,8 +224,10 @@ export class ConnectionEvents implements ConnectionSink {
     const { host, observer } = this.#parts;
     const isLost = (this.lastRun.saved?.kernel ?? host.kernel) !== host.kernel;
     const take = (connection: UnclosedConnection): void => {
-      if (isLost) this.log.recovered(connection, "lost");
-      else this.log.recovered(connection, observer().resume(connection) ? undefined : "unknown");
+      const { key, openedAtMs, direction } = connection;
+      const steadyMs = this.#clockHistory.steadyOfLastRun(openedAtMs);
+      const isOpen = !isLost && observer().resume(key, { openedAtMs, steadyMs, direction });
+      this.log.recovered(connection, steadyMs, isOpen ? undefined : isLost ? "lost" : "unknown");
     };
     if (ends.length > 0) await this.#listAll(signal);
     for (const end of ends) {
@@ -185,8 +236,11 @@ export class ConnectionEvents implements ConnectionSink {
     }
     this.log.mode = "on";
     await this.#listAll(signal);
+    this.datagrams.setComplete(this.#missed.size === 0);
     for (const { address, completeUntilMs } of ends)
-      this.#reportGap(isLost ? "host-lost" : "agent-down", completeUntilMs, [address]);
+      this.#reportGap(isLost ? "host-lost" : "agent-down", this.#clockHistory.steadyOfLastRun(completeUntilMs), [
+        address,
+      ]);
   }
 
   async #tick(firstCompleteUntilMs: number, signal: AbortSignal): Promise<never> {
@@ -196,14 +250,19 @@ export class ConnectionEvents implements ConnectionSink {
     let next = { untilMs: firstCompleteUntilMs, events: 0, isRecovered: this.lastRun.saved === undefined };
     for (; ; await clock.sleep(tickMs, signal)) {
       this.#prepare();
-      this.traffic.isCounted = host.countsTraffic();
-      const nowMs = clock.nowMs();
+      const nowMs = this.#clockHistory.nowMs();
       if (await host.readEvents()) this.#readUntilMs = nowMs;
       this.log.keepSideFlowsOf(observer().addresses);
       await this.#reportMissed(signal);
       if (counts.removed < next.events) continue;
-      const { untilMs: completeUntilMs, isRecovered } = next;
-      await this.#save({ kernel: host.kernel, addresses: [...observer().addresses], isRecovered, completeUntilMs });
+      await this.#save({
+        kernel: host.kernel,
+        addresses: [...observer().addresses],
+        isRecovered: next.isRecovered,
+        countsBytes: countedByDefault(this.lastRun.saved),
+        clock: this.#clockHistory.periods,
+        completeUntilMs: this.#clockHistory.readingsSince(next.untilMs).fromMs,
+      });
       const untilMs = Math.min(this.#readUntilMs, ...this.#missed.values());
       next = { untilMs, events: counts.removed + this.queue.waiting, isRecovered: true };
     }
@@ -221,8 +280,9 @@ export class ConnectionEvents implements ConnectionSink {
     this.#missedAt.clear();
     this.#missed.clear();
     this.#pauseReportedMs = isPaused ? clock.monotonicMs() : Number.NEGATIVE_INFINITY;
-    if (isPaused) this.#missed.set("tracking-paused", clock.nowMs());
+    if (isPaused) this.#missed.set("tracking-paused", this.#clockHistory.nowMs());
     else await this.#listAll(signal);
+    this.datagrams.setComplete(this.#missed.size === 0);
     for (const [cause, fromMs] of missed) this.#reportGap(cause, fromMs, addresses);
   }
 
@@ -231,7 +291,8 @@ export class ConnectionEvents implements ConnectionSink {
     fromMs: number,
     addresses: readonly IpAddress[] = this.#parts.observer().addresses,
   ): void {
-    for (const address of addresses) this.queue.addGap(address, { cause, fromMs, toMs: this.#parts.clock.nowMs() });
+    const period = this.#clockHistory.readingsSince(fromMs);
+    for (const address of addresses) this.queue.addGap(address, { cause, ...period });
     this.sender.wake();
   }
 
@@ -251,4 +312,9 @@ export class ConnectionEvents implements ConnectionSink {
       this.#hasFileFault = true;
     }
   }
+}
+
+/** A host that has had connection events under version 0.5.0 keeps its sysctl as it is. */
+function countedByDefault(saved: Run | undefined): boolean {
+  return saved === undefined || saved.countsBytes === true;
 }

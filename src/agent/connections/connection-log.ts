@@ -1,26 +1,42 @@
 /** Turns what the flow observer reports into the events of connections, and queues them. It never waits. */
+
 import type { ConnectionEnd } from "../../core/api/connection-events.ts";
+import type { ClockHistory } from "../../core/connections/clock-history.ts";
 import { connectionId, DistinctTimes } from "../../core/connections/connection-id.ts";
 import type { EventQueue } from "../../core/connections/event-queue.ts";
-import { closedText, type Described, describe, openedText } from "../../core/connections/event-text.ts";
+import { closedText, type Described, describe, openedText, type Traffic } from "../../core/connections/event-text.ts";
 import { KeepingRemaps } from "../../core/connections/keeping-remaps.ts";
 import { type SideFlow, SideFlows } from "../../core/connections/side-flows.ts";
 import type { UnclosedConnection } from "../../core/connections/unclosed.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
-import type { FlowKey } from "../../core/flow/flow.ts";
-import { endOf, type FlowEnd, type LifecycleListener, wasEstablished } from "../../core/flow/lifecycle.ts";
-import type { ConntrackRecord, ObservedChange } from "../../core/flow/observe.ts";
+import type { FlowDirection, FlowKey } from "../../core/flow/flow.ts";
+import {
+  type Beginning,
+  endOf,
+  type FlowEnd,
+  type LifecycleListener,
+  wasEstablished,
+} from "../../core/flow/lifecycle.ts";
+import { type ConntrackRecord, directionOfEntry, type ObservedChange } from "../../core/flow/observe.ts";
 import type { AgentState } from "../../core/node/state.ts";
 import type { Clock } from "../../runtime/clock.ts";
+import type { DatagramCounts } from "./datagram-counts.ts";
+import type { FoundDirections } from "./found-directions.ts";
 import type { TrafficCounts } from "./traffic-counts.ts";
 
 export interface ConnectionLogParts {
   readonly instance: string;
   readonly queue: EventQueue;
   readonly traffic: Pick<TrafficCounts, "isCounted" | "count">;
+  readonly datagrams: Pick<DatagramCounts, "has" | "onRemoved" | "count">;
+  readonly directions: Pick<FoundDirections, "of">;
+  readonly clockHistory: ClockHistory;
   onEvent(): void;
   readonly clock: Pick<Clock, "nowMs">;
 }
+
+/** An opening time moves further only after a small step back of the clock. That must not shorten the duration. */
+const idShiftMsMax = 100;
 
 export class ConnectionLog implements LifecycleListener {
   /** `recovering`: a connection whose handshake this run has not seen may have an id from the last run. */
@@ -43,26 +59,36 @@ export class ConnectionLog implements LifecycleListener {
     this.#remaps.watch(addresses, this.#parts.clock.nowMs());
   }
 
-  openingTime(key: FlowKey, atMs: number): number {
-    return this.mode === "off" ? atMs : this.#times.next(key, atMs);
+  begin(key: FlowKey, atMs: number, shown: FlowDirection | undefined): Beginning {
+    const { clockHistory, directions } = this.#parts;
+    const openedAtMs = this.mode === "off" ? atMs : this.#times.next(key, atMs);
+    const steadyMs = clockHistory.steadyOf(atMs) + Math.min(openedAtMs - atMs, idShiftMsMax);
+    return { openedAtMs, steadyMs, direction: shown ?? directions.of(key) };
   }
 
-  opened(key: FlowKey, openedAtMs: number, isFound: boolean): boolean {
+  opened(key: FlowKey, { openedAtMs, direction }: Beginning, isFound: boolean): boolean {
     // When an address returns, the connections that its source has opened enter the flow table.
     this.#side.take(key);
     if (this.mode === "off" || (this.mode === "recovering" && (isFound || key.protocol === "udp"))) return false;
-    this.#open(describe(this.#parts.instance, { key, openedAtMs }), isFound);
+    this.#open(describe(this.#parts.instance, { key, openedAtMs, direction }), isFound);
     return true;
   }
 
-  closed(key: FlowKey, openedAtMs: number, end: FlowEnd, record?: ConntrackRecord, isPartial = false): void {
-    if (this.mode !== "off") this.#close(describe(this.#parts.instance, { key, openedAtMs }), end, record, isPartial);
+  closed(
+    key: FlowKey,
+    { openedAtMs, steadyMs, direction }: Beginning,
+    end: FlowEnd,
+    record?: ConntrackRecord,
+    isPartial = false,
+  ): void {
+    if (this.mode !== "off")
+      this.#close(describe(this.#parts.instance, { key, openedAtMs, direction }), steadyMs, end, record, isPartial);
   }
 
   /** A TCP connection that began and ended within one reading, and so never enters the flow table. */
   brief(key: FlowKey, first: ConntrackRecord, last: ConntrackRecord): void {
     if (this.mode === "off" || !wasEstablished(last)) return;
-    this.#openAndClose({ key, openedAtMs: first.atMs ?? this.#parts.clock.nowMs(), isFound: false }, last);
+    this.#openAndClose(this.#sideFlow(key, first, false), last);
   }
 
   /** A change of one of the {@link SideFlows}. The end of another flow has no effect. */
@@ -72,8 +98,7 @@ export class ConnectionLog implements LifecycleListener {
       const flow = this.#side.take(key);
       if (flow !== undefined) this.#openAndClose(flow, record);
     } else if (key.protocol === "udp" || wasEstablished(record)) {
-      const openedAtMs = record.atMs ?? this.#parts.clock.nowMs();
-      if (!this.#side.add({ key, openedAtMs, isFound: state === "closing" })) this.refused(key);
+      if (!this.#side.add(this.#sideFlow(key, record, state === "closing"))) this.refused(key);
     }
   }
 
@@ -82,9 +107,9 @@ export class ConnectionLog implements LifecycleListener {
     for (const flow of this.#side.takeExcept(addresses)) this.#openAndClose(flow);
   }
 
-  /** Forgets the side flows, because no listing finds their missed ends. Returns when the oldest began, or infinity. */
+  /** Forgets the side flows, because no listing finds their missed ends. Returns the steady time of the oldest, or infinity. */
   dropSideFlows(): number {
-    return this.#side.takeExcept([]).reduce((ms, { openedAtMs }) => Math.min(ms, openedAtMs), Number.POSITIVE_INFINITY);
+    return this.#side.takeExcept([]).reduce((ms, { steadyMs }) => Math.min(ms, steadyMs), Number.POSITIVE_INFINITY);
   }
 
   /** The flow table has no room for this flow. */
@@ -98,24 +123,30 @@ export class ConnectionLog implements LifecycleListener {
   /** The agent could not see whether some translated connections of the address have ended in the last `periodMs`. */
   missTranslated(address: IpAddress, periodMs: number): void {
     if (this.mode === "off") return;
-    const toMs = this.#parts.clock.nowMs();
-    const fromMs = Math.floor(toMs - periodMs);
-    this.#parts.queue.addGap(address, { cause: "tracking-paused", fromMs, toMs, translatedOnly: true });
+    const { clockHistory } = this.#parts;
+    const period = clockHistory.readingsSince(Math.floor(clockHistory.nowMs() - periodMs));
+    this.#parts.queue.addGap(address, { cause: "tracking-paused", ...period, translatedOnly: true });
     this.#parts.onEvent();
   }
 
   /** Adds the events that the last run still owed. Without `end`, the connection is still open. */
-  recovered(connection: UnclosedConnection, end: ConnectionEnd | undefined): void {
+  recovered(connection: UnclosedConnection, steadyMs: number, end: ConnectionEnd | undefined): void {
     const described = describe(this.#parts.instance, connection, connection.id);
     if (connection.needsOpened) this.#open(described);
-    if (end !== undefined) this.#close(described, end);
+    if (end !== undefined) this.#close(described, steadyMs, end);
+  }
+
+  #sideFlow(key: FlowKey, record: ConntrackRecord, isFound: boolean): SideFlow {
+    const openedAtMs = record.atMs ?? this.#parts.clock.nowMs();
+    const steadyMs = this.#parts.clockHistory.steadyOf(openedAtMs);
+    return { key, openedAtMs, steadyMs, direction: directionOfEntry(key, record), isFound };
   }
 
   #openAndClose(flow: SideFlow, last?: ConntrackRecord): void {
     const { instance } = this.#parts;
     const described = describe(instance, flow, connectionId(instance, flow, ++this.#serial));
     this.#open(described, flow.isFound);
-    this.#close(described, last === undefined ? "unknown" : endOf(last), last);
+    this.#close(described, flow.steadyMs, last === undefined ? "unknown" : endOf(last), last);
   }
 
   #open(connection: Described, isFound = false): void {
@@ -123,19 +154,28 @@ export class ConnectionLog implements LifecycleListener {
     this.#parts.onEvent();
   }
 
-  #close(connection: Described, end: ConnectionEnd, record?: ConntrackRecord, isPartial = false): void {
-    const { queue, traffic, clock, onEvent } = this.#parts;
+  #close(
+    connection: Described,
+    beganMs: number,
+    end: ConnectionEnd,
+    record?: ConntrackRecord,
+    isPartial = false,
+  ): void {
+    const { queue, traffic, datagrams, clock, clockHistory, onEvent } = this.#parts;
     const { key } = connection;
     const atMs = record?.atMs ?? clock.nowMs();
-    const ending = { atMs, end, remap: this.#remaps.of(connection, atMs) };
-    if (record === undefined || !traffic.isCounted) queue.add(key.address, closedText(connection, ending), atMs);
-    else
-      traffic.count(
-        key,
-        record,
-        (counted) => queue.add(key.address, closedText(connection, ending, counted), atMs),
-        isPartial,
-      );
+    const ending = {
+      atMs,
+      durationMs: clockHistory.steadyOf(atMs) - beganMs,
+      end,
+      remap: this.#remaps.of(connection, atMs),
+    };
+    const add = (counted?: Traffic): void => queue.add(key.address, closedText(connection, ending, counted), atMs);
+    if (traffic.isCounted && key.protocol === "udp" && (record === undefined || datagrams.has(key))) {
+      if (record?.event === "destroy") datagrams.onRemoved(key, record, true);
+      datagrams.count(key, beganMs, add);
+    } else if (record === undefined || !traffic.isCounted) add();
+    else traffic.count(key, record, add, isPartial);
     onEvent();
   }
 }

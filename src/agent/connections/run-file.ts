@@ -14,6 +14,9 @@ const runSchema = z.object({
   addresses: z.array(addressField),
   /** Whether the trackers have the opening times that the ids contain. */
   isRecovered: z.boolean(),
+  /** Absent: the host has had connection events since version 0.5.0, which left the counting to the operator. */
+  countsBytes: z.boolean().optional(),
+  clock: z.array(z.object({ offsetMs: z.number(), fromMs: z.number(), untilMs: z.number() })).optional(),
 });
 
 export type Run = z.infer<typeof runSchema> & { readonly completeUntilMs: number };

@@ -85,7 +85,11 @@ export class TrafficCounts {
   }
 }
 
-function trafficOf(key: FlowKey, record: ConntrackRecord, counters: EntryCounters | undefined): Traffic | undefined {
+export function trafficOf(
+  key: FlowKey,
+  record: ConntrackRecord,
+  counters: EntryCounters | undefined,
+): Traffic | undefined {
   if (counters === undefined) return undefined;
   const { original, reply } = counters;
   const [inward, outward] = record.original.source === key.peer ? [original, reply] : [reply, original];

@@ -65,7 +65,7 @@ export class FloatingFlows implements ListedFlows {
 
   /** The set of UDP flows lacks DNS and the ports that are left out. With `keep: planned`, the listing has them. */
   sideObserver(): ((record: ConntrackRecord) => ObservedChange | undefined) | undefined {
-    const entries = this.#floating().filter(({ keep }) => keep !== "planned");
+    const entries = this.#floating();
     if (entries.length === 0) return undefined;
     const { scope } = this;
     return (record) => {
@@ -75,7 +75,8 @@ export class FloatingFlows implements ListedFlows {
       const entry = entries.find((each) => each.address === address);
       if (entry === undefined) return undefined;
       // The settings may have changed since the flow began, so every end counts.
-      return change.state === "closed" || port === dnsPort || !isFollowed(entry, "udp", port) ? change : undefined;
+      if (change.state === "closed") return change;
+      return entry.keep !== "planned" && (port === dnsPort || !isFollowed(entry, "udp", port)) ? change : undefined;
     };
   }
 

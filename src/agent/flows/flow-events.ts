@@ -47,6 +47,7 @@ export function openFlowEvents(parts: FlowEventsParts, resources: AsyncDisposabl
     trackers: parts.trackers,
     host: parts.host,
     bufferBytes: config.events.connectionBufferBytes,
+    countBytes: config.events.countBytes,
     file: new RunFile(config.stateDirectory),
     observer: () => observer,
     clock: systemClock,

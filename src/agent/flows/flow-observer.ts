@@ -7,14 +7,13 @@
  */
 
 import type { GapCause } from "../../core/api/connection-events.ts";
-import type { Connection } from "../../core/connections/connection-id.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { Forward } from "../../core/flow/events.ts";
 import type { Flow, FlowKey, FlowState, Protocol } from "../../core/flow/flow.ts";
 import { FlowTable, type ReconcileOptions } from "../../core/flow/flow-table.ts";
 import { type Digest, KeyDigest } from "../../core/flow/key-digest.ts";
 import { belongsTo, isNewerLayout, type Layout, oneBucket } from "../../core/flow/layout.ts";
-import { endOf, type FlowEnd } from "../../core/flow/lifecycle.ts";
+import { type Beginning, endOf, type FlowEnd } from "../../core/flow/lifecycle.ts";
 import {
   type ConntrackRecord,
   createFlowScope,
@@ -27,6 +26,7 @@ import {
   observeOpenedSince,
   observeSocket,
   type SocketSighting,
+  type Tuple,
 } from "../../core/flow/observe.ts";
 import type { Applied, Reconciliation } from "../../core/flow/reconciliation.ts";
 import type { EventBatch } from "../../core/flow/superseded.ts";
@@ -203,11 +203,21 @@ export class FlowObserver implements Disposable {
     await this.refreshListed();
   }
 
-  /** Gives a flow the opening time that it had in the agent's last run. Returns false if that connection has ended. */
-  resume({ key, openedAtMs }: Connection): boolean {
-    const flow = this.#table.resume(key, openedAtMs);
+  /** Gives a flow the beginning that it had in the agent's last run. Returns false if that connection has ended. */
+  resume(key: FlowKey, beginning: Beginning): boolean {
+    const flow = this.#table.resume(key, beginning);
     if (flow !== undefined) this.#parts.sink.change(flow);
     return flow !== undefined;
+  }
+
+  /** The ends of the peer's packets as they arrive. The kernel finds the flow's entry by them, whoever has begun it. */
+  wireEnds({ address, port, peer, peerPort }: FlowKey): Tuple {
+    return {
+      source: peer,
+      sourcePort: peerPort,
+      destination: this.#privateOf(address) ?? address,
+      destinationPort: port,
+    };
   }
 
   /** For a connection without a tracking entry, whose end no event shows. */
@@ -253,6 +263,18 @@ export class FlowObserver implements Disposable {
     const first = brief?.get(record);
     if (first === undefined) log?.sideChange(change, record);
     else log?.brief(change.key, first, record);
+    this.#countRemoved(change.key, record);
+  }
+
+  /** For the removal of an entry that does not end a flow of the table. */
+  #countRemoved(key: FlowKey, record: ConntrackRecord): void {
+    const { connections } = this.#parts;
+    if (record.event === "destroy" && key.protocol === "udp")
+      connections?.datagrams.onRemoved(
+        key,
+        record,
+        connections.traffic.isCounted && !connections.log.isOff && this.#table.known(key) !== undefined,
+      );
   }
 
   #hasSocket(key: FlowKey): boolean {
@@ -272,7 +294,11 @@ export class FlowObserver implements Disposable {
       this.#comparer.onEvent(change, record);
       if (record.tcpState === "ESTABLISHED") this.#parts.connections?.traffic.onHandshake(record);
     } else if (forgotten) this.#table.expectEnd(key, endOf(record));
-    else if (state !== "closed" || !this.#kept.has(key)) this.#apply(change, record);
+    else {
+      const isKept = state === "closed" && this.#kept.has(key);
+      if (isKept || this.#table.known(key) === undefined) this.#countRemoved(key, record);
+      if (!isKept) this.#apply(change, record);
+    }
   }
 
   countOf(address: IpAddress): number {

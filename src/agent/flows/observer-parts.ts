@@ -1,4 +1,5 @@
 /** What the flow observer works with. */
+
 import type { GapCause } from "../../core/api/connection-events.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { Forward } from "../../core/flow/events.ts";
@@ -11,6 +12,7 @@ import type { MarkLayout } from "../../host/dataplane/nft/mark.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { ConnectionLog } from "../connections/connection-log.ts";
+import type { DatagramCounts } from "../connections/datagram-counts.ts";
 import type { TrafficCounts } from "../connections/traffic-counts.ts";
 import type { VisitSent } from "./kept-datagrams.ts";
 import type { ListedFlows, Listings, Lookups } from "./listings.ts";
@@ -18,7 +20,8 @@ import type { ListedFlows, Listings, Lookups } from "./listings.ts";
 /** Publishes connection events. */
 export interface ConnectionSink {
   readonly log: ConnectionLog;
-  readonly traffic: Pick<TrafficCounts, "onHandshake" | "onRemoved">;
+  readonly traffic: Pick<TrafficCounts, "onHandshake" | "onRemoved" | "isCounted">;
+  readonly datagrams: Pick<DatagramCounts, "onRemoved">;
   watch(state: AgentState): void;
   /** False while the agent takes no events of the kernel. */
   readonly hasEvents: boolean;

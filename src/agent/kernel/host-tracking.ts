@@ -11,6 +11,7 @@ import { readForeignTracking } from "../../host/kernel/nftables/tracking-rules.t
 import { readSysctl, type Sysctl } from "../../host/kernel/sysctl.ts";
 
 const timestamps: Sysctl = { path: "net/netfilter/nf_conntrack_timestamp", value: "1" };
+export const accounting: Sysctl = { path: "net/netfilter/nf_conntrack_acct", value: "1" };
 
 export interface TrackingOptions {
   readonly trackExternalOnly: boolean;
@@ -31,15 +32,16 @@ export class HostTracking {
   /** A failover needs the trackers to know the connections of a host that has died. */
   isGuarded = false;
   /** Set while connection events are on. */
-  connectionEvents: { readonly floating: readonly IpAddress[] } | undefined;
-  readonly #hasTimestamps: boolean;
+  connectionEvents: { readonly floating: readonly IpAddress[]; readonly countsBytes: boolean } | undefined;
+  /** Those of the sysctls for connection events that this kernel has. */
+  readonly #eventSysctls: readonly Sysctl[];
 
   constructor(options: TrackingOptions, netfilter: NetlinkSocket) {
     this.#options = options;
     this.#netfilter = netfilter;
     this.#isShared = !options.trackExternalOnly;
     loadConntrack(netfilter);
-    this.#hasTimestamps = readSysctl(timestamps.path) !== undefined;
+    this.#eventSysctls = [timestamps, accounting].filter(({ path }) => readSysctl(path) !== undefined);
     this.reread();
   }
 
@@ -69,8 +71,10 @@ export class HostTracking {
       ports: trackedPorts,
       entriesMax: this.#entriesMax,
     });
-    const isTimed = this.#hasTimestamps && this.connectionEvents !== undefined && plan.trackedAtRest === undefined;
-    return isTimed ? { ...plan, sysctls: [...plan.sysctls, timestamps] } : plan;
+    const events = this.connectionEvents;
+    if (events === undefined || plan.trackedAtRest !== undefined) return plan;
+    const wanted = this.#eventSysctls.filter((sysctl) => sysctl !== accounting || events.countsBytes);
+    return { ...plan, sysctls: [...plan.sysctls, ...wanted] };
   }
 
   /** What the rules depend on. */

@@ -11,6 +11,7 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import type { IpAddress } from "../../core/flow/address.ts";
 import { type Forward, flowSubject, resyncAllSubject, resyncSubject } from "../../core/flow/events.ts";
 import type { Flow, FlowRow } from "../../core/flow/flow.ts";
+import { directed } from "../../core/flow/flow.ts";
 import { defaultFlushLimits, type FlushLimits, FlushWindow } from "../../core/flow/flush-window.ts";
 import type { Digest } from "../../core/flow/key-digest.ts";
 import { type Layout, oldShardsOf, placeOf, shardsUnder } from "../../core/flow/layout.ts";
@@ -379,7 +380,7 @@ export class FlowPublisher implements AsyncDisposable {
 function* rowsOf(flows: Iterable<Flow>, wanted: (flow: Flow) => boolean = () => true): Generator<FlowRow> {
   for (const flow of flows) {
     if (flow.state === "closed" || !wanted(flow)) continue;
-    const { key, state, openedAtMs, generation } = flow;
-    yield { key, state, openedAtMs, generation };
+    const { key, state, openedAtMs, generation, direction } = flow;
+    yield directed<FlowRow>({ key, state, openedAtMs, generation }, direction);
   }
 }

@@ -1,7 +1,7 @@
 /** The stream of connection events: its subjects, and the JSON of its messages. */
 import { z } from "zod";
 import type { IpAddress } from "../flow/address.ts";
-import { protocols } from "../flow/flow.ts";
+import { flowDirections, protocols } from "../flow/flow.ts";
 import { jsonCount as count, jsonTime as time } from "./json.ts";
 import { nameInSubject } from "./name.ts";
 
@@ -42,6 +42,10 @@ const connection = {
   port,
   peer: z.string(),
   peerPort: port,
+  direction: z
+    .enum(flowDirections)
+    .optional()
+    .describe("in: the peer began it; out: the instance did; absent: unknown"),
 };
 
 const opened = z.object({
@@ -53,7 +57,7 @@ const opened = z.object({
 const closed = z.object({
   event: z.literal("closed"),
   ...connection,
-  durationMs: count.describe("since the time of the event opened"),
+  durationMs: count.describe("since the event opened, without the steps of the instance's clock"),
   end: z.enum(connectionEnds).describe("cut: by baton; lost: with its host"),
   remap: z.string().optional().describe("id of the remap that kept the connection"),
   bytesIn: count.optional().describe("from the peer, with IP headers; present if the kernel counts"),

@@ -1,10 +1,12 @@
 /** The id of a connection: the time at which it opened, and 60 bits of a hash of its instance and its ends. */
-import type { FlowKey } from "../flow/flow.ts";
+import type { FlowDirection, FlowKey } from "../flow/flow.ts";
 
-/** The trackers have both facts. So whoever asks them computes the same id as the agent did. */
+/** The trackers have these facts. So whoever asks them computes the same id as the agent did. */
 export interface Connection {
   readonly key: FlowKey;
   readonly openedAtMs: number;
+  /** No part of the id. */
+  readonly direction?: FlowDirection | undefined;
 }
 
 const multipliers = { low: 0x9e37_79b1, high: 0x85eb_ca6b } as const;

@@ -16,6 +16,8 @@ export interface Traffic {
 
 export interface Ending {
   readonly atMs: number;
+  /** By a clock that does not step. Default: the difference of the two times. */
+  readonly durationMs?: number;
   readonly end: ConnectionEnd;
   readonly remap?: string | undefined;
 }
@@ -36,7 +38,8 @@ export interface Described extends Connection {
 
 export function describe(instance: string, connection: Connection, id = connectionId(instance, connection)): Described {
   const { key, openedAtMs } = connection;
-  const fields = `"connection":"${id}","instance":"${instance}","protocol":"${key.protocol}","address":"${key.address}","port":${key.port},"peer":"${key.peer}","peerPort":${key.peerPort}`;
+  const direction = connection.direction === undefined ? "" : `,"direction":"${connection.direction}"`;
+  const fields = `"connection":"${id}","instance":"${instance}","protocol":"${key.protocol}","address":"${key.address}","port":${key.port},"peer":"${key.peer}","peerPort":${key.peerPort}${direction}`;
   return { key, openedAtMs, id, fields };
 }
 
@@ -45,10 +48,12 @@ export function openedText({ id, fields, openedAtMs }: Described, isFound = fals
 }
 
 export function closedText({ id, fields, openedAtMs }: Described, ending: Ending, traffic?: Traffic): string {
-  const atMs = Math.max(ending.atMs, openedAtMs);
+  const { durationMs = ending.atMs - openedAtMs } = ending;
+  // No connection ends before its beginning, which may have got a later time for its id.
+  const atMs = ending.atMs - Math.min(0, durationMs);
   const remap = ending.remap === undefined ? "" : `,"remap":${JSON.stringify(ending.remap)}`;
   const rest = traffic === undefined ? "}" : `,${JSON.stringify(traffic).slice(1)}`;
-  return `{"event":"closed","id":"${id}.c","at":"${cachedTimeText(atMs)}",${fields},"durationMs":${atMs - openedAtMs},"end":"${ending.end}"${remap}${rest}`;
+  return `{"event":"closed","id":"${id}.c","at":"${cachedTimeText(atMs)}",${fields},"durationMs":${Math.max(0, durationMs)},"end":"${ending.end}"${remap}${rest}`;
 }
 
 export function gapText(instance: string, address: IpAddress, gap: Gap): string {

@@ -3,11 +3,13 @@
  * drain, and UDP flows that move with their floating address. Nobody could close them after the agent's crash. So they wait
  * here, and get both events at their end.
  */
+
 import type { IpAddress } from "../flow/address.ts";
 import { type FlowKey, flowKeyText } from "../flow/flow.ts";
-import type { Connection } from "./connection-id.ts";
+import type { Beginning } from "../flow/lifecycle.ts";
 
-export interface SideFlow extends Connection {
+export interface SideFlow extends Beginning {
+  readonly key: FlowKey;
   readonly isFound: boolean;
 }
 

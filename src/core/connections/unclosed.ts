@@ -22,9 +22,9 @@ export class Unclosed {
 
   constructor(instance: string, address: IpAddress, flows: Iterable<Flow>) {
     this.#address = address;
-    for (const { key, openedAtMs, state } of flows) {
+    for (const { key, openedAtMs, state, direction } of flows) {
       const id = connectionId(instance, { key, openedAtMs });
-      if (state !== "half-open") this.#open.set(id, { id, key, openedAtMs, needsOpened: true });
+      if (state !== "half-open") this.#open.set(id, { id, key, openedAtMs, direction, needsOpened: true });
     }
   }
 
@@ -33,11 +33,11 @@ export class Unclosed {
     this.#firstMs ??= Date.parse(event.at);
     if (event.event === "closed") this.#open.delete(event.connection);
     if (event.event !== "opened") return;
-    const { connection: id, protocol, port, peerPort } = event;
+    const { connection: id, protocol, port, peerPort, direction } = event;
     const peer = parseIpAddress(event.peer);
     if (peer === undefined || !/^\w+$/.test(id)) return;
     const key = { address: this.#address, protocol, peer, peerPort, port };
-    this.#open.set(id, { id, key, openedAtMs: Date.parse(event.at), needsOpened: false });
+    this.#open.set(id, { id, key, openedAtMs: Date.parse(event.at), direction, needsOpened: false });
   }
 
   /** The newest first: of several with the same ends, only that one can still be open. */

@@ -4,21 +4,37 @@
  * Invariants: the table contains a flow exactly while the flow's last event reports it as live. {@link FlowTable.apply}
  * returns an event exactly when the table has changed. The table never exceeds its capacity.
  *
- * One address can have a million flows, so a flow takes only about 185 bytes: one short string and one small object.
+ * One address can have a million flows, so a flow takes only about 205 bytes: one short string and one small object.
  * {@link Flow} values are created only for events and iteration.
  */
 
 import type { IpAddress } from "./address.ts";
-import { type Flow, type FlowKey, type FlowState, type LiveFlowState, type Protocol, protocols } from "./flow.ts";
+import {
+  directed,
+  type Flow,
+  type FlowDirection,
+  type FlowKey,
+  type FlowState,
+  type LiveFlowState,
+  type Protocol,
+  protocols,
+} from "./flow.ts";
 import { KeyDigest, SlotDigests } from "./key-digest.ts";
-import { endOf, type FlowEnd, type LifecycleListener, provesConnection } from "./lifecycle.ts";
+import {
+  type Beginning,
+  endOf,
+  type FlowEnd,
+  type LifecycleListener,
+  provesConnection,
+  shownDirection,
+} from "./lifecycle.ts";
 import { type ConntrackRecord, type ObservedChange, type Witness, witnessOf } from "./observe.ts";
 import { PartedMap } from "./parted-map.ts";
 import type { Applied } from "./reconciliation.ts";
 import { Reconciliation } from "./reconciliation.ts";
 import type { EntryStanding, KnownFlow } from "./verdicts.ts";
 
-/** Maximum number of flows of all addresses together. They take about 370 MB. */
+/** Maximum number of flows of all addresses together. They take about 410 MB. */
 const maxFlows = 2_000_000;
 
 const portSlots = 16_384;
@@ -27,6 +43,8 @@ const slotOf = ({ port, peerPort }: FlowKey): number => (port ^ peerPort) % port
 interface Entry extends KnownFlow {
   state: LiveFlowState;
   openedAtMs: number;
+  steadyMs: number;
+  direction: FlowDirection | undefined;
   witness: Witness;
   cookie: number;
   generation: bigint;
@@ -136,10 +154,10 @@ export class FlowTable {
   }
 
   /** Takes a flow for a connection that the listener knows from an earlier run. Undefined if it can't be that one. */
-  resume(key: FlowKey, openedAtMs: number): Flow | undefined {
+  resume(key: FlowKey, { openedAtMs, steadyMs, direction }: Beginning): Flow | undefined {
     const entry = this.#entryOf(key);
     if (entry === undefined || entry.end !== undefined || entry.state === "half-open") return undefined;
-    entry.openedAtMs = openedAtMs;
+    Object.assign(entry, { openedAtMs, steadyMs, direction: direction ?? entry.direction });
     entry.end = "unknown";
     return this.#flow(key, entry, entry.state);
   }
@@ -193,32 +211,38 @@ export class FlowTable {
   }
 
   #newEntry(change: ObservedChange, state: LiveFlowState, nowMs: number, record: ConntrackRecord | undefined): Entry {
-    const { key, generation, cookie = 0 } = change;
+    const { generation, cookie = 0 } = change;
     const witness = record?.protocol === "tcp" ? witnessOf(record) : (change.witness ?? "socket");
     const standing = firstStanding(state, record);
-    const openedAtMs = this.#time(key, nowMs);
-    return { state, openedAtMs, generation, witness, cookie, standing, end: undefined, confirmedBy: 0 };
+    const { openedAtMs, steadyMs, direction } = this.#begin(change, nowMs, record);
+    return {
+      state,
+      openedAtMs,
+      steadyMs,
+      direction,
+      generation,
+      witness,
+      cookie,
+      standing,
+      end: undefined,
+      confirmedBy: 0,
+    };
   }
 
-  #time(key: FlowKey, nowMs: number): number {
-    return this.#listener?.openingTime(key, nowMs) ?? nowMs;
+  #begin(change: ObservedChange, nowMs: number, record: ConntrackRecord | undefined): Beginning {
+    const direction = shownDirection(change, record);
+    return this.#listener?.begin(change.key, nowMs, direction) ?? { openedAtMs: nowMs, steadyMs: nowMs, direction };
   }
 
   #report(key: FlowKey, entry: Entry, from: LiveFlowState | undefined, to: FlowState, record?: ConntrackRecord): void {
     if (entry.end === undefined && provesConnection(from, to, record)) {
       const isFound =
         from !== "half-open" && (from !== undefined || record === undefined || record.isRequested === true);
-      if (this.#listener?.opened(key, entry.openedAtMs, isFound)) entry.end = "unknown";
+      if (this.#listener?.opened(key, entry, isFound)) entry.end = "unknown";
     }
     if (entry.end === undefined || to !== "closed") return;
     const end = record === undefined ? entry.end : endOf(record);
-    this.#listener?.closed(
-      key,
-      entry.openedAtMs,
-      end,
-      record,
-      entry.standing === "partial" || entry.standing === "lost",
-    );
+    this.#listener?.closed(key, entry, end, record, entry.standing === "partial" || entry.standing === "lost");
     entry.end = undefined;
   }
 
@@ -329,7 +353,8 @@ export class FlowTable {
   }
 
   #flow(key: FlowKey, entry: Entry, state: FlowState): Flow {
-    return { key, owner: this.#owner, state, openedAtMs: entry.openedAtMs, generation: entry.generation };
+    const { openedAtMs, generation, direction } = entry;
+    return directed<Flow>({ key, owner: this.#owner, state, openedAtMs, generation }, direction);
   }
 }
 

@@ -2,7 +2,7 @@
  * Flows packed into 32-bit words.
  *
  * A key without its public address takes six words: four for the peer's address ({@link writeIpAddressWords}), one for
- * both ports, and the kind, which combines protocol and state. A row takes twelve words: the key, followed by three
+ * both ports, and the kind, which combines protocol, direction and state. A row takes twelve words: the key, followed by three
  * 64-bit values, high word first: the time at which the flow opened, its generation, and the stream sequence of the
  * last message about it.
  *
@@ -11,7 +11,7 @@
  */
 
 import { type IpAddress, ipAddressFromWords, writeIpAddressWords } from "./address.ts";
-import type { FlowKey, FlowRow, FlowState, Protocol } from "./flow.ts";
+import type { FlowDirection, FlowKey, FlowRow, FlowState, Protocol } from "./flow.ts";
 
 export const keyWords = 6;
 export const rowWords = 12;
@@ -19,12 +19,15 @@ export const rowWords = 12;
 export const peerWords = 4;
 /** Offsets of the other fields in a row. */
 export const [portsAt, kindAt, openedAtAt, generationAt, changedAtAt] = [peerWords, 5, 6, 8, 10] as const;
-/** Bits of the kind that contain the state. The higher bits contain the protocol. */
-export const stateMask = 0xff;
+/** Bits of the kind that are no part of the key: the direction above the state. The higher bits contain the protocol. */
+export const factsMask = 0xff;
+export const directionMask = 0xc0;
+const directionShift = 6;
 
 const protocolShift = 8;
 const protocols: readonly Protocol[] = ["tcp", "udp"];
 const states: readonly FlowState[] = ["half-open", "open", "closing", "closed"];
+const directions: readonly (FlowDirection | undefined)[] = [undefined, "in", "out"];
 const twoTo32 = 0x1_0000_0000;
 
 /** Writes a key without a state. */
@@ -46,9 +49,13 @@ export function keyFromWords(address: IpAddress, words: Uint32Array, at = 0): Fl
 }
 
 /** Writes a row without its stream sequence. */
-export function writeRowWords({ key, state, openedAtMs, generation }: FlowRow, words: Uint32Array, at = 0): void {
+export function writeRowWords(
+  { key, state, openedAtMs, generation, direction }: FlowRow,
+  words: Uint32Array,
+  at = 0,
+): void {
   writeKeyWords(key, words, at);
-  words[at + kindAt] = kindOf(key.protocol, state);
+  words[at + kindAt] = kindOf(key.protocol, state) | directionBits(direction);
   writeTime(words, at + openedAtAt, openedAtMs);
   writeLong(words, at + generationAt, generation);
 }
@@ -67,7 +74,15 @@ export function protocolAt(words: Uint32Array, at: number): Protocol {
 }
 
 export function stateAt(words: Uint32Array, at: number): FlowState {
-  return states[(words[at + kindAt] ?? 0) & stateMask] as FlowState;
+  return states[(words[at + kindAt] ?? 0) & factsMask & ~directionMask] as FlowState;
+}
+
+export function directionBits(direction: FlowDirection | undefined): number {
+  return directions.indexOf(direction) << directionShift;
+}
+
+export function directionAt(words: Uint32Array, at: number): FlowDirection | undefined {
+  return directions[((words[at + kindAt] ?? 0) & directionMask) >>> directionShift];
 }
 
 export function timeAt(words: Uint32Array, at: number): number {

@@ -20,6 +20,10 @@ export interface FlowKey {
 export type LiveFlowState = "half-open" | "open" | "closing";
 export type FlowState = LiveFlowState | "closed";
 
+/** Who has begun a flow: the peer (`in`) or the instance (`out`). */
+export const flowDirections = ["in", "out"] as const;
+export type FlowDirection = (typeof flowDirections)[number];
+
 export interface Flow {
   readonly key: FlowKey;
   /** Instance that terminates the flow. Only the owner publishes the flow's state. */
@@ -31,6 +35,8 @@ export interface Flow {
   readonly openedAtMs: number;
   /** Generation of the public address when the flow opened. */
   readonly generation: bigint;
+  /** Absent if it is unknown. */
+  readonly direction?: FlowDirection;
 }
 
 export type LiveFlow = Flow & { readonly state: LiveFlowState };
@@ -48,4 +54,15 @@ export interface FlowRow {
   readonly openedAtMs: number;
   /** Transmitted modulo 2³². */
   readonly generation: bigint;
+  /** Absent if it is unknown. */
+  readonly direction?: FlowDirection;
+}
+
+/** Changes and returns `flow`. Lists of a million flows use this, because a copy of each would take longer. */
+export function directed<T extends { direction?: FlowDirection } & Pick<FlowRow, "state">>(
+  flow: T,
+  direction: FlowDirection | undefined,
+): T {
+  if (direction !== undefined) flow.direction = direction;
+  return flow;
 }

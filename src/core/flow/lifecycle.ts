@@ -1,20 +1,28 @@
 /** Decides which changes of a flow are the beginning and the end of a connection. */
-import type { FlowKey, FlowState, LiveFlowState } from "./flow.ts";
-import { type ConntrackRecord, isAssured } from "./observe.ts";
+import type { FlowDirection, FlowKey, FlowState, LiveFlowState } from "./flow.ts";
+import { type ConntrackRecord, isAssured, isTranslated, type ObservedChange } from "./observe.ts";
 
 /** How a flow has ended, as far as its own host can tell. */
 export type FlowEnd = "closed" | "reset" | "timed-out" | "cut" | "unknown";
+
+export interface Beginning {
+  /** By the wall clock. The connection's id contains it. */
+  readonly openedAtMs: number;
+  /** The same moment by a clock that does not step. */
+  readonly steadyMs: number;
+  readonly direction: FlowDirection | undefined;
+}
 
 /** Learns of each connection from the flow table: `closed` follows exactly those calls of `opened` that return true. */
 export interface LifecycleListener {
   /** While this is true, a listing need not call `opened` for the flows that the table has already. */
   readonly isOff?: boolean;
-  /** Returns the opening time for a flow that begins now. */
-  openingTime(key: FlowKey, atMs: number): number;
+  /** For a flow that enters the table now. `direction`: absent unless the kernel has shown it. */
+  begin(key: FlowKey, atMs: number, direction: FlowDirection | undefined): Beginning;
   /** `isFound`: no event has shown its beginning. After false, the next listing calls it again. */
-  opened(key: FlowKey, openedAtMs: number, isFound: boolean): boolean;
+  opened(key: FlowKey, beginning: Beginning, isFound: boolean): boolean;
   /** `isPartial`: the record's entry has not counted exactly this connection. */
-  closed(key: FlowKey, openedAtMs: number, end: FlowEnd, record?: ConntrackRecord, isPartial?: boolean): void;
+  closed(key: FlowKey, beginning: Beginning, end: FlowEnd, record?: ConntrackRecord, isPartial?: boolean): void;
 }
 
 /** For the record of a TCP connection that has left its handshake. False if that was refused or given up. */
@@ -34,6 +42,20 @@ export function provesConnection(
   if (after === "half-open") return false;
   if (record?.protocol === "tcp") return wasEstablished(record) && (after === "open" || before === "half-open");
   return after === "open" || (after === "closing" && before === "half-open");
+}
+
+/**
+ * An entry takes the first packet that it sees for the beginning, also in the middle of a TCP connection. But a peer's
+ * packet is translated only on its way to a server.
+ */
+export function shownDirection(
+  { key, state, direction }: ObservedChange,
+  record: ConntrackRecord | undefined,
+): FlowDirection | undefined {
+  if (state === "half-open" || key.protocol === "udp") return direction;
+  if (direction === "in" && (record === undefined || isTranslated(record))) return direction;
+  const hasHandshake = record?.tcpState !== undefined && record.isPickedUp === false && record.isRequested !== true;
+  return hasHandshake ? direction : undefined;
 }
 
 export function endOf({ event, tcpState, isRequested, timeoutSeconds = 0 }: ConntrackRecord): FlowEnd {

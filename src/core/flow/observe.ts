@@ -6,7 +6,7 @@
  * translates addresses, for example for containers.
  */
 import { type IpAddress, type Prefix, parsePrefix } from "./address.ts";
-import type { FlowKey, FlowState, Protocol } from "./flow.ts";
+import type { FlowDirection, FlowKey, FlowState, Protocol } from "./flow.ts";
 import { PartedMap } from "./parted-map.ts";
 import { isSelected, type PortSelection } from "./port.ts";
 import { PrefixSet } from "./prefix-set.ts";
@@ -107,9 +107,6 @@ const seenReply = 2;
 const assured = 4;
 /** IPS_DST_NAT */
 const destinationNat = 0x20;
-
-/** Who sent the first packet: the peer (`in`) or this instance (`out`). */
-export type FlowDirection = "in" | "out";
 
 export interface ObservedChange {
   readonly key: FlowKey;
@@ -303,6 +300,11 @@ export function socketEnds({ local, localPort, remote, remotePort }: SocketEnds)
 
 function endsText(local: IpAddress, localPort: number, remote: IpAddress, remotePort: number): string {
   return `${local} ${localPort} ${remote} ${remotePort}`;
+}
+
+/** Who has sent the first packet that the flow's entry has seen. */
+export function directionOfEntry({ peer, peerPort }: FlowKey, { original }: ConntrackRecord): FlowDirection {
+  return original.source === peer && original.sourcePort === peerPort ? "in" : "out";
 }
 
 /** True if this host translates an address or a port of the connection. */

@@ -1,8 +1,9 @@
 /** The rows of a message, packed into one array. */
 
 import type { IpAddress } from "./address.ts";
-import type { FlowRow } from "./flow.ts";
+import { directed, type FlowRow } from "./flow.ts";
 import {
+  directionAt,
   generationAt,
   keyFromWords,
   longAt,
@@ -47,12 +48,13 @@ export class PackedRows implements Iterable<FlowRow> {
   *[Symbol.iterator](): Generator<FlowRow, void, undefined> {
     for (let row = 0; row < this.length; row++) {
       const at = rowWords * row;
-      yield {
+      const flow: FlowRow = {
         key: keyFromWords(this.addressOf(row), this.words, at),
         state: stateAt(this.words, at),
         openedAtMs: timeAt(this.words, at + openedAtAt),
         generation: longAt(this.words, at + generationAt),
       };
+      yield directed(flow, directionAt(this.words, at));
     }
   }
 }

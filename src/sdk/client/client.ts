@@ -58,5 +58,5 @@ export type {
   ShardsView,
   ShardView,
 } from "../../core/api/views.ts";
-export type { Flow, FlowKey, FlowState, Protocol } from "../../core/flow/flow.ts";
+export type { Flow, FlowDirection, FlowKey, FlowState, Protocol } from "../../core/flow/flow.ts";
 export type { Port } from "../../core/flow/port.ts";

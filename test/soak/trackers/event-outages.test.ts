@@ -67,19 +67,20 @@ describe("connection events", { timeout: 180_000 }, () => {
   });
 
   it("are turned off and on by a coordinator's setting alone", async () => {
-    const timestamps = () => site.lab.fixture.exec("vm-a", "sysctl", "-n", "net.netfilter.nf_conntrack_timestamp");
+    const names = ["timestamp", "acct"].map((name) => `net.netfilter.nf_conntrack_${name}`);
+    const sysctls = async () => (await site.lab.fixture.exec("vm-a", "sysctl", "-n", ...names)).trim().split("\n");
     await restartCoordinator({ connectionEvents: false });
     await eventually(() => site.events().catch(String)).toMatch(/stream not found/);
     await site.open([20_200]);
     const offMs = Date.now();
-    await eventually(async () => Number(await timestamps())).toBe(0);
+    await eventually(sysctls).toEqual(["0", "0"]);
     site.forget();
     await restartCoordinator({ connectionEvents: true });
     await site.expectGap("stream-lost", offMs);
     await restartCoordinator({ connectionEvents: undefined });
     await site.open([20_201], "close");
     await site.expectHistories([20_200, 20_201], { found: 1, "opened closed": 1 });
-    expect(Number(await timestamps())).toBe(1);
+    expect(await sysctls()).toEqual(["1", "1"]);
   });
 
   it("have gaps while the agent tracks only on demand (T3)", async () => {

@@ -75,6 +75,7 @@ function matches(logged: Logged, [opened, closed, ...more]: Reported, gaps: read
   };
   return (
     keyOf(closed) === keyOf(logged) &&
+    opened.direction === closed.direction &&
     (opened.found !== true || isInGap(logged, "opening", gaps)) &&
     isOnTime(opened.at, "opening") &&
     isOnTime(closed.at, "closing") &&

@@ -25,12 +25,11 @@ describe("connection events", { timeout: 180_000 }, () => {
     await site.expectHistories(portsFrom(20_000, 3), { "opened closed": 1, "opened reset": 200 });
     const [closed] = await site.closed(20_001);
     expect(closed).toMatchObject({ instance: "vm-a", address: site.lab.address, port: echoPort, peer: clientAddress });
-    expect(closed).not.toHaveProperty("bytesIn");
+    expect(closed).toHaveProperty("direction", "in");
     expect(Date.parse(closed?.at ?? "") - (closed?.durationMs ?? 0)).toBeGreaterThanOrEqual(beforeMs);
   });
 
-  it("have bytes and packets where the kernel counts them", async () => {
-    await set("acct=1");
+  it("have bytes and packets without a sysctl by hand", async () => {
     await eventually(async () => {
       await site.open([20_010], "reset");
       return (await site.closed(20_010)).at(-1);

@@ -1,7 +1,9 @@
 /** What a reader gets for connections that the flow table does not have: their events, or a gap. */
+
 import { pino } from "pino";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { ConnectionEvents, type ConnectionEventsParts } from "../../../src/agent/connections/connection-events.ts";
+import type { Run } from "../../../src/agent/connections/run-file.ts";
 import { FloatingFlows } from "../../../src/agent/floating/flows.ts";
 import { FlowObserver } from "../../../src/agent/flows/flow-observer.ts";
 import { type ConnectionEvent, connectionBatch } from "../../../src/core/api/connection-events.ts";
@@ -31,23 +33,25 @@ const ownOpen = (tcpState: ConntrackRecord["tcpState"], status = 6) =>
     { protocol: "tcp", tcpState, status, mark: connectionMark(marks, "new", 2n) },
   );
 
-async function start(addresses: readonly FloatingAddress[] = []) {
+async function start(addresses: readonly FloatingAddress[] = [], saved?: Run, countBytes?: boolean) {
   const [clock, stop] = [new SimulatedClock(), new AbortController()];
   const common = { instance: "vm-a", clock, log: pino({ enabled: false }) };
-  const kernel = { isSubscribed: true, hasUntracked: false, added: [] as string[] };
+  const kernel = { isSubscribed: true, hasUntracked: false, added: [] as string[], countsBytes: false };
   const [events, tracked]: [ConnectionEvent[], unknown[]] = [[], []];
+  const runs: Run[] = [];
   const nothing = async () => undefined;
   const none = async () => [];
   const publish = async (_: string, data: Buffer) =>
     BigInt(events.push(...connectionBatch.parse(JSON.parse(data.toString())).events));
   const stores = {
     bus: { publish, hasStream: async () => true, storedMessage: nothing },
-    file: { read: () => undefined, write: nothing },
+    file: { read: () => saved, write: async (run: Run) => runs.push(run) },
   } as unknown as Pick<ConnectionEventsParts, "bus" | "file" | "trackers">;
   const connections: ConnectionEvents = new ConnectionEvents({
     ...common,
     ...stores,
     bufferBytes: 65_536,
+    countBytes,
     observer: () => observer,
     host: {
       kernel: "boot",
@@ -56,7 +60,12 @@ async function start(addresses: readonly FloatingAddress[] = []) {
       isTracking: () => kernel.isSubscribed && !kernel.hasUntracked,
       countsTraffic: () => false,
       readEntry: () => undefined,
-      prepare: () => kernel.added.splice(0).length > 0,
+      listenerPorts: () => new Set(),
+      monotonicOriginMs: 0,
+      prepare(needs) {
+        kernel.countsBytes = needs?.countsBytes === true;
+        return kernel.added.splice(0).length > 0;
+      },
     },
   });
   const kernelReader = { *udpFlows() {}, holds: () => true, keysIn: () => undefined, addressesIn: () => undefined };
@@ -84,7 +93,7 @@ async function start(addresses: readonly FloatingAddress[] = []) {
   };
   const isInGap = (ms: number): boolean =>
     events.some((each) => each.event === "gap" && Date.parse(each.from) <= ms && ms <= Date.parse(each.to));
-  return { clock, kernel, connections, observer, events, tracked, feed, isInGap };
+  return { clock, kernel, connections, observer, events, tracked, runs, feed, isInGap };
 }
 
 describe("gaps", () => {
@@ -136,12 +145,58 @@ describe("gaps", () => {
   });
 });
 
+describe.each([300_000, -300_000, -3_000])("a step of the clock by %d ms (T13)", (stepMs) => {
+  it("changes no duration", async () => {
+    const { clock, feed, events } = await start();
+    for (const step of [stepMs, 0]) {
+      await feed(datagram(1, {}, own));
+      clock.jump(step);
+      await feed(datagram(1, { event: "destroy" }, own));
+    }
+    expect(events).toMatchObject([{}, { durationMs: 4_000 }, {}, { durationMs: 4_000 }]);
+    expect(Date.parse(events[1]?.at ?? "") - Date.parse(events[0]?.at ?? "")).toBe(4_000 + stepMs);
+  });
+
+  it("leaves in a gap every time that the clock has shown during it", async () => {
+    const { clock, kernel, connections, feed, isInGap } = await start();
+    const shown: number[] = [];
+    kernel.isSubscribed = false;
+    connections.miss("tracking-paused");
+    for (let second = 0; second < 20; second++) {
+      if (second === 10) clock.jump(stepMs);
+      shown.push(clock.nowMs());
+      await clock.advance(1_000);
+    }
+    kernel.isSubscribed = true;
+    await feed();
+    expect(shown.filter((ms) => !isInGap(ms))).toEqual([]);
+  });
+});
+
+it("the agent makes the kernel count bytes, unless its last run was of version 0.5.0 or a setting says otherwise", async () => {
+  const old = { kernel: "boot", addresses: [], isRecovered: false, completeUntilMs: 0 };
+  const [fresh, upgraded] = [await start(), await start([], old)];
+  const later = [
+    await start([], { ...old, ...fresh.runs.at(-1), isRecovered: false }),
+    await start([], { ...old, ...upgraded.runs.at(-1), isRecovered: false }),
+  ];
+  const set = [await start([], old, true), await start([], undefined, false)];
+  const counts = [fresh, upgraded, ...later, ...set].map(({ kernel }) => kernel.countsBytes);
+  expect(counts).toEqual([true, false, true, false, true, false]);
+});
+
 describe("a connection that a source opens during its drain", () => {
   it("has both events at its end, unless it is refused, and the trackers don't learn it", async () => {
     const { feed, events, tracked } = await start();
     await feed(ownOpen("SYN_SENT", 0), ownOpen("CLOSE", 0), ownOpen("SYN_SENT", 0), ownOpen("ESTABLISHED"));
     expect(await feed(ownOpen("FIN_WAIT"), ownOpen("TIME_WAIT"), ownOpen("CLOSE"))).toEqual(["opened", "closed"]);
-    expect(events[1]).toMatchObject({ address: plain.address, port: 40_000, peerPort: 443, durationMs: 4_000 });
+    expect(events[1]).toMatchObject({
+      address: plain.address,
+      port: 40_000,
+      peerPort: 443,
+      durationMs: 4_000,
+      direction: "out",
+    });
     expect(tracked).toEqual([]);
   });
 
@@ -183,7 +238,7 @@ it("side flows are bounded", () => {
   const flows = new SideFlows(2);
   const add = (peerPort: number): boolean => {
     const key = { address: floating, protocol: "udp", peer, port: 53, peerPort } as const;
-    return flows.add({ key, openedAtMs: 0, isFound: false });
+    return flows.add({ key, openedAtMs: 0, steadyMs: 0, direction: "in", isFound: false });
   };
   expect([1, 2, 1, 3].map(add)).toEqual([true, true, true, false]);
   expect(flows.takeExcept([]).length).toBe(2);

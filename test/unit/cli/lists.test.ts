@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { bucketTable, memberJson, memberTable, shardJson, shardTable } from "../../../services/cli/render/cluster.ts";
+import { eventLine } from "../../../services/cli/render/connection-events.ts";
 import { checkJson, checkTable } from "../../../services/cli/render/doctor.ts";
 import { flowJson, flowTable } from "../../../services/cli/render/flows.ts";
 import {
@@ -96,16 +97,33 @@ describe("flows", () => {
   };
 
   it("are rendered as a table", () => {
-    expect(text(flowTable([flow], startMs + 90_000))).toMatchInlineSnapshot(`
+    expect(
+      text(flowTable([flow, { ...flow, direction: "in" }, { ...flow, direction: "out" }], startMs + 90_000)),
+    ).toMatchInlineSnapshot(`
       "
-      PROTO  PEER          PEER PORT  PORT  OWNER  VIA   STATE      AGE  GENERATION
+      PROTO  PEER          PEER PORT  PORT  OWNER  VIA   STATE      AGE  GENERATION  BEGUN BY
       tcp    198.51.100.2      40000   443  vm-a   vm-b  closing  1m30s           1
+      tcp    198.51.100.2      40000   443  vm-a   vm-b  closing  1m30s           1  peer
+      tcp    198.51.100.2      40000   443  vm-a   vm-b  closing  1m30s           1  owner
       "
     `);
     expect(text(flowTable([], startMs))).toBe("\nNo open connections.\n");
   });
 
+  it("have an arrow in their events that points away from the one that has begun", () => {
+    const event = { event: "opened", id: "1.o", connection: "1", at: "now", instance: "vm-a", ...flow.key } as const;
+    const lines = [{ ...event, direction: "in" } as const, { ...event, direction: "out" } as const, event].map(
+      eventLine,
+    );
+    expect(text(lines).match(/\S+ -[->] \S+/g)).toEqual([
+      "198.51.100.2:40000 -> 203.0.113.10:443",
+      "203.0.113.10:443 -> 198.51.100.2:40000",
+      "198.51.100.2:40000 -- 203.0.113.10:443",
+    ]);
+  });
+
   it("have a fixed JSON format", () => {
+    expect(flowJson({ ...flow, direction: "out" })).toMatchObject({ direction: "out" });
     expect(JSON.stringify(flowJson(flow))).toBe(
       '{"address":"203.0.113.10","protocol":"tcp","peer":"198.51.100.2","peerPort":40000,"port":443,"owner":"vm-a",' +
         '"via":"vm-b","state":"closing","openedAt":"2030-01-02T03:04:05.000Z","generation":1}',

@@ -78,6 +78,19 @@ describe("a shard in the database", () => {
     expect(Buffer.from(at?.fingerprint ?? []).equals(fingerprint)).toBe(true);
   });
 
+  test("keeps directions beside pages that are those of version 0.5.0 (T14)", async () => {
+    const directions = ["in", undefined, "out"] as const;
+    const directionsOf = (of: ShardTable) => [...of.flowsOf({ address: publicAddress })].map((flow) => flow?.direction);
+    await commit(changes(...directions.map((direction, n) => rowOf(n, "open", direction && { direction }))));
+    expect(directionsOf((await store.load(shard)).table)).toEqual(directions);
+    for (let round = 0; round < 2; round++) await store.checkpoint(shard, table, position());
+    const stored = await rows();
+    expect(ofKind(stored, rowKinds.directions)).toHaveLength(1);
+    expect(directionsOf((await loadOf(stored)).table)).toEqual(directions);
+    const known = stored.filter(({ key }) => readKey(key).kind !== rowKinds.directions);
+    expect(directionsOf((await loadOf(known)).table)).toEqual([undefined, undefined, undefined]);
+  });
+
   test("accepts further commits after it was loaded", async () => {
     await commit(changes(rowOf(1)));
     ({ table } = await store.load(shard));

@@ -5,7 +5,7 @@
 import type { IpAddress } from "../../../core/flow/address.ts";
 import type { FlowAnswer } from "../../../core/flow/answer.ts";
 import { shardsMax } from "../../../core/flow/events.ts";
-import type { Flow, FlowKey } from "../../../core/flow/flow.ts";
+import { directed, type Flow, type FlowKey } from "../../../core/flow/flow.ts";
 import { layoutsMax } from "../../../core/flow/layout.ts";
 import type { ShardPosition } from "../../../core/node/state.ts";
 import type { Assignment, ShardHolders, TrackerMember } from "../../../core/placement/assignment.ts";
@@ -21,7 +21,15 @@ import type {
 import { positionsMax } from "../limits.ts";
 import { readEnum } from "./enums.ts";
 import { FieldFault, readAddress, readCount, readInteger, readList, readName, readPresent } from "./fields.ts";
-import { AddressIndex, columnsFromRows, protocolNumbers, rowsFromColumns, stateNumbers } from "./flow-columns.ts";
+import {
+  AddressIndex,
+  columnsFromRows,
+  directionNumber,
+  directionsByNumber,
+  protocolNumbers,
+  rowsFromColumns,
+  stateNumbers,
+} from "./flow-columns.ts";
 import { layoutMapToProto, readLayoutMap } from "./layout-codec.ts";
 
 const portMax = 65_535;
@@ -48,17 +56,19 @@ export function flowToProto(flow: Flow): FlowMessage {
     state: stateNumbers[flow.state],
     openedAtMs: BigInt(flow.openedAtMs),
     generation: flow.generation,
+    direction: directionNumber(flow.direction),
   };
 }
 
 export function readFlow(field: string, message: FlowMessage): Flow {
-  const flow = {
+  const flow: Flow = {
     key: readFlowKey(`${field}.key`, readPresent(`${field}.key`, message.key)),
     owner: readName(`${field}.owner`, message.owner),
     state: readEnum(`${field}.state`, stateNumbers, message.state),
     openedAtMs: readCount(`${field}.opened_at_ms`, message.openedAtMs),
     generation: message.generation,
   };
+  directed(flow, directionsByNumber[message.direction]);
   return message.via === "" ? flow : { ...flow, via: readName(`${field}.via`, message.via) };
 }
 
@@ -75,10 +85,13 @@ export function packFlows(flows: readonly Flow[]): PackedFlows | undefined {
 export function readPackedFlows(field: string, message: PackedFlows, address: IpAddress, owner: string): Flow[] {
   const via = message.via === "" ? undefined : readName(`${field}.via`, message.via);
   const rows = rowsFromColumns(`${field}.flows`, message.flows, message.baseMs, [address]);
-  return Array.from(rows, ({ key, state, openedAtMs, generation }) =>
-    via === undefined
-      ? { key, owner, state, openedAtMs, generation }
-      : { key, owner, via, state, openedAtMs, generation },
+  return Array.from(rows, ({ key, state, openedAtMs, generation, direction }) =>
+    directed<Flow>(
+      via === undefined
+        ? { key, owner, state, openedAtMs, generation }
+        : { key, owner, via, state, openedAtMs, generation },
+      direction,
+    ),
   );
 }
 

@@ -2,8 +2,9 @@
 
 import { type IpAddress, mappedBytes, writeIpAddressWords } from "../../../core/flow/address.ts";
 import { rowsPerMessageMax } from "../../../core/flow/events.ts";
-import type { FlowRow, FlowState, Protocol } from "../../../core/flow/flow.ts";
+import type { FlowDirection, FlowRow, FlowState, Protocol } from "../../../core/flow/flow.ts";
 import {
+  directionBits,
   generationAt,
   kindAt,
   kindOf,
@@ -13,7 +14,12 @@ import {
   writeTime,
 } from "../../../core/flow/flow-words.ts";
 import { PackedRows } from "../../../core/flow/packed-rows.ts";
-import { type FlowColumns, Protocol as ProtocolNumber, FlowState as StateNumber } from "../../gen/baton/v1/flow.ts";
+import {
+  FlowDirection as DirectionNumber,
+  type FlowColumns,
+  Protocol as ProtocolNumber,
+  FlowState as StateNumber,
+} from "../../gen/baton/v1/flow.ts";
 import { FieldFault } from "./fields.ts";
 
 export type Columns = FlowColumns;
@@ -27,6 +33,14 @@ export const stateNumbers: Record<FlowState, StateNumber> = {
   closed: StateNumber.CLOSED,
 };
 
+const directionNumbers: Record<FlowDirection, DirectionNumber> = { in: DirectionNumber.IN, out: DirectionNumber.OUT };
+
+export function directionNumber(direction: FlowDirection | undefined): DirectionNumber {
+  return direction === undefined ? DirectionNumber.UNSPECIFIED : directionNumbers[direction];
+}
+
+/** An unknown number stands for an unknown direction. */
+export const directionsByNumber = byNumber(directionNumbers);
 export const protocolsByNumber = byNumber(protocolNumbers);
 export const statesByNumber = byNumber(stateNumbers);
 
@@ -63,12 +77,13 @@ export function columnsFromRows(rows: readonly FlowRow[], index: AddressIndex): 
     peer: Buffer.allocUnsafe(mappedBytes * n),
     ports: Buffer.allocUnsafe(portsBytes * n),
     state: Buffer.allocUnsafe(n),
+    direction: Buffer.allocUnsafe(rows.some(({ direction }) => direction !== undefined) ? n : 0),
     openedBeforeMs: new Array<number>(n),
     generation: new Array<number>(n),
     openedEarlierMs: rows.some((row) => restMs(row) > 0) ? rows.map((row) => BigInt(restMs(row))) : [],
   };
   const peerWords = new Uint32Array(wordsPerAddress);
-  rows.forEach(({ key, state, openedAtMs, generation }, row) => {
+  rows.forEach(({ key, state, openedAtMs, generation, direction }, row) => {
     flows.addressIndex[row] = index.of(key.address);
     flows.protocol[row] = protocolNumbers[key.protocol];
     writeIpAddressWords(key.peer, peerWords);
@@ -77,6 +92,7 @@ export function columnsFromRows(rows: readonly FlowRow[], index: AddressIndex): 
     flows.ports.writeUInt16BE(key.peerPort, portsBytes * row);
     flows.ports.writeUInt16BE(key.port, portsBytes * row + 2);
     flows.state[row] = stateNumbers[state];
+    if (flows.direction.length > 0) flows.direction[row] = directionNumber(direction);
     flows.openedBeforeMs[row] = Math.min(uint32Max, baseMs - openedAtMs);
     flows.generation[row] = Number(generation & BigInt(uint32Max));
   });
@@ -107,7 +123,7 @@ export function rowsFromColumns(
     const at = rowWords * row;
     for (let word = 0; word < wordsPerAddress; word++) words[at + word] = peers.getUint32(mappedBytes * row + 4 * word);
     words[at + portsAt] = ports.getUint32(portsBytes * row);
-    words[at + kindAt] = kindOf(protocol, state);
+    words[at + kindAt] = kindOf(protocol, state) | directionBits(directionsByNumber[columns.direction[row] ?? 0]);
     const ageMs = (columns.openedBeforeMs[row] ?? 0) + Number(columns.openedEarlierMs[row] ?? 0);
     writeTime(words, at + openedAtAt, Math.max(0, baseMs - ageMs));
     words[at + generationAt + 1] = columns.generation[row] ?? 0;
@@ -128,6 +144,7 @@ function checkedLength(field: string, columns: Columns): number {
     ["peer", columns.peer.length, mappedBytes],
     ["ports", columns.ports.length, portsBytes],
     ["state", columns.state.length, 1],
+    ["direction", columns.direction.length || n, 1],
     ["opened_before_ms", columns.openedBeforeMs.length, 1],
     ["opened_earlier_ms", columns.openedEarlierMs.length || n, 1],
     ["generation", columns.generation.length, 1],

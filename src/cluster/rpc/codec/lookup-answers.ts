@@ -4,12 +4,19 @@
  */
 
 import type { FlowAnswer } from "../../../core/flow/answer.ts";
-import type { Flow, FlowKey, LiveFlowState } from "../../../core/flow/flow.ts";
+import { directed, type Flow, type FlowDirection, type FlowKey, type LiveFlowState } from "../../../core/flow/flow.ts";
 import { openedAtAt } from "../../../core/flow/flow-words.ts";
 import type { FlowAnswerColumns, LookupFlowsRequest, LookupFlowsResponse } from "../../gen/baton/v1/tracker.ts";
 import { FieldFault, readCount, readName, readPresent, readText } from "./fields.ts";
 import { answerToProto } from "./flow-codec.ts";
-import { checkLengths, stateNumbers, statesByNumber, viewOf } from "./flow-columns.ts";
+import {
+  checkLengths,
+  directionNumber,
+  directionsByNumber,
+  stateNumbers,
+  statesByNumber,
+  viewOf,
+} from "./flow-columns.ts";
 
 const kinds = { owned: 1, closed: 2, absent: 3, unknown: 4 } as const satisfies Record<FlowAnswer["kind"], number>;
 
@@ -27,7 +34,11 @@ export interface OwnedPlace {
   readonly owner: string;
   /** The instance that forwards its packets to the owner. */
   readonly via: string | undefined;
-  readonly slab: { stateAt(slot: number): LiveFlowState; wordAt(slot: number, word: number): number };
+  readonly slab: {
+    stateAt(slot: number): LiveFlowState;
+    directionAt(slot: number): FlowDirection | undefined;
+    wordAt(slot: number, word: number): number;
+  };
   readonly slot: number;
 }
 
@@ -38,6 +49,7 @@ export class AnswerRows implements FlowAnswerColumns {
   readonly textIndex: number[];
   readonly viaIndex: number[];
   readonly state: Buffer;
+  readonly direction: Buffer;
   readonly numbers: Buffer;
   readonly #numbers: DataView;
   readonly #places = new Map([[noText, 0]]);
@@ -50,6 +62,7 @@ export class AnswerRows implements FlowAnswerColumns {
     this.textIndex = new Array<number>(rows).fill(0);
     this.viaIndex = new Array<number>(rows).fill(0);
     this.state = Buffer.alloc(rows);
+    this.direction = Buffer.alloc(rows);
     this.numbers = Buffer.alloc(numbersBytes * rows);
     this.#numbers = viewOf(this.numbers);
   }
@@ -59,6 +72,7 @@ export class AnswerRows implements FlowAnswerColumns {
     this.textIndex[row] = this.#placeOf(owner);
     if (via !== undefined) this.viaIndex[row] = this.#placeOf(via);
     this.state[row] = stateNumbers[slab.stateAt(slot)];
+    this.direction[row] = directionNumber(slab.directionAt(slot));
     // The opening time and the generation have the same form in the table and on the wire.
     for (let word = 0; word < numbersBytes / 4; word++)
       this.#numbers.setUint32(numbersBytes * row + 4 * word, slab.wordAt(slot, openedAtAt + word));
@@ -99,11 +113,12 @@ export class AnswerRows implements FlowAnswerColumns {
     this.textIndex[row] = this.#placeOf(reason);
   }
 
-  #flow(row: number, { owner, via, state, openedAtMs, generation }: Flow): void {
+  #flow(row: number, { owner, via, state, openedAtMs, generation, direction }: Flow): void {
     this.kind[row] = kinds.owned;
     this.textIndex[row] = this.#placeOf(owner);
     this.viaIndex[row] = this.#placeOf(via ?? noText);
     this.state[row] = stateNumbers[state];
+    this.direction[row] = directionNumber(direction);
     this.#numbers.setBigUint64(numbersBytes * row, BigInt(openedAtMs));
     this.#numbers.setBigUint64(numbersBytes * row + 8, generation);
   }
@@ -137,6 +152,7 @@ export function readAnswerColumns(keys: readonly FlowKey[], sent: FlowAnswerColu
     ["text_index", columns.textIndex.length, 1],
     ["via_index", columns.viaIndex.length, 1],
     ["state", columns.state.length, 1],
+    ["direction", columns.direction.length || keys.length, 1],
     ["numbers", columns.numbers.length, numbersBytes],
   ]);
   const names = new Names(columns.texts);
@@ -160,7 +176,8 @@ export function readAnswerColumns(keys: readonly FlowKey[], sent: FlowAnswerColu
           generationLow = low;
         }
         const via = columns.viaIndex[row] ?? 0;
-        const flow = { key, owner: names.at(place), state, openedAtMs: readTime(numbers, at), generation };
+        const flow: Flow = { key, owner: names.at(place), state, openedAtMs: readTime(numbers, at), generation };
+        directed(flow, directionsByNumber[columns.direction[row] ?? 0]);
         return { kind: "owned", flow: via === 0 ? flow : { ...flow, via: names.at(via) } };
       }
       case kinds.closed:

@@ -87,9 +87,9 @@ it.each([
 ])("the flow table reports %s as '%s' (T1)", (steps, expected) => {
   const reports: string[] = [];
   const table = new FlowTable("vm-a", 10, {
-    openingTime: (_key, atMs) => atMs,
-    opened: (_key, _atMs, isFound) => reports.push(isFound ? "found" : "opened") > 0,
-    closed: (_key, _atMs, end) => reports.push(end),
+    begin: (_key, atMs, direction) => ({ openedAtMs: atMs, steadyMs: atMs, direction }),
+    opened: (_key, _beginning, isFound) => reports.push(isFound ? "found" : "opened") > 0,
+    closed: (_key, _beginning, end) => reports.push(end),
   });
   const original = { source: peer, sourcePort: 1, destination: address, destinationPort: 443 };
   const entry = { event: "update", protocol: "tcp", original, reply: reversed(original), mark: 0, id: 1 } as const;
@@ -105,4 +105,19 @@ it.each([
     }
   }
   expect(reports.join(" ")).toBe(expected);
+});
+
+it.each<[string, Partial<ConntrackRecord>, string | undefined]>([
+  ["a handshake", { tcpState: "SYN_SENT" }, "out"],
+  ["an entry that has seen the handshake", { isPickedUp: false }, "out"],
+  ["no entry that began in the middle", { isPickedUp: true }, undefined],
+  ["no entry that a program has made", { isPickedUp: false, isRequested: true }, undefined],
+])("a flow takes its direction from %s, and keeps it (T14)", (_, more, direction) => {
+  const table = new FlowTable("vm-a");
+  const original = { source: address, sourcePort: 443, destination: peer, destinationPort: 1 };
+  const entry = { event: "update", protocol: "tcp", original, reply: reversed(original), mark: 0, id: 1 } as const;
+  const record: ConntrackRecord = { ...entry, tcpState: "ESTABLISHED", status: 6, ...more };
+  table.apply({ ...flow(1, 0, flowStateOfConntrack(record)), direction: "out", forgotten: false }, 0, record);
+  table.applyListed({ ...flow(1, 0, "closing"), direction: "in", forgotten: false }, 1);
+  expect(Array.from(table.flowsOf(address), (each) => each.direction)).toEqual([direction]);
 });

@@ -48,6 +48,24 @@ export namespace FlowState {
   export type CLOSED = typeof FlowState.CLOSED;
 }
 
+/** Who has begun a flow. */
+export const FlowDirection = {
+  /** UNSPECIFIED - Unknown, as from agents and trackers up to version 0.5.0. */
+  UNSPECIFIED: 0,
+  /** IN - The peer. */
+  IN: 1,
+  /** OUT - The instance. */
+  OUT: 2,
+} as const;
+
+export type FlowDirection = typeof FlowDirection[keyof typeof FlowDirection];
+
+export namespace FlowDirection {
+  export type UNSPECIFIED = typeof FlowDirection.UNSPECIFIED;
+  export type IN = typeof FlowDirection.IN;
+  export type OUT = typeof FlowDirection.OUT;
+}
+
 /** Identifies a flow by its public address and its peer. */
 export interface FlowKey {
   /** Public address, in its canonical text form ("203.0.113.10", "2001:db8::1"). */
@@ -77,6 +95,7 @@ export interface Flow {
   openedAtMs: bigint;
   /** Generation of the public address when the flow opened. */
   generation: bigint;
+  direction: FlowDirection;
 }
 
 /**
@@ -147,6 +166,8 @@ export interface FlowColumns {
   generation: number[];
   /** What opened_before_ms lacks of each age, in milliseconds. Empty unless a flow is more than 49 days older than base_ms. */
   openedEarlierMs: bigint[];
+  /** n bytes, each a FlowDirection. Empty if none is known. */
+  direction: Buffer;
 }
 
 /**
@@ -371,7 +392,7 @@ export const FlowKey: MessageFns<FlowKey> = {
 };
 
 function createBaseFlow(): Flow {
-  return { key: undefined, owner: "", via: "", state: 0, openedAtMs: 0n, generation: 0n };
+  return { key: undefined, owner: "", via: "", state: 0, openedAtMs: 0n, generation: 0n, direction: 0 };
 }
 
 export const Flow: MessageFns<Flow> = {
@@ -399,6 +420,9 @@ export const Flow: MessageFns<Flow> = {
         throw new globalThis.Error("value provided for field message.generation of type uint64 too large");
       }
       writer.uint32(48).uint64(message.generation);
+    }
+    if (message.direction !== 0) {
+      writer.uint32(56).int32(message.direction);
     }
     return writer;
   },
@@ -464,6 +488,14 @@ export const Flow: MessageFns<Flow> = {
             message.generation = reader.uint64() as bigint;
             continue;
           }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.direction = reader.int32() as any;
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -491,6 +523,7 @@ export const Flow: MessageFns<Flow> = {
     message.generation = (object.generation !== undefined && object.generation !== null)
       ? BigInt(object.generation)
       : 0n;
+    message.direction = object.direction ?? 0;
     return message;
   },
 };
@@ -900,6 +933,7 @@ function createBaseFlowColumns(): FlowColumns {
     openedBeforeMs: [],
     generation: [],
     openedEarlierMs: [],
+    direction: Buffer.alloc(0),
   };
 }
 
@@ -947,6 +981,9 @@ export const FlowColumns: MessageFns<FlowColumns> = {
         writer.uint64(v);
       }
       writer.join();
+    }
+    if (message.direction.length !== 0) {
+      writer.uint32(74).bytes(message.direction);
     }
     return writer;
   },
@@ -1068,6 +1105,14 @@ export const FlowColumns: MessageFns<FlowColumns> = {
 
             break;
           }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.direction = Buffer.from(reader.bytes());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1093,6 +1138,7 @@ export const FlowColumns: MessageFns<FlowColumns> = {
     message.openedBeforeMs = object.openedBeforeMs?.map((e) => e) || [];
     message.generation = object.generation?.map((e) => e) || [];
     message.openedEarlierMs = object.openedEarlierMs?.map((e) => BigInt(e)) || [];
+    message.direction = object.direction ?? Buffer.alloc(0);
     return message;
   },
 };

@@ -116,6 +116,8 @@ export interface FlowAnswerColumns {
    * one applied_sequence and 0; for an unknown one 0 and 0.
    */
   numbers: Buffer;
+  /** n bytes, each a FlowDirection. Empty from trackers up to version 0.5.0. */
+  direction: Buffer;
 }
 
 export interface FlowAnswer {
@@ -761,6 +763,7 @@ function createBaseFlowAnswerColumns(): FlowAnswerColumns {
     viaIndex: [],
     state: Buffer.alloc(0),
     numbers: Buffer.alloc(0),
+    direction: Buffer.alloc(0),
   };
 }
 
@@ -791,6 +794,9 @@ export const FlowAnswerColumns: MessageFns<FlowAnswerColumns> = {
     }
     if (message.numbers.length !== 0) {
       writer.uint32(50).bytes(message.numbers);
+    }
+    if (message.direction.length !== 0) {
+      writer.uint32(58).bytes(message.direction);
     }
     return writer;
   },
@@ -876,6 +882,14 @@ export const FlowAnswerColumns: MessageFns<FlowAnswerColumns> = {
             message.numbers = Buffer.from(reader.bytes());
             continue;
           }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.direction = Buffer.from(reader.bytes());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -899,6 +913,7 @@ export const FlowAnswerColumns: MessageFns<FlowAnswerColumns> = {
     message.viaIndex = object.viaIndex?.map((e) => e) || [];
     message.state = object.state ?? Buffer.alloc(0);
     message.numbers = object.numbers ?? Buffer.alloc(0);
+    message.direction = object.direction ?? Buffer.alloc(0);
     return message;
   },
 };
