@@ -93,8 +93,8 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
     epoch: () => epochs.current?.epoch,
   });
   const layout = (address: IpAddress): Layout => layoutOf(coordinator.leader?.cluster.layouts, address);
-  const publishing = new Publishing({ config, bus, layout, processId, metrics, clock, random, log });
   const store = new Store(config, bus, log);
+  const publishing = new Publishing({ config, bus, layout, processId, store, metrics, clock, random, log });
   const parts = { config, bus, store, renewal, trackers, processId, endpoint, publishing, metrics, clock, log };
   const coordinator: Coordinator = assemble(parts, () => authority);
   const onBug = (error: unknown): void => log.error({ error }, "a call failed");
@@ -139,7 +139,7 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
   const term = (): bigint | undefined => coordinator.leader?.term;
   const cluster = () => coordinator.leader?.cluster;
   const lost = new LostConnections({ ...parts, cluster, silentMs: config.bounds.failoverLostMs });
-  const published = publishing.run([new ClusterEvents({ membership, term, bus, clock, log }), lost]);
+  const published = publishing.run({ members: new ClusterEvents({ membership, term, bus, clock, log }), lost });
   const places = [endpoint, ...config.listen, ...(config.authority?.names ?? [])];
   const following = [
     epochs.run(signal),

@@ -2,7 +2,6 @@
 
 import { z } from "zod";
 import { serverNameOf } from "../cluster/authority/server-names.ts";
-import { newStreamBytesMax } from "../cluster/bus/stream-sizes.ts";
 import { gossipField } from "../cluster/membership/config.ts";
 import { defaultBrake } from "../core/failover/brake.ts";
 import { shardsMax } from "../core/flow/events.ts";
@@ -79,7 +78,8 @@ export const coordinatorConfigSchema = z.strictObject({
   connectionRetention: z
     .strictObject({
       maxAgeMs: z.int().min(1_000).max(315_360_000_000).default(604_800_000),
-      maxBytes: z.int().min(1_048_576).default(newStreamBytesMax.connections),
+      /** Default: by the room in NATS (src/cluster/bus/history-size.ts). */
+      maxBytes: z.int().min(1_048_576).exactOptional(),
     })
     .prefault({}),
   store: z

@@ -1,7 +1,8 @@
 /** Renders the judgement of a cluster on one screen, and as JSON. */
-import type { Json } from "../../../src/core/api/json.ts";
+import { type Json, timeText } from "../../../src/core/api/json.ts";
 import type { Facts } from "../../../src/core/status/facts.ts";
 import type { Finding, Severity } from "../../../src/core/status/findings.ts";
+import { historyText } from "../../../src/core/status/history.ts";
 import type { Health, Judgement, Part } from "../../../src/core/status/judge.ts";
 import { effectText, type SingleFailure } from "../../../src/core/status/single-failures.ts";
 import { count, listed } from "../../../src/core/status/words.ts";
@@ -20,8 +21,10 @@ export function statusJson(judgement: Judgement, facts: Facts): Json {
   const { health, leader, parts, findings, singleFailures, isComplete } = judgement;
   const { natsServers, streams } = facts.control;
   const status = { health, leader, findings, singleFailures, singleFailuresComplete: isComplete, parts };
+  const { sinceMs, ...sizes } = judgement.history ?? {};
+  const history = sinceMs === undefined ? undefined : { since: timeText(sinceMs), ...sizes };
   // Removes what is undefined.
-  return JSON.parse(JSON.stringify({ ...status, ...totalsOf(facts), natsServers, streams })) as Json;
+  return JSON.parse(JSON.stringify({ ...status, ...totalsOf(facts), natsServers, streams, history })) as Json;
 }
 
 function totalsOf({ nodes }: Facts): { readonly addresses: number; readonly openRemaps: number } | undefined {
@@ -35,7 +38,8 @@ export function statusLines(judgement: Judgement, facts: Facts, columns: number)
   const width = Math.min(columns || widthMax, widthMax);
   const { findings, singleFailures } = judgement;
   const parts = judgement.parts.filter(({ part, total }) => part !== "gateways" || total > 0);
-  const head = [headline(judgement, facts), ...(parts.length === 0 ? [] : [[], ...partTable(parts)])];
+  const history = judgement.history === undefined ? [] : [[historyText(judgement.history, facts.nowMs)]];
+  const head = [headline(judgement, facts), ...history, ...(parts.length === 0 ? [] : [[], ...partTable(parts)])];
   const problems = findings.filter(({ severity }) => severity !== "note").map((one) => findingLines(one, width));
   const notes = findings.filter(({ severity }) => severity === "note").map((one) => findingLines(one, width));
   const risks = singleFailures.map((one) => riskLines(one, width));

@@ -26,6 +26,9 @@ export interface StreamConfig {
   readonly maxBytes: number;
   /** An existing stream keeps its own size limit. */
   readonly keepsMaxBytes?: boolean;
+  readonly description?: string;
+  /** Applies if the server can compress. `maxBytes` counts the bytes before the compression. */
+  readonly isCompressed?: boolean;
   /** How long the server remembers message ids to detect duplicates. */
   readonly duplicateWindowMs: number;
   /** Number of replicas in a NATS cluster: 1, 3 or 5. */

@@ -7,15 +7,19 @@ import {
   nanos,
   RetentionPolicy,
   StorageType,
+  StoreCompression,
   type StreamConfig as StreamConfiguration,
+  type StreamInfo,
 } from "nats";
 import type { BusMessage, ExistingStream, StreamConfig, StreamRange } from "./bus.ts";
 import { apiCode, apiCodes } from "./nats-fault.ts";
+import { compressesStreams } from "./nats-version.ts";
 import { replicasAt } from "./stream-copies.ts";
 
 /** Timeout of an acknowledgement or of an answer of JetStream's API. */
 export const requestTimeoutMs = 5_000;
 
+/** Asks before it creates: a single server checks the room first, and would count an existing stream twice. */
 export async function createStream(
   connection: NatsConnection,
   config: StreamConfig,
@@ -33,12 +37,24 @@ export async function createStream(
     // JetStream accepts no window that is longer than the age of the oldest message.
     duplicate_window: nanos(Math.min(config.duplicateWindowMs, config.maxAgeMs)),
     num_replicas: await replicasAt(connection, config.replicas),
+    ...(config.description !== undefined && { description: config.description }),
+    ...(config.isCompressed &&
+      compressesStreams(connection.info?.version ?? "") && { compression: StoreCompression.S2 }),
   };
-  if ((await hasStream(manager, wanted)) || existing === "keep") return;
-  if (config.keepsMaxBytes !== true) return void (await manager.streams.update(config.name, wanted));
-  const { max_bytes } = (await manager.streams.info(config.name)).config;
-  const same = { ...wanted, max_bytes };
-  if (!(await hasStream(manager, same))) await manager.streams.update(config.name, same);
+  const present = (await findStream(manager, config.name)) ?? (await addStream(manager, wanted));
+  if (existing === "keep") return;
+  const next = config.keepsMaxBytes === true ? { ...wanted, max_bytes: present.config.max_bytes } : wanted;
+  if (differs(present.config, next)) await manager.streams.update(config.name, next);
+}
+
+/** Undefined if the stream does not exist. */
+export async function findStream(manager: JetStreamManager, stream: string): Promise<StreamInfo | undefined> {
+  try {
+    return await manager.streams.info(stream);
+  } catch (error) {
+    if (apiCode(error) === apiCodes.streamNotFound) return undefined;
+    throw error;
+  }
 }
 
 export async function deleteStream(connection: NatsConnection, stream: string): Promise<void> {
@@ -80,17 +96,26 @@ export async function readMessage(
   }
 }
 
-/** Creates the stream. Returns false if there is one of this name with another configuration. */
-async function hasStream(manager: JetStreamManager, wanted: Partial<StreamConfiguration>): Promise<boolean> {
+/** Returns the stream that another service has created meanwhile, if there is one. */
+async function addStream(
+  manager: JetStreamManager,
+  wanted: Partial<StreamConfiguration> & { readonly name: string },
+): Promise<StreamInfo> {
   try {
-    await manager.streams.add(wanted);
-    return true;
+    return await manager.streams.add(wanted);
   } catch (error) {
-    if (apiCode(error) !== apiCodes.streamNameInUse) throw error;
-    return false;
+    const other = apiCode(error) === undefined ? undefined : await findStream(manager, wanted.name);
+    if (other === undefined) throw error;
+    return other;
   }
 }
 
-function managerOf(connection: NatsConnection): Promise<JetStreamManager> {
+function differs(present: StreamConfiguration, wanted: Partial<StreamConfiguration>): boolean {
+  // The server leaves out an empty description.
+  const fields = new Map(Object.entries(present));
+  return Object.entries(wanted).some(([field, value]) => String(fields.get(field) ?? "") !== String(value));
+}
+
+export function managerOf(connection: NatsConnection): Promise<JetStreamManager> {
   return connection.jetstreamManager({ timeout: requestTimeoutMs });
 }

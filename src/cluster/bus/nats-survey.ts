@@ -1,13 +1,15 @@
 /** Asks NATS which servers answer, and where the copies of baton's streams are. What does not answer in time is left out. */
 import { lookup } from "node:dns/promises";
 import type { NatsConnection, StreamInfo } from "nats";
-import type { NatsServerStatus, StreamCopies } from "../../core/api/status.ts";
+import { connectionStreamName } from "../../core/api/connection-events.ts";
+import type { ControlStatus, EventHistory, NatsServerStatus, StreamCopies } from "../../core/api/status.ts";
 import { abortable } from "../../runtime/abortable.ts";
 import { parseEndpoint } from "../../runtime/endpoint.ts";
 import type { NatsBus } from "./nats.ts";
 import { greetingOf } from "./nats-greeting.ts";
 import { keepsCopiesEqual } from "./nats-version.ts";
 import { copiesMin, ownStream } from "./stream-copies.ts";
+import { beganAtMs, completeSinceMs } from "./stream-reach.ts";
 
 const requestTimeoutMs = 2_000;
 /** A follower is a moment behind a busy stream, and NATS then calls it not current. */
@@ -45,17 +47,27 @@ async function surveyServer(endpoint: string, signal: AbortSignal): Promise<Nats
 }
 
 /** Empty if JetStream does not list its streams. `replicas`: the setting `store.replicas`. */
-export async function surveyStreams(bus: NatsBus, replicas: number, signal: AbortSignal): Promise<StreamCopies[]> {
-  if (!bus.connected) return [];
+export async function surveyStreams(
+  bus: NatsBus,
+  replicas: number,
+  signal: AbortSignal,
+): Promise<Pick<ControlStatus, "streams" | "history">> {
+  if (!bus.connected) return { streams: [] };
   try {
     const connection = await bus.connection(signal);
     const { streams } = await connection.jetstreamManager({ timeout: requestTimeoutMs, checkAPI: false });
     const names = (await abortable(streams.names().next(), signal)).filter((name) => ownStream.test(name));
     const infos = await abortable(Promise.all(names.toSorted().map((name) => streams.info(name))), signal);
-    return infos.map((info) => copiesOf(info, connection, replicas));
+    const events = infos.find(({ config }) => config.name === connectionStreamName);
+    return { streams: infos.map((info) => copiesOf(info, connection, replicas)), history: events && historyOf(events) };
   } catch {
-    return [];
+    return { streams: [] };
   }
+}
+
+function historyOf(info: StreamInfo): EventHistory {
+  const sinceMs = completeSinceMs(info, Date.now()) ?? beganAtMs(info);
+  return { sinceMs, bytes: info.state.bytes, bytesMax: Math.max(0, info.config.max_bytes) };
 }
 
 function copiesOf({ config, cluster }: StreamInfo, connection: NatsConnection, replicas: number): StreamCopies {

@@ -17,6 +17,10 @@ export function limitsConsumers(version: string): boolean {
   return isAtLeast(version, "2.15.0");
 }
 
+export function compressesStreams(version: string): boolean {
+  return isAtLeast(version, "2.10.0");
+}
+
 export function keepsCopiesEqual(version: string): boolean {
   return isAtLeast(version, replicationVersionMin);
 }

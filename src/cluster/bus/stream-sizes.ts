@@ -1,6 +1,6 @@
 /**
  * Size limits of new streams if none are configured, bytes. JetStream reserves the space when it creates a stream, so the
- * sum must fit the free part of a small disk.
+ * sum must fit the free part of a small disk. The stream of connection events gets more if there is room (history-size.ts).
  */
 const mebibyte = 1_048_576;
 

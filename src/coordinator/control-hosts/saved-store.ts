@@ -4,7 +4,9 @@ import { dirname, join } from "node:path";
 import type { NatsConnection } from "nats";
 import { z } from "zod";
 import { BusError } from "../../cluster/bus/bus.ts";
+import { withoutSpareRoom } from "../../cluster/bus/history-size.ts";
 import { translated } from "../../cluster/bus/nats-fault.ts";
+import { roomTrialStream } from "../../cluster/bus/stream-room.ts";
 import { restoreStream, savedStreamSchema, saveStream, streamNames } from "../../cluster/bus/stream-snapshot.ts";
 import { readDurableFile, writeDurableFile } from "../../runtime/durable-file.ts";
 
@@ -47,8 +49,12 @@ export class SavedStore {
     this.discard();
     mkdirSync(this.#directory, { recursive: true, mode: 0o700 });
     const streams = [];
-    for (const name of await streamNames(connection, signal))
-      streams.push(await saveStream(connection, name, this.#fileOf(name), signal));
+    for (const name of await streamNames(connection, signal)) {
+      if (name === roomTrialStream) continue;
+      const { config, state } = await saveStream(connection, name, this.#fileOf(name), signal);
+      // The new servers may have smaller disks. The coordinators raise the limit again when they connect.
+      streams.push({ config: withoutSpareRoom(config, Number(state["bytes"])), state });
+    }
     const manager = await managerOf(connection);
     for (const { config, state } of streams) {
       const now = await translated(`read the state of the stream ${config.name}`, manager.info(config.name));

@@ -12,6 +12,7 @@
 import { type NatsConnection, StorageType } from "nats";
 import type { Identity } from "../../cluster/authority/identity.ts";
 import { BusError } from "../../cluster/bus/bus.ts";
+import { withoutSpareRoom } from "../../cluster/bus/history-size.ts";
 import { serversRefusing } from "../../cluster/bus/nats-admission.ts";
 import { translated } from "../../cluster/bus/nats-fault.ts";
 import { greetingOf } from "../../cluster/bus/nats-greeting.ts";
@@ -23,6 +24,7 @@ import {
   managedClusterName,
   streamsLackingCopies,
 } from "../../cluster/bus/stream-copies.ts";
+import { roomTrialStream } from "../../cluster/bus/stream-room.ts";
 import { ports } from "../../core/api/ports.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
@@ -194,6 +196,8 @@ export class StoreMove {
 async function reservedBytes(connection: NatsConnection): Promise<number> {
   const { streams } = await connection.jetstreamManager({ timeout: requestTimeoutMs, checkAPI: false });
   let bytes = 1;
-  for await (const { config, state } of streams.list()) bytes += Math.max(config.max_bytes, state.bytes);
+  for await (const { config, state } of streams.list())
+    if (config.name !== roomTrialStream)
+      bytes += Math.max(withoutSpareRoom(config, state.bytes).max_bytes, state.bytes);
   return bytes;
 }

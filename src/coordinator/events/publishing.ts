@@ -3,26 +3,27 @@
  * owners of addresses in the stream of flow events.
  */
 
-import type { ExistingStream } from "../../cluster/bus/bus.ts";
+import type { ExistingStream, StreamConfig } from "../../cluster/bus/bus.ts";
 import { keepConsumerLimits } from "../../cluster/bus/consumer-limit.ts";
 import { serveFlowStream } from "../../cluster/bus/flow-stream.ts";
 import type { NatsBus } from "../../cluster/bus/nats.ts";
 import { lacksStorage } from "../../cluster/bus/nats-fault.ts";
-import { Outbox } from "../../cluster/bus/outbox.ts";
+import { Outbox, type OutgoingMessage } from "../../cluster/bus/outbox.ts";
 import { newStreamBytesMax } from "../../cluster/bus/stream-sizes.ts";
 import { clusterStream } from "../../cluster/membership/events.ts";
 import { encodeFlowEventBatch } from "../../cluster/rpc/codec/flow-event-codec.ts";
-import { connectionStreamName, connectionSubjects } from "../../core/api/connection-events.ts";
+import { connectionStreamName } from "../../core/api/connection-events.ts";
 import type { Remap } from "../../core/api/remap.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
-import { flowStreamName, flowSubject } from "../../core/flow/events.ts";
+import { flowSubject } from "../../core/flow/events.ts";
 import { type Layout, shardsOf } from "../../core/flow/layout.ts";
 import { abortable } from "../../runtime/abortable.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { isAbort, retry } from "../../runtime/retry.ts";
 import type { CoordinatorConfig } from "../config.ts";
-import type { EndedRemap, EventPublisher, StoredAudit } from "../dependencies.ts";
+import type { EventPublisher } from "../dependencies.ts";
+import { HistoryKeeper, type HistoryOptions } from "./history-keeper.ts";
 import { auditStreamName, RemapFeed, remapStreamName } from "./remap-feed.ts";
 import { StallEvents } from "./stall-events.ts";
 import { unpublishedAudits, unpublishedEnds } from "./unpublished.ts";
@@ -43,6 +44,7 @@ export interface PublishingOptions {
   readonly layout: (address: IpAddress) => Layout;
   /** Random id of this process. */
   readonly processId: string;
+  readonly store: HistoryOptions["store"];
   readonly metrics: { noteDrop(): void; noteRemap(remap: Remap): void };
   readonly clock: Clock;
   /** Returns a number from 0 to 1. */
@@ -50,10 +52,20 @@ export interface PublishingOptions {
   readonly log: Logger;
 }
 
+interface Publisher {
+  run(signal: AbortSignal): Promise<void>;
+}
+
+/** Each stream has its own queue, so that one without room holds back no other. */
+interface Outlet {
+  readonly stream: StreamConfig;
+  readonly outbox: Outbox;
+}
+
 export class Publishing {
   readonly feed: RemapFeed;
   readonly #options: PublishingOptions;
-  readonly #outbox: Outbox;
+  readonly #outlets: readonly Outlet[];
   readonly #stalls: StallEvents;
   readonly #end = new AbortController();
   readonly #streamsWithoutRoom = new Set<string>();
@@ -61,9 +73,11 @@ export class Publishing {
   constructor(options: PublishingOptions) {
     const { bus, processId, metrics, clock, log } = options;
     this.#options = options;
-    this.#outbox = new Outbox({ bus, onDrop: metrics.noteDrop, clock, log });
-    this.feed = new RemapFeed(this.#outbox, processId, clock);
-    this.#stalls = new StallEvents(this.#outbox, clock, log);
+    const newOutbox = (): Outbox => new Outbox({ bus, onDrop: metrics.noteDrop, clock, log });
+    this.#outlets = this.#streams().map((stream) => ({ stream, outbox: newOutbox() }));
+    const outboxes = { push: (message: OutgoingMessage) => this.#outboxOf(message.subject)?.push(message) };
+    this.feed = new RemapFeed(outboxes, processId, clock);
+    this.#stalls = new StallEvents(outboxes, clock, log);
   }
 
   get trouble(): string | undefined {
@@ -90,50 +104,60 @@ export class Publishing {
       takenOver: (ended, audits, signal) => {
         signal.addEventListener("abort", () => this.feed.endTerm(), { once: true });
         signal.addEventListener("abort", () => this.#stalls.endTerm(), { once: true });
-        void this.#catchUp(ended, audits, signal);
+        const { feed } = this;
+        const ends = () => unpublishedEnds(bus, ended, signal);
+        void this.#catchUp("remaps", ends, ({ remap, step }) => feed.changed(remap, step), signal);
+        const actions = () => unpublishedAudits(bus, audits, signal);
+        void this.#catchUp("audits", actions, (audit) => feed.audit(audit), signal);
       },
     };
   }
 
-  /** Publishes queued messages, creates the stream that trackers ask for, and runs `others`, until {@link end}. */
-  async run(others: readonly { run(signal: AbortSignal): Promise<void> }[]): Promise<void> {
+  /**
+   * Keeps the streams, publishes queued messages, and creates the stream that trackers ask for, until {@link end}.
+   * `members` starts when the stream of the cluster's events exists.
+   */
+  async run({ members, lost }: Readonly<Record<"members" | "lost", Publisher>>): Promise<void> {
     const { bus, log } = this.#options;
     const { signal } = this.#end;
     try {
-      await this.#ensureStreams("set", signal);
-      const publishers = [this.#outbox, ...others].map((each) => each.run(signal));
-      const keepers = [
-        this.#afterReconnects(() => this.#ensureStreams("keep", signal), signal),
-        this.#keepConnectionStream(signal),
+      await Promise.all([
+        ...this.#outlets.map((outlet) =>
+          this.#runOutlet(outlet, outlet.stream.name === clusterStream.name ? members : undefined, signal),
+        ),
+        this.#keepHistory(signal),
+        lost.run(signal),
         keepConsumerLimits(bus, log, signal),
-      ];
-      await Promise.all([...keepers, serveFlowStream(bus, signal), ...publishers]);
+        serveFlowStream(bus, signal),
+      ]);
     } catch (error) {
       if (!isAbort(error, signal)) throw error;
     }
   }
 
-  async #ensureStreams(existing: ExistingStream, signal: AbortSignal): Promise<void> {
-    for (const stream of this.#streams())
-      await this.#configure(stream.name, () => this.#options.bus.ensureStream(stream, signal, existing), signal);
+  #outboxOf(subject: string): Outbox | undefined {
+    const pattern = `${subject.split(".", 2).join(".")}.*`;
+    return this.#outlets.find(({ stream }) => stream.subjects.includes(pattern))?.outbox;
   }
 
-  /** Apart from the other streams, so that they work even if NATS has no room for this one. */
-  async #keepConnectionStream(signal: AbortSignal): Promise<void> {
+  /** A stream that has no room for a higher limit keeps the old one, and still takes messages. */
+  async #runOutlet({ stream, outbox }: Outlet, other: Publisher | undefined, signal: AbortSignal): Promise<void> {
+    const ensure = (existing: ExistingStream): Promise<void> =>
+      this.#configure(stream.name, () => this.#options.bus.ensureStream(stream, signal, existing), signal);
+    await ensure("keep");
+    const keeping = ensure("set").then(() => this.#afterReconnects(() => ensure("keep"), signal));
+    await Promise.all([keeping, outbox.run(signal), other?.run(signal)]);
+  }
+
+  async #keepHistory(signal: AbortSignal): Promise<void> {
     const { bus, config } = this.#options;
     const name = connectionStreamName;
-    if (config.connectionEvents === undefined) return;
-    if (!config.connectionEvents) return await this.#configure(name, () => bus.deleteStream(name, signal), signal);
-    const limits = { ...config.connectionRetention, duplicateWindowMs, replicas: config.store.replicas };
-    const stream = { name, subjects: [connectionSubjects], ...limits };
-    const ensure = async (): Promise<void> => {
-      // Remaps need the stream of flow events. Until that exists, this one is created only if both have room.
-      if (!(await bus.hasStream(flowStreamName, signal)))
-        await bus.ensureStream({ ...stream, maxBytes: stream.maxBytes + newStreamBytesMax.flows }, signal, "keep");
-      await bus.ensureStream(stream, signal);
-    };
-    await this.#configure(name, ensure, signal);
-    await this.#afterReconnects(() => this.#configure(name, ensure, signal), signal);
+    if (config.connectionEvents === false)
+      return await this.#configure(name, () => bus.deleteStream(name, signal), signal);
+    const keeper = new HistoryKeeper(this.#options);
+    const ensure = (): Promise<void> => this.#configure(name, () => keeper.ensure(signal), signal);
+    const keeping = config.connectionEvents && ensure().then(() => this.#afterReconnects(ensure, signal));
+    await Promise.all([keeping, keeper.run(signal)]);
   }
 
   async #configure(stream: string, attempt: () => Promise<void>, signal: AbortSignal): Promise<void> {
@@ -165,8 +189,9 @@ export class Publishing {
 
   /** Publishes what is still queued, as far as time allows, and stops. */
   async end(): Promise<void> {
-    await this.#outbox.drained(this.#options.clock.timeout(drainMs));
-    const { waiting } = this.#outbox;
+    const limit = this.#options.clock.timeout(drainMs);
+    await Promise.all(this.#outlets.map(({ outbox }) => outbox.drained(limit)));
+    const waiting = this.#outlets.reduce((sum, { outbox }) => sum + outbox.waiting, 0);
     if (waiting > 0)
       this.#options.log.warn(
         { waiting, drainMs },
@@ -175,18 +200,20 @@ export class Publishing {
     this.#end.abort(new Error("the coordinator is stopping"));
   }
 
-  async #catchUp(ended: readonly EndedRemap[], audits: readonly StoredAudit[], signal: AbortSignal): Promise<void> {
-    const { bus, clock, random, log } = this.#options;
+  async #catchUp<T>(
+    kind: string,
+    find: () => Promise<readonly T[]>,
+    publish: (missed: T) => void,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { clock, random, log } = this.#options;
     try {
       await retry(
         async () => {
-          const missedEnds = await unpublishedEnds(bus, ended, signal);
-          const missedAudits = await unpublishedAudits(bus, audits, signal);
-          for (const { remap, step } of missedEnds) this.feed.changed(remap, step);
-          for (const audit of missedAudits) this.feed.audit(audit);
-          if (missedEnds.length + missedAudits.length === 0) return;
-          const figures = { remaps: missedEnds.length, audits: missedAudits.length };
-          log.info(figures, "publishing what an earlier leader stored but did not publish");
+          const missed = await find();
+          for (const each of missed) publish(each);
+          if (missed.length > 0)
+            log.info({ [kind]: missed.length }, "publishing what an earlier leader stored but did not publish");
         },
         {
           signal,
@@ -203,7 +230,7 @@ export class Publishing {
     }
   }
 
-  #streams() {
+  #streams(): readonly StreamConfig[] {
     const { streamBytesMax, replicas } = this.#options.config.store;
     const size = (bytes: number) => ({
       maxBytes: streamBytesMax ?? bytes,

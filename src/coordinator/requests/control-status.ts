@@ -57,7 +57,7 @@ export async function controlStatus(sources: StatusSources, signal: AbortSignal)
   const limits = limitsOf(sources);
   const natsSignal = clock.timeout(limits.natsMs, signal);
   const members = membership.members();
-  const [gossiping, reports, servers, streams] = await Promise.all([
+  const [gossiping, reports, servers, stored] = await Promise.all([
     Promise.all(members.flatMap((member) => serviceOf(member, sources, signal) ?? [])),
     sources.calls.reports(signal, limits.serviceMs),
     surveyServers(bus, told.length > 0 ? told : sources.config.nats.servers.map(natsEndpoint), natsSignal),
@@ -80,7 +80,7 @@ export async function controlStatus(sources: StatusSources, signal: AbortSignal)
     services: [...heard, ...unheard(hosts, heard)].map(placed),
     shards: shardCopies(epochs.current, reports),
     natsServers: servers.map((one) => placed({ ...one, name: one.name || planned(one.endpoint) })),
-    streams,
+    ...stored,
     controlChange: sources.control?.hosts.change,
     time: { nowMs: clock.nowMs(), differences: sources.clocks.differences() },
     lastAdoption: coordinator.lastAdoption,

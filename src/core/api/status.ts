@@ -33,6 +33,12 @@ export interface StreamCopies {
   readonly behind: readonly string[];
 }
 
+export interface EventHistory {
+  readonly sinceMs: number;
+  readonly bytes: number;
+  readonly bytesMax: number;
+}
+
 export interface ClockDifference {
   readonly name: string;
   /** By how much the node's clock is ahead of the coordinator's. */
@@ -57,6 +63,7 @@ export interface ControlStatus {
   readonly shards: readonly ShardCopies[];
   readonly natsServers: readonly NatsServerStatus[];
   readonly streams: readonly StreamCopies[];
+  readonly history?: EventHistory | undefined;
   readonly authorityExpiresAtMs: number;
   /** The coordinator's clock, and those that differ from it. */
   readonly time?: { readonly nowMs: number; readonly differences: readonly ClockDifference[] } | undefined;

@@ -1,4 +1,5 @@
 /** Judges a cluster: whether it is healthy, which failure it would not survive, and which versions run. Pure. */
+import type { EventHistory } from "../api/status.ts";
 import type { Facts } from "./facts.ts";
 import { type Finding, findingsOf } from "./findings.ts";
 import { isRunning, type Layout, layoutOf } from "./layout.ts";
@@ -24,6 +25,7 @@ export interface Judgement {
   readonly singleFailures: readonly SingleFailure[];
   /** Whether the facts suffice to say that there are no further single failures. */
   readonly isComplete: boolean;
+  readonly history?: EventHistory | undefined;
 }
 
 export function judge(facts: Facts): Judgement {
@@ -38,6 +40,7 @@ export function judge(facts: Facts): Judgement {
     findings,
     singleFailures: nodes === undefined ? [] : singleFailuresOf(facts, layout),
     isComplete: !has("failure") && control.streams.length > 0,
+    history: control.history,
   };
 }
 

@@ -45,7 +45,9 @@ async function startStore(resources: AsyncDisposableStack, name: string, replica
     ...{ servers, connection, streams, signal, publish },
     keep: (leads: () => boolean) => void keepStreamCopies({ bus, replicas, leads, clock, log }, signal),
     status: async () =>
-      (await surveyStreams(bus, replicas, signal)).map((one) => `${one.name} ${one.current.length} of ${one.wanted}`),
+      (await surveyStreams(bus, replicas, signal)).streams.map(
+        (one) => `${one.name} ${one.current.length} of ${one.wanted}`,
+      ),
   };
 }
 

@@ -400,6 +400,7 @@ describe("the console", { timeout: 120_000 }, () => {
 
   it("shows the members, the shards and the certificates", async () => {
     await visit("Cluster");
+    await sees(/Connection events reach back .* of [\d.]+ [MG]B\)/);
     await page
       .getByRole("region", { name: "Members" })
       .getByRole("row", { name: /tracker1 alive/ })

@@ -36,6 +36,7 @@ describe.skipIf(process.getuid?.() !== 0 || !natsServerInstalled)("baton status"
     expect(await cluster.eventually("vm-a", ["status"], { env: { BATON_IDENTITY: identity } })).toMatchObject({
       health: "healthy",
       addresses: 1,
+      history: { since: expect.stringMatching(/Z$/), bytesMax: expect.any(Number) },
       singleFailures: [
         { host: "gw1", stops: "packets" },
         { host: "c1", stops: "remaps", has: expect.arrayContaining(["the only copy of the store"]) },

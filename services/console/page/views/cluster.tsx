@@ -2,6 +2,7 @@
 
 import type { JSX } from "preact";
 import { formatCount } from "../../../../src/core/api/units.ts";
+import { historyText } from "../../../../src/core/status/history.ts";
 import { effectText } from "../../../../src/core/status/single-failures.ts";
 import { listed } from "../../../../src/core/status/words.ts";
 import { byName } from "../../model/fleet.ts";
@@ -26,8 +27,8 @@ const rowsPerPage = 10;
 const expiresSoonMs = 19 * 86_400_000;
 
 export function ClusterView(): JSX.Element {
-  const { notes, tables } = useCluster();
-  const { leader, parts = [], singleFailures = [] } = notes.status ?? {};
+  const { notes, tables, nowMs } = useCluster();
+  const { leader, history, parts = [], singleFailures = [] } = notes.status ?? {};
   const members = useCall("members", {}, listsEveryMs).answer;
   return (
     <>
@@ -48,6 +49,7 @@ export function ClusterView(): JSX.Element {
             </div>
           ))}
       </div>
+      {history && <p class="dim">{historyText(history, nowMs)}</p>}
       {singleFailures.length > 0 && (
         <Card title="Single failures that it would not survive">
           {singleFailures.map(({ host, has, next, ...effect }) => (

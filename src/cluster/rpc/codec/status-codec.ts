@@ -9,6 +9,11 @@ export function controlStatusToProto(status: ControlStatus): GetStatusResponse {
     natsServers: [...status.natsServers],
     shards: status.shards.map((one) => ({ ...one, assigned: [...one.assigned], serving: [...one.serving] })),
     streams: status.streams.map((one) => ({ ...one, current: [...one.current], behind: [...one.behind] })),
+    history: status.history && {
+      sinceMs: BigInt(status.history.sinceMs),
+      bytes: BigInt(status.history.bytes),
+      bytesMax: BigInt(status.history.bytesMax),
+    },
     authorityExpiresAtMs: BigInt(status.authorityExpiresAtMs),
     time: status.time && {
       nowMs: BigInt(status.time.nowMs),
@@ -30,5 +35,17 @@ export function controlStatusFromProto(message: GetStatusResponse): ControlStatu
     nowMs: Number(message.time.nowMs),
     differences: message.time.differences.map(({ name, aheadMs }) => ({ name, aheadMs: Number(aheadMs) })),
   };
-  return { ...message, services, time, lastAdoption, authorityExpiresAtMs: Number(message.authorityExpiresAtMs) };
+  const history = message.history && {
+    sinceMs: Number(message.history.sinceMs),
+    bytes: Number(message.history.bytes),
+    bytesMax: Number(message.history.bytesMax),
+  };
+  return {
+    ...message,
+    services,
+    time,
+    history,
+    lastAdoption,
+    authorityExpiresAtMs: Number(message.authorityExpiresAtMs),
+  };
 }

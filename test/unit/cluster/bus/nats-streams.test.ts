@@ -1,23 +1,25 @@
-import type { NatsConnection } from "nats";
+import { type NatsConnection, NatsError } from "nats";
 import { expect, it, vi } from "vitest";
 import { createStream } from "../../../../src/cluster/bus/nats-streams.ts";
 import { clusterCopies, managedClusterName, replicasAt } from "../../../../src/cluster/bus/stream-copies.ts";
 
+const notFound = Object.assign(new NatsError("stream not found", "404"), { api_error: { err_code: 10_059 } });
+
 /** The client knows nothing about its server while it connects, and sends waiting requests afterwards. */
-function reconnecting(add = vi.fn()) {
+function reconnecting(add: unknown = vi.fn()) {
   const connection = {
     info: undefined as object | undefined,
     async jetstreamManager() {
       await Promise.resolve();
       this.info = { cluster: managedClusterName(1) };
-      return { streams: { add } };
+      return { streams: { add, info: () => Promise.reject(notFound) } };
     },
   };
   return connection as unknown as NatsConnection;
 }
 
 it("asks for three copies of a stream if the connection reaches the control hosts only during the call", async () => {
-  const add = vi.fn();
+  const add = vi.fn(async (config: object) => ({ config }));
   const config = { name: "S", subjects: ["s"], maxAgeMs: 1_000, maxBytes: 1_000, duplicateWindowMs: 0, replicas: 1 };
   await createStream(reconnecting(add), config, "set");
   expect(add).toHaveBeenCalledWith(expect.objectContaining({ num_replicas: clusterCopies }));

@@ -48,7 +48,21 @@ export interface GetStatusResponse {
     | Adoption
     | undefined;
   /** Absent up to 0.4.0. */
-  time?: CoordinatorTime | undefined;
+  time?:
+    | CoordinatorTime
+    | undefined;
+  /** Absent if connection events are off or NATS does not answer, and up to 0.5.0. */
+  history?: EventHistory | undefined;
+}
+
+/** The stored connection events. */
+export interface EventHistory {
+  /** NATS has all events that it has stored since then. Milliseconds since the Unix epoch. */
+  sinceMs: bigint;
+  /** Before any compression. */
+  bytes: bigint;
+  /** 0: no limit. */
+  bytesMax: bigint;
 }
 
 export interface CoordinatorTime {
@@ -173,6 +187,7 @@ function createBaseGetStatusResponse(): GetStatusResponse {
     controlChange: undefined,
     lastAdoption: undefined,
     time: undefined,
+    history: undefined,
   };
 }
 
@@ -213,6 +228,9 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
     }
     if (message.time !== undefined) {
       CoordinatorTime.encode(message.time, writer.uint32(402).fork()).join();
+    }
+    if (message.history !== undefined) {
+      EventHistory.encode(message.history, writer.uint32(490).fork()).join();
     }
     return writer;
   },
@@ -318,6 +336,14 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
             message.time = CoordinatorTime.decode(reader, reader.uint32());
             continue;
           }
+          case 61: {
+            if (tag !== 490) {
+              break;
+            }
+
+            message.history = EventHistory.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -352,6 +378,97 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
     message.time = (object.time !== undefined && object.time !== null)
       ? CoordinatorTime.fromPartial(object.time)
       : undefined;
+    message.history = (object.history !== undefined && object.history !== null)
+      ? EventHistory.fromPartial(object.history)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseEventHistory(): EventHistory {
+  return { sinceMs: 0n, bytes: 0n, bytesMax: 0n };
+}
+
+export const EventHistory: MessageFns<EventHistory> = {
+  encode(message: EventHistory, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.sinceMs !== 0n) {
+      if (BigInt.asIntN(64, message.sinceMs) !== message.sinceMs) {
+        throw new globalThis.Error("value provided for field message.sinceMs of type int64 too large");
+      }
+      writer.uint32(8).int64(message.sinceMs);
+    }
+    if (message.bytes !== 0n) {
+      if (BigInt.asUintN(64, message.bytes) !== message.bytes) {
+        throw new globalThis.Error("value provided for field message.bytes of type uint64 too large");
+      }
+      writer.uint32(16).uint64(message.bytes);
+    }
+    if (message.bytesMax !== 0n) {
+      if (BigInt.asUintN(64, message.bytesMax) !== message.bytesMax) {
+        throw new globalThis.Error("value provided for field message.bytesMax of type uint64 too large");
+      }
+      writer.uint32(24).uint64(message.bytesMax);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): EventHistory {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseEventHistory();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.sinceMs = reader.int64() as bigint;
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.bytes = reader.uint64() as bigint;
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.bytesMax = reader.uint64() as bigint;
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<EventHistory>, I>>(base?: I): EventHistory {
+    return EventHistory.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<EventHistory>, I>>(object: I): EventHistory {
+    const message = createBaseEventHistory();
+    message.sinceMs = (object.sinceMs !== undefined && object.sinceMs !== null) ? BigInt(object.sinceMs) : 0n;
+    message.bytes = (object.bytes !== undefined && object.bytes !== null) ? BigInt(object.bytes) : 0n;
+    message.bytesMax = (object.bytesMax !== undefined && object.bytesMax !== null) ? BigInt(object.bytesMax) : 0n;
     return message;
   },
 };
