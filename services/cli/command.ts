@@ -4,6 +4,7 @@ import { durationForms, parseDuration } from "../../src/core/api/duration.ts";
 import { familyOf, type IpAddress, parseIpAddress, parsePrefix } from "../../src/core/flow/address.ts";
 import { type Example, withExamples } from "./examples.ts";
 import type { ExitCode } from "./exit-code.ts";
+import { commaList } from "./repeated-options.ts";
 import type { Shell } from "./shell.ts";
 import { refuseUnknownSubcommand } from "./unknown-subcommand.ts";
 
@@ -43,7 +44,7 @@ export function addCommand(
       new Option(
         "--endpoint <list>",
         "comma-separated coordinators, each host:port or unix:PATH (default: $BATON_ENDPOINT)",
-      ),
+      ).argParser(commaList),
     );
 }
 
@@ -75,13 +76,21 @@ export function withoutPrefixLength(text: string): string {
   return parsePrefix(trimmed) === undefined ? trimmed : trimmed.replace(/\/\d+$/, "");
 }
 
-export function addressArgument(text: string): IpAddress {
-  const address = parseIpAddress(withoutPrefixLength(text));
-  if (address === undefined) throw new InvalidArgumentError("Expected an IP address like 203.0.113.10.");
+/** An address with or without its prefix length, or a name. Refuses a network. */
+export function hostArgument(text: string): string {
+  const host = withoutPrefixLength(text);
   const network = parsePrefix(text.trim());
+  if (network === undefined || network.address !== parseIpAddress(host)) return host;
   // Both addresses of a /31 or /127 belong to hosts.
-  if (network?.address === address && network.length < (familyOf(address) === 4 ? 31 : 127))
-    throw new InvalidArgumentError(`Expected one address, not a network. For its first address, write ${address}.`);
+  if (network.length >= (familyOf(network.address) === 4 ? 31 : 127)) return host;
+  throw new InvalidArgumentError(
+    `Expected one address, not a network. For its first address, write ${network.address}.`,
+  );
+}
+
+export function addressArgument(text: string): IpAddress {
+  const address = parseIpAddress(hostArgument(text));
+  if (address === undefined) throw new InvalidArgumentError("Expected an IP address like 203.0.113.10.");
   return address;
 }
 

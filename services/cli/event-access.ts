@@ -3,8 +3,6 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { ownIdentity } from "../../src/cluster/authority/own-identity.ts";
 import { BatonEvents } from "../../src/sdk/events/subscription.ts";
-import { hostSettings } from "./host-settings.ts";
-import { hostFiles } from "./setup/host-files.ts";
 import type { CommonOptions, Shell } from "./shell.ts";
 
 export interface NatsOptions extends CommonOptions {
@@ -15,22 +13,36 @@ export interface NatsOptions extends CommonOptions {
  * Undefined if no server is known. Root on a control host needs no identity of its own, and reads NATS as the host's
  * coordinator does. `endpoints`: the coordinators that the command uses.
  */
-export function eventsConnector(
+export async function eventsConnector(
   { env }: Shell,
   options: NatsOptions,
   endpoints: readonly string[],
   name: string,
-): (() => Promise<BatonEvents>) | undefined {
+): Promise<(() => Promise<BatonEvents>) | undefined> {
   const named = options.nats || env["BATON_NATS_SERVERS"] || undefined;
-  const { state, run } = hostFiles(env["BATON_DIRECTORY"]);
-  const ofHost = join(state, "identity", "coordinator.json");
-  const isOwnHost = endpoints.includes(`unix:${join(run, "coordinator.sock")}`);
-  const own = isOwnHost ? hostSettings(env["BATON_DIRECTORY"]).coordinator : undefined;
-  const hostIdentity = isOwnHost && existsSync(ofHost) ? ofHost : own?.identity || undefined;
+  const own = await ownCoordinator(env["BATON_DIRECTORY"], endpoints);
+  const hostIdentity = own?.identity;
   const person = ownIdentity()?.file;
   const isRemote = endpoints.some((endpoint) => !endpoint.startsWith("unix:"));
   const identity = isRemote ? (person ?? hostIdentity) : (hostIdentity ?? (named && person));
-  const servers = named ?? own?.nats?.servers;
+  const servers = named ?? own?.servers;
   if (identity === undefined && servers === undefined) return undefined;
   return () => BatonEvents.connect(servers ?? [], { identity, name });
+}
+
+/** Undefined unless one of the endpoints is this host's coordinator. The parser of its configuration is slow to load. */
+async function ownCoordinator(directory: string | undefined, endpoints: readonly string[]) {
+  if (!endpoints.some((endpoint) => endpoint.startsWith("unix:"))) return undefined;
+  const [{ hostSettings }, { hostFiles }] = await Promise.all([
+    import("./host-settings.ts"),
+    import("./setup/host-files.ts"),
+  ]);
+  const { state, run } = hostFiles(directory);
+  if (!endpoints.includes(`unix:${join(run, "coordinator.sock")}`)) return undefined;
+  const { coordinator } = hostSettings(directory);
+  const ofHost = join(state, "identity", "coordinator.json");
+  return {
+    identity: existsSync(ofHost) ? ofHost : coordinator?.identity || undefined,
+    servers: coordinator?.nats?.servers,
+  };
 }

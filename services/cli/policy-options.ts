@@ -7,8 +7,6 @@ import { defaultUdpPolicy, parseUdpChoice } from "../../src/core/api/udp-policy.
 import { type Port, parsePort, sortedPorts } from "../../src/core/flow/port.ts";
 import { durationArgument } from "./command.ts";
 
-type UdpChoice = NonNullable<ReturnType<typeof parseUdpChoice>>;
-
 export interface PolicyOptions {
   readonly deadline?: number;
   readonly onDeadline?: OnDeadline;
@@ -17,7 +15,8 @@ export interface PolicyOptions {
   readonly return?: ReturnPath;
   readonly channel?: ChannelKind | "auto";
   readonly follow: boolean;
-  readonly udp?: UdpChoice;
+  /** The values of all --udp. */
+  readonly udp?: readonly string[];
   readonly udpIdle?: number;
   readonly offlineSource?: true;
   readonly affinity?: "none" | "client";
@@ -163,13 +162,13 @@ function udpIdleOption(): Option {
   return new Option("--udp-idle <duration>", what).argParser(durationArgument);
 }
 
-function udpArgument(text: string): UdpChoice {
-  const found = parseUdpChoice(text);
-  if (found === undefined)
+function udpArgument(text: string, earlier: readonly string[] = []): readonly string[] {
+  const all = [...earlier, text];
+  if (parseUdpChoice(all.join()) === undefined)
     throw new InvalidArgumentError(
       "Expected follow, move, or one of them with a port, separated by commas: follow,move:123.",
     );
-  return found;
+  return all;
 }
 
 export function choice(flags: string, description: string, choices: readonly string[]): Option {
@@ -200,7 +199,7 @@ export function policyOf(options: PolicyOptions): Partial<RemapPolicy> {
     ...((options.udp !== undefined || options.udpIdle !== undefined) && {
       udp: {
         ...defaultUdpPolicy,
-        ...options.udp,
+        ...(options.udp && parseUdpChoice(options.udp.join())),
         ...(options.udpIdle !== undefined && { idleMs: options.udpIdle }),
       },
     }),

@@ -3,6 +3,7 @@ import { type Command, CommanderError } from "commander";
 import type { Host } from "./command.ts";
 import { type ExitCode, exitCodes } from "./exit-code.ts";
 import { explainFailure } from "./failure.ts";
+import { warnOfReplacedValues } from "./repeated-options.ts";
 import type { Shell } from "./shell.ts";
 
 /** Returns a tree of commands that has at least the one of this name. */
@@ -20,6 +21,7 @@ export async function runProgram(
   };
   try {
     const program = await programOf({ shell, finish, handOver }, args[0]);
+    warnOfReplacedValues(program, shell.terminal.note);
     await program.parseAsync(args, { from: "user" });
     return code;
   } catch (error) {

@@ -16,6 +16,7 @@ import { Installation } from "./floating/installation.ts";
 import { benchFloating, floatingDefaults, floatingTable } from "./floating.ts";
 import { benchFollow, followDefaults, followParts, followTable } from "./follow.ts";
 import { benchGateway, gatewayBenchTable, gatewayDefaults } from "./gateway.ts";
+import { benchHistory, historyDefaults, historyTable } from "./history.ts";
 import { benchKubernetes, kubernetesDefaults, kubernetesTable } from "./kubernetes.ts";
 import { benchPublish, publishDefaults, publishTable } from "./publish.ts";
 import { benchReadme, readmeTable } from "./readme.ts";
@@ -58,6 +59,8 @@ const usage = `usage: npm run bench -- NAME [--json] [OPTIONS]
              --rounds ${connectionsDefaults.rounds}  --rate ${connectionsDefaults.rate} (connections per second)  --seconds ${connectionsDefaults.seconds} (at the highest rate)
   comparing  an agent's comparison with the sockets: processor time with quiet connections, and of a short one beside a peer
              --flows ${comparingDefaults.flows}  --seconds ${comparingDefaults.seconds}  --rounds ${comparingDefaults.rounds}  --peer FOLDER (another checkout)
+  history  processor time of baton flows --since in 250 MB of events: for one client, and with --by
+             --rounds ${historyDefaults.rounds}  --rate ${historyDefaults.rate} (connections per second)  --peer FOLDER (another checkout)
   tracker  ingest, look-ups, memory and recovery of a tracker, compared with LevelDB alone and redis-server
              --flows ${trackerDefaults.flows}  --pairs ${trackerDefaults.pairs}
   gateway  cost of the hop through a gateway; with many addresses: time of a flip, processor time
@@ -144,6 +147,17 @@ const measurements: Readonly<
       return async (surroundings) => {
         const result = await benchComparing({ flows, seconds, rounds, peer, ...surroundings });
         return { result, table: comparingTable(result) };
+      };
+    },
+  },
+  history: {
+    options: ["rounds", "rate", "peer"],
+    of: ({ peer, ...values }) => {
+      const rounds = Math.trunc(within(values["rounds"] ?? historyDefaults.rounds, 1, 100));
+      const rate = within(values["rate"] ?? historyDefaults.rate, 1, 10_000);
+      return async (surroundings) => {
+        const result = await benchHistory({ rounds, rate, peer, ...surroundings });
+        return { result, table: historyTable(result) };
       };
     },
   },

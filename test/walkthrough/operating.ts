@@ -90,6 +90,7 @@ export const operating: Readonly<Record<string, readonly Step[]>> = {
     ...listen("vm-a"),
     ...connect,
     retry("baton flows 203.0.113.10 --since 1h --peer 198.51.100.2", /opened +tcp +198\.51\.100\.2:/),
+    run("baton flows --since 1h --port tcp --by peer", /^198\.51\.100\.2 +\d+ +\d+ /m),
     run("node docs/examples/remap-and-owner.mjs 203.0.113.10 vm-b", /is owned by vm-a/),
     run("kill $(ip netns pids baton-client1)"),
     retry("cat /run/output", /ended at vm-a/),

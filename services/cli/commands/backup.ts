@@ -1,7 +1,7 @@
 /** `baton backup`, `baton restore` and `baton reconnect`: recovery from the loss of all control hosts. */
 import type { Command } from "commander";
 import { catalogue } from "../catalogue.ts";
-import { action, addGroup, type CommandText, type Host, withoutPrefixLength } from "../command.ts";
+import { action, addGroup, type CommandText, type Host, hostArgument } from "../command.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { filesOf, startedJson, startedLines } from "../setup/command-parts.ts";
 import { personIdentityFile, type Shell } from "../shell.ts";
@@ -41,7 +41,7 @@ export function registerBackup(program: Command, host: Host): void {
     .option(
       "--address <address>",
       "this host's address in the fabric (default: the saved one, or else detected)",
-      withoutPrefixLength,
+      hostArgument,
     )
     .option("--nats", "run NATS on this host, also if the saved host used a server on another one");
   add(
@@ -51,7 +51,7 @@ export function registerBackup(program: Command, host: Host): void {
       examples: [{ command: "baton reconnect 10.77.0.42", what: "the line that `baton restore` has printed" }],
     },
     reconnect,
-  ).argument("<address>", "address of the restored host", withoutPrefixLength);
+  ).argument("<address>", "address of the restored host", hostArgument);
 }
 
 async function backup({ terminal, clock, signal }: Shell, file: string, options: Options): Promise<ExitCode> {

@@ -4,7 +4,7 @@ import { Argument, type Command, InvalidArgumentError } from "commander";
 import { type Prefix, parseIpAddress, parsePrefix } from "../../../src/core/flow/address.ts";
 import { bareHost } from "../../../src/runtime/endpoint.ts";
 import { catalogue } from "../catalogue.ts";
-import { action, addGroup, type Host, withoutPrefixLength } from "../command.ts";
+import { action, addGroup, type Host, hostArgument } from "../command.ts";
 import { type DraftedService, draftConfig, draftedServices } from "../config/draft.ts";
 import { readHostFacts } from "../config/host-facts.ts";
 import { exitCodes } from "../exit-code.ts";
@@ -64,17 +64,18 @@ async function writeNew(file: string, text: string): Promise<void> {
   }
 }
 
-function words(text: string): readonly string[] {
-  const found = text.split(",").map((word) => bareHost(withoutPrefixLength(word)));
+function words(text: string, earlier: readonly string[] = []): readonly string[] {
+  const found = text.split(",").map((word) => bareHost(hostArgument(word)));
   if (found.some((word) => !/^[A-Za-z0-9.-]+$/.test(word) && parseIpAddress(word) === undefined))
     throw new InvalidArgumentError("Expected host names or IP addresses, separated by commas.");
-  return found;
+  return [...new Set([...earlier, ...found])];
 }
 
-function prefixes(text: string): readonly Prefix[] {
-  return text.split(",").map((word) => {
+function prefixes(text: string, earlier: readonly Prefix[] = []): readonly Prefix[] {
+  const found = text.split(",").map((word) => {
     const prefix = parsePrefix(word.trim());
     if (prefix === undefined) throw new InvalidArgumentError(`Expected prefixes like 203.0.113.0/24, not ${word}.`);
     return prefix;
   });
+  return [...earlier, ...found];
 }

@@ -1,8 +1,10 @@
 /** `baton console` */
+
 import type { Command } from "commander";
 import { catalogue } from "../catalogue.ts";
 import { action, addCommand, type Host } from "../command.ts";
 import type { ConsoleOptions } from "../console/serve.ts";
+import { commaList } from "../repeated-options.ts";
 
 export function registerConsole(program: Command, host: Host): void {
   addCommand(program, {
@@ -20,7 +22,11 @@ export function registerConsole(program: Command, host: Host): void {
     .option("--listen <host:port>", "where to serve the page (default: 127.0.0.1:7480, or a free port)")
     .option("--read-only", "refuse all changes and start no browser; needed to listen elsewhere than on loopback")
     .option("--host-name <name...>", "further names by which browsers reach this host")
-    .option("--nats <list>", "comma-separated NATS servers, for the audit (default: those that your identity knows)")
+    .option(
+      "--nats <list>",
+      "comma-separated NATS servers, for the audit (default: those that your identity knows)",
+      commaList,
+    )
     .action(
       action(host, async (options: ConsoleOptions) => {
         const { serveConsole } = await import("../console/serve.ts");

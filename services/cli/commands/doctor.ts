@@ -9,6 +9,7 @@ import type { CheckResult } from "../doctor/check.ts";
 import { applyFixes, fixesOf } from "../doctor/fix.ts";
 import { exitCodes } from "../exit-code.ts";
 import { checkJson, checkTable } from "../render/doctor.ts";
+import { commaList } from "../repeated-options.ts";
 import { adoptOwnIdentity, type CommonOptions, defaultEndpoints, endpointTexts, type Shell } from "../shell.ts";
 
 interface DoctorOptions extends CommonOptions {
@@ -36,6 +37,7 @@ export function registerDoctor(program: Command, host: Host): void {
     .option(
       "--nats <list>",
       "comma-separated NATS servers (default: $BATON_NATS_SERVERS, else those of the configuration)",
+      commaList,
     )
     .addOption(
       new Option("--config <directory>", "directory of the services' configuration files")

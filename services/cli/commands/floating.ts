@@ -4,7 +4,7 @@ import { type Command, InvalidArgumentError, Option } from "commander";
 import { type IpAddress, parseIpAddress } from "../../../src/core/flow/address.ts";
 import { tunnelKinds } from "../../../src/host/dataplane/floating/tunnel.ts";
 import { catalogue } from "../catalogue.ts";
-import { action, addGroup, type CommandText, type Host, removeAliases } from "../command.ts";
+import { action, addGroup, type CommandText, type Host, hostArgument, removeAliases } from "../command.ts";
 import type { AddOptions } from "../floating/addition.ts";
 import { drainOptions } from "../floating/drain-options.ts";
 import type { FloatingOptions } from "../floating/host-config.ts";
@@ -170,13 +170,13 @@ function directoryOption(): Option {
 
 /** keepalived's configuration has the address with a prefix length. */
 function floatingArgument(text: string): IpAddress {
-  const address = parseIpAddress(text.trim().replace(/\/\d{1,3}$/, ""));
+  const address = parseIpAddress(hostArgument(text));
   if (address === undefined) throw new InvalidArgumentError("Expected an IP address, not a name.");
   return address;
 }
 
 function peersArgument(text: string, earlier: readonly string[] = []): readonly string[] {
-  const hosts = text.split(",").map((part) => part.trim().replace(/\/\d{1,3}$/, ""));
+  const hosts = text.split(",").map(hostArgument);
   // The resolver would take 10.0.1 for 10.0.0.1.
   const isName = (host: string): boolean => /^[\w.-]+$/.test(host) && !/^[\d.]+$/.test(host);
   if (!hosts.every((host) => isName(host) || parseIpAddress(host) !== undefined))

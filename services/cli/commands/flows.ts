@@ -1,13 +1,25 @@
 /** `baton flows`: the open connections and their owners, or the events of connections. */
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
+import { connectionEnds } from "../../../src/core/api/connection-ends.ts";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { catalogue } from "../catalogue.ts";
 import { action, addCommand, addressArgument, type Host, integerArgument } from "../command.ts";
+import { type ExitCode, exitCodes } from "../exit-code.ts";
+import { CommandFailed } from "../failure.ts";
+import {
+  endArgument,
+  groupingArgument,
+  ownerArgument,
+  peerArgument,
+  portArgument,
+  sinceArgument,
+  timeArgument,
+} from "../flows/arguments.ts";
 import { listFlows } from "../flows/list.ts";
-import { type FlowsOptions, sinceArgument } from "../flows/selection.ts";
-import { hasOnlyFloating } from "../shell.ts";
+import { contradiction, type FlowsOptions, groupings } from "../flows/selection.ts";
+import { commaList, listOf } from "../repeated-options.ts";
+import { hasOnlyFloating, type Shell } from "../shell.ts";
 
-const portMax = 65_535;
 const limitMax = 10_000_000;
 /** Default of --limit for a table. JSON output has no default limit. */
 const tableRowsDefault = 1_000;
@@ -18,6 +30,7 @@ export function registerFlows(program: Command, host: Host): void {
     usage: "flows",
     summary: catalogue.flows.summary,
     details:
+      "Each filter takes several values, with commas or repeated. " +
       "If the agent of an instance can't publish its connections, baton says so, and the list may lack some of them.",
     exitCodes: "1 failed, or the list is empty but connections may be missing",
     examples: [
@@ -26,33 +39,52 @@ export function registerFlows(program: Command, host: Host): void {
       { command: "baton flows 203.0.113.10 --json", what: "print all connections as JSON" },
       { command: "baton flows --follow --port 443", what: "watch connections open and close" },
       { command: "baton flows --since 1h --peer 198.51.100.7", what: "see what happened to a client" },
+      { command: "baton flows --since 2h --until 1h --end reset --by peer", what: "count the resets of each client" },
     ],
   })
-    .argument("[address]", "public or floating address (default: all)", addressArgument)
-    .option("--owner <instance>", "only connections that this instance owns")
-    .option("--peer <address>", "only connections of this client", addressArgument)
-    .option("--port <number>", "only connections to this port of the address", integerArgument(portMax))
+    .argument("[addresses...]", "public or floating addresses (default: all)", listOf(addressArgument))
+    .option("--owner <instances>", "only connections that these instances own", listOf(ownerArgument))
+    .option("--peer <addresses>", "only connections of these clients or networks", listOf(peerArgument))
+    .option("--port <ports>", "only these ports of the address: 443, tcp/443, 8000-8099, udp", listOf(portArgument))
+    .addOption(
+      new Option("--end <ways>", "only the events of connections that end so")
+        .choices(connectionEnds)
+        .argParser(listOf(endArgument)),
+    )
     .option("-f, --follow", "print a line for each connection that opens or closes, until Ctrl-C")
     .option("--since <time>", "print the events since then: 1h, or 2026-01-31T12:00", (text) =>
       sinceArgument(text, shell.clock.nowMs()),
     )
+    .option("--until <time>", "with --since: leave out later events", (text) => timeArgument(text, shell.clock.nowMs()))
+    .addOption(
+      new Option("--by <what>", "with --since: print counts and bytes instead of events")
+        .choices(groupings)
+        .argParser(groupingArgument),
+    )
     .option(
       "--nats <list>",
       "comma-separated NATS servers, for events (default: $BATON_NATS_SERVERS, else the known ones)",
+      commaList,
     )
     .option(
       "--limit <number>",
-      `maximum number of connections or events, 0 for all (default: ${tableRowsDefault} in a table, else all)`,
+      `maximum number of connections, events or rows, 0 for all (default: ${tableRowsDefault} in a table, else all)`,
       integerArgument(limitMax),
     )
     .action(
-      action(host, async (address: IpAddress | undefined, options: FlowsOptions) => {
-        if (options.follow || options.since)
-          return (await import("../flows/events.ts")).printEvents(shell, address, options);
-        const limited = { ...options, limit: options.limit ?? (options.json ? 0 : tableRowsDefault) };
-        if (await hasOnlyFloating(shell, options))
-          return (await import("../floating/flows.ts")).listFlows(shell, address, limited);
-        return listFlows(shell, address, limited);
-      }),
+      action(host, (address: readonly IpAddress[], options: FlowsOptions) =>
+        showFlows(shell, { ...options, ...(address.length > 0 && { address }) }),
+      ),
     );
+}
+
+async function showFlows(shell: Shell, options: FlowsOptions): Promise<ExitCode> {
+  const wrong = contradiction(options);
+  if (wrong !== undefined)
+    throw new CommandFailed(exitCodes.wrongUsage, wrong, "name a period of the past, as in  --since 2h --until 1h");
+  const limited = { ...options, limit: options.limit ?? (options.json ? 0 : tableRowsDefault) };
+  if (options.by) return (await import("../flows/events.ts")).printSummary(shell, options.by, limited);
+  if (options.follow || options.since) return (await import("../flows/events.ts")).printEvents(shell, options);
+  if (await hasOnlyFloating(shell, options)) return (await import("../floating/flows.ts")).listFlows(shell, limited);
+  return listFlows(shell, limited);
 }

@@ -4,11 +4,12 @@ import type { NodeRole } from "../../../src/cluster/authority/role.ts";
 import { nameFault } from "../../../src/core/api/name.ts";
 import { formatPrefix, type Prefix } from "../../../src/core/flow/address.ts";
 import { catalogue } from "../catalogue.ts";
-import { action, type Host, withoutPrefixLength } from "../command.ts";
+import { action, type Host, hostArgument } from "../command.ts";
 import { isEc2Device, noSecondaryText } from "../config/secondaries.ts";
 import { withExamples } from "../examples.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
+import { commaList } from "../repeated-options.ts";
 import {
   directoryText,
   fabricOf,
@@ -40,13 +41,17 @@ export function registerInit(program: Command, host: Host): void {
     .command("init")
     .description(catalogue.init.summary)
     .argument("[public-prefixes]", "prefixes of the public addresses, separated by commas; only gateways need them")
-    .option("--agents <names>", "print a `baton join` line for each of these instances")
-    .option("--gateways <names>", "print a `baton join` line for each of these gateways")
+    .option("--agents <names>", "print a `baton join` line for each of these instances", commaList)
+    .option("--gateways <names>", "print a `baton join` line for each of these gateways", commaList)
     .option("--agent", "this host is an instance too")
     .option("--gateway", "this host is a gateway too")
     .option("--hosting", "the instances host the shards of the flow table, as their load allows")
-    .option("--address <address>", "this host's address in the fabric (default: detected)", withoutPrefixLength)
-    .option("--fabric <prefixes>", "networks of all hosts and pods (default: detected); alone, it changes them later")
+    .option("--address <address>", "this host's address in the fabric (default: detected)", hostArgument)
+    .option(
+      "--fabric <prefixes>",
+      "networks of all hosts and pods (default: detected); alone, it changes them later",
+      commaList,
+    )
     .option("--directory <path>", directoryText)
     .option("--json", "print JSON");
   withExamples(command, [

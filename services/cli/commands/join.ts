@@ -6,10 +6,11 @@ import { parseControlToken } from "../../../src/cluster/authority/control-token.
 import { ports } from "../../../src/core/api/ports.ts";
 import { bareHost, formatEndpoint, parseEndpoint } from "../../../src/runtime/endpoint.ts";
 import { catalogue } from "../catalogue.ts";
-import { action, type Host, withoutPrefixLength } from "../command.ts";
+import { action, type Host, hostArgument } from "../command.ts";
 import { withExamples } from "../examples.ts";
 import { exitCodes } from "../exit-code.ts";
 import { awaitStore } from "../members/control-hosts.ts";
+import { commaList } from "../repeated-options.ts";
 import { directoryText, fabricOf, filesOf, startedJson, startedLines } from "../setup/command-parts.ts";
 
 interface JoinOptions {
@@ -25,12 +26,12 @@ export function registerJoin(program: Command, host: Host): void {
   const command = program
     .command("join")
     .description(catalogue.join.summary)
-    .argument("<coordinator>", "address of a coordinator", withoutPrefixLength)
+    .argument("<coordinator>", "address of a coordinator", hostArgument)
     .argument("<token>", "token from `baton init` or `baton nodes add`; - reads it from standard input")
     .option("--nats", "for a coordinator: keep the list of members current for the NATS server of this host")
     .option("--hosting", "this instance hosts shards (default: if `baton init` had --hosting)")
     .option("--no-hosting", "this instance hosts no shards")
-    .option("--fabric <prefixes>", "use this host's addresses in these networks (default: detected)")
+    .option("--fabric <prefixes>", "use this host's addresses in these networks (default: detected)", commaList)
     .option("--directory <path>", directoryText)
     .option("--json", "print JSON");
   withExamples(command, [

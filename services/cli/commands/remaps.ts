@@ -21,6 +21,7 @@ import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { percentArgument, portOption } from "../policy-options.ts";
 import { findRemap, type Purpose, remapLabel } from "../remap-name.ts";
 import { remapDetails, remapTable } from "../render/remap.ts";
+import { listOf } from "../repeated-options.ts";
 import { type CommonOptions, type Shell, withCoordinators } from "../shell.ts";
 import { watchRemap } from "../watch.ts";
 
@@ -33,7 +34,7 @@ interface ListOptions extends CommonOptions {
 interface OrderOptions extends CommonOptions {
   readonly yes?: true;
   readonly cut?: true;
-  readonly client?: string;
+  readonly client?: readonly string[];
   readonly port?: readonly Port[];
 }
 
@@ -76,13 +77,12 @@ const orders: readonly Order[] = [
     question: ({ client, port }) =>
       (client ?? port) ? "Reset the matching connections?" : "Reset all remaining connections?",
     options: () => [
-      new Option("--client <prefix>", "only connections of this address or network").argParser(prefixArgument),
+      new Option("--client <prefixes>", "only connections of these addresses or networks").argParser(
+        listOf(prefixArgument),
+      ),
       portOption("only connections to these ports"),
     ],
-    give: (coordinators, id, { client, port: ports }) =>
-      (client ?? ports)
-        ? coordinators.cutConnections(id, { ...(client && { client }), ...(ports && { ports }) })
-        : coordinators.cutRemap(id),
+    give: cut,
   },
   {
     name: "release",
@@ -93,6 +93,15 @@ const orders: readonly Order[] = [
     give: (coordinators, id) => coordinators.releaseRemap(id),
   },
 ];
+
+/** The coordinator takes one network in a call. */
+async function cut(coordinators: BatonClient, id: string, { client = [], port: ports }: OrderOptions): Promise<Remap> {
+  const last = client.at(-1);
+  if ((last ?? ports) === undefined) return await coordinators.cutRemap(id);
+  for (const each of client.slice(0, -1))
+    await coordinators.cutConnections(id, { client: each, ...(ports && { ports }) });
+  return await coordinators.cutConnections(id, { ...(last && { client: last }), ...(ports && { ports }) });
+}
 
 export function registerRemaps(program: Command, host: Host): void {
   const group = addGroup(program, {

@@ -11,7 +11,7 @@ export const lookUps: readonly (readonly [ValueKind, places: readonly string[]])
   ["address...", ["remap"]],
   ["floating", ["floating rm"]],
   ["floating...", ["floating wait"]],
-  ["any-address", ["flows"]],
+  ["any-address...", ["flows"]],
   ["instance", ["evacuate", "instances rm", "instances cordon", "instances uncordon"]],
   ["instance", ["remap --to", "addresses list --instance", "addresses add --instance", "flows --owner"]],
   ["instance...", ["evacuate --to", "addresses set --standby"]],

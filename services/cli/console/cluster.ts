@@ -26,7 +26,7 @@ export async function openCluster(
   const isLocal = endpoints.every((endpoint) => endpoint.startsWith("unix:"));
   const person = isLocal ? undefined : ownIdentity();
   const client = resources.use(new BatonClient(endpoints, { signal, ...(person?.file && { identity: person.file }) }));
-  const connectEvents = eventsConnector(shell, options, endpoints, "baton console");
+  const connectEvents = await eventsConnector(shell, options, endpoints, "baton console");
   const connection: Connection = {
     client,
     clock,

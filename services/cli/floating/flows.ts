@@ -7,33 +7,32 @@ import { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
 import { surveyPeers } from "../../../src/floating/survey.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
-import { type FlowsOptions, selects } from "../flows/selection.ts";
+import { endsSelector, type FlowsOptions, only, unmatchable } from "../flows/selection.ts";
 import { limitNote } from "../render/flows.ts";
 import { table } from "../render/table.ts";
 import type { Shell } from "../shell.ts";
 import { readFloating, requireFloating } from "./host-config.ts";
 
-export async function listFlows(
-  { terminal, env }: Shell,
-  address: IpAddress | undefined,
-  options: FlowsOptions,
-): Promise<ExitCode> {
+export async function listFlows({ terminal, env }: Shell, options: FlowsOptions): Promise<ExitCode> {
   const config = await readFloating({ directory: env["BATON_DIRECTORY"] });
-  const entries = address === undefined ? (config?.floating ?? []) : [requireFloating(config, address)];
+  const entries = options.address?.map((each) => requireFloating(config, each)) ?? config?.floating ?? [];
+  const address = only(options.address);
   const owner = config?.name ?? "";
-  if ((options.owner ?? owner) !== owner)
+  const other = options.owner?.find((name) => name !== owner);
+  if (other !== undefined)
     throw new CommandFailed(
       exitCodes.refused,
       `without a cluster, ${owner} knows only its own connections`,
-      `run the command on ${options.owner}`,
+      `run the command on ${other}`,
     );
   using kernelReader = new FloatingKernelReader();
   const matches = new Map<IpAddress, number>();
   const limit = options.limit || Number.POSITIVE_INFINITY;
+  const selects = endsSelector(options);
   // One more than the limit shows that the list is incomplete.
   const isWanted = (key: FlowKey): boolean => {
     const found = matches.get(key.address) ?? 0;
-    if (found > limit || !selects(options, key)) return false;
+    if (found > limit || !selects(key)) return false;
     matches.set(key.address, found + 1);
     return true;
   };
@@ -55,6 +54,7 @@ export async function listFlows(
     terminal.lines(table(header, rows, ["PEER PORT", "PORT"]));
     if (flows.length < all.length) terminal.note(limitNote(flows.length));
   }
+  for (const warning of unmatchable(options, {})) terminal.note(warning);
   const peers = options.owner === undefined ? [...surveyPeers(kernelReader, entries).values()].flat() : [];
   const busy = new Set(peers.filter(({ role }) => role !== "idle").map((peer) => peer.address));
   for (const peer of busy) terminal.note(`${peer} may have further connections. Run the command there too.`);

@@ -1,19 +1,24 @@
 /** `baton flows` in a cluster: the open connections, from the trackers. */
 import type { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
+import type { InstanceView } from "../../../src/core/api/views.ts";
 import type { Flow } from "../../../src/core/flow/flow.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { flowJson, flowTable, limitNote } from "../render/flows.ts";
 import { type Shell, withCoordinators } from "../shell.ts";
-import { type FlowsOptions, selects } from "./selection.ts";
+import { allows, endsSelector, type FlowsOptions, isOneAddress, only, unmatchable } from "./selection.ts";
 
-export function listFlows(shell: Shell, address: string | undefined, options: FlowsOptions): Promise<ExitCode> {
+export function listFlows(shell: Shell, options: FlowsOptions): Promise<ExitCode> {
   return withCoordinators(shell, options, async (coordinators) => {
-    const unknown = await unknownInstances(coordinators, address, options.owner);
-    const addresses = address === undefined ? await clusterAddresses(coordinators) : [address];
-    const pages = selectedPages(coordinators, addresses, options);
-    const form = { limit: options.limit ?? 0, isIncomplete: unknown.length > 0, showsAddress: address === undefined };
+    const instances = await coordinators.listInstances();
+    const unknown = await unknownInstances(coordinators, instances, options);
+    const pages = selectedPages(coordinators, options.address ?? (await clusterAddresses(coordinators)), options);
+    const showsAddress = only(options.address) === undefined;
+    const form = { limit: options.limit ?? 0, isIncomplete: unknown.length > 0, showsAddress };
     const count = await (options.json ? printJson(shell, pages) : printTable(shell, pages, form));
-    for (const reason of unknown) shell.terminal.note(reason);
+    const addresses =
+      options.address && (count === 0 || showsAddress) ? await clusterAddresses(coordinators) : undefined;
+    const warnings = unmatchable(options, { addresses, instances: instances.map(({ name }) => name) });
+    for (const reason of [...warnings, ...unknown]) shell.terminal.note(reason);
     return count === 0 && unknown.length > 0 ? exitCodes.failed : exitCodes.done;
   });
 }
@@ -29,17 +34,18 @@ async function* selectedPages(
   addresses: readonly string[],
   options: FlowsOptions,
 ): AsyncGenerator<readonly Flow[], void> {
-  const { owner, peer, port, limit = 0 } = options;
-  // Trackers don't select by port, so they can't apply the limit then.
-  const filter = {
-    limit: port === undefined ? limit : 0,
-    ...(owner !== undefined && { owner }),
-    ...(peer && { peer }),
-  };
+  const { limit = 0 } = options;
+  const [owner, network] = [only(options.owner), only(options.peer)];
+  const peer = network && isOneAddress(network) ? network.address : undefined;
+  // Trackers select by one owner and one client. They can't apply the limit if more is left to select here.
+  const isExact = !options.port && (owner || !options.owner) && (peer || !options.peer);
+  const filter = { limit: isExact ? limit : 0, ...(owner && { owner }), ...(peer && { peer }) };
+  const selectsEnds = endsSelector(options);
+  const selects = (flow: Flow): boolean => allows(options.owner, flow.owner) && selectsEnds(flow.key);
   let left = limit || Number.POSITIVE_INFINITY;
   for (const address of addresses)
     for await (const page of coordinators.listFlows({ address, ...filter })) {
-      const selected = (port === undefined ? page : page.filter(({ key }) => selects(options, key))).slice(0, left);
+      const selected = (isExact ? page : page.filter(selects)).slice(0, left);
       yield selected;
       left -= selected.length;
       if (left === 0) return;
@@ -51,22 +57,22 @@ async function* selectedPages(
  */
 async function unknownInstances(
   coordinators: BatonClient,
-  address: string | undefined,
-  owner: string | undefined,
+  instances: readonly InstanceView[],
+  options: FlowsOptions,
 ): Promise<readonly string[]> {
-  const [instances, remaps, floating] = await Promise.all([
-    coordinators.listInstances(),
+  const address = only(options.address);
+  const [remaps, floating] = await Promise.all([
     coordinators.listRemaps({ ...(address && { address }), openOnly: true }),
     coordinators.listFloatingAddresses(),
   ]);
-  const isAsked = (other: string): boolean => (address ?? other) === other;
+  const isAsked = (other: string): boolean => allows(options.address, other);
   const hosts = floating.filter((view) => isAsked(view.address)).flatMap((view) => view.hosts);
   const others = new Set([
-    ...remaps.flatMap(({ source, target }) => [source, target]),
+    ...remaps.filter((remap) => isAsked(remap.address)).flatMap(({ source, target }) => [source, target]),
     ...hosts.map((host) => host.instance),
   ]);
   return instances
-    .filter(({ name, addresses }) => (addresses.some(isAsked) || others.has(name)) && (owner ?? name) === name)
+    .filter(({ name, addresses }) => (addresses.some(isAsked) || others.has(name)) && allows(options.owner, name))
     .filter(({ flowsUnknown }) => flowsUnknown === true)
     .map(({ name, connected, troubles = [] }) => {
       const reason = connected ? (troubles[0] ?? "its agent can't publish them") : "its agent is not connected";

@@ -2,6 +2,7 @@
 import { z } from "zod";
 import type { IpAddress } from "../flow/address.ts";
 import { flowDirections, protocols } from "../flow/flow.ts";
+import { connectionEnds } from "./connection-ends.ts";
 import { jsonCount as count, jsonTime as time } from "./json.ts";
 import { nameInSubject } from "./name.ts";
 
@@ -15,7 +16,6 @@ export function connectionSubject(address?: IpAddress, instance?: string): strin
   return `baton.connections.${address?.replace(/[.:]/g, "-") ?? "*"}.${owner}`;
 }
 
-export const connectionEnds = ["closed", "reset", "timed-out", "cut", "lost", "unknown"] as const;
 export type ConnectionEnd = (typeof connectionEnds)[number];
 
 export const gapCauses = [

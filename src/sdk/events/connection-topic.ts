@@ -11,19 +11,23 @@ import {
 } from "../../core/api/connection-events.ts";
 import { timeText } from "../../core/api/json.ts";
 import { type IpAddress, parseIpAddress } from "../../core/flow/address.ts";
+import { BatchExcerpt } from "./batch-excerpt.ts";
 import { storedAtMs } from "./position.ts";
-import type { Topic } from "./topics.ts";
+import { auditTopic, type Topic } from "./topics.ts";
 
 const knownEvents: readonly string[] = connectionEvent.options.map(({ shape }) => shape.event.value);
 
-export function connectionTopic(written?: string): Topic<ConnectionEvent> {
+export function connectionTopic(written?: string, containing?: readonly string[]): Topic<ConnectionEvent> {
   const address = written === undefined ? undefined : parseIpAddress(written.trim());
   if (written !== undefined && address === undefined)
     throw new Error(`${JSON.stringify(written)} is not an IP address`);
+  const excerpt = containing && new BatchExcerpt(containing);
   return {
     stream: connectionStreamName,
+    mayHaveEvents: excerpt && (({ data }) => excerpt.mayHaveEvents(data)),
+    elder: auditTopic.stream,
     subject: address === undefined ? connectionSubjects : connectionSubject(address),
-    eventsOf,
+    eventsOf: (message) => eventsOf(message, excerpt),
     gapOf: ({ cause, fromMs = 0, toMs }) => gap(cause, fromMs, Math.max(fromMs, toMs)),
     whenOff:
       'connection events are off in this cluster: add "connectionEvents: true" to the configuration of a coordinator ' +
@@ -32,8 +36,8 @@ export function connectionTopic(written?: string): Topic<ConnectionEvent> {
 }
 
 /** Throws nothing, because one bad message would otherwise stop a durable subscription for ever. */
-function eventsOf(message: JsMsg): readonly ConnectionEvent[] {
-  const entries = entriesOf(message)?.filter((entry) => !isOfLaterVersion(entry));
+function eventsOf(message: JsMsg, excerpt: BatchExcerpt | undefined): readonly ConnectionEvent[] {
+  const entries = entriesOf(message, excerpt)?.filter((entry) => !isOfLaterVersion(entry));
   const events = (entries ?? []).flatMap((entry) => {
     const { data } = connectionEvent.safeParse(entry);
     // NATS checks that an agent publishes under its own name, but not the names within the message.
@@ -45,9 +49,9 @@ function eventsOf(message: JsMsg): readonly ConnectionEvent[] {
   return [...events, { ...gap("unreadable", atMs, atMs), id: `unreadable-${atMs}-${message.seq}`, ...count }];
 }
 
-function entriesOf(message: JsMsg): readonly unknown[] | undefined {
+function entriesOf(message: JsMsg, excerpt: BatchExcerpt | undefined): readonly unknown[] | undefined {
   try {
-    const { events } = message.json<{ readonly events?: unknown }>();
+    const { events } = JSON.parse(excerpt?.of(message.data) ?? message.string()) as { readonly events?: unknown };
     return Array.isArray(events) ? events : undefined;
   } catch {
     return undefined;

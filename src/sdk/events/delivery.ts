@@ -1,11 +1,12 @@
 /** Hands the events of a topic to a subscriber one by one, and notes which ones it has handled. */
-import type { JetStreamManager, JsMsg } from "nats";
+import type { JetStreamManager, JsMsg, StreamInfo } from "nats";
 import { apiCode, apiCodes } from "../../cluster/bus/nats-fault.ts";
+import { beganAtMs, completeSinceMs } from "../../cluster/bus/stream-reach.ts";
 import { abortable } from "../../runtime/abortable.ts";
 import type { Bookmark } from "./bookmark.ts";
-import { cursorAt, isPosition, type Start, storedAtMs } from "./position.ts";
+import { type Cursor, cursorAt, isPosition, type Start, storedAtMs } from "./position.ts";
 import { despiteReload } from "./reload.ts";
-import { type Step, StreamReader } from "./stream-reader.ts";
+import { type Missing, type Step, StreamReader } from "./stream-reader.ts";
 import type { Topic } from "./topics.ts";
 
 export interface Received<T> {
@@ -29,6 +30,9 @@ export interface Delivery {
   readonly follow: boolean;
   readonly signal: AbortSignal;
 }
+
+/** The streams of a new cluster are created within this time of each other. */
+const sameStartMs = 30_000;
 
 export async function* deliver<T>(topic: Topic<T>, delivery: Delivery): AsyncGenerator<Received<T>, void> {
   const { bookmark, signal } = delivery;
@@ -58,16 +62,39 @@ export async function streamNames(manager: JetStreamManager): Promise<readonly s
   return names;
 }
 
-async function openReader<T>({ stream, subject, whenOff }: Topic<T>, delivery: Delivery): Promise<StreamReader> {
+async function openReader<T>(
+  { stream, subject, whenOff, elder, mayHaveEvents }: Topic<T>,
+  delivery: Delivery,
+): Promise<StreamReader> {
   const { manager, bookmark, follow, signal } = delivery;
+  const isOptional = whenOff !== undefined;
   // A cluster of version 0.4.0 permits no other question about a later stream.
-  if (whenOff !== undefined && !(await streamNames(manager)).includes(stream)) throw new Error(whenOff);
+  const names = isOptional ? await streamNames(manager) : [];
+  if (isOptional && !names.includes(stream)) throw new Error(whenOff);
   const info = await manager.streams.info(stream);
   const stored = await bookmark?.read();
   const from = stored ?? cursorAt(delivery.from, info);
   if (stored === undefined && isPosition(from)) await bookmark?.write(from);
   const until = follow ? undefined : info.state.last_seq;
-  return new StreamReader({ manager, stream, subject, from, until, isOptional: whenOff !== undefined, signal });
+  const before =
+    elder !== undefined && names.includes(elder) ? await missingBefore(info, from, manager, elder) : undefined;
+  return new StreamReader({ manager, stream, subject, from, before, until, isOptional, mayHaveEvents, signal });
+}
+
+/** The time in which the cluster existed and the stream did not: it was turned on later, deleted, or not restored. */
+async function missingBefore(
+  info: StreamInfo,
+  from: Cursor,
+  manager: JetStreamManager,
+  elder: string,
+): Promise<Missing | undefined> {
+  const toMs = beganAtMs(info);
+  if (typeof from === "string" || isPosition(from) || from.since.getTime() >= toMs) return undefined;
+  // The reader's gap for expired messages includes that time.
+  if (completeSinceMs(info, toMs) !== undefined) return undefined;
+  const clusterMs = Date.parse(String((await manager.streams.info(elder)).created));
+  if (toMs - clusterMs <= sameStartMs) return undefined;
+  return { cause: "stream-lost", sequence: 0, fromMs: Math.max(from.since.getTime(), clusterMs), toMs };
 }
 
 function* eventsIn<T>(step: Step, topic: Topic<T>, bookmark: Bookmark | undefined): Generator<Received<T>, void> {

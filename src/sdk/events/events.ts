@@ -13,6 +13,6 @@ export { connectionBatch, connectionEvent } from "../../core/api/connection-even
 export type { RemapMessage } from "../../core/api/remap-json.ts";
 export { remapMessage } from "../../core/api/remap-json.ts";
 export type { Received } from "./delivery.ts";
-export type { EventsOptions, SubscribeOptions } from "./subscription.ts";
+export type { ConnectionsOptions, EventsOptions, SubscribeOptions } from "./subscription.ts";
 export { BatonEvents } from "./subscription.ts";
 export type { FlowMessage } from "./topics.ts";

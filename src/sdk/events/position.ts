@@ -1,5 +1,6 @@
 /** Where a subscription begins, and how far it has read. */
-import { type ConsumerConfig, DeliverPolicy, type JsMsg, millis, type StreamInfo } from "nats";
+import { type ConsumerConfig, DeliverPolicy, type JsMsg, type StreamInfo } from "nats";
+import { completeSinceMs, firstSequence } from "../../cluster/bus/stream-reach.ts";
 
 export type Start =
   | "new"
@@ -21,9 +22,6 @@ export interface Position {
 /** A position, or a start whose position only the server can find. */
 export type Cursor = Position | "latest" | "all" | { readonly since: Date };
 
-/** The default `max_payload` of nats-server. */
-const messageBytesMax = 1_048_576;
-
 export function isPosition(cursor: Cursor | undefined): cursor is Position {
   return typeof cursor === "object" && "sequence" in cursor;
 }
@@ -36,10 +34,6 @@ export function endOf({ state }: StreamInfo): Position {
   const atMs = Date.parse(state.last_ts);
   // An empty stream may report the year 1 or 1970.
   return { sequence: state.last_seq, atMs: atMs > 0 ? atMs : undefined };
-}
-
-export function firstSequence({ state }: StreamInfo): number {
-  return state.messages === 0 ? state.last_seq + 1 : state.first_seq;
 }
 
 export function nextSequence({ sequence, handled }: Position): number {
@@ -65,10 +59,10 @@ export function deliveryFrom(cursor: Cursor): Partial<ConsumerConfig> {
 export function hasExpired(cursor: Cursor, stream: StreamInfo, nowMs: number): boolean {
   if (typeof cursor === "string") return false;
   if (isPosition(cursor)) return nextSequence(cursor) < firstSequence(stream);
-  const { state, config } = stream;
-  const sinceMs = cursor.since.getTime();
-  if (firstSequence(stream) === 1 || (state.messages > 0 && Date.parse(state.first_ts) <= sinceMs)) return false;
-  const isTooOld = config.max_age > 0 && sinceMs < nowMs - millis(config.max_age);
-  const isFull = config.max_bytes > 0 && state.bytes + messageBytesMax > config.max_bytes;
-  return isTooOld || isFull;
+  return cursor.since.getTime() < (completeSinceMs(stream, nowMs) ?? Number.NEGATIVE_INFINITY);
+}
+
+/** The time up to which the subscriber has all messages, if it is known. */
+export function timeOf(cursor: Exclude<Cursor, string>): number | undefined {
+  return isPosition(cursor) ? cursor.atMs : cursor.since.getTime();
 }

@@ -14,18 +14,19 @@ import {
   type StreamInfo,
 } from "nats";
 import { apiCode, apiCodes } from "../../cluster/bus/nats-fault.ts";
+import { firstSequence } from "../../cluster/bus/stream-reach.ts";
 import { abortable } from "../../runtime/abortable.ts";
 import { sleep } from "../../runtime/retry.ts";
 import {
   type Cursor,
   deliveryFrom,
   endOf,
-  firstSequence,
   hasExpired,
   isPosition,
   nextSequence,
   type Position,
   storedAtMs,
+  timeOf,
 } from "./position.ts";
 import { mayBeReload } from "./reload.ts";
 
@@ -52,15 +53,19 @@ export interface Reading {
   readonly stream: string;
   readonly subject: string;
   readonly from: Cursor;
+  /** What the stream has never had. */
+  readonly before: Missing | undefined;
   /** The last sequence to read. Without it, the reader waits for further messages. */
   readonly until: number | undefined;
   /** Operators can delete the stream, so the reader does not wait for it for ever. */
   readonly isOptional: boolean;
+  /** Present in a search. The reader may pass a message for which it is false. */
+  readonly mayHaveEvents: ((message: JsMsg) => boolean) | undefined;
   readonly signal: AbortSignal;
 }
 
-/** At most so many messages wait in memory. */
-const fetchMessagesMax = 64;
+/** At most so many messages wait in memory. A search handles them faster than it can ask for more. */
+const fetchMessagesMax = { usual: 64, search: 512 } as const;
 const fetchMs = 5_000;
 const retryMs = 500;
 /** So long a reader waits for an optional stream, and for NATS if it has an end or has not begun. */
@@ -85,6 +90,7 @@ export class StreamReader {
   }
 
   async *steps(): AsyncGenerator<Step, void> {
+    if (this.#reading.before !== undefined) yield { missing: this.#reading.before };
     while (!this.#isDone) {
       try {
         yield* this.#consume();
@@ -143,8 +149,9 @@ export class StreamReader {
 
   /** Returns the number of messages. */
   async *#fetch(consumer: Consumer): AsyncGenerator<Step, number | "lost"> {
-    const { until, signal } = this.#reading;
-    const messages = await consumer.fetch({ max_messages: fetchMessagesMax, expires: fetchMs });
+    const { until, mayHaveEvents, signal } = this.#reading;
+    const max_messages = mayHaveEvents ? fetchMessagesMax.search : fetchMessagesMax.usual;
+    const messages = await consumer.fetch({ max_messages, expires: fetchMs });
     const stop = (): void => messages.stop();
     signal.addEventListener("abort", stop);
     let count = 0;
@@ -156,16 +163,19 @@ export class StreamReader {
         const { deliverySequence, pending } = message.info;
         if (deliverySequence !== ++this.#delivered) return "lost";
         const position = { sequence: message.seq, atMs: storedAtMs(message) };
-        const last = isPosition(this.#cursor) ? this.#cursor : undefined;
+        const cursor = this.#cursor;
+        const last = isPosition(cursor) ? cursor : undefined;
         // The messages between have other subjects, or have expired. One look settles that for all that have arrived.
-        if (++count > checked && last !== undefined && message.seq > nextSequence(last)) {
+        if (++count > checked && typeof cursor !== "string" && message.seq > (last ? nextSequence(last) : 1)) {
           const arrived = messages.getReceived();
-          if (!hasExpired(last, await this.#streamInfo(), Date.now())) checked = arrived;
-          else
-            yield { missing: { cause: "expired", sequence: message.seq - 1, fromMs: last.atMs, toMs: position.atMs } };
+          const period = { fromMs: timeOf(cursor), toMs: position.atMs };
+          if (!hasExpired(cursor, await this.#streamInfo(), Date.now())) checked = arrived;
+          else yield { missing: { cause: "expired", sequence: message.seq - 1, ...period } };
         }
         this.#cursor = position;
-        yield { position, message, handled: last?.sequence === message.seq ? last.handled : undefined };
+        // The last message of each fetch passes on the position.
+        if (pending === 0 || count === max_messages || mayHaveEvents?.(message) !== false)
+          yield { position, message, handled: last?.sequence === message.seq ? last.handled : undefined };
         this.#isDone = until !== undefined && (pending === 0 || message.seq >= until);
         if (this.#isDone) break;
       }
@@ -179,7 +189,7 @@ export class StreamReader {
 
   /** Moves on to `end`. Otherwise the position in a quiet subject would expire, although nothing is missing. */
   async *#pass(end: Position): AsyncGenerator<Step, void> {
-    if (isPosition(this.#cursor)) yield* this.#noticeExpiry(await this.#streamInfo());
+    if (typeof this.#cursor !== "string") yield* this.#noticeExpiry(await this.#streamInfo());
     if (isPosition(this.#cursor) && this.#cursor.sequence >= end.sequence) return;
     this.#cursor = end;
     yield { position: end };
@@ -188,7 +198,7 @@ export class StreamReader {
   *#noticeExpiry(stream: StreamInfo): Generator<Step, void> {
     const cursor = this.#cursor;
     if (typeof cursor === "string" || !hasExpired(cursor, stream, Date.now())) return;
-    const fromMs = isPosition(cursor) ? cursor.atMs : cursor.since.getTime();
+    const fromMs = timeOf(cursor);
     const toMs = stream.state.messages > 0 ? Date.parse(stream.state.first_ts) : Date.now();
     this.#cursor = { sequence: firstSequence(stream) - 1, atMs: toMs };
     yield { missing: { cause: "expired", sequence: this.#cursor.sequence, fromMs, toMs }, position: this.#cursor };

@@ -38,6 +38,15 @@ export interface SubscribeOptions {
   readonly signal?: AbortSignal;
 }
 
+export interface ConnectionsOptions extends SubscribeOptions {
+  readonly address?: string | undefined;
+  /**
+   * Speeds up a search: the subscription may skip an event unless its JSON contains one of these texts, such as
+   * `"peer":"198.51.100.7"`. It skips no gap. Check the events that you get, because there may be others.
+   */
+  readonly containing?: readonly string[] | undefined;
+}
+
 /** A connection to the NATS servers of a cluster. Release it with `await using` or `close()`. */
 export class BatonEvents implements AsyncDisposable {
   readonly #connection: NatsConnection;
@@ -96,10 +105,8 @@ export class BatonEvents implements AsyncDisposable {
   }
 
   /** An event for each connection that opens or closes, at one address or at all, and a `gap` where some may be missing. */
-  connections(
-    options: SubscribeOptions & { readonly address?: string | undefined } = {},
-  ): AsyncGenerator<Received<ConnectionEvent>, void> {
-    return this.#read(connectionTopic(options.address), options);
+  connections(options: ConnectionsOptions = {}): AsyncGenerator<Received<ConnectionEvent>, void> {
+    return this.#read(connectionTopic(options.address, options.containing), options);
   }
 
   /** Changes of remaps, or of the one with this id. */

@@ -23,6 +23,10 @@ export interface Topic<T> {
   gapOf?(missing: Missing): T;
   /** Present if operators can turn the stream off: the error that says so. */
   readonly whenOff?: string;
+  /** A stream that is as old as the cluster. If this one is younger, it lacks the time between. */
+  readonly elder?: string;
+  /** Present in a search, where most messages have no event for the subscriber. */
+  readonly mayHaveEvents?: ((message: JsMsg) => boolean) | undefined;
 }
 
 /** Rows can be iterated once more: they are decoded on each pass. */

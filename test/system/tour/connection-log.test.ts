@@ -3,6 +3,7 @@ import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { batonProgram } from "../../../services/lab/program-kind.ts";
+import { baton } from "../../unit/cli/baton.ts";
 import { addresses, LoggedLab } from "../connection-log/logged-lab.ts";
 import { withFaults, withoutFaults } from "../connection-log/scenarios.ts";
 import { addressesOf, publicAddress } from "../lab-fixture.ts";
@@ -32,6 +33,12 @@ describe("connection events", () => {
     );
     expect(await lines("--since", "1h", "--port", "443")).toEqual(["No connection events."]);
     expect((await flows("203.0.113.99", "--since", "1h")).stderr).toContain("has no address 203.0.113.99");
+    const closed = events.filter(({ event }) => event === "closed").length;
+    expect(await json("--since", "1h", "--by", "port")).toMatchObject([{ groups: [{ port: "tcp/7100", closed }] }]);
+    const status = await baton(["status"], site.env);
+    const [, since = ""] =
+      /^Connection events reach back .*, to (\S+) \(.* MB of [\d.]+ GB\)\.$/m.exec(status.out) ?? [];
+    expect(Date.parse(since), status.out).toBeLessThan(Date.parse(events[0]?.at ?? ""));
   });
 
   it("appear in baton flows --follow, while baton flows lists the connections of all addresses", async () => {

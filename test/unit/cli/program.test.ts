@@ -189,6 +189,10 @@ describe("the parser", () => {
     ["floating add 10.0.1.100 --peer lb2", /^runs floating add.*lb2/],
     ["addresses rm 10.0.1.100/33", /Expected an IP address/],
     ["addresses add 10.0.1.0/24 --instance vm-a", /not a network/],
+    ["init --address 10.0.1.0/24", /not a network/],
+    ["flows --peer 10.0.1.7/24", /^runs flows.*"10.0.1.0","length":24/],
+    ["init --agents a --agents b,c", /^runs init.*"a,b,c"/],
+    ["remaps cut r1 --client 10.0.1.7 --client 10.0.2.0/24", /^runs remaps cut.*"10.0.1.7\/32","10.0.2.0\/24"/],
     ["addresses rm 10.0.1.0/31", /^runs/],
     ["remap 2001:DB8::10/64 --to vm-b", /^runs remap.*"2001:db8::10"/],
   ])("answers baton %s with %s", async (line, answer) => {
@@ -197,7 +201,7 @@ describe("the parser", () => {
 
   it.each([
     ...["addresses add @ --instance a --private @", "addresses set @", "addresses take @", "addresses rm @"],
-    ...["remap @ --to a", "remaps --address @", "flows @ --peer @", "rehearse @", "edges test aws @ --to @"],
+    ...["remap @ --to a", "remaps --address @", "flows @", "rehearse @", "edges test aws @ --to @"],
     ...["floating add @ --peer @ --local @", "floating wait @", "floating rm @", "cluster buckets @ 2"],
     ...["init --address @", "join @ token", "restore file --address @", "reconnect @", "config agent --control @"],
   ])("takes an address with its prefix length in baton %s", async (line) => {

@@ -98,6 +98,26 @@ describe("list commands", () => {
     expect(cut.err).toContain("--limit");
   });
 
+  it("select flows by several values themselves, and name an owner that does not exist", async () => {
+    const far = { ...flow, key: { ...flow.key, peer: ip("192.0.2.1") } };
+    await using setup = await setUp({ flows: [far, { ...flow, owner: "vm-c" }, flow] });
+    const filters = ["--owner", "vm-a", "--owner", "vm-x", "--peer", "198.51.100.0/24", "--limit", "1"];
+    const found = await baton(["flows", address, ...filters, "--json"], setup.env);
+    expect(JSON.parse(found.out)).toMatchObject([{ peer: "198.51.100.2", owner: "vm-a" }]);
+    expect(found.err).toBe("warning: the cluster has no instance vm-x now\n");
+    expect(setup.cluster.requests("listFlows")).toMatchObject([{ owner: "", peer: "", limit: 0 }]);
+  });
+
+  it("collect a repeated list, and warn of a repeated option that takes one value", async () => {
+    await using setup = await setUp();
+    const repeats = ["--udp", "move:123", "--udp", "move:500", "--to", "vm-c", "--to", "vm-b", "--json"];
+    const endpoints = ["--endpoint", setup.env.BATON_ENDPOINT, "--endpoint", `${setup.env.BATON_ENDPOINT}.none`];
+    const { err } = await baton(["remap", address, ...repeats, ...endpoints]);
+    expect(err).toBe('warning: --to takes one value, so "vm-b" replaces "vm-c"\n');
+    const policy = { udp: { exceptPorts: [53, 123, 500] } };
+    expect(setup.cluster.requests("createRemap")).toMatchObject([{ target: "vm-b", policy }]);
+  });
+
   it("print an empty JSON list if there are no flows", async () => {
     await using setup = await setUp();
     expect(await baton(["flows", address, "--json"], setup.env)).toEqual({ code: 0, err: "", out: "[]\n" });
@@ -417,7 +437,12 @@ describe("error handling", () => {
     [["remaps", "deadline", "r1", "soon"], "use none"],
     [["flows", "--since", "2026-02-30"], "Expected a time like"],
     [["flows", "--since", "9999-01-01 12:00"], "in the future"],
-    [["flows", "--port", "65536"], "Expected a whole number"],
+    [["flows", "--port", "65536"], "a port from 1 to 65535"],
+    [["flows", "--owner", ""], "Expected the name of an instance"],
+    [["flows", "--end", "reset"], "--end needs --since or --follow"],
+    [["flows", "--by", "peer", "--follow"], "can't be used with --follow"],
+    [["flows", "--since", "1h", "--until", "2h"], "is not later than --since"],
+    [["floating", "init", "10.0.1.100", "--peer", "10.0.1.0/24"], "not a network"],
     [["flows", address, "--limit", "-1"], "Expected a whole number"],
     [["addresses", "--jsn"], "unknown option"],
     [["nonsense"], "unknown command"],
