@@ -1,52 +1,42 @@
 /**
  * Tracks this instance's flows: takes kernel events and listings, and publishes flow events.
  *
- * Owns the flow table. flow-comparer.ts keeps its TCP flows equal to the sockets. Where many events may be missing (at the start,
- * after an overflow, before a barrier), the observer first lists tracking entries and sockets, and makes the table equal to
- * them. Events are still applied while a listing runs.
+ * Owns the flow table. event-intake.ts takes the events, and flow-comparer.ts keeps the TCP flows equal to the sockets.
+ * table-listings.ts lists all connections where many events may be missing: at the start, after an overflow, before a barrier.
  */
 
 import type { GapCause } from "../../core/api/connection-events.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { Forward } from "../../core/flow/events.ts";
 import type { Flow, FlowKey, FlowState, Protocol } from "../../core/flow/flow.ts";
-import { FlowTable, type ReconcileOptions } from "../../core/flow/flow-table.ts";
+import { FlowTable } from "../../core/flow/flow-table.ts";
 import { type Digest, KeyDigest } from "../../core/flow/key-digest.ts";
 import { belongsTo, isNewerLayout, type Layout, oneBucket } from "../../core/flow/layout.ts";
-import { type Beginning, endOf, type FlowEnd } from "../../core/flow/lifecycle.ts";
+import type { Beginning, FlowEnd } from "../../core/flow/lifecycle.ts";
 import {
   type ConntrackRecord,
   createFlowScope,
   type FlowScope,
-  isEndedConnection,
-  isUnanswered,
-  ListingObserver,
   type ObservedChange,
-  observeEvent,
-  observeOpenedSince,
   observeSocket,
   type SocketSighting,
   type Tuple,
 } from "../../core/flow/observe.ts";
-import type { Applied, Reconciliation } from "../../core/flow/reconciliation.ts";
+import type { Applied } from "../../core/flow/reconciliation.ts";
 import type { EventBatch } from "../../core/flow/superseded.ts";
-import type { KnownFlow } from "../../core/flow/verdicts.ts";
 import type { AgentState, BarrierRequest } from "../../core/node/state.ts";
 import type { BarrierReport } from "../../core/node/status.ts";
 import { publicAddressOf } from "../../host/connections/served-address.ts";
 import { abortable } from "../../runtime/abortable.ts";
-import { eachInSlices } from "../../runtime/slices.ts";
 import { forwardsByShard } from "../follow/forwards.ts";
 import { ComparisonRounds } from "./comparison-rounds.ts";
+import { EventIntake } from "./event-intake.ts";
 import { FlowComparer } from "./flow-comparer.ts";
 import { FlowSights } from "./flow-sights.ts";
 import { KeptDatagrams } from "./kept-datagrams.ts";
-import { ListingQueue } from "./listing-queue.ts";
 import type { ObserverParts } from "./observer-parts.ts";
+import { type ListingKind, TableListings } from "./table-listings.ts";
 
-/** Longest work on many flows before other tasks of the event loop run. */
-const sliceMs = 4;
-const flowsPerLook = 32;
 /**
  * Shards per tick that receive a snapshot although this instance has no flows there. All of the default 32 shards take
  * four seconds.
@@ -58,11 +48,11 @@ export class FlowObserver implements Disposable {
   readonly #table: FlowTable;
   #flowScope: FlowScope = createFlowScope(new Map(), []);
   readonly #opened = new Map<IpAddress, number>();
-  readonly #sights: FlowSights;
   readonly #comparer: FlowComparer;
   readonly #rounds: ComparisonRounds;
   readonly #kept: KeptDatagrams;
-  readonly #turns = new ListingQueue();
+  readonly #intake: EventIntake;
+  readonly #listings: TableListings;
   /** Shards for which a snapshot is being prepared, with a reason if another one was requested meanwhile. */
   readonly #publishing = new Map<number, string | undefined>();
   /**
@@ -79,16 +69,15 @@ export class FlowObserver implements Disposable {
   #watching = false;
   #overflows = 0;
   #openedEver = 0;
-  #lastListed: readonly IpAddress[] = [];
 
   constructor(parts: ObserverParts) {
     this.#parts = parts;
     this.#table = new FlowTable(parts.instance, parts.flowsMax, parts.connections?.log);
     const { connections, listed, lookups, clock, log } = parts;
-    this.#sights = new FlowSights(lookups, () => (listed ? [this.#flowScope, listed.scope] : [this.#flowScope]));
+    const sights = new FlowSights(lookups, () => (listed ? [this.#flowScope, listed.scope] : [this.#flowScope]));
     this.#comparer = new FlowComparer({
       table: this.#table,
-      sights: this.#sights,
+      sights,
       take: (change, record) => this.#apply(change, record),
       publish: (address, applied) => this.#publish(address, applied),
       readEvents: async () => connections?.readEvents(),
@@ -97,7 +86,7 @@ export class FlowObserver implements Disposable {
       log,
     });
     this.#rounds = new ComparisonRounds({
-      inTurn: (work) => this.#turns.take("sockets", work),
+      inTurn: (work) => this.#listings.inTurn("sockets", work),
       scan: () => this.#comparer.scan(this.addresses),
       list: (address, isRegular) => this.#relistMapped(address, isRegular),
       flows: () => this.#table.size,
@@ -106,6 +95,25 @@ export class FlowObserver implements Disposable {
       log,
     });
     this.#kept = new KeptDatagrams(parts.visitSent);
+    const common = {
+      ...parts,
+      table: this.#table,
+      comparer: this.#comparer,
+      kept: this.#kept,
+      flowScope: () => this.#flowScope,
+    };
+    this.#intake = new EventIntake({
+      ...common,
+      sights,
+      isWatching: () => this.#watching,
+      apply: (change, record, isBrief) => this.#apply(change, record, isBrief),
+    });
+    this.#listings = new TableListings({
+      ...common,
+      isMapped: (address) => this.#privateOf(address) !== undefined,
+      listedAddresses: () => this.#listedAddresses(),
+      onFull: (address, refused) => this.#onFull(address, refused),
+    });
     this.#outdated = new Set(Array.from({ length: parts.shards }, (_, shard) => shard));
   }
 
@@ -138,7 +146,7 @@ export class FlowObserver implements Disposable {
     }
     for (const [own, { address }] of before)
       if (this.#privateOf(address) === undefined)
-        this.#forget(address, state.discards?.includes(own) ? "cut" : "unknown");
+        this.#background(address, this.#listings.endAll(address, state.discards?.includes(own) ? "cut" : "unknown"));
     this.#follows = state;
     this.#publishForwards();
   }
@@ -199,8 +207,8 @@ export class FlowObserver implements Disposable {
 
   /** Makes the table equal to the kernel's connections. Rejects if a listing fails. */
   async listAll(): Promise<void> {
-    for (const [own, { address }] of this.#flowScope.owned) await this.#relist(own, address);
-    await this.refreshListed();
+    for (const [own, { address }] of this.#flowScope.owned) await this.#listings.ofMapped(own, address);
+    await this.#refreshListed();
   }
 
   /** Gives a flow the beginning that it had in the agent's last run. Returns false if that connection has ended. */
@@ -232,74 +240,13 @@ export class FlowObserver implements Disposable {
     this.#table.forgetReported();
   }
 
-  /** Whether a socket that has not ended has the ends of this entry. */
-  readonly outlasts = (record: ConntrackRecord): boolean => {
-    const { listed } = this.#parts;
-    const change = observeEvent(record, this.#flowScope) ?? (listed && observeEvent(record, listed.scope));
-    return change !== undefined && record.isRequested !== true && this.#hasSocket(change.key);
-  };
-
   /** `brief`: ends of connections whose beginning is not among the records. */
   onConnections(records: Iterable<ConntrackRecord>, brief?: EventBatch["brief"]): void {
-    const { connections, listed } = this.#parts;
-    const watched = this.#watching && connections?.log.mode !== "off" ? listed : undefined;
-    const observeListed = watched?.observer?.();
-    const observeSide = watched?.sideObserver?.();
-    for (const record of records) {
-      const isRemoval = record.counters !== undefined && isEndedConnection(record) && !isUnanswered(record);
-      const isNeeded = !isRemoval || this.#comparer.hasDoubts;
-      const change = isNeeded ? (observeEvent(record, this.#flowScope) ?? observeListed?.(record)) : undefined;
-      if (isRemoval) {
-        if (change !== undefined) this.#comparer.onRemoved(change.key);
-        connections?.traffic.onRemoved(record);
-      } else if (change !== undefined) this.#onChange(change, record, brief?.get(record));
-      else this.#onSideChange(observeOpenedSince(record, this.#flowScope) ?? observeSide?.(record), record, brief);
-    }
+    this.#intake.take(records, brief);
   }
 
-  #onSideChange(change: ObservedChange | undefined, record: ConntrackRecord, brief?: EventBatch["brief"]): void {
-    if (change === undefined || (change.forgotten && this.#hasSocket(change.key))) return;
-    const log = this.#parts.connections?.log;
-    const first = brief?.get(record);
-    if (first === undefined) log?.sideChange(change, record);
-    else log?.brief(change.key, first, record);
-    this.#countRemoved(change.key, record);
-  }
-
-  /** For the removal of an entry that does not end a flow of the table. */
-  #countRemoved(key: FlowKey, record: ConntrackRecord): void {
-    const { connections } = this.#parts;
-    if (record.event === "destroy" && key.protocol === "udp")
-      connections?.datagrams.onRemoved(
-        key,
-        record,
-        connections.traffic.isCounted && !connections.log.isOff && this.#table.known(key) !== undefined,
-      );
-  }
-
-  #hasSocket(key: FlowKey): boolean {
-    return (this.#sights.socket(key)?.state ?? "closed") !== "closed";
-  }
-
-  #onChange(change: ObservedChange, record: ConntrackRecord, first: ConntrackRecord | undefined): void {
-    const { key, state, forgotten } = change;
-    const log = this.#parts.connections?.log;
-    // A side flow may end after its address has returned, and before a listing has found it.
-    if (state === "closed" && !forgotten) log?.sideChange(change, record);
-    if (first !== undefined) {
-      if (this.#comparer.hasDoubts || this.#table.known(key) !== undefined) this.#comparer.endEarlier(key);
-      this.#apply(change, undefined, true);
-      log?.brief(key, first, record);
-    } else if (key.protocol === "tcp") {
-      this.#comparer.onEvent(change, record);
-      if (record.tcpState === "ESTABLISHED") this.#parts.connections?.traffic.onHandshake(record);
-    } else if (forgotten) this.#table.expectEnd(key, endOf(record));
-    else {
-      const isKept = state === "closed" && this.#kept.has(key);
-      if (isKept || this.#table.known(key) === undefined) this.#countRemoved(key, record);
-      if (!isKept) this.#apply(change, record);
-    }
-  }
+  /** For `withoutSuperseded`. */
+  readonly outlasts = (record: ConntrackRecord): boolean => this.#intake.outlasts(record);
 
   countOf(address: IpAddress): number {
     return this.#table.countOf(address);
@@ -341,32 +288,12 @@ export class FlowObserver implements Disposable {
    */
   pollListed(): Promise<void> {
     const { connections } = this.#parts;
-    if (this.#listedAddresses().length + this.#lastListed.length === 0) return Promise.resolve();
-    if (connections === undefined || !connections.hasEvents || connections.log.isOff) return this.refreshListed();
-    return this.#rounds.listIfDue(() => this.refreshListed("regular")) ?? this.refreshListed("udp");
+    if (connections === undefined || !connections.hasEvents || connections.log.isOff) return this.#refreshListed();
+    return this.#rounds.listIfDue(() => this.#refreshListed("regular")) ?? this.#refreshListed("udp");
   }
 
-  /** Lists the flows of the listed addresses, and publishes their changes. Rejects if the listing fails. */
-  refreshListed(kind: "all" | "regular" | "udp" = "all"): Promise<void> {
-    const only = kind === "udp" ? kind : undefined;
-    return this.#turns.take(`listed flows: ${kind}`, async () => {
-      if (!this.#watching) return;
-      using open = new DisposableStack();
-      const listed = this.#listedAddresses();
-      // The listing has no flows of a removed address, so they end.
-      const removed = this.#lastListed.filter(
-        (address) => !listed.includes(address) && this.#privateOf(address) === undefined,
-      );
-      const endOfMissing = ({ protocol }: FlowKey): FlowEnd => (protocol === "udp" ? "timed-out" : "unknown");
-      const options = { protocol: only, endOfMissing, stays: this.#stays(kind === "regular") };
-      const each = new Map([
-        ...listed.map((address) => [address, open.use(this.#table.reconcile(address, options))] as const),
-        ...removed.map((address) => [address, open.use(this.#table.reconcile(address))] as const),
-      ]);
-      await this.#parts.listed?.list((flow) => each.get(flow.key.address)?.note(flow), only);
-      for (const [address, reconciliation] of each) await this.#finish(address, reconciliation);
-      this.#lastListed = listed;
-    });
+  async #refreshListed(kind: ListingKind = "all"): Promise<void> {
+    if (this.#watching) await this.#listings.ofListed(kind);
   }
 
   /** Publishes a snapshot of one shard, because changes were lost or a tracker asks for it. */
@@ -387,7 +314,7 @@ export class FlowObserver implements Disposable {
     const { id, address, snapshot } = request;
     await this.#adoptLayout(address);
     const own = this.#privateOf(address);
-    if (own !== undefined) await this.#relist(own, address);
+    if (own !== undefined) await this.#listings.ofMapped(own, address);
     const { sink } = this.#parts;
     const flows = this.#table.countOf(address);
     const positions = await (snapshot
@@ -436,16 +363,16 @@ export class FlowObserver implements Disposable {
   }
 
   async #publishAddress(own: IpAddress, address: IpAddress): Promise<void> {
-    await this.#relist(own, address);
+    await this.#listings.ofMapped(own, address);
     await this.#parts.sink.snapshot(address, this.#table.flowsOf(address));
   }
 
   async #publishShard(shard: number): Promise<void> {
     try {
       for (const [own, { address }] of this.#flowScope.owned)
-        if (this.#shardsOf(address).includes(shard)) await this.#relist(own, address);
+        if (this.#shardsOf(address).includes(shard)) await this.#listings.ofMapped(own, address);
       if (this.#listedAddresses().some((address) => this.#shardsOf(address).includes(shard)))
-        await this.refreshListed();
+        await this.#refreshListed();
     } finally {
       const again = this.#publishing.get(shard);
       this.#publishing.delete(shard);
@@ -496,61 +423,13 @@ export class FlowObserver implements Disposable {
     else if (applied.kind === "full") this.#onFull(address, 1);
   }
 
-  #stays(isRegular: boolean): (key: FlowKey, flow: KnownFlow) => boolean {
-    return (key, flow) => this.#comparer.stays(key, flow, isRegular);
-  }
-
   /** Never rejects. */
   async #relistMapped(address: IpAddress, isRegular: boolean): Promise<void> {
     const own = this.#privateOf(address);
     if (own === undefined) return;
-    const work = this.#relist(own, address, isRegular);
+    const work = this.#listings.ofMapped(own, address, isRegular ? "regular" : "all");
     this.#background(address, work);
     await work.catch(() => undefined);
-  }
-
-  /** Makes the table equal to the kernel's connections, by a listing that starts after this call. */
-  #relist(own: IpAddress, address: IpAddress, isRegular = false): Promise<void> {
-    return this.#turns.take(address, async () => {
-      if (this.#flowScope.owned.get(own)?.address === address)
-        await this.#list(own, address, { stays: this.#stays(isRegular) });
-    });
-  }
-
-  /** Ends the flows of an address that this instance no longer has. */
-  #forget(address: IpAddress, end: FlowEnd): void {
-    const work = this.#turns.take(address, async () => {
-      if (this.#privateOf(address) === undefined) await this.#list(undefined, address, { endOfMissing: () => end });
-    });
-    this.#background(address, work);
-  }
-
-  /** Without a private address, all flows of the address end. */
-  async #list(own: IpAddress | undefined, address: IpAddress, options: ReconcileOptions): Promise<void> {
-    using reconciliation = this.#table.reconcile(address, options);
-    const observer = new ListingObserver(this.#flowScope);
-    const note = (change: ObservedChange | undefined) => change && reconciliation.note(change);
-    if (own !== undefined)
-      await this.#parts.listings.walk(own, {
-        notableMark: this.#flowScope.owned.get(own)?.openedSince,
-        connection: (record) => note(observer.connection(record)),
-        socket: (socket) => note(observer.socket(socket)),
-      });
-    await this.#kept.list(address, this.flowsOf(address, "udp"), (key) => note(this.#changeOf(key, "open")));
-    await this.#finish(address, reconciliation);
-  }
-
-  async #finish(address: IpAddress, reconciliation: Reconciliation): Promise<void> {
-    const { clock, sink, connections } = this.#parts;
-    // An event that is older than the listing would otherwise open a connection a second time.
-    if (connections !== undefined) await connections.readEvents();
-    let refused = 0;
-    const take = (applied: Applied) => {
-      if (applied.kind === "event") sink.change(applied.flow);
-      else if (applied.kind === "full") refused++;
-    };
-    await eachInSlices(reconciliation.finish(clock.nowMs()), take, { sliceMs, itemsPerLook: flowsPerLook });
-    if (refused > 0) this.#onFull(address, refused);
   }
 
   #onFull(address: IpAddress, refused: number): void {

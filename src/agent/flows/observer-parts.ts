@@ -54,7 +54,7 @@ export interface ObserverParts {
   readonly layouts: Layouts;
   readonly listings: Pick<Listings, "walk">;
   readonly lookups: Lookups;
-  /** {@link FlowObserver.refreshListed} publishes their changes. */
+  /** {@link FlowObserver.pollListed} publishes their changes. */
   readonly listed?: ListedFlows | undefined;
   readonly visitSent?: VisitSent;
   readonly sink: FlowSink;

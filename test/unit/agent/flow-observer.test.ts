@@ -155,7 +155,7 @@ describe("the agent's flow observer", () => {
     await rig.until(() => rig.snapshots.length > 0);
     expect([rig.snapshots, rig.spokenFor]).toEqual([[{ shard, flows: 1 }], [shard]]);
     rig.listedPorts = [2];
-    await rig.observer.refreshListed();
+    await rig.observer.pollListed();
     expect(rig.published).toEqual(["1 open", "1 closed", "2 open"]);
   });
 
@@ -163,7 +163,7 @@ describe("the agent's flow observer", () => {
     rig.listedAddresses.push(publicAddress);
     rig.sockets = [socket(1000)];
     await rig.start();
-    await rig.observer.refreshListed();
+    await rig.observer.pollListed();
     expect(rig.published).toEqual(["1000 open"]);
   });
 
