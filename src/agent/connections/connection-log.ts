@@ -12,6 +12,7 @@ import type { IpAddress } from "../../core/flow/address.ts";
 import type { FlowDirection, FlowKey } from "../../core/flow/flow.ts";
 import {
   type Beginning,
+  type EntryStanding,
   endOf,
   type FlowEnd,
   type LifecycleListener,
@@ -79,10 +80,10 @@ export class ConnectionLog implements LifecycleListener {
     { openedAtMs, steadyMs, direction }: Beginning,
     end: FlowEnd,
     record?: ConntrackRecord,
-    isPartial = false,
+    standing?: EntryStanding,
   ): void {
     if (this.mode !== "off")
-      this.#close(describe(this.#parts.instance, { key, openedAtMs, direction }), steadyMs, end, record, isPartial);
+      this.#close(describe(this.#parts.instance, { key, openedAtMs, direction }), steadyMs, end, record, standing);
   }
 
   /** A TCP connection that began and ended within one reading, and so never enters the flow table. */
@@ -159,7 +160,7 @@ export class ConnectionLog implements LifecycleListener {
     beganMs: number,
     end: ConnectionEnd,
     record?: ConntrackRecord,
-    isPartial = false,
+    standing: EntryStanding = "own",
   ): void {
     const { queue, traffic, datagrams, clock, clockHistory, onEvent } = this.#parts;
     const { key } = connection;
@@ -175,7 +176,7 @@ export class ConnectionLog implements LifecycleListener {
       if (record?.event === "destroy") datagrams.onRemoved(key, record, true);
       datagrams.count(key, beganMs, add);
     } else if (record === undefined || !traffic.isCounted) add();
-    else traffic.count(key, record, add, isPartial);
+    else traffic.count(connection, record, standing, add);
     onEvent();
   }
 }

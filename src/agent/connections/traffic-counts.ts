@@ -6,8 +6,10 @@
  * After a server's reset, the new connection continues in the same entry. Counts that mix two connections are left out,
  * and so are those of an entry that is younger than its connection.
  */
+import type { Connection } from "../../core/connections/connection-id.ts";
 import type { Traffic } from "../../core/connections/event-text.ts";
 import type { FlowKey } from "../../core/flow/flow.ts";
+import type { EntryStanding } from "../../core/flow/lifecycle.ts";
 import { type ConntrackRecord, type EntryCounters, isEndedConnection } from "../../core/flow/observe.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 
@@ -15,12 +17,16 @@ interface Waiting {
   readonly key: FlowKey;
   readonly record: ConntrackRecord;
   readonly done: (traffic: Traffic | undefined) => void;
+  /** Set if this run of the agent has not seen the entry begin. It then counts only if it began at this time. */
+  readonly startMs: number | undefined;
   counters?: EntryCounters | undefined;
 }
 
 /** Further connections get their event without counts. */
 const waitingMax = 50_000;
 const resetMax = 500_000;
+/** Before Linux 6.14, an opening time is that of the next reading. */
+const startErrorMs = 300;
 
 export class TrafficCounts {
   isCounted = false;
@@ -34,12 +40,14 @@ export class TrafficCounts {
     this.#read = read;
   }
 
-  /**
-   * Calls `done` once, at the latest in the next {@link finish}.
-   * @param isPartial the caller knows that the entry has not counted exactly this connection
-   */
-  count(key: FlowKey, record: ConntrackRecord, done: Waiting["done"], isPartial = false): void {
-    if (isPartial || record.isPickedUp === true || this.#reset.has(record.id)) {
+  /** Calls `done` once, at the latest in the next {@link finish}. */
+  count(
+    { key, openedAtMs }: Connection,
+    record: ConntrackRecord,
+    standing: EntryStanding,
+    done: Waiting["done"],
+  ): void {
+    if (standing === "partial" || standing === "lost" || record.isPickedUp === true || this.#reset.has(record.id)) {
       const earlier = this.#waiting.get(record.id);
       if (earlier !== undefined) this.#end(earlier, undefined);
       done(undefined);
@@ -49,8 +57,10 @@ export class TrafficCounts {
     if (this.#reset.size === resetMax) this.#reset.clear();
     if (record.tcpState === "CLOSE") this.#reset.add(record.id);
     const canWait = record.event !== "destroy" && this.#waiting.size < waitingMax && !this.#waiting.has(record.id);
-    if (canWait) this.#waiting.set(record.id, { key, record, done });
-    else done(trafficOf(key, record, record.counters));
+    const startMs = standing === "own" || key.protocol === "udp" ? undefined : openedAtMs;
+    const waiting = { key, record, done, startMs };
+    if (canWait) this.#waiting.set(record.id, waiting);
+    else done(trafficOf(key, record, countersOf(waiting, record)));
   }
 
   /** An entry has seen a handshake. If an ended connection waits for its counters, they now include the next one. */
@@ -60,10 +70,11 @@ export class TrafficCounts {
   }
 
   /** The kernel has removed the entry of a TCP connection that had ended. */
-  onRemoved({ id, original, counters }: ConntrackRecord): void {
+  onRemoved(record: ConntrackRecord): void {
+    const { id, original } = record;
     this.#reset.delete(id);
     const waiting = this.#waiting.get(id);
-    if (waiting?.record.original.sourcePort === original.sourcePort) this.#end(waiting, counters);
+    if (waiting?.record.original.sourcePort === original.sourcePort) this.#end(waiting, countersOf(waiting, record));
   }
 
   /** @param readEvents reads the events that the kernel has queued */
@@ -72,7 +83,7 @@ export class TrafficCounts {
     const all = [...this.#waiting.values()];
     const ask = (waiting: Waiting): void => {
       const entry = this.#read(waiting.record);
-      if (entry?.id === waiting.record.id && isEndedConnection(entry)) waiting.counters = entry.counters;
+      if (entry?.id === waiting.record.id && isEndedConnection(entry)) waiting.counters = countersOf(waiting, entry);
     };
     await eachInSlices(all, ask, { sliceMs: 4, itemsPerLook: 32 });
     await readEvents();
@@ -83,6 +94,11 @@ export class TrafficCounts {
     this.#waiting.delete(record.id);
     done(trafficOf(key, record, counters));
   }
+}
+
+function countersOf({ startMs }: Waiting, entry: ConntrackRecord): EntryCounters | undefined {
+  const isWhole = startMs === undefined || Math.abs((entry.startMs ?? Infinity) - startMs) <= startErrorMs;
+  return isWhole ? entry.counters : undefined;
 }
 
 export function trafficOf(

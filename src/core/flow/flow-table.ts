@@ -22,6 +22,7 @@ import {
 import { KeyDigest, SlotDigests } from "./key-digest.ts";
 import {
   type Beginning,
+  type EntryStanding,
   endOf,
   type FlowEnd,
   type LifecycleListener,
@@ -32,7 +33,7 @@ import { type ConntrackRecord, type ObservedChange, type Witness, witnessOf } fr
 import { PartedMap } from "./parted-map.ts";
 import type { Applied } from "./reconciliation.ts";
 import { Reconciliation } from "./reconciliation.ts";
-import type { EntryStanding, KnownFlow } from "./verdicts.ts";
+import type { KnownFlow } from "./verdicts.ts";
 
 /** Maximum number of flows of all addresses together. They take about 410 MB. */
 const maxFlows = 2_000_000;
@@ -242,7 +243,7 @@ export class FlowTable {
     }
     if (entry.end === undefined || to !== "closed") return;
     const end = record === undefined ? entry.end : endOf(record);
-    this.#listener?.closed(key, entry, end, record, entry.standing === "partial" || entry.standing === "lost");
+    this.#listener?.closed(key, entry, end, record, entry.standing);
     entry.end = undefined;
   }
 

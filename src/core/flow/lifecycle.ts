@@ -5,6 +5,16 @@ import { type ConntrackRecord, isAssured, isTranslated, type ObservedChange } fr
 /** How a flow has ended, as far as its own host can tell. */
 export type FlowEnd = "closed" | "reset" | "timed-out" | "cut" | "unknown";
 
+/**
+ * What the agent knows of a flow's tracking entry.
+ * - `own`: it began with the connection, and reports events.
+ * - `partial`: it is older or younger than the connection, or gone. It may miss the end, and its counters are wrong.
+ * - `unheard`: a listing has found the flow. An entry that began without a subscriber never reports an event.
+ * - `heard`: likewise, and the entry has reported one since.
+ * - `lost`: the entry of a translated connection is gone.
+ */
+export type EntryStanding = "own" | "partial" | "unheard" | "heard" | "lost";
+
 export interface Beginning {
   /** By the wall clock. The connection's id contains it. */
   readonly openedAtMs: number;
@@ -21,8 +31,7 @@ export interface LifecycleListener {
   begin(key: FlowKey, atMs: number, direction: FlowDirection | undefined): Beginning;
   /** `isFound`: no event has shown its beginning. After false, the next listing calls it again. */
   opened(key: FlowKey, beginning: Beginning, isFound: boolean): boolean;
-  /** `isPartial`: the record's entry has not counted exactly this connection. */
-  closed(key: FlowKey, beginning: Beginning, end: FlowEnd, record?: ConntrackRecord, isPartial?: boolean): void;
+  closed(key: FlowKey, beginning: Beginning, end: FlowEnd, record?: ConntrackRecord, standing?: EntryStanding): void;
 }
 
 /** For the record of a TCP connection that has left its handshake. False if that was refused or given up. */

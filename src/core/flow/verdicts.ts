@@ -5,7 +5,7 @@
  * socket. A translated connection has no socket, so its entry is the only witness, and without one its fate is unknown.
  */
 import type { FlowState, LiveFlowState } from "./flow.ts";
-import { endOf, wasEstablished } from "./lifecycle.ts";
+import { type EntryStanding, endOf, wasEstablished } from "./lifecycle.ts";
 import {
   type ConntrackRecord,
   isAssured,
@@ -16,15 +16,6 @@ import {
   witnessOf,
 } from "./observe.ts";
 import type { EntryTimeouts } from "./progress.ts";
-
-/**
- * What the agent knows of a flow's tracking entry.
- * - `own`: it began with the connection, and reports events.
- * - `partial`: it is older or younger than the connection, or gone. It may miss the end, and its counters are wrong.
- * - `unheard`: a listing has found the flow. An entry that began without a subscriber never reports an event.
- * - `lost`: the entry of a translated connection is gone.
- */
-export type EntryStanding = "own" | "partial" | "unheard" | "lost";
 
 export interface KnownFlow {
   readonly state: LiveFlowState;
@@ -64,7 +55,10 @@ export function judgeEvent(
   }
   const hasState = record.tcpState !== undefined;
   if (flow === undefined) return hasState && witnessOf(record) !== "socket" && isAssured(record) ? "take" : "look";
-  if (state === "closing") return flow.standing === "own" || flow.witness !== "socket" ? "take" : "take-and-look";
+  if (state === "closing") {
+    const mayMissEnd = flow.standing === "partial" || record.isPickedUp === true;
+    return mayMissEnd && flow.witness === "socket" ? "take-and-look" : "take";
+  }
   const isNews = flow.state === "half-open" || (record.event === "new" && record.isRequested !== true);
   return isNews ? "look" : "ignore";
 }
@@ -72,7 +66,7 @@ export function judgeEvent(
 /** The standing of a known flow's entry after an event that leaves the flow in the table. */
 export function standingAfter({ standing }: KnownFlow, record: ConntrackRecord): EntryStanding {
   if (record.event !== "update" || record.isPickedUp === true || standing === "lost") return "partial";
-  return standing === "unheard" ? "own" : standing;
+  return standing === "unheard" ? "heard" : standing;
 }
 
 /** The kernel reports ESTABLISHED only when the state changes, or when a program changes the entry. */
