@@ -53,7 +53,7 @@ import { writeStateFile } from "../../src/runtime/state-file.ts";
 import { version } from "../../src/runtime/version.ts";
 import { type Flows, openFlows, watchDrains } from "./flow-parts.ts";
 import { orderParts } from "./part-order.ts";
-import { serviceParts } from "./service-parts.ts";
+import { clientWatcherOf, serviceParts } from "./service-parts.ts";
 import type { Surroundings } from "./surroundings.ts";
 
 export interface Parts {
@@ -158,6 +158,7 @@ function openAgent(
     progressWatch,
     linkCounters: new LinkCounters(kernel, linkProbesOf(surroundings, resources), log),
     services,
+    clients: clientWatcherOf(serviceSources, resources),
     keeper,
     orphans,
     sshTunnels,

@@ -6,6 +6,7 @@ import type { LinkCounters } from "../../src/agent/channels/link-counters.ts";
 import type { SshTunnels } from "../../src/agent/channels/ssh-tunnels.ts";
 import type { ServiceWatch } from "../../src/agent/checks/service-watch.ts";
 import type { ClaimKeeper } from "../../src/agent/claims/claim-keeper.ts";
+import type { ClientWatcher } from "../../src/agent/clients/client-watcher.ts";
 import type { DeviceReport } from "../../src/agent/device-report.ts";
 import type { DrainWatch } from "../../src/agent/drain/drain-watch.ts";
 import type { OfflineHook } from "../../src/agent/drain/offline-hook.ts";
@@ -35,6 +36,7 @@ export interface PartSources {
   readonly progressWatch: ProgressWatch;
   readonly linkCounters: LinkCounters;
   readonly services: ServiceWatch;
+  readonly clients: ClientWatcher;
   readonly keeper: ClaimKeeper;
   readonly orphans: Orphans;
   /** Undefined if this host does not support channels of kind `ssh`. */
@@ -69,6 +71,7 @@ export function orderParts(sources: PartSources): PartOrder {
       barriers,
       drains,
       services,
+      sources.clients,
       orphans,
       sshTunnels,
       offlineHook,
@@ -76,6 +79,7 @@ export function orderParts(sources: PartSources): PartOrder {
     ],
     watch: [
       services,
+      sources.clients,
       claims,
       // Before `barriers`: an order can start tracking and ask for a snapshot, whose flows the events must then keep current.
       tracking,
@@ -97,6 +101,7 @@ export function orderParts(sources: PartSources): PartOrder {
       progress,
       answers,
       links,
+      sources.clients,
     ],
   };
 }

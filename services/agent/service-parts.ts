@@ -6,6 +6,8 @@ import type { Listeners } from "../../src/agent/checks/listeners.ts";
 import { type ProbeHost, probe } from "../../src/agent/checks/probes.ts";
 import { ServiceWatch } from "../../src/agent/checks/service-watch.ts";
 import { ClaimKeeper } from "../../src/agent/claims/claim-keeper.ts";
+import { ClientWatcher } from "../../src/agent/clients/client-watcher.ts";
+import { KernelNotes } from "../../src/agent/clients/kernel-notes.ts";
 import type { AgentConfig } from "../../src/agent/config.ts";
 import { FlowSummaryWatch } from "../../src/agent/drain/flow-summary-watch.ts";
 import type { FlowObserver } from "../../src/agent/flows/flow-observer.ts";
@@ -13,6 +15,7 @@ import { Orphans } from "../../src/agent/follow/orphans.ts";
 import type { KernelState } from "../../src/agent/kernel/kernel-state.ts";
 import { ownIdentity } from "../../src/cluster/authority/own-identity.ts";
 import type { TrackerClient } from "../../src/cluster/rpc/client/tracker-client.ts";
+import { servedPorts } from "../../src/core/serving/judge.ts";
 import { EchoSocket } from "../../src/host/kernel/sockets/echo-socket.ts";
 import { RawIpSocket } from "../../src/host/kernel/sockets/raw-socket.ts";
 import { HostWatch } from "../../src/host/proof/host-watch.ts";
@@ -73,4 +76,14 @@ export function serviceParts(
     log,
   });
   return { services, keeper: resources.use(keeper), orphans: resources.use(orphans) };
+}
+
+export function clientWatcherOf({ kernel, listeners }: Sources, resources: AsyncDisposableStack): ClientWatcher {
+  return new ClientWatcher({
+    kernel,
+    notes: resources.use(new KernelNotes(clock)),
+    listening: ({ private: address, onHost }) =>
+      servedPorts(listeners.report, { address, isPublic: onHost !== undefined }) ?? [],
+    clock,
+  });
 }

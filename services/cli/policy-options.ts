@@ -80,10 +80,13 @@ const duration = (flags: string, what: string): Option => new Option(flags, what
 function gradualOptions(): Option[] {
   return [
     checkOption("must pass at the target before the flip and at the end"),
-    new Option("--skip-checks", "leave out the checks that the address has from `baton addresses set`"),
+    new Option(
+      "--skip-checks",
+      "leave out the checks that the address has from `baton addresses set`, and the proof that the target is on its LAN",
+    ),
     choice(
       "--on-failure <what>",
-      "if a check fails after the flip, keep the remap open (wait, the default) or move the address back (return)",
+      "if a check fails or old connections stall after the flip, keep the remap open (wait, the default) or move the address back (return)",
       ["wait", "return"],
     ),
     new Option("--share <percent>", "the target's share of new connections: 10% (default: all)").argParser(

@@ -43,8 +43,9 @@ export async function flowAges(
   signal: AbortSignal,
   part?: PortSelection,
 ): Promise<FlowAges> {
-  const { counts } = await trackers.count({ address }, { signal, deadlineMs: countDeadlineMs });
+  const { counts, complete } = await trackers.count({ address }, { signal, deadlineMs: countDeadlineMs });
   const flows = counts.filter((count) => count.owner === owner).reduce((sum, count) => sum + count.flows, 0);
+  if (!complete) return { flows, flowsUnknown: true };
   if (flows === 0) return { flows };
   const ages: number[] = [];
   const summary = new FlowSummary(nowMs);

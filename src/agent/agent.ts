@@ -264,7 +264,7 @@ export class Agent {
     const own: Partial<NodeStatus> = {
       ...(this.fence !== undefined && { applied: this.fence }),
       faults: this.#fault === undefined ? [] : [this.#fault],
-      proofs: this.#uses.edges.reports(),
+      ...this.#uses.edges.reports(),
     };
     return mergeReports([own, ...this.#parts.map((part) => part.report?.() ?? {})]);
   }

@@ -86,6 +86,7 @@ export function registerAddresses(program: Command, host: Host): void {
           const through = view.edge === undefined ? "" : ` through edge ${view.edge.name}`;
           if (options.json) terminal.json(addressJson(view));
           else terminal.lines([[`${view.address} is mapped to ${view.instance} (${view.private})${through}`]]);
+          for (const warning of view.warnings ?? []) terminal.note(`warning: ${warning}`);
           return exitCodes.done;
         }),
       ),

@@ -92,7 +92,7 @@ export function shardTable(views: readonly ShardView[]): Line[] {
     view.standby ?? "",
     String(view.epoch),
     view.lag > 0 ? paint(formatCount(view.lag), "yellow") : "0",
-    formatCount(view.flows),
+    view.complete || view.flows > 0 ? formatCount(view.flows) : "unknown",
     paint(view.state, view.state === "serving" ? "green" : view.state === "away" ? "red" : "yellow"),
     view.complete ? "" : paint("incomplete", "yellow"),
     view.pinned ? "pinned" : "",

@@ -15,7 +15,7 @@ import {
   remapPhases,
 } from "../../../src/core/api/remap.ts";
 import { channelToJson } from "../../../src/core/api/remap-json.ts";
-import { phaseText, startMsOf, switchMsOf } from "../../../src/core/api/report.ts";
+import { firstClientText, phaseText, startMsOf, switchMsOf } from "../../../src/core/api/report.ts";
 import { udpText } from "../../../src/core/api/udp-policy.ts";
 import { counted, formatBytes, formatCount } from "../../../src/core/api/units.ts";
 import { busyRows, steeringRows } from "./drain.ts";
@@ -156,6 +156,7 @@ export function remapFigures(remap: Remap, bytesPerSecond?: number): Line[] {
     lines.push(labelled("followed", `${formatBytes(followed.bytes)} in ${counted(followed.packets, "packet")}${rate}`));
   }
   if (flows.newAtTarget > 0) lines.push(labelled(`new at ${remap.target}`, counted(flows.newAtTarget, "connection")));
+  lines.push(...clientLines(remap));
   const switchMs = switchMsOf(remap);
   const measured = [
     ...(switchMs === undefined ? [] : [`switch ${formatDuration(switchMs)}`]),
@@ -171,6 +172,15 @@ export function remapFigures(remap: Remap, bytesPerSecond?: number): Line[] {
       lines.push(labelled("fast path", `not used: ${channel.fastPathObstacle}`));
   }
   return lines;
+}
+
+function clientLines(remap: Remap): Line[] {
+  const { unserved } = remap.clients ?? {};
+  const first = firstClientText(remap);
+  return [
+    ...(first === undefined ? [] : [labelled("first client", first)]),
+    ...(unserved ? [labelled("not served", paint(`clients at ${unserved.join(", ")}`, "red"))] : []),
+  ];
 }
 
 function channelText({ kind, reason, mtu }: RemapChannel): string {
@@ -246,6 +256,7 @@ export function previewJson(preview: RemapPreview): Json {
     policy: policyToJson(preview.policy),
     ...(channel && { channel: channelToJson(channel) }),
     flows: preview.flows,
+    ...(preview.flowsUnknown && { flowsUnknown: true }),
     ...(preview.untrackedPorts !== undefined && { untrackedPorts: preview.untrackedPorts }),
     ...(preview.medianAgeMs !== undefined && { medianAgeMs: preview.medianAgeMs }),
     ...(preview.oldestAgeMs !== undefined && { oldestAgeMs: preview.oldestAgeMs }),
@@ -279,7 +290,9 @@ export function previewDetails(preview: RemapPreview): Line[] {
   ];
 }
 
-function openText({ flows, untrackedPorts }: RemapPreview): string {
+function openText({ flows, flowsUnknown, untrackedPorts }: RemapPreview): string {
+  if (flowsUnknown)
+    return `unknown, because the trackers' count is not complete${flows > 0 ? `; at least ${formatCount(flows)}` : ""}`;
   if (untrackedPorts === undefined) return `${formatCount(flows)} open now`;
   const unknown = `an unknown number at ${untrackedPorts.join(", ")}`;
   return flows === 0 ? unknown : `${unknown}; ${formatCount(flows)} others open now`;

@@ -143,7 +143,11 @@ async function planEvacuation(
   { options, ...request }: z.output<typeof evacuation>,
   { client, terms, parsePolicy }: CallContext,
 ): Promise<
-  EvacuationPlan & { readonly warnings: readonly string[]; readonly previewed: number; readonly flows: number }
+  EvacuationPlan & {
+    readonly warnings: readonly string[];
+    readonly previewed: number;
+    readonly flows: number | undefined;
+  }
 > {
   const policy = parsePolicy(options);
   const plan = await client.planEvacuation({ ...request, policy }, terms);
@@ -163,7 +167,9 @@ async function planEvacuation(
       ),
     ],
     previewed: previews.length,
-    flows: previews.reduce((sum, { flows }) => sum + flows, 0),
+    flows: previews.some(({ flowsUnknown }) => flowsUnknown)
+      ? undefined
+      : previews.reduce((sum, { flows }) => sum + flows, 0),
   };
 }
 

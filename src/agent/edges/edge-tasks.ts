@@ -1,11 +1,11 @@
 /**
- * What an agent does for addresses without gateways, besides its rules: it announces them, proves their channels, and
- * introduces their quiet connections to a new path.
+ * What an agent does for addresses without gateways, besides its rules: it announces them, proves their channels and
+ * their segment, and introduces their quiet connections to a new path.
  */
 
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { AgentState } from "../../core/node/state.ts";
-import type { ProofReport } from "../../core/node/status.ts";
+import type { NodeStatus } from "../../core/node/status.ts";
 import { FirewallKeepAlives } from "../../host/connections/firewall-keep-alives.ts";
 import { KernelConnections } from "../../host/connections/kernel-connections.ts";
 import { type MarkLayout, packetMark } from "../../host/dataplane/nft/mark.ts";
@@ -22,7 +22,9 @@ import { ProcessorBudget } from "../../runtime/processor-budget.ts";
 import { drainBudget } from "../drain/budget.ts";
 import { Announcer, type AnnouncerParts } from "./announcer.ts";
 import { ArrivalProofs } from "./arrival-proofs.ts";
+import { KernelLan } from "./lan.ts";
 import { newPaths } from "./new-paths.ts";
+import { SegmentQuestions } from "./segment-questions.ts";
 
 export interface EdgeTasksParts extends Pick<AnnouncerParts, "askForRival"> {
   readonly instance: string;
@@ -36,12 +38,18 @@ export interface EdgeTasksParts extends Pick<AnnouncerParts, "askForRival"> {
 /** Enough processor time to send keep-alive packets on a few thousand connections at the full rate. */
 const keepAliveSavingsMs = 500;
 
+/** Closing the sockets of a segment's proof blocks the agent, so that waits until the switch is over. */
+const lanLingerMs = 5_000;
+
 export class EdgeTasks implements AsyncDisposable {
   readonly #parts: EdgeTasksParts;
   readonly #resources = new AsyncDisposableStack();
   readonly #announcer: Announcer;
   readonly #prover: Prover;
   readonly #arrivals: ArrivalProofs;
+  readonly #lan: KernelLan;
+  readonly #segments: SegmentQuestions;
+  #lanUsedMs = 0;
   readonly #connections: KernelConnections;
   readonly #keepAlives: FirewallKeepAlives;
   /** The subscription to the test packets that arrive. It is opened when a state first asks for a proof. */
@@ -58,6 +66,8 @@ export class EdgeTasks implements AsyncDisposable {
     this.#arrivals = this.#resources.use(
       new ArrivalProofs({ instance, socket, devices: () => kernel.devices(), clock, log }),
     );
+    this.#lan = this.#resources.use(new KernelLan(socket, () => kernel.devices()));
+    this.#segments = this.#resources.use(new SegmentQuestions({ lan: this.#lan, onChange: parts.onProven, clock }));
     this.#connections = this.#resources.use(new KernelConnections(kernel.marks));
     const account = new ProcessorBudget(clock).open({ share: drainBudget.keepAlives, savingsMs: keepAliveSavingsMs });
     this.#keepAlives = this.#resources.use(new FirewallKeepAlives({ clock, log, account }));
@@ -75,6 +85,8 @@ export class EdgeTasks implements AsyncDisposable {
     if (proofs.length > 0) this.#subscription ??= this.#subscribe().catch(this.#parts.fail);
     this.#prover.want({ proofs, probeSource });
     this.#arrivals.sync(state);
+    this.#segments.sync(state.segments);
+    this.#lanUsedMs = this.#parts.clock.monotonicMs();
     this.#keepAlives.set(newPaths(state, this.#connections));
   }
 
@@ -90,11 +102,15 @@ export class EdgeTasks implements AsyncDisposable {
     this.#announcer.tick();
     this.#keepAlives.tick();
     for (const prover of this.#provers) prover.send();
+    const isIdle = this.#segments.reports().length === 0;
+    if (isIdle && this.#parts.clock.monotonicMs() - this.#lanUsedMs >= lanLingerMs) this.#lan[Symbol.dispose]();
   }
 
-  reports(): readonly ProofReport[] {
+  reports(): Pick<NodeStatus, "proofs" | "segments"> {
     const awaited = this.#arrivals.awaited();
-    return this.#prover.reports().filter(({ id }) => !awaited.has(id));
+    const segments = this.#segments.reports();
+    const proofs = this.#prover.reports().filter(({ id }) => !awaited.has(id));
+    return { proofs, ...(segments.length > 0 && { segments }) };
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -10,6 +10,7 @@ import { isDeepStrictEqual } from "node:util";
 import type { BatonError } from "../../core/api/error.ts";
 import type { ChannelKind } from "../../core/api/policy.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
+import type { ClientWatch } from "../../core/node/clients.ts";
 import type { Fence } from "../../core/node/fence.ts";
 import { type AgentState, hostAddressOf, isAtRest, type Link, type LinkId, localEndOf } from "../../core/node/state.ts";
 import { removeLeftKeepAlives } from "../../host/connections/keep-alives.ts";
@@ -105,6 +106,7 @@ export class KernelState implements Disposable {
   #scope: RuleScope | undefined;
   /** The state applied last, for which the kernel is checked. */
   #state: AgentState | undefined;
+  #lastingWatches: readonly ClientWatch[] = [];
   #gated: boolean;
   /** The tables come from a saved firewall. They count as missing, and the next write replaces them. */
   #isCopy = false;
@@ -238,6 +240,14 @@ export class KernelState implements Disposable {
     if (scope !== undefined && state !== undefined)
       this.#write(state, { ...scope.host, ...this.tracking.of(state) }, "");
     this.#routing.restore(this.#state);
+  }
+
+  /** Writes the rules of these watches, besides those of the state's. @throws Error with nft's message */
+  watchClients(watches: readonly ClientWatch[]): void {
+    this.#lastingWatches = watches;
+    const scope = this.#scope;
+    if (this.#state !== undefined && scope !== undefined && !isDeepStrictEqual(scope.host.lastingWatches, watches))
+      this.#write(this.#state, { ...scope.host, lastingWatches: watches }, "");
   }
 
   /** The kernel does not notify this process of neighbours and of the bridges' sysctls. */
@@ -489,6 +499,7 @@ export class KernelState implements Disposable {
       guardedIpv6: routing?.guardedIpv6 ?? [],
       loosenedDevices: routing?.loosened,
       reentryDevices: this.#reentries.devices,
+      lastingWatches: this.#lastingWatches,
     };
   }
 

@@ -7,8 +7,10 @@ import type { PlanFacts } from "../../core/evacuation/plan.ts";
 import type { ProgressFacts } from "../../core/evacuation/progress.ts";
 import { type IpAddress, sortedIpAddresses } from "../../core/flow/address.ts";
 import { choosePrivate } from "../../core/inventory/inventory.ts";
+import { holderOf } from "../../core/remap/address-remaps.ts";
 import { hasEnded } from "../../core/remap/phase.ts";
 import type { RemapState } from "../../core/remap/record.ts";
+import { networkShortfall } from "../../core/remap/segment-proof.ts";
 import { fitnessAt, portsServedByHolder } from "../../core/remap/serving.ts";
 import { remapOf } from "../../core/remap/view.ts";
 import { shortfallOf } from "../../core/serving/judge.ts";
@@ -52,9 +54,12 @@ function shortfallsOf(cluster: ClusterState, source: string): (instance: string,
   return (instance, address) => {
     const { remaps, ports = [] } = held.get(address) ?? {};
     const node = inventory.nodes.get(instance);
-    if (remaps === undefined || ports.length === 0 || node === undefined) return 0;
+    if (remaps === undefined || node === undefined) return 0;
+    const isOnLan = remaps.base.edge?.name === "lan";
+    const ofNetwork = isOnLan ? networkShortfall(address, instance, holderOf(remaps).instance, world) : 0;
+    if (ports.length === 0) return ofNetwork;
     const own = choosePrivate(node, address, remaps.base.edge?.onHost === true ? [] : cluster.reservedAt(instance));
-    return own.ok ? shortfallOf(fitnessAt({ instance, private: own.value }, remaps, ports, world)) : 0;
+    return ofNetwork + (own.ok ? shortfallOf(fitnessAt({ instance, private: own.value }, remaps, ports, world)) : 0);
   };
 }
 

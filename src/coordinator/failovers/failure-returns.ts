@@ -1,6 +1,5 @@
-/** Moves an address back when a check of its remap fails, if the policy says so. */
-import { requesterFor } from "../../core/api/released-phrases.ts";
-import { reasonToReturn } from "../../core/remap/checks.ts";
+/** Moves an address back when a check of its remap fails or its old connections stall, if the policy says so. */
+import { reasonToReturn } from "../../core/remap/returns.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { RemapRequests } from "../requests/remap-requests.ts";
@@ -34,8 +33,8 @@ export class FailureReturns {
       const failed = reasonToReturn(state);
       if (failed === undefined || this.#triedMs.has(id) || cluster.addressRemaps(address)?.pending) continue;
       for (const each of [id, ...companions]) this.#triedMs.set(each, nowMs);
-      const by = requesterFor(failed.check);
-      log.warn({ remap: id, address, ...failed }, "a check fails: moving the address back");
+      const { by } = failed;
+      log.warn({ remap: id, address, ...failed }, "the remap has failed: moving the address back");
       void remaps.command(id, { kind: "abort", by }, by).then((back) => {
         if (!back.ok) log.error({ remap: id, address }, `the address can't move back: ${back.error.message}`);
       });

@@ -5,10 +5,12 @@ import { fallbackOf } from "../../core/failover/fallback.ts";
 import { type FedSource, type Guarded, peerEnds, watchOrders } from "../../core/failover/guarded.ts";
 import { type AddressRecord, choosePrivate, type InstanceAddress } from "../../core/inventory/inventory.ts";
 import type { ClaimOrder, LanAddress } from "../../core/node/claim.ts";
+import type { ClientWatch } from "../../core/node/clients.ts";
 import { type BarrierRequest, noWatch, type WatchOrder } from "../../core/node/state.ts";
 import { placementOf, relayOf } from "../../core/remap/address-remaps.ts";
 import { feedsSource, isShared } from "../../core/remap/bypass.ts";
 import { vacantFirst } from "../../core/remap/edges/survey.ts";
+import { lastingWatch } from "../../core/remap/holder-clients.ts";
 import type { NodeSession } from "../nodes/fenced-node.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
 
@@ -58,6 +60,18 @@ function fedSources(cluster: ClusterState): FedSource[] {
   });
 }
 
+/** By the name of the agent. */
+function lastingWatches(cluster: ClusterState): ReadonlyMap<string, readonly ClientWatch[]> {
+  const watches = new Map<string, ClientWatch[]>();
+  for (const state of cluster.remaps.values()) {
+    const { address, target } = state.record;
+    const remaps = cluster.addressRemaps(address);
+    const watch = remaps?.flipped[0]?.record.id === state.record.id ? lastingWatch(remaps, cluster.world) : undefined;
+    if (watch !== undefined) watches.set(target, [...(watches.get(target) ?? []), watch]);
+  }
+  return watches;
+}
+
 export function standbysOf(placed: AddressRecord, names: readonly string[], cluster: ClusterState): InstanceAddress[] {
   const { address, instance: holder, edge } = placed;
   const isOnHost = edge?.onHost === true;
@@ -81,6 +95,7 @@ export class WatchedNodes {
   readonly #inquiries = new Map<LanAddress, string>();
   #claims: ReadonlyMap<string, readonly ClaimOrder[]> = new Map();
   #peers: ReturnType<typeof peerEnds> = new Map();
+  #clientWatches: ReturnType<typeof lastingWatches> = new Map();
   readonly #departures: (() => Departures) | undefined;
   #departed: readonly string[] = [];
 
@@ -92,6 +107,7 @@ export class WatchedNodes {
   order(guarded: readonly Guarded[]): void {
     this.#orders = watchOrders(guarded, this.#cluster.world, fedSources(this.#cluster));
     this.#peers = peerEnds(guarded, this.#cluster.world);
+    this.#clientWatches = lastingWatches(this.#cluster);
     if (this.#departures !== undefined) this.#departed = departedInstances(this.#departures(), this.#cluster.world);
     for (const name of this.#cluster.nodes.keys()) this.#send(name);
   }
@@ -125,11 +141,21 @@ export class WatchedNodes {
     const { hosts, checks } = (world.agents.get(name) ?? world.gateways.get(name))?.status ?? {};
     const snapshots = [...this.#snapshots].flatMap(([request, asked]) => (asked === name ? request : []));
     const ofClaims = this.#claimsOf(name);
-    const hasOrder = this.#orders.has(name) || snapshots.length > 0 || ofClaims.inquiries !== undefined;
+    const hasOrder =
+      this.#orders.has(name) ||
+      this.#clientWatches.has(name) ||
+      snapshots.length > 0 ||
+      ofClaims.inquiries !== undefined;
     // An agent with claims keeps its order on disk, and need not report about it.
     const mayHaveOne = hosts || checks || nodes.get(name)?.hello?.features?.includes("claims");
     if (!(hasOrder || mayHaveOne || this.#sent.has(session))) return;
-    const order = { ...(this.#orders.get(name) ?? noWatch), ...(snapshots.length > 0 && { snapshots }), ...ofClaims };
+    const clientWatches = this.#clientWatches.get(name);
+    const order = {
+      ...(this.#orders.get(name) ?? noWatch),
+      ...(clientWatches && { clientWatches }),
+      ...(snapshots.length > 0 && { snapshots }),
+      ...ofClaims,
+    };
     const text = JSON.stringify(order, (_, value: unknown) => (typeof value === "bigint" ? String(value) : value));
     if (text === this.#sent.get(session)) return;
     this.#sent.set(session, text);

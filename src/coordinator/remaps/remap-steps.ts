@@ -228,7 +228,7 @@ export class RemapSteps {
   }
 
   /**
-   * A change in memory alone does not change any node's desired state, except `bypass` and `linksUp`: gateways are asked for proofs
+   * A change in memory alone does not change any node's desired state, except `bypass`, `segmentNeighbours` and `linksUp`: gateways are asked for proofs
    * once both ends of the channels are up.
    */
   #commitIfChanged(before: RemapState, state: RemapState): void {
@@ -236,7 +236,8 @@ export class RemapSteps {
     if (
       before.record === state.record &&
       before.live.linksUp === state.live.linksUp &&
-      before.live.bypass === state.live.bypass
+      before.live.bypass === state.live.bypass &&
+      before.live.segmentNeighbours === state.live.segmentNeighbours
     ) {
       this.#cluster.putProgress(state);
       this.#progressed.add(state.record.id);

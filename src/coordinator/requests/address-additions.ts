@@ -4,7 +4,7 @@ import type { AddressRequest } from "../../core/api/requests.ts";
 import { accept, type Result, reject } from "../../core/api/result.ts";
 import type { AddressView } from "../../core/api/views.ts";
 import { type AddressRecord, planAddress } from "../../core/inventory/inventory.ts";
-import { planEdge } from "../../core/remap/edges/address-edge.ts";
+import { networkWarnings, planEdge } from "../../core/remap/edges/address-edge.ts";
 import type { Location } from "../../core/remap/edges/driver-contract.ts";
 import { surveyOf, vacantFirst } from "../../core/remap/edges/survey.ts";
 import type { DriverCalls } from "../edges/driver-calls.ts";
@@ -68,7 +68,9 @@ export class AddressAdditions {
       const { address, instance, edge } = request;
       const audit = { action: "address-add", entry: { by, address, instance, ...(edge && { edge }) } };
       const changed = await this.#parts.reconciler.change({ kind: "address-set", record: plan.value }, audit);
-      return changed.ok ? plan : changed;
+      if (!changed.ok) return changed;
+      const warnings = networkWarnings(plan.value, this.#parts.cluster.world);
+      return accept({ ...plan.value, ...(warnings.length > 0 && { warnings }) });
     });
   }
 

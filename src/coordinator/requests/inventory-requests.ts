@@ -9,6 +9,7 @@ import { type IpAddress, sortedIpAddresses } from "../../core/flow/address.ts";
 import { type NodeRecord, unknownInstance } from "../../core/inventory/inventory.ts";
 import { planSettings, withoutStandby } from "../../core/inventory/settings.ts";
 import { holderOf, placementOf } from "../../core/remap/address-remaps.ts";
+import { clientTroubles } from "../../core/remap/holder-clients.ts";
 import { hasEnded, isPending } from "../../core/remap/phase.ts";
 import { addressViewOf } from "../../core/remap/view.ts";
 import { standbysOf } from "../failovers/watched-nodes.ts";
@@ -248,6 +249,7 @@ export class InventoryRequests {
       version,
       ...heldBackOf(node),
       ...troubleLists([
+        ...withCause("clients-unserved", this.#clientTroubles(name)),
         ...claims.troubles(name),
         ...withCause("floating", this.#mappedFloating(name)),
         ...withCause("edge", ofEdges),
@@ -258,6 +260,14 @@ export class InventoryRequests {
       ...(status?.tracking?.bySnapshot && { flowsOnDemand: true }),
       ...(coveredAddresses.length > 0 && { coveredAddresses }),
     };
+  }
+
+  #clientTroubles(instance: string): readonly string[] {
+    const { world } = this.#cluster;
+    return (world.agents.get(instance)?.status.clients ?? []).flatMap(({ address }) => {
+      const remaps = this.#cluster.addressRemaps(address);
+      return remaps === undefined ? [] : clientTroubles(instance, remaps, world);
+    });
   }
 
   /** `baton floating add` asks no coordinator, so it can't refuse an address that is mapped. */

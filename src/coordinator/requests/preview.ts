@@ -14,6 +14,8 @@ import type { Snapshots } from "./snapshots.ts";
 
 export interface FlowAges {
   readonly flows: number;
+  /** The trackers have not counted all flows. */
+  readonly flowsUnknown?: true;
   readonly medianAgeMs?: number;
   readonly oldestAgeMs?: number;
   /** The owner's ports of these flows, those with the most flows first. */
@@ -64,8 +66,11 @@ export async function previewRemap(
     ...(route ? [...silentFlowRemarks(route, ports, cluster.world), ...lateRemarks(route, cluster.world)] : []),
   ];
   const warnings = [...(route ? servingWarnings(route, ports, cluster.world) : []), ...failing];
+  const agent = cluster.world.agents.get(source);
+  const isUnpublished = agent?.connected !== true || agent.status.flowsUnpublished === true;
   return accept({
     ...{ address, source, target, policy: plan.draft?.policy ?? policy, remarks, ...ages },
+    ...(isUnpublished && { flowsUnknown: true }),
     refusals: [...plan.refusals, ...ofCompanions.slice(0, 1)],
     ...(warnings.length > 0 && { warnings }),
     ...(companions.length > 0 && { companions: companions.map((other) => other.address) }),
@@ -88,5 +93,13 @@ function previewOfRepeat(remap: Remap): RemapPreview {
   const { id, address, source, target, targetPrivate, policy, channel, flows } = remap;
   const remarks = [`remap ${id} is under way already, so no other one starts`];
   const route = { address, source, target, targetPrivate, ...(channel && { channel }) };
-  return { ...route, policy, flows: flows.remaining, refusals: [], remarks };
+  const isUncounted = remap.flowsUnknown === true || (remap.phase === "switching" && flows.atSwitch === 0);
+  return {
+    ...route,
+    policy,
+    flows: flows.remaining,
+    ...(isUncounted && { flowsUnknown: true }),
+    refusals: [],
+    remarks,
+  };
 }

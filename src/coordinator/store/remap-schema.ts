@@ -33,6 +33,14 @@ const besideRecord = {
   takenOverAtMs: { schema: count, inReceipts: true },
   drainedMs: { schema: count, inReceipts: true },
   servedPorts: { schema: z.array(storedPort), inReceipts: false },
+  clients: {
+    schema: z.object({
+      reached: z.boolean(),
+      firstServedAtMs: z.exactOptional(count),
+      unserved: z.exactOptional(z.array(storedPort)),
+    }),
+    inReceipts: false,
+  },
 } satisfies Partial<Record<keyof RemapRecord, BesideRow>>;
 
 type BesideName = keyof typeof besideRecord;

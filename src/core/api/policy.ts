@@ -66,7 +66,7 @@ export const policyOptions = {
   ports: optional(ports, "ports", "the ports that move, such as tcp/443; absent: the address"),
   /** They must pass at the target before the flip, and before the remap ends. */
   checks: optional(checks, "checks", "such as tcp:5432; they must pass at the target"),
-  /** A new remap moves the address back if a check fails after the flip. Absent: the remap waits. */
+  /** A new remap moves the address back if a check fails after the flip, or old connections stall at it. Absent: the remap waits. */
   onFailure: optional(choice("OnFailure", ["return"], "wait"), "onFailure", "absent: the remap waits for its checks"),
   /** The target's share of new flows. In a remap it is the present one. Absent: all. */
   sharePercent: optional(integer("share", 0, 100), "share", "percent of new flows that the target gets; absent: all"),
@@ -76,7 +76,7 @@ export const policyOptions = {
   cutOverMs: optional(duration("the time of a cut", dayMs), "cutOver", "milliseconds"),
   /** The source resets TCP connections that have carried no data for this time, milliseconds. */
   closeIdleMs: optional(duration("the idle time of connections", dayMs), "closeIdle", "milliseconds"),
-  /** The address's own checks are not added to `checks`. The target needs no BGP session. */
+  /** The address's own checks are not added to `checks`. The target needs no BGP session, and no proof of its segment. */
   skipChecks: { ...optional(flag, "skipChecks", "the address's own checks don't apply"), ignorable: true },
 } as const satisfies Record<string, Option>;
 

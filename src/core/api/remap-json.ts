@@ -7,11 +7,12 @@
 
 import { z } from "zod";
 import type { IpAddress } from "../flow/address.ts";
+import type { Port } from "../flow/port.ts";
 import { errorCodes } from "./error.ts";
 import { jsonCount as count, type JsonObject, jsonTime as time, timeText } from "./json.ts";
 import { type ChannelKind, policyMessage, policyOfMessage, policyToJson } from "./policy.ts";
 import { receivedCause } from "./released-phrases.ts";
-import { hookOutcomes, type Remap, type RemapChannel, remapPhases } from "./remap.ts";
+import { hookOutcomes, type Remap, type RemapChannel, type RemapClients, remapPhases } from "./remap.ts";
 
 const byteCount = z.number().min(0);
 const side = z.object({ accepted: count, refused: count, resets: count });
@@ -37,6 +38,24 @@ const plainNames = Object.keys(plainFields.shape) as (keyof PlainFields)[];
 
 function plainOf(from: PlainFields): PlainFields {
   return Object.fromEntries(plainNames.flatMap((name) => (from[name] === undefined ? [] : [[name, from[name]]])));
+}
+
+const clientsMessage = z.object({
+  reached: z.boolean().describe("a new client's packet has reached the target"),
+  firstServedAt: time.optional().describe("absent: the target has served no client"),
+  unserved: z.array(z.string()).optional().describe("ports whose clients are refused or get no answer"),
+});
+
+function clientsToJson({ reached, firstServedAtMs: atMs, unserved }: RemapClients): JsonObject {
+  return { reached, ...(atMs !== undefined && { firstServedAt: timeText(atMs) }), ...(unserved && { unserved }) };
+}
+
+function clientsOfMessage({ reached, firstServedAt: at, unserved }: z.infer<typeof clientsMessage>): RemapClients {
+  return {
+    reached,
+    ...(at !== undefined && { firstServedAtMs: Date.parse(at) }),
+    ...(unserved && { unserved: unserved as Port[] }),
+  };
 }
 
 /** One message on `baton.remaps.ID`, in the stream BATON_REMAPS. */
@@ -104,6 +123,7 @@ export const remapMessage = z
       .object({ endsAt: time.optional().describe("absent: the number of flows does not fall") })
       .optional()
       .describe("when the drain will probably end"),
+    clients: clientsMessage.optional().describe("what the target has seen of new clients; absent: not known"),
   })
   .describe("State of a remap after a change; the newest message of a remap is valid");
 export type RemapMessage = z.infer<typeof remapMessage>;
@@ -149,6 +169,7 @@ export function remapToJson(remap: Remap): JsonObject {
     ...(remap.remarks !== undefined && remap.remarks.length > 0 && { remarks: remap.remarks }),
     ...plainOf(remap),
     ...(estimate && { estimate: estimate.endsAtMs === undefined ? {} : { endsAt: timeText(estimate.endsAtMs) } }),
+    ...(remap.clients && { clients: clientsToJson(remap.clients) }),
   };
 }
 
@@ -211,6 +232,7 @@ export function remapOfMessage(
     ...(offline !== undefined && { offline }),
     ...(remarks !== undefined && { remarks }),
     ...plainOf(message),
+    ...(message.clients && { clients: clientsOfMessage(message.clients) }),
     ...(estimate && { estimate: estimate.endsAt === undefined ? {} : { endsAtMs: Date.parse(estimate.endsAt) } }),
   };
 }

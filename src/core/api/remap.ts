@@ -65,6 +65,16 @@ export interface RemapStall {
   readonly message: string;
 }
 
+/** What the target has seen of new clients, from the flip until now or until the remap ended. */
+export interface RemapClients {
+  /** A new client's packet has reached the target. */
+  readonly reached: boolean;
+  /** Absent: the target has served no client. */
+  readonly firstServedAtMs?: number;
+  /** Ports that were served before the move, and whose clients are refused or get no answer. */
+  readonly unserved?: readonly Port[];
+}
+
 export const hookOutcomes = ["done", "failed", "timed-out", "unheard", "not-run"] as const;
 
 /**
@@ -125,6 +135,8 @@ export interface Remap {
   readonly returned?: string;
   /** Nobody has counted the source's connections, so their zeros in `flows` mean nothing. */
   readonly flowsUnknown?: true;
+  /** Absent before the flip, and if the target's agent has not reported its clients. */
+  readonly clients?: RemapClients;
 }
 
 /** The expected effect of a remap. */
@@ -138,6 +150,8 @@ export interface RemapPreview {
   /** Absent if no channel is possible. */
   readonly channel?: RemapChannel;
   readonly flows: number;
+  /** The trackers' count is not complete, so the source may have more flows. */
+  readonly flowsUnknown?: true;
   /** Ports whose flows are missing in `flows`, because the source exempts them from connection tracking. */
   readonly untrackedPorts?: readonly Port[];
   readonly medianAgeMs?: number;

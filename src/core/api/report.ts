@@ -1,8 +1,9 @@
 /** How a remap has begun and ended, in the words and times that the command line and the console share. */
+import { formatDuration } from "./duration.ts";
 import type { Remap } from "./remap.ts";
 import { counted } from "./units.ts";
 
-type Ending = Pick<Remap, "phase" | "outcome" | "returned" | "flows" | "flowsUnknown">;
+type Ending = Pick<Remap, "phase" | "outcome" | "returned" | "flows" | "flowsUnknown" | "clients">;
 
 /** What sets the end apart from a plain `completed` or `aborted`. */
 export function endWord({ phase, outcome, returned }: Ending): string | undefined {
@@ -21,12 +22,13 @@ export function lostText({ flows, flowsUnknown }: Ending): string {
 
 /** Follows {@link phaseText} in a line. Empty if the address has moved and no client was harmed. */
 export function endNote(remap: Ending): string {
-  const { phase, returned, flows, flowsUnknown } = remap;
+  const { phase, returned, flows, flowsUnknown, clients } = remap;
   if (phase !== "completed") return "";
   return [
     flows.cut > 0 ? `, ${counted(flows.cut, "connection")} cut` : "",
     flows.lost > 0 || (flowsUnknown && returned === undefined) ? `, ${lostText(remap)} lost` : "",
     returned === undefined ? "" : `, the address went back because ${returned}`,
+    clients?.unserved && returned === undefined ? `, clients are not served at ${clients.unserved.join(", ")}` : "",
   ].join("");
 }
 
@@ -38,4 +40,24 @@ export function startMsOf(remap: Pick<Remap, "takenOverAtMs" | "phaseAtMs">): nu
 /** After a takeover the address has moved already, so the remap's switch says nothing about the outage. */
 export function switchMsOf(remap: Pick<Remap, "takenOverAtMs" | "switchMs">): number | undefined {
   return remap.takenOverAtMs === undefined ? remap.switchMs : undefined;
+}
+
+type Served = Pick<Remap, "phase" | "target" | "clients" | "phaseAtMs" | "takenOverAtMs">;
+
+/** When the target served its first client, or why it has not. Undefined until the switch is over. */
+export function firstClientText({ phase, target, clients, phaseAtMs, takenOverAtMs }: Served): string | undefined {
+  const atMs = clients?.firstServedAtMs;
+  if (atMs !== undefined) {
+    // json.ts would bring zod into the console's page.
+    const time = new Date(atMs).toISOString();
+    // Nobody has watched the clients between a takeover and its remap.
+    if (takenOverAtMs !== undefined) return `served by ${target} at ${time} or earlier`;
+    const sinceMs = Math.max(0, atMs - (phaseAtMs.switching ?? atMs));
+    return `served by ${target} ${formatDuration(sinceMs)} after the flip, at ${time}`;
+  }
+  if (phase !== "draining" && phase !== "finalizing" && phase !== "completed") return undefined;
+  if (clients === undefined) return `unknown, because ${target} has not reported its clients`;
+  const until = phase === "completed" ? "before the remap ended" : "yet";
+  if (clients.reached) return `none served by ${target} ${until}, although new clients have reached it`;
+  return `none ${phase === "completed" ? "came" : "has come"} to ${target} ${until}`;
 }

@@ -33,7 +33,7 @@ export interface AddressView extends AddressUpdate {
   readonly remap?: string;
   /** An instance that has taken the address over by itself. No remap has followed yet. */
   readonly takenBy?: string;
-  /** What the settings may do to clients. Only the answer to an update has them. */
+  /** What the address or its settings may do to clients. Only the answer to an addition or an update has them. */
   readonly warnings?: readonly string[];
 }
 

@@ -3,6 +3,7 @@ import { portOfCheck } from "../api/check.ts";
 import type { IpAddress } from "../flow/address.ts";
 import type { Port } from "../flow/port.ts";
 import type { InstanceAddress } from "../inventory/inventory.ts";
+import { networkShortfall } from "../remap/segment-proof.ts";
 import type { World } from "../remap/world.ts";
 import { destinationOf, judge, servedPorts, shortfallOf } from "../serving/judge.ts";
 import type { Guarded } from "./guarded.ts";
@@ -15,7 +16,8 @@ export class StandbyOrder {
   #seenMs: ReadonlyMap<IpAddress, ReadonlyMap<Port, number>> = new Map();
 
   /** Call it with all guarded addresses. */
-  rank(all: readonly Guarded[], { agents }: World, nowMs: number): Guarded[] {
+  rank(all: readonly Guarded[], world: World, nowMs: number): Guarded[] {
+    const { agents } = world;
     const seenMs = new Map<IpAddress, ReadonlyMap<Port, number>>();
     const ranked = all.map((guarded) => {
       const { address, holder, standbys, checks, isOnHost: onHost = false } = guarded;
@@ -27,7 +29,8 @@ export class StandbyOrder {
       // A check decides about its port, and also sees NAT rules that the judge does not know.
       const ports = [...seen.keys()].filter((port) => !checks.some((check) => portOfCheck(check) === port));
       const shortfallAt = (place: InstanceAddress) =>
-        shortfallOf(judge(agents.get(place.instance)?.status, at(place), ports));
+        shortfallOf(judge(agents.get(place.instance)?.status, at(place), ports)) +
+        (guarded.isOnLan ? networkShortfall(address, place.instance, holder.instance, world) : 0);
       return { ...guarded, standbys: [...standbys].sort((a, b) => shortfallAt(a) - shortfallAt(b)) };
     });
     this.#seenMs = seenMs;

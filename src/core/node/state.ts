@@ -12,6 +12,8 @@ import type { IpAddress, Prefix } from "../flow/address.ts";
 import type { Layout } from "../flow/layout.ts";
 import type { Port, PortSelection } from "../flow/port.ts";
 import type { ClaimOrder, LanAddress, PeerEnd } from "./claim.ts";
+import type { ClientWatch } from "./clients.ts";
+import type { SegmentRequest } from "./segment.ts";
 
 /** 1 to {@link linkIdMax}. The routing table, packet mark and proof port are derived from it. */
 export type LinkId = number;
@@ -45,6 +47,8 @@ export interface AgentState {
   readonly checks?: readonly CheckRequest[];
   /** Lost owners whose clients this agent resets. */
   readonly orphans?: readonly OrphanRequest[];
+  readonly clientWatches?: readonly ClientWatch[];
+  readonly segments?: readonly SegmentRequest[];
 }
 
 export interface CheckRequest {
@@ -79,6 +83,8 @@ export interface WatchOrder {
   readonly departed?: readonly string[];
   /** The holders for which this agent is a standby. */
   readonly peers?: readonly PeerEnd[];
+  /** Watches that outlast their remaps. */
+  readonly clientWatches?: readonly ClientWatch[];
 }
 
 export const noWatch: WatchOrder = { hosts: [], checks: [], heartbeat: false };

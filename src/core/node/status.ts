@@ -14,7 +14,9 @@ import type { Port } from "../flow/port.ts";
 import type { ProgressCounts } from "../flow/progress.ts";
 import type { HostingReadiness } from "../placement/candidate.ts";
 import type { ClaimReport, PeerEnd } from "./claim.ts";
+import type { ClientReport } from "./clients.ts";
 import type { Fence } from "./fence.ts";
+import type { SegmentReport } from "./segment.ts";
 import type { LinkId, ShardPosition } from "./state.ts";
 
 export type NodeKind = "agent" | "gateway";
@@ -111,6 +113,8 @@ export interface NodeStatus extends TroubleLists {
   readonly tracking?: TrackingReport;
   /** Leaves out the addresses that the agent holds alone, as its state says. */
   readonly claims?: readonly ClaimReport[];
+  readonly clients?: readonly ClientReport[];
+  readonly segments?: readonly SegmentReport[];
 }
 
 export interface TrackingReport {

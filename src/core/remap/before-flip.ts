@@ -18,8 +18,10 @@ import {
   removalWaits,
 } from "./checklist.ts";
 import { checkWaits, noteChecks } from "./checks.ts";
+import { noteClientPorts } from "./clients.ts";
 import { companionError, companionWaits } from "./companions.ts";
 import { type RemapState, snapshotBarrierId, type Wait } from "./record.ts";
+import { judgeSegment, noteSegment } from "./segment-proof.ts";
 import { noteServing } from "./serving.ts";
 import { kernelOfSource } from "./source-loss.ts";
 import {
@@ -39,9 +41,16 @@ import { isUnheard } from "./world.ts";
 
 export function observePreparing(before: StateIn<"preparing">, _event: EventOf<"observed">, context: Context): Step {
   const { view } = context;
-  const state = noteServing(noteChecks(before, view), context);
+  const state = noteSegment(noteClientPorts(noteServing(noteChecks(before, view), context), view), view);
+  const segment = judgeSegment(state, view);
+  if (segment.failure !== undefined) return giveUp(state, segment.failure, context);
   const linksUp = state.live.linksUp || linkWaits(state, view).length === 0;
-  const waits = [...preparingWaits(state, view), ...checkWaits(state), ...watchWaits(state.record, view.world)];
+  const waits = [
+    ...preparingWaits(state, view),
+    ...segment.waits,
+    ...checkWaits(state),
+    ...watchWaits(state.record, view.world),
+  ];
   const waiting = restartTimeLimit(state, awaitingNodes(amend(state, { linksUp }), waits, context), context);
   const { preparingMs, trackersMs = Number.POSITIVE_INFINITY } = context.bounds;
   const nodesMs = preparingMs + watchMsOf(state.record, view.world);
@@ -55,7 +64,8 @@ export function observePreparing(before: StateIn<"preparing">, _event: EventOf<"
   const owners = state.record.owners.map((owner) => ({ ...owner, loadAtLeast: positions.get(owner.owner) ?? [] }));
   const proven = activeOwners(view.remaps, state).map((owner) => provenSize(state, view, owner));
   const provenMtu = proven.length === 0 ? 0 : Math.min(...proven);
-  return enter(waiting, { kind: "arming" }, context, { owners, provenMtu });
+  const remarks = segment.remark === undefined ? {} : { remarks: [...(state.record.remarks ?? []), segment.remark] };
+  return enter(waiting, { kind: "arming" }, context, { owners, provenMtu, ...remarks });
 }
 
 /** After a takeover, the time limit begins when the awaited nodes have connected or timed out. */

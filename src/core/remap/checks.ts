@@ -1,6 +1,7 @@
 /** The checks of a remap: what the target's agent is asked to run, what it has found, and what the remap then waits for. */
 
 import { type Check, type CheckResult, checksMax, isUrlCheck, partsOfCheck, portOfCheck } from "../api/check.ts";
+import { isAgentEdge } from "../api/edge.ts";
 import type { BatonError } from "../api/error.ts";
 import type { RemapPolicy } from "../api/policy.ts";
 import type { IpAddress } from "../flow/address.ts";
@@ -55,12 +56,6 @@ export function checkWaits({ record: { policy, target }, live: { checks } }: Rem
   return open.length === 0 ? [] : [{ node: target, what: `to pass the check ${open.join(", ")}`, kind: "check" }];
 }
 
-/** The failed check that requires the address to return to the source now; undefined if there is none. */
-export function reasonToReturn({ record: { policy, phase }, live }: RemapState): CheckResult | undefined {
-  const isOpen = phase.kind === "draining" || (phase.kind === "finalizing" && phase.offline !== true);
-  return isOpen && policy.onFailure === "return" ? live.checks?.find(({ passing }) => !passing) : undefined;
-}
-
 /** The address's own checks that concern these ports. Without ports: the rest of the address. */
 export function ownChecks({ settings, addresses }: Inventory, address: IpAddress, ports?: readonly Port[]): Check[] {
   const apart = addresses.get(address)?.ports ?? [];
@@ -76,8 +71,8 @@ export function withOwnChecks(
   address: IpAddress,
   inventory: Inventory,
 ): RemapPolicy {
-  // The edge `routed` has a check of its own, and reads the option from the record.
-  if (skipChecks && inventory.addresses.get(address)?.edge?.name === "routed") return { ...policy, skipChecks };
+  // The edges `lan` and `routed` have checks of their own, and read the option from the record.
+  if (skipChecks && isAgentEdge(inventory.addresses.get(address)?.edge?.name ?? "")) return { ...policy, skipChecks };
   const own = skipChecks ? [] : ownChecks(inventory, address, policy.ports);
   return own.length === 0 ? policy : { ...policy, checks: [...new Set([...(policy.checks ?? []), ...own])] };
 }

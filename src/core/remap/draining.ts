@@ -13,6 +13,7 @@ import { stayingAt } from "./address-remaps.ts";
 import { noteBypass } from "./bypass.ts";
 import { edgeWaits, trackerNode } from "./checklist.ts";
 import { checkWaits, noteChecks } from "./checks.ts";
+import { noteClients } from "./clients.ts";
 import { beginCut, isCutGradually, isCutOrdered, noteCutsDone } from "./cuts.ts";
 import { isDue, storeDrainedTime, withDrainStart } from "./deadline.ts";
 import { noteDrainProgress } from "./drain-estimate.ts";
@@ -68,7 +69,7 @@ export function observeDraining(state: Draining, _event: EventOf<"observed">, co
   // Store the last figures of a silent source, because a later leader needs them if it declares the source lost.
   const unsaved = state.live.flows.remaining !== state.record.flows.remaining;
   if (unsaved && watched.live.silence !== undefined) return enter(watched, state.record.phase, context);
-  const measured = noteTrouble(measure(watched, context), context);
+  const measured = noteClients(noteTrouble(measure(watched, context), context), context);
   const steered = steer(measured, context);
   if (steered.effects.length > 0) return steered;
   const looked = lookForQuiet(watchStall(steered.state, context), context);

@@ -5,16 +5,17 @@
  * therefore waits for the result while the agent is connected, and {@link unheardMs} longer after it has disconnected.
  */
 
-import { checkIn } from "../api/released-phrases.ts";
 import type { OfflineReport } from "../api/remap.ts";
 import { usesOf } from "../api/use.ts";
 import type { HostingReport } from "../node/status.ts";
 import { placementOf, predecessors } from "./address-remaps.ts";
 import { edgeWaits, removalWaits, trackerNode } from "./checklist.ts";
 import { checkWaits, noteChecks } from "./checks.ts";
+import { noteClients } from "./clients.ts";
 import { onlyEndsRelay } from "./entry.ts";
 import { orphanWaits } from "./orphans.ts";
 import type { RemapState, Wait } from "./record.ts";
+import { failureBehind } from "./returns.ts";
 import { noteServing } from "./serving.ts";
 import { noteTrouble } from "./switching.ts";
 import { awaiting, type Context, type EventOf, enter, type StateIn, type Step, stay } from "./transition.ts";
@@ -29,7 +30,7 @@ type Finalizing = StateIn<"finalizing">;
 
 export function observeFinalizing(state: Finalizing, _event: EventOf<"observed">, context: Context): Step {
   const { view } = context;
-  const present = noteConnection(state, context);
+  const present = noteClients(noteConnection(state, context), context);
   if (state.record.phase.offline === true) return takeOffline(present, context);
   return removeAll(noteServing(noteChecks(present, view), context), context);
 }
@@ -151,9 +152,7 @@ function whyReturned({ record }: RemapState, { view }: Context): string | undefi
     .map((state) => state.record)
     .findLast(({ generation, target }) => generation > record.generation && target === record.source);
   if (back === undefined || onlyEndsRelay(record)) return undefined;
-  const check = checkIn(back.requestedBy);
-  if (check !== undefined) return `the check ${check} failed at ${back.source}`;
-  return back.failover?.reason ?? `${back.requestedBy || "somebody"} moved it back`;
+  return failureBehind(back) ?? back.failover?.reason ?? `${back.requestedBy || "somebody"} moved it back`;
 }
 
 function noteConnection<S extends RemapState>(state: S, { view, now }: Context): S {

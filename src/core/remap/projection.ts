@@ -8,7 +8,9 @@
 
 import type { ReturnPath } from "../api/policy.ts";
 import type { IpAddress, Prefix } from "../flow/address.ts";
+import type { ClientWatch } from "../node/clients.ts";
 import { compareText } from "../node/gateway-change.ts";
+import type { SegmentRequest } from "../node/segment.ts";
 import type {
   AgentAddress,
   AgentState,
@@ -30,6 +32,7 @@ import {
 } from "./address-remaps.ts";
 import { withBypasses } from "./bypass.ts";
 import { checkRequests } from "./checks.ts";
+import { clientWatches } from "./clients.ts";
 import { isCutGradually } from "./cuts.ts";
 import type { AgentOrders } from "./edge.ts";
 import { edgeOfAddress } from "./edges/edges.ts";
@@ -46,6 +49,7 @@ import {
 } from "./record.ts";
 import { returnPathOf } from "./return-path.ts";
 import { roleOf, stayingRole } from "./roles.ts";
+import { segmentRequests } from "./segment-proof.ts";
 import { shareAt } from "./share.ts";
 
 export interface ProjectionConfig {
@@ -62,6 +66,8 @@ interface AgentPart extends AgentOrders {
   readonly vacates: boolean;
   readonly checks: readonly CheckRequest[];
   readonly orphans: readonly OrphanRequest[];
+  readonly watches: readonly ClientWatch[];
+  readonly segments: readonly SegmentRequest[];
 }
 
 /** The part that was computed last for each address. Its remaps are immutable, and most concern one agent. */
@@ -75,6 +81,8 @@ const noOrders = {
   proofs: [],
   checks: [],
   orphans: [],
+  watches: [],
+  segments: [],
   vacates: false,
 } as const;
 
@@ -88,6 +96,8 @@ export function projectAgent(name: string, known: readonly AddressRemaps[], conf
   const proofs: ProofRequest[] = [];
   const checks: CheckRequest[] = [];
   const orphans: OrphanRequest[] = [];
+  const watches: ClientWatch[] = [];
+  const segments: SegmentRequest[] = [];
   let vacates = false;
   for (const remaps of known) {
     const part = agentPart(name, remaps);
@@ -99,6 +109,8 @@ export function projectAgent(name: string, known: readonly AddressRemaps[], conf
     for (const proof of part.proofs) proofs.push(proof);
     checks.push(...part.checks);
     orphans.push(...part.orphans);
+    for (const watch of part.watches) watches.push(watch);
+    for (const request of part.segments) segments.push(request);
     vacates ||= part.vacates;
   }
   addresses.sort((a, b) => compareText(a.address, b.address));
@@ -115,6 +127,8 @@ export function projectAgent(name: string, known: readonly AddressRemaps[], conf
     ...(proofs.length > 0 && { proofs }),
     ...(checks.length > 0 && { checks: checks.sort((a, b) => compareText(a.address, b.address)) }),
     ...(orphans.length > 0 && { orphans: orphans.sort((a, b) => compareText(a.id, b.id)) }),
+    ...(watches.length > 0 && { clientWatches: watches.sort((a, b) => compareText(a.address, b.address)) }),
+    ...(segments.length > 0 && { segments: segments.sort((a, b) => compareText(a.id, b.id)) }),
   };
   return { fabric, probeSource, addresses, links: [...links.values()].sort((a, b) => a.id - b.id), ...orders };
 }
@@ -145,6 +159,8 @@ function ordersOf(name: string, remaps: AddressRemaps): Omit<AgentPart, "name" |
     vacates: isToVacate(name, remaps),
     checks: checkRequests(name, remaps),
     orphans: orphanRequests(name, remaps),
+    watches: clientWatches(name, remaps),
+    segments: segmentRequests(name, remaps),
   };
 }
 

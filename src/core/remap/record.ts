@@ -12,7 +12,7 @@ import type { DrainEstimate, DrainSample, FlowGroups, RemapSides } from "../api/
 import type { AddressEdge } from "../api/edge.ts";
 import type { BatonError } from "../api/error.ts";
 import type { ChannelKind, RemapPolicy } from "../api/policy.ts";
-import type { OfflineReport, RemapFlows, RemapOutcome, RemapPhase, RemapStall } from "../api/remap.ts";
+import type { OfflineReport, RemapClients, RemapFlows, RemapOutcome, RemapPhase, RemapStall } from "../api/remap.ts";
 import type { IpAddress } from "../flow/address.ts";
 import type { Port } from "../flow/port.ts";
 import type { Holder } from "../inventory/inventory.ts";
@@ -137,6 +137,7 @@ export interface RemapRecord {
   readonly warnings?: readonly string[];
   /** Why the address had gone back to the source at the end. */
   readonly returned?: string;
+  readonly clients?: RemapClients;
 }
 
 /** A side that gets no new flows for now; see bypass.ts. */
@@ -242,6 +243,14 @@ export interface RemapLive {
   };
   /** The message of the last stall, which stays after its end. */
   readonly lastStall?: string;
+  /** The present stall began soon after the flip. */
+  readonly stallsSinceFlip?: boolean;
+  /** A client's packet has reached the target; see clients.ts. */
+  readonly reached?: true;
+  /** Those of the served ports at which the source has had open connections. */
+  readonly clientPorts?: readonly Port[];
+  /** Set once the source has not answered the target on their LAN: the neighbours that have answered the source. */
+  readonly segmentNeighbours?: readonly IpAddress[];
   /** The present run of the source's agent, and the connections that were lost before it. */
   readonly lostBefore?: { readonly boot: string; readonly count: number };
   /** Since when the source's agent has been disconnected, monotonic milliseconds; absent while it is connected. */

@@ -85,9 +85,9 @@ const exclusions: readonly Exclusion[] = [
     why: ({ policy }) => `this remap has no drain: omit policy.${drainOptionsOf(policy).join(" and policy.")}`,
   },
   {
-    applies: ({ policy }) => policy.onFailure !== undefined && policy.checks === undefined,
+    applies: ({ policy }) => policy.onFailure !== undefined && policy.checks === undefined && !policy.follow,
     code: "INVALID_ARGUMENT",
-    why: () => "policy.onFailure=return needs a check: add policy.checks",
+    why: () => "without a drain, policy.onFailure=return needs a check: add policy.checks",
   },
 ];
 

@@ -8,6 +8,9 @@ import { judge, noStall, type Reading } from "./stall.ts";
 import { places } from "./stall-places.ts";
 import type { Context } from "./transition.ts";
 
+/** A verdict within this time after the switch blames the flip. Connections that send rarely take long to show a stall. */
+const sinceFlipMs = 60_000;
+
 /**
  * Decides again only after new reports from both agents. So an agent that hangs does not look like a host that drops packets.
  * There is no verdict while the source's agent is disconnected, or is too old to report the figures.
@@ -26,7 +29,10 @@ export function watchStall<S extends RemapState>(state: S, context: Context): S 
   const { place } = judged;
   const verdict = place && { place, node: names[places[place].host], message: places[place].text(names) };
   const stallWatch = { link, sequences, judged, ...(verdict && { verdict }) };
-  return { ...state, live: { ...live, stallWatch, ...(verdict && { lastStall: verdict.message }) } };
+  const isEarly = context.now.wallMs - (state.record.phaseAtMs.draining ?? 0) <= sinceFlipMs;
+  // After a later remap, the stall may come from that one's flip.
+  const stallsSinceFlip = !context.view.later.exists && (known?.verdict ? live.stallsSinceFlip === true : isEarly);
+  return { ...state, live: { ...live, stallWatch, ...(verdict && { lastStall: verdict.message, stallsSinceFlip }) } };
 }
 
 export function stallOf({ record: { phase }, live }: RemapState): (RemapStall & { readonly node: string }) | undefined {

@@ -20,6 +20,7 @@ import {
   settleWaits,
   sourceReturnWaits,
 } from "./checklist.ts";
+import { noteClients } from "./clients.ts";
 import { edgeOf } from "./edges/edges.ts";
 import { onlyEndsRelay } from "./entry.ts";
 import { measure } from "./figures.ts";
@@ -56,7 +57,7 @@ type Switching = StateIn<"switching">;
 const unstoredMaxMs = 200;
 
 export function observeSwitching(before: Switching, _event: EventOf<"observed">, context: Context): Step {
-  const state = noteBypass(before, context);
+  const state = noteClients(noteBypass(before, context), context);
   const { later } = context.view;
   if (later.settled) return overtaken(state, context);
   // The later remap was armed at every gateway, so they all have had this flip. It needs the nodes that are held back.

@@ -62,6 +62,7 @@ export function remapOf(state: RemapState): Remap {
     ...(record.failover && { failover: record.failover.reason }),
     ...(record.takenOverAtMs !== undefined && { takenOverAtMs: record.takenOverAtMs }),
     ...(record.returned !== undefined && { returned: record.returned }),
+    ...(record.clients && { clients: record.clients }),
     ...(areFlowsUnknown(state) && { flowsUnknown: true }),
   };
 }

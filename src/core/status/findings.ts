@@ -2,6 +2,7 @@
 
 import { type Cause, troublesIn } from "../api/cause.ts";
 import type { ShardCopies } from "../api/status.ts";
+import { clientsUnserved, unservedCause } from "./clients.ts";
 import { certificatesFinding, clocksFinding, hasDateFault, nodeRoles } from "./dates.ts";
 import type { Facts, NodeFacts } from "./facts.ts";
 import { isRunning, type Layout, validCertificates } from "./layout.ts";
@@ -44,6 +45,7 @@ const checks: readonly Check[] = [
   ["held-back", "failure", ({ nodes }) => nodes && heldBack(nodes)],
   ["no-gateway-connected", "failure", noGatewayConnected],
   ["shards-without-copy", "failure", shardsWithoutCopy],
+  ["clients-unserved", "failure", clientsUnserved],
   ["remaps-stalled", "failure", remapsStalled],
   ["service-troubles", "warning", (_facts, layout) => serviceTroubles(layout)],
   ["clocks-differ", "warning", clocksFinding],
@@ -309,7 +311,10 @@ function floatingUnheld({ nodes }: Facts): Observation | undefined {
 
 function nodeTroubles({ nodes }: Facts): Observation | undefined {
   const all = [...(nodes?.gateways ?? []), ...(nodes?.instances ?? [])];
-  const [first, ...others] = all.filter(({ connected, troubles = [] }) => connected && troubles.length > 0);
+  const [first, ...others] = all
+    .filter(({ connected }) => connected)
+    .map((node) => ({ name: node.name, troubles: troublesIn(node).filter(({ cause }) => cause !== unservedCause) }))
+    .filter(({ troubles }) => troubles.length > 0);
   if (first === undefined) return undefined;
   const more =
     others.length === 0
@@ -320,9 +325,9 @@ function nodeTroubles({ nodes }: Facts): Observation | undefined {
           "have",
         )} troubles too.`;
   return {
-    text: `${first.name}: ${first.troubles?.[0]}.${more}`,
+    text: `${first.name}: ${first.troubles[0]?.text}.${more}`,
     next: `baton instances  ${nodes?.gateways.length ? "and  baton gateways  list" : "lists"} all troubles`,
-    causes: distinctCauses([first, ...others].flatMap(troublesIn).map(({ cause }) => cause)),
+    causes: distinctCauses([first, ...others].flatMap(({ troubles }) => troubles).map(({ cause }) => cause)),
   };
 }
 

@@ -113,7 +113,12 @@ export class FakeAgentHost {
       followSets: { loads: () => this.loads, refill: step("refill followed flows") },
       relayClients: { sync: () => undefined, forget: () => undefined },
       services: { withoutSilent: (state) => state },
-      edges: { sync: step("announce"), announce: step("announce"), tick: () => undefined, reports: () => [] },
+      edges: {
+        sync: step("announce"),
+        announce: step("announce"),
+        tick: () => undefined,
+        reports: () => ({ proofs: [] }),
+      },
       keeper: { claims: new Claims(() => new Set()), round: () => ({ announced: [], hasNews: false }) },
       sshTunnels: undefined,
       removals: { note: () => undefined },

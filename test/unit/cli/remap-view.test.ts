@@ -45,6 +45,7 @@ describe("the live view", () => {
       connections   200 at the switch, 57 still open, 141 closed by client or server, 2 superseded
       followed      1.20 GB in 34,123 packets
       new at vm-b   1,204 connections
+      first client  unknown, because vm-b has not reported its clients
       measured      switch 12 ms, longest silence 4 ms
       channel       direct, packets of up to 1500 bytes, tested with 1500 bytes
       check         primary fails: the command exited with code 1
@@ -75,6 +76,7 @@ describe("the live view", () => {
       connections   200 at the switch, 57 still open, 141 closed by client or server, 2 superseded
       followed      1.20 GB in 34,123 packets
       new at vm-b   1,204 connections
+      first client  unknown, because vm-b has not reported its clients
       measured      switch 12 ms, longest silence 4 ms
       channel       direct, packets of up to 1500 bytes, tested with 1500 bytes
       deadline      in 29m48s, then wait
@@ -90,6 +92,7 @@ describe("the live view", () => {
       connections   200 at the switch, 141 closed by client or server, 2 superseded, 57 cut
       followed      1.20 GB in 34,123 packets
       new at vm-b   1,204 connections
+      first client  unknown, because vm-b has not reported its clients
       measured      switch 12 ms, longest silence 4 ms
       channel       direct, packets of up to 1500 bytes, tested with 1500 bytes
       waiting for   gw1, 1m10s: its acknowledgement
@@ -192,6 +195,7 @@ describe("rendered remaps", () => {
       connections   200 at the switch, 141 closed by client or server, 2 superseded, 57 cut
       followed      1.20 GB in 34,123 packets
       new at vm-b   1,204 connections
+      first client  unknown, because vm-b has not reported its clients
       measured      switch 12 ms, longest silence 4 ms
       channel       direct, packets of up to 1500 bytes, tested with 1500 bytes
       offline       vm-a: timed-out, not done within 60000 ms, ended by SIGTERM

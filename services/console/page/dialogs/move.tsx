@@ -106,7 +106,9 @@ function Preview({ preview }: { readonly preview: OutputOf<"preview"> }): JSX.El
           Its group moves in the same way: {preview.companions.join(", ")}. The figures below leave those addresses out.
         </Notice>
       )}
-      {refusals.length === 0 && <Effect policy={policy} source={source} open={flows} />}
+      {refusals.length === 0 && (
+        <Effect policy={policy} source={source} open={preview.flowsUnknown ? undefined : flows} />
+      )}
       <div aria-live="off">
         <Facts of={{ ...facts, "Oldest connection": oldestAgeMs !== undefined && formatDuration(oldestAgeMs) }} />
       </div>
@@ -173,7 +175,7 @@ function PlanDialog({ source, to, undo, children }: Parent & Omit<InputOf<"plan"
                 <Effect
                   policy={policy}
                   source={undo ? undefined : source}
-                  open={previewed < moves.length ? Math.max(open, flows) : flows}
+                  open={flows !== undefined && previewed < moves.length ? Math.max(open, flows) : flows}
                 />
               )}
               <Table

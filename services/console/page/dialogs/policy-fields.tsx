@@ -66,10 +66,11 @@ export function Effect(props: {
   readonly policy: RemapRow["policy"];
   /** Undefined: there may be several. */
   readonly source: string | undefined;
-  readonly open: number;
+  /** Undefined: the count is not complete. */
+  readonly open: number | undefined;
 }): JSX.Element {
   const { policy, source, open } = props;
-  const connections = counted(open, "open connection");
+  const connections = open === undefined ? "open connections (number unknown)" : counted(open, "open connection");
   if (!policy.follow)
     return (
       <Notice tone="bad">

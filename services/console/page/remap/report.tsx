@@ -2,7 +2,7 @@
 
 import type { JSX } from "preact";
 import { formatDuration } from "../../../../src/core/api/duration.ts";
-import { startMsOf, switchMsOf } from "../../../../src/core/api/report.ts";
+import { firstClientText, startMsOf, switchMsOf } from "../../../../src/core/api/report.ts";
 import { counted, formatBytes, formatCount } from "../../../../src/core/api/units.ts";
 import { endMsOf, isEnded } from "../../model/curve.ts";
 import { hasFlipped } from "../../model/fleet.ts";
@@ -92,6 +92,8 @@ export function Figures({ remap }: Props): JSX.Element {
     Cut: formatCount(flows.cut),
     Lost: ofSource(flows.lost),
     [`New, accepted by ${remap.target}`]: formatCount(flows.newAtTarget),
+    "First client": firstClientText(remap),
+    "Not served at": remap.clients?.unserved?.join(", "),
     Forwarded: `${formatBytes(followed.bytes)} in ${counted(followed.packets, "packet")}`,
   };
   const facts = {

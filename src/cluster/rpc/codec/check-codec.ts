@@ -13,6 +13,7 @@ import type { BarrierRequest, CheckRequest, WatchOrder } from "../../../core/nod
 import * as proto from "../../gen/baton/v1/node.ts";
 import { nodesMax, requestsMax } from "../limits.ts";
 import { claimOrdersToProto, readClaimOrders } from "./claim-codec.ts";
+import { clientWatchesToProto, readClientWatches } from "./client-codec.ts";
 import { decode, FieldFault, readAddress, readId, readList, readText } from "./fields.ts";
 
 function readCheck(text: string, field: string): Check {
@@ -72,6 +73,7 @@ export function watchToProto(order: WatchOrder): proto.WatchOrder {
     heartbeat,
     snapshots: [...snapshots],
     ...claimOrdersToProto(order),
+    clientWatches: clientWatchesToProto(order.clientWatches),
   };
 }
 
@@ -83,6 +85,7 @@ export function watchFromProto(message: proto.WatchOrder): Result<WatchOrder, st
     heartbeat,
     ...(snapshots.length > 0 && { snapshots: readBarrierRequests("snapshots", snapshots) }),
     ...readClaimOrders(message),
+    ...readClientWatches(message.clientWatches),
   }));
 }
 

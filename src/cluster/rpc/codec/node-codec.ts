@@ -37,6 +37,12 @@ import type {
 import type { ShardPosition as ShardPositionMessage } from "../../gen/baton/v1/tracker.ts";
 import * as limits from "../limits.ts";
 import { checkRequestToProto, readBarrierRequests, readCheckRequests } from "./check-codec.ts";
+import {
+  clientWatchesToProto,
+  readClientWatches,
+  readSegmentRequests,
+  segmentRequestsToProto,
+} from "./client-codec.ts";
 import { readFlowSelection, readPercent } from "./drain-codec.ts";
 import { channelKinds, egressKinds, readEnum, readOptionalEnum, returnPaths, unknownPolicies } from "./enums.ts";
 import {
@@ -124,6 +130,8 @@ export function agentStateToProto(state: AgentState): AgentStateMessage {
     spares: [...(state.spares ?? [])],
     checks: (state.checks ?? []).map(checkRequestToProto),
     orphans: [...(state.orphans ?? [])],
+    clientWatches: clientWatchesToProto(state.clientWatches),
+    segments: segmentRequestsToProto(state.segments),
   };
 }
 
@@ -243,6 +251,8 @@ function readAgentState(message: AgentStateMessage): AgentState {
     ...(message.orphans.length > 0 && {
       orphans: readList("orphans", message.orphans, limits.requestsMax, readOrphan),
     }),
+    ...readClientWatches(message.clientWatches),
+    ...readSegmentRequests(message.segments),
   };
   checkLinksExist(state);
   return state;

@@ -23,6 +23,7 @@ import type {
   WaitingFor as WaitingForMessage,
 } from "../../gen/baton/v1/remap.ts";
 import { remapsPerPageMax, waitingForMax } from "../limits.ts";
+import { readRemapClients, remapClientsToProto } from "./client-codec.ts";
 import { drainToProto, readDrainFields } from "./drain-codec.ts";
 import {
   channelKinds,
@@ -98,6 +99,7 @@ export function remapToProto(remap: Remap): RemapMessage {
     takenOverAtMs: remap.takenOverAtMs === undefined ? undefined : BigInt(remap.takenOverAtMs),
     returned: remap.returned ?? "",
     flowsUnknown: remap.flowsUnknown ?? false,
+    clients: remap.clients && remapClientsToProto(remap.clients),
     ...drainToProto(remap),
   };
 }
@@ -146,6 +148,7 @@ export function readRemap(message: RemapMessage): Remap {
     ...(message.returned !== "" && { returned: readText("returned", message.returned) }),
     ...(message.takenOverAtMs !== undefined && { takenOverAtMs: readCount("taken_over_at_ms", message.takenOverAtMs) }),
     ...(message.flowsUnknown && { flowsUnknown: true }),
+    ...(message.clients && { clients: readRemapClients(message.clients) }),
     ...readDrainFields(message),
     ...(message.stall && {
       stall: {
@@ -165,6 +168,7 @@ export function previewToProto(preview: RemapPreview): RemapPreviewMessage {
     policy: policyToProto(preview.policy),
     channel: preview.channel && channelToProto(preview.channel),
     flows: BigInt(preview.flows),
+    flowsUnknown: preview.flowsUnknown ?? false,
     medianAgeMs: preview.medianAgeMs === undefined ? undefined : BigInt(preview.medianAgeMs),
     oldestAgeMs: preview.oldestAgeMs === undefined ? undefined : BigInt(preview.oldestAgeMs),
     refusals: preview.refusals.map(errorToProto),
@@ -185,6 +189,7 @@ export function previewFromProto(message: RemapPreviewMessage): Result<RemapPrev
     policy: readPolicy(readPresent("policy", message.policy)),
     ...(message.channel && { channel: readChannel("channel", message.channel) }),
     flows: readCount("flows", message.flows),
+    ...(message.flowsUnknown && { flowsUnknown: true }),
     ...(message.medianAgeMs !== undefined && { medianAgeMs: readCount("median_age_ms", message.medianAgeMs) }),
     ...(message.oldestAgeMs !== undefined && { oldestAgeMs: readCount("oldest_age_ms", message.oldestAgeMs) }),
     refusals: readList("refusals", message.refusals, refusalsMax, (error, field) => readError(field, error)),

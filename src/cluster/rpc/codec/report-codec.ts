@@ -32,6 +32,7 @@ import type {
 import * as limits from "../limits.ts";
 import { readTroubles, troublesToProto } from "./cause-codec.ts";
 import { peersToProto, readPeers } from "./claim-codec.ts";
+import { clientReportsToProto, readClientReports } from "./client-codec.ts";
 import { channelKinds, errorCodeNumbers, hookOutcomeNumbers, nodeKinds, readEnum } from "./enums.ts";
 import {
   decode,
@@ -136,6 +137,7 @@ export function statusToProto(status: NodeStatus): NodeStatusMessage {
     links: status.links.map((link) => ({ ...link })),
     retired: [...status.retired],
     ...serviceReportsToProto(status),
+    ...clientReportsToProto(status),
     tracking: status.tracking && {
       ...status.tracking,
       unwatchedPorts: [...status.tracking.unwatchedPorts],
@@ -185,6 +187,7 @@ export function statusFromProto(message: NodeStatusMessage): Result<NodeStatus, 
     links: readList("links", message.links, limits.linksMax, readLinkReport),
     retired: readList("retired", message.retired, limits.addressesMax, (text, field) => readAddress(field, text)),
     ...readServiceReports(message),
+    ...readClientReports(message),
     ...(message.tracking && {
       tracking: {
         ...message.tracking,

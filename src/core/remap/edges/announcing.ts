@@ -10,6 +10,7 @@ import type { Edge } from "../edge.ts";
 import { hasReached } from "../phase.ts";
 import type { Proposal } from "../proposal.ts";
 import type { RemapState, Wait } from "../record.ts";
+import { lacksNetwork } from "../segment-proof.ts";
 import { addressOf, agentWait, type View } from "../waits.ts";
 import type { World } from "../world.ts";
 import { foreignEdge } from "./foreign.ts";
@@ -26,7 +27,11 @@ export function announcingEdge(edge: AddressEdge, kind: AgentEdge): Edge {
   return {
     ...foreign,
     waits: { ...foreign.waits, prepare: sessionWaits, arm: sessionWaits },
-    remarks: (proposal) => [...foreign.remarks(proposal), ...absenceRemarks(proposal)],
+    remarks: (proposal) => [
+      ...foreign.remarks(proposal),
+      ...absenceRemarks(proposal),
+      ...networkRemarks(kind, proposal),
+    ],
     flip(state, view) {
       const { record } = state;
       const { address, target } = record;
@@ -49,6 +54,11 @@ export function announcingEdge(edge: AddressEdge, kind: AgentEdge): Edge {
 /** If the holder has none either, another protocol may announce the address. */
 export function lacksBgpSession(instance: string, holder: string, { agents }: World): boolean {
   return agents.get(instance)?.status.bgpSessions === 0 && (agents.get(holder)?.status.bgpSessions ?? 0) > 0;
+}
+
+function networkRemarks(kind: AgentEdge, { address, source, target, world }: Proposal): string[] {
+  if (kind !== "lan" || !lacksNetwork(address, target, source, world)) return [];
+  return [`${address} belongs to no network of ${target}, so its clients may not reach that host`];
 }
 
 function absenceRemarks({ address, source, policy, world }: Proposal): string[] {

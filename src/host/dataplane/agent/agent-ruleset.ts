@@ -46,6 +46,7 @@ import { objectsOf, renderUpdate, type TableObjects } from "../nft/table-update.
 import { acceptBridged, bridgeChains } from "./bridge-rules.ts";
 import { dropStrayPackets } from "./channel-filter.ts";
 import { vxlanPort } from "./channel-ports.ts";
+import { clientChains, clientCounters, clientHooks, clientSets } from "./client-rules.ts";
 import { awaitedFlip, edgeChains } from "./edge-rules.ts";
 import { hiddenMarkChains } from "./hidden-marks.ts";
 import { decisionChains, fromOwner, returnSources, toOwner } from "./holder-rules.ts";
@@ -113,9 +114,9 @@ export function renderAgentRuleset(state: AgentState, host: AgentHost, present: 
   );
   const hosted = hasOnHost ? scopesOf(onHost, withoutHostRules(host)) : [];
   const chains = [...chainsOf(translated, state.links, ""), ...chainsOf(hosted, state.links, "on_host_")];
-  const sets = new Map([...translated, ...hosted].flatMap((scope) => [...setsOf(scope)]));
+  const sets = new Map([...translated, ...hosted].flatMap((scope) => [...setsOf(scope), ...clientSets(scope)]));
   const ofLinks = state.links.flatMap((link) => counterKinds.map((kind) => counterName(kind, link.id)));
-  const counters = [...ofLinks, ...answerCounters(state)];
+  const counters = [...ofLinks, ...answerCounters(state), ...[...translated, ...hosted].flatMap(clientCounters)];
   const whole = new RuleScope(state, host);
   const ofHost = [
     ...guardSshServers(state.links),
@@ -144,6 +145,7 @@ function allChains(scope: RuleScope, links: readonly Link[], prefix: string): Ch
     ...baseChains(scope, vxlanGuard(scope, ofFamily)).map((chain) => ({ ...chain, name: `${prefix}${chain.name}` })),
     ...scope.state.links.flatMap((link) => linkChains(scope, link)),
     ...addressChains(scope),
+    ...clientChains(scope),
   ];
 }
 
@@ -217,6 +219,7 @@ function baseChains(scope: RuleScope, first: readonly string[]): Chain[] {
     ...edgeChains(scope),
     catchAnswers(scope),
     countAnswers(scope),
+    ...clientHooks(scope),
     {
       name: "postrouting_own",
       hook: "type filter hook postrouting priority srcnat + 15",

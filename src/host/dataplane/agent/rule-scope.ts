@@ -12,6 +12,7 @@ import {
   prefixesOf,
 } from "../../../core/flow/address.ts";
 import type { Port } from "../../../core/flow/port.ts";
+import type { ClientWatch } from "../../../core/node/clients.ts";
 import type { AgentAddress, AgentState, Link, LinkId } from "../../../core/node/state.ts";
 import type { GuardedDevices } from "../nft/ipv6-forwarding.ts";
 import { formatMark, hasMark, keptMark, type MarkLayout, setMark } from "../nft/mark.ts";
@@ -96,6 +97,8 @@ export interface AgentHost {
   readonly hostedPorts: readonly HostedPort[];
   /** By default the host has only its default route, and no IPVS. */
   readonly passing?: PassingHost | undefined;
+  /** Watches of clients that the watch order adds to those of the state. */
+  readonly lastingWatches?: readonly ClientWatch[];
 }
 
 /** A host that sends first from a UDP port from here on counts as a client, unless it has served a flow there. */

@@ -39,6 +39,7 @@ const formats = {
       destination: "@th,192,32",
       ports: "@th,224,32",
       sourcePort: "@th,224,16",
+      destinationPort: "@th,240,16",
     },
     exchangeChecksums: `${spareHalf} set ${outerChecksum} ${outerChecksum} set ${quotedChecksum} ${quotedChecksum} set ${spareHalf} `,
   },
@@ -52,6 +53,7 @@ const formats = {
       destination: "@th,256,128",
       ports: "@th,384,32",
       sourcePort: "@th,384,16",
+      destinationPort: "@th,400,16",
     },
     exchangeChecksums: "",
   },
@@ -68,6 +70,10 @@ export function isTooBig(family: AddressFamily): string {
 
 export function quotesProtocol(family: AddressFamily, protocol: keyof typeof protocolNumbers): string {
   return `${formats[family].quoted.protocol} ${protocolNumbers[protocol]}`;
+}
+
+export function quotedDestinationPort(family: AddressFamily): string {
+  return formats[family].quoted.destinationPort;
 }
 
 /** Matches the error with which a host says that nothing listens at a port. */

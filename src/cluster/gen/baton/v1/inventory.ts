@@ -44,7 +44,7 @@ export interface Address {
   checks: string[];
   /** A failover resets the holder's connections instead of following them. */
   cutOnFailover: boolean;
-  /** What the settings may do to clients. Only UpdateAddress sets them. */
+  /** What the address or its settings may do to clients. Only AddAddress and UpdateAddress set them. */
   warnings: string[];
   /** An instance that has taken the address over by itself. No remap has followed yet. */
   takenBy: string;

@@ -127,6 +127,62 @@ export interface WatchOrder {
   peers: PeerEnd[];
   /** Names of instances that were removed or revoked. The agent leaves them no LAN address that they take. */
   retired: string[];
+  /** Watches that outlast their remaps, because a port that was served before the move may refuse clients. */
+  clientWatches: ClientWatch[];
+}
+
+/** Asks an agent to note how its host answers the clients of an address. It reports in NodeStatus.clients. */
+export interface ClientWatch {
+  address: string;
+  /** The remap's. Another generation starts with empty notes. */
+  generation: bigint;
+  /** The ports that were served before the move: "tcp/443". Refusals at other ports don't count. */
+  ports: string[];
+}
+
+export interface ClientReport {
+  address: string;
+  generation: bigint;
+  /** The edge has brought a SYN, or a datagram for a watched port. */
+  reached: boolean;
+  /** Time since the host served its first client; absent: it has served none. */
+  servedAgoMs?:
+    | bigint
+    | undefined;
+  /** Ports whose last client got a reset or a "port unreachable". */
+  refused: string[];
+  /** Ports that clients have asked for, and at which no answer has reached a client yet. */
+  unanswered: string[];
+}
+
+/**
+ * Asks an agent to find out, by ARP or neighbour discovery, who answers for an address on the clients' device. The
+ * status that acknowledges the state has a SegmentReport, unless the agent or the device can't ask.
+ */
+export interface SegmentRequest {
+  id: string;
+  address: string;
+  /** A private address. Its device is used if no device is in the network of `address`. */
+  hostAddress: string;
+  /** Also ask for the router, for the neighbours that the kernel knows, and for `neighbours`. */
+  asksNeighbours: boolean;
+  neighbours: string[];
+}
+
+export interface SegmentReport {
+  id: string;
+  device: string;
+  answers: SegmentAnswer[];
+  /** The host's router, if it is on this device and the agent has asked for it. */
+  router: string;
+  /** No further answer to this request is expected. */
+  complete: boolean;
+}
+
+export interface SegmentAnswer {
+  address: string;
+  /** 6 bytes. */
+  linkAddress: Buffer;
 }
 
 export interface LanAddress {
@@ -359,6 +415,8 @@ export interface AgentState {
   spares: string[];
   checks: CheckRequest[];
   orphans: OrphanRequest[];
+  clientWatches: ClientWatch[];
+  segments: SegmentRequest[];
 }
 
 /** Asks the holder of an address to have the clients of a lost owner reset, once for each id. It reports the id in `loads`. */
@@ -658,6 +716,8 @@ export interface NodeStatus {
     | undefined;
   /** Leaves out the addresses that the agent holds alone, as its state says. */
   claims: ClaimReport[];
+  clients: ClientReport[];
+  segments: SegmentReport[];
 }
 
 /** What an agent does not know because it tracks on demand, or has paused tracking. */
@@ -1138,6 +1198,7 @@ function createBaseWatchOrder(): WatchOrder {
     dismissed: [],
     peers: [],
     retired: [],
+    clientWatches: [],
   };
 }
 
@@ -1169,6 +1230,9 @@ export const WatchOrder: MessageFns<WatchOrder> = {
     }
     for (const v of message.retired) {
       writer.uint32(114).string(v!);
+    }
+    for (const v of message.clientWatches) {
+      ClientWatch.encode(v!, writer.uint32(402).fork()).join();
     }
     return writer;
   },
@@ -1258,6 +1322,14 @@ export const WatchOrder: MessageFns<WatchOrder> = {
             message.retired.push(reader.string());
             continue;
           }
+          case 50: {
+            if (tag !== 402) {
+              break;
+            }
+
+            message.clientWatches.push(ClientWatch.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1284,6 +1356,489 @@ export const WatchOrder: MessageFns<WatchOrder> = {
     message.dismissed = object.dismissed?.map((e) => e) || [];
     message.peers = object.peers?.map((e) => PeerEnd.fromPartial(e)) || [];
     message.retired = object.retired?.map((e) => e) || [];
+    message.clientWatches = object.clientWatches?.map((e) => ClientWatch.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseClientWatch(): ClientWatch {
+  return { address: "", generation: 0n, ports: [] };
+}
+
+export const ClientWatch: MessageFns<ClientWatch> = {
+  encode(message: ClientWatch, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.address !== "") {
+      writer.uint32(10).string(message.address);
+    }
+    if (message.generation !== 0n) {
+      if (BigInt.asUintN(64, message.generation) !== message.generation) {
+        throw new globalThis.Error("value provided for field message.generation of type uint64 too large");
+      }
+      writer.uint32(16).uint64(message.generation);
+    }
+    for (const v of message.ports) {
+      writer.uint32(26).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ClientWatch {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseClientWatch();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.generation = reader.uint64() as bigint;
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.ports.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<ClientWatch>, I>>(base?: I): ClientWatch {
+    return ClientWatch.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<ClientWatch>, I>>(object: I): ClientWatch {
+    const message = createBaseClientWatch();
+    message.address = object.address ?? "";
+    message.generation = (object.generation !== undefined && object.generation !== null)
+      ? BigInt(object.generation)
+      : 0n;
+    message.ports = object.ports?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseClientReport(): ClientReport {
+  return { address: "", generation: 0n, reached: false, servedAgoMs: undefined, refused: [], unanswered: [] };
+}
+
+export const ClientReport: MessageFns<ClientReport> = {
+  encode(message: ClientReport, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.address !== "") {
+      writer.uint32(10).string(message.address);
+    }
+    if (message.generation !== 0n) {
+      if (BigInt.asUintN(64, message.generation) !== message.generation) {
+        throw new globalThis.Error("value provided for field message.generation of type uint64 too large");
+      }
+      writer.uint32(16).uint64(message.generation);
+    }
+    if (message.reached !== false) {
+      writer.uint32(24).bool(message.reached);
+    }
+    if (message.servedAgoMs !== undefined) {
+      if (BigInt.asUintN(64, message.servedAgoMs) !== message.servedAgoMs) {
+        throw new globalThis.Error("value provided for field message.servedAgoMs of type uint64 too large");
+      }
+      writer.uint32(32).uint64(message.servedAgoMs);
+    }
+    for (const v of message.refused) {
+      writer.uint32(42).string(v!);
+    }
+    for (const v of message.unanswered) {
+      writer.uint32(50).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ClientReport {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseClientReport();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.generation = reader.uint64() as bigint;
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.reached = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.servedAgoMs = reader.uint64() as bigint;
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.refused.push(reader.string());
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.unanswered.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<ClientReport>, I>>(base?: I): ClientReport {
+    return ClientReport.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<ClientReport>, I>>(object: I): ClientReport {
+    const message = createBaseClientReport();
+    message.address = object.address ?? "";
+    message.generation = (object.generation !== undefined && object.generation !== null)
+      ? BigInt(object.generation)
+      : 0n;
+    message.reached = object.reached ?? false;
+    message.servedAgoMs = (object.servedAgoMs !== undefined && object.servedAgoMs !== null)
+      ? BigInt(object.servedAgoMs)
+      : undefined;
+    message.refused = object.refused?.map((e) => e) || [];
+    message.unanswered = object.unanswered?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseSegmentRequest(): SegmentRequest {
+  return { id: "", address: "", hostAddress: "", asksNeighbours: false, neighbours: [] };
+}
+
+export const SegmentRequest: MessageFns<SegmentRequest> = {
+  encode(message: SegmentRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.address !== "") {
+      writer.uint32(18).string(message.address);
+    }
+    if (message.hostAddress !== "") {
+      writer.uint32(26).string(message.hostAddress);
+    }
+    if (message.asksNeighbours !== false) {
+      writer.uint32(32).bool(message.asksNeighbours);
+    }
+    for (const v of message.neighbours) {
+      writer.uint32(42).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SegmentRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSegmentRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.hostAddress = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.asksNeighbours = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.neighbours.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<SegmentRequest>, I>>(base?: I): SegmentRequest {
+    return SegmentRequest.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<SegmentRequest>, I>>(object: I): SegmentRequest {
+    const message = createBaseSegmentRequest();
+    message.id = object.id ?? "";
+    message.address = object.address ?? "";
+    message.hostAddress = object.hostAddress ?? "";
+    message.asksNeighbours = object.asksNeighbours ?? false;
+    message.neighbours = object.neighbours?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseSegmentReport(): SegmentReport {
+  return { id: "", device: "", answers: [], router: "", complete: false };
+}
+
+export const SegmentReport: MessageFns<SegmentReport> = {
+  encode(message: SegmentReport, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.device !== "") {
+      writer.uint32(18).string(message.device);
+    }
+    for (const v of message.answers) {
+      SegmentAnswer.encode(v!, writer.uint32(26).fork()).join();
+    }
+    if (message.router !== "") {
+      writer.uint32(34).string(message.router);
+    }
+    if (message.complete !== false) {
+      writer.uint32(40).bool(message.complete);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SegmentReport {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSegmentReport();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.device = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.answers.push(SegmentAnswer.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.router = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.complete = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<SegmentReport>, I>>(base?: I): SegmentReport {
+    return SegmentReport.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<SegmentReport>, I>>(object: I): SegmentReport {
+    const message = createBaseSegmentReport();
+    message.id = object.id ?? "";
+    message.device = object.device ?? "";
+    message.answers = object.answers?.map((e) => SegmentAnswer.fromPartial(e)) || [];
+    message.router = object.router ?? "";
+    message.complete = object.complete ?? false;
+    return message;
+  },
+};
+
+function createBaseSegmentAnswer(): SegmentAnswer {
+  return { address: "", linkAddress: Buffer.alloc(0) };
+}
+
+export const SegmentAnswer: MessageFns<SegmentAnswer> = {
+  encode(message: SegmentAnswer, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.address !== "") {
+      writer.uint32(10).string(message.address);
+    }
+    if (message.linkAddress.length !== 0) {
+      writer.uint32(18).bytes(message.linkAddress);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SegmentAnswer {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSegmentAnswer();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.linkAddress = Buffer.from(reader.bytes());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<SegmentAnswer>, I>>(base?: I): SegmentAnswer {
+    return SegmentAnswer.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<SegmentAnswer>, I>>(object: I): SegmentAnswer {
+    const message = createBaseSegmentAnswer();
+    message.address = object.address ?? "";
+    message.linkAddress = object.linkAddress ?? Buffer.alloc(0);
     return message;
   },
 };
@@ -2816,6 +3371,8 @@ function createBaseAgentState(): AgentState {
     spares: [],
     checks: [],
     orphans: [],
+    clientWatches: [],
+    segments: [],
   };
 }
 
@@ -2856,6 +3413,12 @@ export const AgentState: MessageFns<AgentState> = {
     }
     for (const v of message.orphans) {
       OrphanRequest.encode(v!, writer.uint32(98).fork()).join();
+    }
+    for (const v of message.clientWatches) {
+      ClientWatch.encode(v!, writer.uint32(402).fork()).join();
+    }
+    for (const v of message.segments) {
+      SegmentRequest.encode(v!, writer.uint32(410).fork()).join();
     }
     return writer;
   },
@@ -2969,6 +3532,22 @@ export const AgentState: MessageFns<AgentState> = {
             message.orphans.push(OrphanRequest.decode(reader, reader.uint32()));
             continue;
           }
+          case 50: {
+            if (tag !== 402) {
+              break;
+            }
+
+            message.clientWatches.push(ClientWatch.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 51: {
+            if (tag !== 410) {
+              break;
+            }
+
+            message.segments.push(SegmentRequest.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2998,6 +3577,8 @@ export const AgentState: MessageFns<AgentState> = {
     message.spares = object.spares?.map((e) => e) || [];
     message.checks = object.checks?.map((e) => CheckRequest.fromPartial(e)) || [];
     message.orphans = object.orphans?.map((e) => OrphanRequest.fromPartial(e)) || [];
+    message.clientWatches = object.clientWatches?.map((e) => ClientWatch.fromPartial(e)) || [];
+    message.segments = object.segments?.map((e) => SegmentRequest.fromPartial(e)) || [];
     return message;
   },
 };
@@ -4698,6 +5279,8 @@ function createBaseNodeStatus(): NodeStatus {
     hosts: [],
     tracking: undefined,
     claims: [],
+    clients: [],
+    segments: [],
   };
 }
 
@@ -4783,6 +5366,12 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     }
     for (const v of message.claims) {
       ClaimReport.encode(v!, writer.uint32(282).fork()).join();
+    }
+    for (const v of message.clients) {
+      ClientReport.encode(v!, writer.uint32(402).fork()).join();
+    }
+    for (const v of message.segments) {
+      SegmentReport.encode(v!, writer.uint32(410).fork()).join();
     }
     return writer;
   },
@@ -5016,6 +5605,22 @@ export const NodeStatus: MessageFns<NodeStatus> = {
             message.claims.push(ClaimReport.decode(reader, reader.uint32()));
             continue;
           }
+          case 50: {
+            if (tag !== 402) {
+              break;
+            }
+
+            message.clients.push(ClientReport.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 51: {
+            if (tag !== 410) {
+              break;
+            }
+
+            message.segments.push(SegmentReport.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5068,6 +5673,8 @@ export const NodeStatus: MessageFns<NodeStatus> = {
       ? TrackingReport.fromPartial(object.tracking)
       : undefined;
     message.claims = object.claims?.map((e) => ClaimReport.fromPartial(e)) || [];
+    message.clients = object.clients?.map((e) => ClientReport.fromPartial(e)) || [];
+    message.segments = object.segments?.map((e) => SegmentReport.fromPartial(e)) || [];
     return message;
   },
 };

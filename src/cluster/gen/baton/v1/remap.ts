@@ -286,7 +286,7 @@ export namespace ErrorCode {
   export type ACCESS_DENIED = typeof ErrorCode.ACCESS_DENIED;
 }
 
-/** What happens when a check fails after the flip. */
+/** What happens when a check fails after the flip, or when the old connections stall at the flip. */
 export const OnFailure = {
   /** UNSPECIFIED - As ON_FAILURE_WAIT. */
   UNSPECIFIED: 0,
@@ -404,7 +404,10 @@ export interface RemapPolicy {
   closeIdleMs?:
     | bigint
     | undefined;
-  /** The address's own checks are not added to `checks`. The target needs no BGP session. */
+  /**
+   * The address's own checks are not added to `checks`. The target needs no BGP session, and no proof
+   * that it is on the clients' segment.
+   */
   skipChecks?:
     | boolean
     | undefined;
@@ -555,7 +558,23 @@ export interface Remap {
   /** Nobody has counted the source's connections, so their zeros in `flows` mean nothing. */
   flowsUnknown: boolean;
   /** When the target took the address over by itself, in milliseconds since 1970. The phases began later. */
-  takenOverAtMs?: bigint | undefined;
+  takenOverAtMs?:
+    | bigint
+    | undefined;
+  /** Absent before the flip, and if the target's agent has not reported its clients. */
+  clients: RemapClients | undefined;
+}
+
+/** What the target has seen of new clients, from the flip until now or until the remap ended. */
+export interface RemapClients {
+  /** A new client's packet has reached the target. */
+  reached: boolean;
+  /** When the target served its first client, in milliseconds since 1970; absent: it has served none. */
+  firstServedAtMs?:
+    | bigint
+    | undefined;
+  /** Ports that were served before the move, and whose clients are refused or get no answer: "tcp/443". */
+  unserved: string[];
 }
 
 export interface CheckResult {
@@ -783,6 +802,8 @@ export interface RemapPreview {
   warnings: string[];
   /** Other addresses of the group, which would move too. */
   companions: string[];
+  /** The trackers' count is not complete, so the source may have more flows than `flows` says. */
+  flowsUnknown: boolean;
 }
 
 /** Whether the packets of existing connections fit through the channel. */
@@ -1898,6 +1919,7 @@ function createBaseRemap(): Remap {
     returned: "",
     flowsUnknown: false,
     takenOverAtMs: undefined,
+    clients: undefined,
   };
 }
 
@@ -2010,6 +2032,9 @@ export const Remap: MessageFns<Remap> = {
         throw new globalThis.Error("value provided for field message.takenOverAtMs of type uint64 too large");
       }
       writer.uint32(272).uint64(message.takenOverAtMs);
+    }
+    if (message.clients !== undefined) {
+      RemapClients.encode(message.clients, writer.uint32(402).fork()).join();
     }
     return writer;
   },
@@ -2299,6 +2324,14 @@ export const Remap: MessageFns<Remap> = {
             message.takenOverAtMs = reader.uint64() as bigint;
             continue;
           }
+          case 50: {
+            if (tag !== 402) {
+              break;
+            }
+
+            message.clients = RemapClients.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2374,6 +2407,93 @@ export const Remap: MessageFns<Remap> = {
     message.takenOverAtMs = (object.takenOverAtMs !== undefined && object.takenOverAtMs !== null)
       ? BigInt(object.takenOverAtMs)
       : undefined;
+    message.clients = (object.clients !== undefined && object.clients !== null)
+      ? RemapClients.fromPartial(object.clients)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseRemapClients(): RemapClients {
+  return { reached: false, firstServedAtMs: undefined, unserved: [] };
+}
+
+export const RemapClients: MessageFns<RemapClients> = {
+  encode(message: RemapClients, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.reached !== false) {
+      writer.uint32(8).bool(message.reached);
+    }
+    if (message.firstServedAtMs !== undefined) {
+      if (BigInt.asUintN(64, message.firstServedAtMs) !== message.firstServedAtMs) {
+        throw new globalThis.Error("value provided for field message.firstServedAtMs of type uint64 too large");
+      }
+      writer.uint32(16).uint64(message.firstServedAtMs);
+    }
+    for (const v of message.unserved) {
+      writer.uint32(26).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RemapClients {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRemapClients();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.reached = reader.bool();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.firstServedAtMs = reader.uint64() as bigint;
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.unserved.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<RemapClients>, I>>(base?: I): RemapClients {
+    return RemapClients.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<RemapClients>, I>>(object: I): RemapClients {
+    const message = createBaseRemapClients();
+    message.reached = object.reached ?? false;
+    message.firstServedAtMs = (object.firstServedAtMs !== undefined && object.firstServedAtMs !== null)
+      ? BigInt(object.firstServedAtMs)
+      : undefined;
+    message.unserved = object.unserved?.map((e) => e) || [];
     return message;
   },
 };
@@ -4456,6 +4576,7 @@ function createBaseRemapPreview(): RemapPreview {
     untrackedPorts: [],
     warnings: [],
     companions: [],
+    flowsUnknown: false,
   };
 }
 
@@ -4514,6 +4635,9 @@ export const RemapPreview: MessageFns<RemapPreview> = {
     }
     for (const v of message.companions) {
       writer.uint32(122).string(v!);
+    }
+    if (message.flowsUnknown !== false) {
+      writer.uint32(400).bool(message.flowsUnknown);
     }
     return writer;
   },
@@ -4651,6 +4775,14 @@ export const RemapPreview: MessageFns<RemapPreview> = {
             message.companions.push(reader.string());
             continue;
           }
+          case 50: {
+            if (tag !== 400) {
+              break;
+            }
+
+            message.flowsUnknown = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4691,6 +4823,7 @@ export const RemapPreview: MessageFns<RemapPreview> = {
     message.untrackedPorts = object.untrackedPorts?.map((e) => e) || [];
     message.warnings = object.warnings?.map((e) => e) || [];
     message.companions = object.companions?.map((e) => e) || [];
+    message.flowsUnknown = object.flowsUnknown ?? false;
     return message;
   },
 };

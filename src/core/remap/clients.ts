@@ -1,0 +1,104 @@
+/** What the target of a remap has seen of the address's clients: whether they reach it, and whether they are served (SPEC R30). */
+
+import type { RemapClients } from "../api/remap.ts";
+import { type Port, sortedPorts } from "../flow/port.ts";
+import type { ClientReport, ClientWatch } from "../node/clients.ts";
+import { listenersMax } from "../node/status.ts";
+import type { AddressRemaps } from "./address-remaps.ts";
+import { stillHolds } from "./phase.ts";
+import type { RemapRecord, RemapState } from "./record.ts";
+import { amend, type Context } from "./transition.ts";
+import type { View } from "./waits.ts";
+import type { World } from "./world.ts";
+
+/** The watch of a target from the moment that it is armed until its drain ends. */
+export function clientWatches(name: string, remaps: AddressRemaps): ClientWatch[] {
+  const { pending, flipped } = remaps;
+  const armed = pending?.record.phase.kind === "arming" && pending.record.target === name ? pending : undefined;
+  const record = (armed ?? flipped[0])?.record;
+  return record?.target === name && stillHolds(record) ? [watchOf(record, remaps)] : [];
+}
+
+/** A source that has never served a client says nothing about the ports, so those of the remap before it count too. */
+export function watchOf(record: RemapRecord, { flipped }: AddressRemaps): ClientWatch {
+  const ports = [...(record.servedPorts ?? [])];
+  let { source, generation } = record;
+  for (const { record: earlier } of flipped) {
+    if (earlier.generation >= generation) continue;
+    if (earlier.target !== source || earlier.clients?.firstServedAtMs !== undefined) break;
+    ports.push(...(earlier.servedPorts ?? []));
+    ({ source, generation } = earlier);
+  }
+  return { address: record.address, generation: record.generation, ports: sortedPorts(ports).slice(0, listenersMax) };
+}
+
+/** Undefined if the target's agent is not connected, does not watch yet, or is too old to do so. */
+export function clientReportOf(
+  { target, address, generation }: RemapRecord,
+  { agents }: World,
+): ClientReport | undefined {
+  const agent = agents.get(target);
+  const reports = agent?.connected === true ? agent.status.clients : undefined;
+  return reports?.find((report) => report.address === address && report.generation === generation);
+}
+
+/**
+ * Whether the edge has brought a client's packet to the target since it was armed: a SYN, a datagram, or a packet of an old
+ * connection. Undefined if nothing shows that one has, and the target's agent does not report its clients.
+ */
+export function clientsReached({ record, live }: RemapState, { world }: View): boolean | undefined {
+  const links = world.agents.get(record.target)?.status.links ?? [];
+  const follows = record.owners.some(
+    ({ link, owner }) =>
+      owner !== record.target && links.some(({ id, followedPackets }) => id === link && followedPackets > 0n),
+  );
+  return live.reached === true || follows || clientReportOf(record, world)?.reached;
+}
+
+/** The watched ports at which the holder's clients are not served now. */
+export function unservedPorts(
+  { record, live }: RemapState,
+  world: World,
+): Pick<ClientReport, "refused" | "unanswered"> {
+  const { refused = [], unanswered = [], servedAgoMs } = clientReportOf(record, world) ?? {};
+  const hasServed = servedAgoMs !== undefined || record.clients?.firstServedAtMs !== undefined;
+  // A firewall may drop the packets of strangers on purpose, at a port that had no clients before.
+  return {
+    refused,
+    unanswered: hasServed ? unanswered.filter((port) => live.clientPorts?.includes(port)) : unanswered,
+  };
+}
+
+/** Call it after the flip. The next write of the record stores what it notes. */
+export function noteClients<S extends RemapState>(before: S, { view, now }: Context): S {
+  if (view.later.exists) return before;
+  const state = noteClientPorts(clientsReached(before, view) ? amend(before, { reached: true }) : before, view);
+  const { record } = state;
+  const report = clientReportOf(record, view.world);
+  if (report === undefined) return state;
+  const { refused, unanswered } = unservedPorts(state, view.world);
+  const unserved = sortedPorts([...refused, ...unanswered]);
+  // A translated address is watched before its flip, when other traffic may use the private address.
+  const flipMs = record.takenOverAtMs ?? record.phaseAtMs.switching ?? 0;
+  const reportedMs =
+    report.servedAgoMs === undefined ? undefined : Math.max(flipMs, Math.round(now.wallMs) - report.servedAgoMs);
+  const firstServedAtMs = record.clients?.firstServedAtMs ?? reportedMs;
+  const clients: RemapClients = {
+    reached: record.clients?.reached === true || report.reached || firstServedAtMs !== undefined,
+    ...(firstServedAtMs !== undefined && { firstServedAtMs }),
+    ...(unserved.length > 0 && { unserved }),
+  };
+  return JSON.stringify(clients) === JSON.stringify(record.clients)
+    ? state
+    : { ...state, record: { ...record, clients } };
+}
+
+/** Remembers the ports at which the source has had open connections. */
+export function noteClientPorts<S extends RemapState>(state: S, { world }: View): S {
+  const { record, live } = state;
+  const census = world.agents.get(record.source)?.status.censuses?.find(({ address }) => address === record.address);
+  const isNew = (port: Port): boolean =>
+    !live.clientPorts?.includes(port) && census?.ports.some(({ name }) => name === port) === true;
+  const added = record.servedPorts?.filter(isNew) ?? [];
+  return added.length === 0 ? state : amend(state, { clientPorts: [...(live.clientPorts ?? []), ...added] });
+}

@@ -1,0 +1,47 @@
+/** Whether the holder of an address serves the ports that were served before its last move (SPEC R31). */
+import type { ClientWatch } from "../node/clients.ts";
+import { destinationOf, judge } from "../serving/judge.ts";
+import type { AddressRemaps } from "./address-remaps.ts";
+import { clientReportOf, unservedPorts, watchOf } from "./clients.ts";
+import type { RemapState } from "./record.ts";
+import type { World } from "./world.ts";
+
+const portsNamedMax = 5;
+
+/** Undefined if the address has been removed and added again since its last remap. */
+function lastMove({ base, flipped: [last] }: AddressRemaps): RemapState | undefined {
+  return last !== undefined && last.record.generation >= base.generation ? last : undefined;
+}
+
+/**
+ * The watch that the holder keeps after the remap, while it lacks a listener or has clients that it does not serve. A holder
+ * that serves all ports keeps no rules for that.
+ */
+export function lastingWatch(remaps: AddressRemaps, world: World): ClientWatch | undefined {
+  const last = lastMove(remaps);
+  if (last === undefined) return undefined;
+  const { address, target, targetPrivate } = last.record;
+  const watch = watchOf(last.record, remaps);
+  const destination = destinationOf(address, targetPrivate, remaps.base.edge);
+  const { lacking, late } = judge(world.agents.get(target)?.status, destination, watch.ports);
+  const { refused, unanswered } = unservedPorts(last, world);
+  return [lacking, late, refused, unanswered].some((ports) => ports.length > 0) ? watch : undefined;
+}
+
+/** What the clients of an address meet at the instance to which it has moved last. */
+export function clientTroubles(instance: string, remaps: AddressRemaps, world: World): string[] {
+  const last = lastMove(remaps);
+  if (last?.record.target !== instance || clientReportOf(last.record, world) === undefined) return [];
+  const { address, source } = last.record;
+  const { refused, unanswered } = unservedPorts(last, world);
+  const kinds = [
+    { ports: refused, fate: "are refused", remedy: "start the server" },
+    { ports: unanswered, fate: "get no answer", remedy: "check the firewall and the routes" },
+  ];
+  return kinds.flatMap(({ ports, fate, remedy }) => {
+    if (ports.length === 0) return [];
+    const more = ports.length > portsNamedMax ? ` and ${ports.length - portsNamedMax} more` : "";
+    const named = `${ports.slice(0, portsNamedMax).join(", ")}${more}`;
+    return `clients of ${address} ${fate} at ${named} since the move from ${source}: ${remedy}, or move the address`;
+  });
+}
