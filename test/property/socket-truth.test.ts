@@ -11,7 +11,7 @@ const life = fc.record({
   /** The server's queue is full for so long, and it answers with a SYN cookie. */
   acceptMs: fc.constantFrom(0, 0, 0, 4_000, 45_000),
   steps: fc.array(
-    fc.tuple(fc.constantFrom("talk", "talk", "flushed", "expired", "stray-reset", "stray-syn"), pauseMs),
+    fc.tuple(fc.constantFrom("talk", "talk", "push", "flushed", "expired", "stray-reset", "stray-syn"), pauseMs),
     {
       maxLength: 4,
     },
@@ -83,6 +83,7 @@ class Client {
     truth.isPlain &&= step === "talk";
     if (step === "talk") this.#talk();
     else if (step === "flushed" || step === "expired") kernel.drop(this.#port, step);
+    else if (step === "push") this.#send("server", "ack", 1_000);
     else if (step === "stray-reset") this.#send("client", "rst");
     else if (!kernel.hasEntry(this.#port)) this.#send("client", "syn");
   }
@@ -235,6 +236,40 @@ it("a translated connection without an entry holds up an empty drain for 10 s (T
   expect(told()).toEqual(["opened"]);
   await agent.clock.advance(4_000);
   expect(told()).toEqual(["opened", "unknown"]);
+});
+
+it("a client that waits for a full queue is one connection, also after a flush (T8)", async () => {
+  const agent = new ModelAgent("mapped");
+  const { kernel, clock } = agent;
+  agent.start();
+  for (const [from, segment] of [
+    ["client", "syn"],
+    ["server", "syn-ack"],
+    ["client", "ack"],
+  ] as const)
+    kernel.packet(7, from, segment, 40);
+  await clock.advance(1_000);
+  kernel.drop(7, "flushed");
+  await clock.advance(6_000);
+  kernel.packet(7, "client", "ack", 41);
+  await clock.advance(40_000);
+  kernel.setSocket(7, "ESTABLISHED");
+  await clock.advance(30_000);
+  expect([agent.ports, agent.events]).toMatchObject([[7], [{ event: "opened" }]]);
+});
+
+it("a connection that is half-closed when the agent starts has both events (T1)", async () => {
+  const agent = new ModelAgent("mapped");
+  agent.kernel.setSocket(7, "CLOSE_WAIT");
+  agent.kernel.setSocket(8, "LAST_ACK");
+  agent.start();
+  await agent.clock.advance(1_000);
+  for (const port of [7, 8]) agent.kernel.setSocket(port);
+  await agent.clock.advance(30_000);
+  expect(agent.events).toMatchObject([
+    { peerPort: 7, found: true },
+    { peerPort: 7, end: "unknown" },
+  ]);
 });
 
 describe("the comparison with the sockets", () => {

@@ -7,6 +7,7 @@ export function lookupsOf(sockets: () => readonly SocketSighting[] = () => []): 
     socket: (ends) => sockets().find((socket) => socketEnds(socket) === socketEnds(ends)),
     entry: () => undefined,
     removeEntry: () => undefined,
+    reverseEntry: () => undefined,
     *scan(visit) {
       for (const socket of sockets()) yield visit(socket);
     },

@@ -42,7 +42,7 @@ export class ModelAgent {
     const datagrams = new DatagramCounts(() => undefined, steadyMs);
     const log = new ConnectionLog({
       datagrams,
-      directions: { of: () => undefined },
+      directions: { of: () => "in" },
       clockHistory: new ClockHistory({ wallMs: () => clock.nowMs(), steadyMs }),
       instance: "vm-a",
       queue: this.#queue,

@@ -110,6 +110,13 @@ export class ModelKernel implements Lookups {
     this.drop(id, "flushed");
   }
 
+  reverseEntry({ id }: ConntrackRecord): void {
+    const entry = { ...(this.#entries.get(id) as Entry), opener: "client", status: seenReply | assured } as const;
+    this.drop(id, "flushed");
+    this.#entries.set(id, entry);
+    this.#emit(entry, { ...this.#record(id, entry), event: "new", isRequested: true });
+  }
+
   *scan(visit: (socket: TcpSocket) => void): Generator<void> {
     for (const [port, { state }] of this.#sockets) {
       this.#processorMs += this.scanMsPerSocket;

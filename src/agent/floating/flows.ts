@@ -21,7 +21,7 @@ import { type IpvsReader, listIpvsOwned } from "../../floating/ipvs/listing.ts";
 import type { FloatingKernelReader, UdpFlow } from "../../floating/kernel-reader.ts";
 import { type FloatingAddress, familiesOf } from "../../host/dataplane/floating/layout.ts";
 import { isFollowed } from "../../host/dataplane/floating/ports.ts";
-import { dnsPort } from "../../host/dataplane/nft/peer-protocol.ts";
+import { dnsPort, reportPort } from "../../host/dataplane/nft/peer-protocol.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 import type { HostListings } from "../flows/host-listings.ts";
 import type { ListedFlows } from "../flows/listings.ts";
@@ -56,6 +56,8 @@ export class FloatingFlows implements ListedFlows {
     if (this.#floating().length === 0) return undefined;
     const { scope } = this;
     return (record) => {
+      // The agents' reports and tests are SYNs that begin no connection.
+      if (record.tcpState === "SYN_SENT" && record.original.destinationPort === reportPort) return undefined;
       if (record.protocol === "tcp") return observeEvent(record, scope);
       // A command is about to cut the flow. The next listing shows whether it has ended.
       const cut = endOf(record) === "cut" ? observeConntrack(record, scope) : undefined;

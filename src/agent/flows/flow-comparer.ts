@@ -16,6 +16,7 @@ import type { Applied } from "../../core/flow/reconciliation.ts";
 import {
   type EventContext,
   isLeftOver,
+  isReversed,
   judgeEvent,
   judgeLook,
   type KnownFlow,
@@ -260,7 +261,9 @@ export class FlowComparer {
       doubt.ending = undefined;
       if (flow !== undefined && isReset) flow.standing = "partial";
       publish(key.address, table.applyListed(verdict.change, clock.nowMs()));
-      return verdict.change.state !== "open";
+      const isOpen = verdict.change.state === "open";
+      if (isOpen && look.entry !== undefined && isReversed(table.known(key), look)) sights.reverseEntry(look.entry);
+      return !isOpen;
     }
     if (verdict.kind === "end") this.#end(key, ending);
     else if (verdict.kind === "lose" && flow !== undefined) this.#lose(key, flow, false);

@@ -32,18 +32,18 @@ export class FlowSights {
 
   look(key: FlowKey, flow: KnownFlow | undefined): Look {
     const place = this.#placeOf(key);
-    if (place === undefined) return { socket: undefined, entry: undefined, listed: undefined };
+    if (place === undefined) return { socket: undefined, entry: undefined, isFromPeer: false, listed: undefined };
     const { ends, scope } = place;
     const sighting = this.#kernel.socket(ends);
     const socket = sighting && observeSocket(sighting, scope);
-    if (!needsEntry(flow, socket)) return { socket, entry: undefined, listed: socket };
+    if (!needsEntry(flow, socket)) return { socket, entry: undefined, isFromPeer: false, listed: socket };
     const arriving = { source: key.peer, sourcePort: key.peerPort, destination: ends.local, destinationPort: key.port };
     // The second finds the entry of a socket whose packets the host translates.
     const entry = this.#kernel.entry(arriving) ?? (sighting && this.#kernel.entry(reversed(arriving)));
     const observer = new ListingObserver(scope);
     const changes = [entry && observer.connection(entry), sighting && observer.socket(sighting)];
     const listed = changes.findLast((change) => change !== undefined && flowKeyText(change.key) === flowKeyText(key));
-    return { socket, entry, listed };
+    return { socket, entry, isFromPeer: entry?.original.source === key.peer, listed };
   }
 
   /** Visits the sockets that are past their handshake and have not ended. The caller may pause between the steps. */
@@ -59,6 +59,10 @@ export class FlowSights {
 
   removeEntry(entry: ConntrackRecord): void {
     this.#kernel.removeEntry(entry);
+  }
+
+  reverseEntry(entry: ConntrackRecord): void {
+    this.#kernel.reverseEntry(entry);
   }
 
   timeouts(): EntryTimeouts {

@@ -1,6 +1,12 @@
 /** Reads single sockets and tracking entries of this host, and scans its sockets. */
 import type { ConntrackRecord, SocketEnds, SocketSighting, Tuple } from "../../core/flow/observe.ts";
-import { deleteConntrack, entryTimeouts, openConntrack, readConntrack } from "../../host/kernel/conntrack/conntrack.ts";
+import {
+  createConntrack,
+  deleteConntrack,
+  entryTimeouts,
+  openConntrack,
+  readConntrack,
+} from "../../host/kernel/conntrack/conntrack.ts";
 import { openSockDiag } from "../../host/kernel/sockets/sock-diag.ts";
 import { findTcpSocket, scanTcpSockets } from "../../host/kernel/sockets/socket-scan.ts";
 import type { Lookups } from "./listings.ts";
@@ -34,6 +40,13 @@ export class HostLookups implements Lookups, Disposable {
 
   removeEntry(entry: ConntrackRecord): void {
     deleteConntrack(this.#conntrack, entry);
+  }
+
+  reverseEntry(entry: ConntrackRecord): void {
+    const { protocol, original, reply, mark } = entry;
+    const timeoutSeconds = entryTimeouts().established;
+    if (deleteConntrack(this.#conntrack, entry) === "done")
+      createConntrack(this.#conntrack, { protocol, original: reply, reply: original, mark, timeoutSeconds });
   }
 
   *scan(visit: (socket: SocketSighting) => void): Generator<void> {

@@ -37,6 +37,8 @@ export interface Lookups {
   /** The TCP entry that has this tuple in either direction. */
   entry(tuple: Tuple): ConntrackRecord | undefined;
   removeEntry(entry: ConntrackRecord): void;
+  /** Replaces an established, untranslated entry by one that the other end has begun. */
+  reverseEntry(entry: ConntrackRecord): void;
   /** Visits the sockets that are past their handshake and have not ended, in steps. A sighting is valid during its visit. */
   scan(visit: (socket: SocketSighting) => void): Iterable<void>;
   timeouts(): EntryTimeouts;

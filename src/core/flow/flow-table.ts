@@ -193,18 +193,20 @@ export class FlowTable {
     const { id, entry } = this.#find(key);
     this.touch(key);
     if (entry === undefined)
-      return state === "closed" ? unchanged : this.#open(key, id, this.#newEntry(change, state, nowMs, record), record);
+      return state === "closed"
+        ? unchanged
+        : this.#open(change, id, this.#newEntry(change, state, nowMs, record), record);
     // A listing also shows a handshake while the server has not accepted a connection.
     if (state === "half-open" && (entry.state === state || (isListed && entry.end !== undefined))) return unchanged;
     if (state === "half-open" || isOtherSocket(entry, change)) {
-      this.#report(key, entry, entry.state, "closed", undefined);
+      this.#report(key, entry, entry.state, closing(key), undefined);
       Object.assign(entry, this.#newEntry(change, state as LiveFlowState, nowMs, record));
-      this.#report(key, entry, undefined, state, record);
+      this.#report(key, entry, undefined, change, record);
       return { kind: "event", flow: this.#flow(key, entry, state) };
     }
     if (isListed) entry.witness = change.witness ?? "socket";
     if (change.cookie !== undefined) entry.cookie = change.cookie;
-    this.#report(key, entry, entry.state, state, record);
+    this.#report(key, entry, entry.state, change, record);
     if (state === "closed") return this.#close(key, id, entry);
     if (entry.state === state) return unchanged;
     entry.state = state;
@@ -235,13 +237,19 @@ export class FlowTable {
     return this.#listener?.begin(change.key, nowMs, direction) ?? { openedAtMs: nowMs, steadyMs: nowMs, direction };
   }
 
-  #report(key: FlowKey, entry: Entry, from: LiveFlowState | undefined, to: FlowState, record?: ConntrackRecord): void {
+  #report(
+    key: FlowKey,
+    entry: Entry,
+    from: LiveFlowState | undefined,
+    to: ObservedChange,
+    record?: ConntrackRecord,
+  ): void {
     if (entry.end === undefined && provesConnection(from, to, record)) {
       const isFound =
         from !== "half-open" && (from !== undefined || record === undefined || record.isRequested === true);
       if (this.#listener?.opened(key, entry, isFound)) entry.end = "unknown";
     }
-    if (entry.end === undefined || to !== "closed") return;
+    if (entry.end === undefined || to.state !== "closed") return;
     const end = record === undefined ? entry.end : endOf(record);
     this.#listener?.closed(key, entry, end, record, entry.standing);
     entry.end = undefined;
@@ -293,7 +301,11 @@ export class FlowTable {
 
   #agrees(entry: Entry, change: ObservedChange): boolean {
     const { state, end, witness } = entry;
-    const isUnreported = state === "open" && end === undefined && this.#listener !== undefined && !this.#listener.isOff;
+    const isUnreported =
+      (state === "open" || change.isHalfClosed === true) &&
+      end === undefined &&
+      this.#listener !== undefined &&
+      !this.#listener.isOff;
     const isSame = witness === (change.witness ?? "socket") && !isOtherSocket(entry, change);
     return state === change.state && isSame && !isUnreported;
   }
@@ -317,7 +329,8 @@ export class FlowTable {
       for (const [id, entry] of entries) yield this.#flow(keyOf(address, id), entry, entry.state);
   }
 
-  #open(key: FlowKey, id: string, entry: Entry, record: ConntrackRecord | undefined): Applied {
+  #open(change: ObservedChange, id: string, entry: Entry, record: ConntrackRecord | undefined): Applied {
+    const { key } = change;
     if (this.#size >= this.#capacity) return full;
     let flows = this.#addresses.get(key.address);
     if (flows === undefined) {
@@ -332,7 +345,7 @@ export class FlowTable {
     if (key.protocol === "udp" && entry.standing === "unheard") flows.unheardDatagrams++;
     flows.digests.add(key);
     this.#count(key, 1);
-    this.#report(key, entry, undefined, entry.state, record);
+    this.#report(key, entry, undefined, change, record);
     return { kind: "event", flow: this.#flow(key, entry, entry.state) };
   }
 

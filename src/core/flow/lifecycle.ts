@@ -1,5 +1,5 @@
 /** Decides which changes of a flow are the beginning and the end of a connection. */
-import type { FlowDirection, FlowKey, FlowState, LiveFlowState } from "./flow.ts";
+import type { FlowDirection, FlowKey, LiveFlowState } from "./flow.ts";
 import { type ConntrackRecord, isAssured, isTranslated, type ObservedChange } from "./observe.ts";
 
 /** How a flow has ended, as far as its own host can tell. */
@@ -40,17 +40,17 @@ export function wasEstablished(record: ConntrackRecord): boolean {
 }
 
 /**
- * Whether a change proves a connection. Without `record`, it comes from a listing. A flow that is first seen while it closes
+ * Whether a change proves a connection. Without `record`, it comes from a listing. A flow that is first seen after both FINs
  * proves none, because its socket and its tracking entry end at different moments: it may have had its events already.
  */
 export function provesConnection(
   before: LiveFlowState | undefined,
-  after: FlowState,
+  { state: after, isHalfClosed }: Pick<ObservedChange, "state" | "isHalfClosed">,
   record: ConntrackRecord | undefined,
 ): boolean {
   if (after === "half-open") return false;
   if (record?.protocol === "tcp") return wasEstablished(record) && (after === "open" || before === "half-open");
-  return after === "open" || (after === "closing" && before === "half-open");
+  return after === "open" || (after === "closing" && (before === "half-open" || isHalfClosed === true));
 }
 
 /**

@@ -122,6 +122,8 @@ export interface ObservedChange {
   readonly forgotten: boolean;
   /** Set by a listing for a translated TCP connection. */
   readonly witness?: Witness;
+  /** Set by a listing if only one end has sent its FIN. */
+  readonly isHalfClosed?: true;
   /** Set for a socket that is past its handshake. */
   readonly cookie?: number;
 }
@@ -237,7 +239,10 @@ export function observeSocket(socket: SocketSighting, flowScope: FlowScope): Obs
   if (!isSelected(ours.ports, "tcp", port)) return undefined;
   const key: FlowKey = { address: ours.address, protocol: "tcp", peer, peerPort, port };
   const { generation } = ours;
-  if (state !== "half-open") return { key, state, generation, forgotten: false, cookie: Number(socket.cookie ?? 0) };
+  if (state !== "half-open") {
+    const change = { key, state, generation, forgotten: false, cookie: Number(socket.cookie ?? 0) };
+    return state === "closing" && hasOneFin(socket.state) ? { ...change, isHalfClosed: true } : change;
+  }
   return { key, state, generation, forgotten: false, direction: socket.state === "SYN_SENT" ? "out" : "in" };
 }
 
@@ -268,7 +273,8 @@ export class ListingObserver {
     const witness = witnessOf(record);
     if (witness === "socket") return record.protocol === "udp" || change.state === "half-open" ? change : undefined;
     if (record.protocol === "udp") return change;
-    const outer = { ...change, witness };
+    const isHalfClosed = change.state === "closing" && record.isPickedUp !== true && hasOneFin(record.tcpState);
+    const outer: ObservedChange = isHalfClosed ? { ...change, witness, isHalfClosed } : { ...change, witness };
     this.#outerForms.set(innerEnds(record, change.direction), outer);
     // One late packet makes an entry too.
     return record.isPickedUp === true && !isAssured(record) ? undefined : outer;
@@ -321,6 +327,10 @@ export function isTranslated({ original, reply }: Pick<ConntrackRecord, "origina
 export function isTranslatedByIpvs({ original, reply, status }: ConntrackRecord): boolean {
   const translated = original.destination !== reply.source || original.destinationPort !== reply.sourcePort;
   return translated && (status & destinationNat) === 0;
+}
+
+function hasOneFin(state: TcpSocketState | ConntrackTcpState | undefined): boolean {
+  return state !== "LAST_ACK" && state !== "CLOSING";
 }
 
 export function witnessOf(record: ConntrackRecord): Witness {

@@ -4,7 +4,7 @@
  * An entry proves only what it has seen both ends do: a handshake, and two FINs. Its other events are reasons to look at the
  * socket. A translated connection has no socket, so its entry is the only witness, and without one its fate is unknown.
  */
-import type { FlowState, LiveFlowState } from "./flow.ts";
+import type { FlowDirection, FlowState, LiveFlowState } from "./flow.ts";
 import { type EntryStanding, endOf, wasEstablished } from "./lifecycle.ts";
 import {
   type ConntrackRecord,
@@ -20,6 +20,7 @@ import type { EntryTimeouts } from "./progress.ts";
 export interface KnownFlow {
   readonly state: LiveFlowState;
   readonly openedAtMs: number;
+  readonly direction: FlowDirection | undefined;
   readonly witness: Witness;
   /** Of its socket. 0 if none was seen. Negative until the events from before that sighting are read. */
   readonly cookie: number;
@@ -117,6 +118,8 @@ export interface Look {
   /** Also in TIME_WAIT. */
   readonly socket: ObservedChange | undefined;
   readonly entry: ConntrackRecord | undefined;
+  /** Whether the entry's first packet was the peer's. */
+  readonly isFromPeer: boolean;
   /** The flow that a listing would show for both. */
   readonly listed: ObservedChange | undefined;
 }
@@ -137,9 +140,18 @@ export function isLeftOver({ socket, entry }: Look, verdict: LookVerdict): boole
   return socket === undefined ? verdict.kind === "end" : socket.state === "closed";
 }
 
+/**
+ * Whether the kernel has picked up a client's connection from the server's packet. If that connection ended silently, the
+ * entry would take the client's next SYN for an invalid packet, and report no handshake.
+ */
+export function isReversed(flow: KnownFlow | undefined, { entry, isFromPeer }: Look): boolean {
+  if (flow?.direction !== "in" || entry?.isPickedUp !== true || isFromPeer) return false;
+  return entry.tcpState === "ESTABLISHED" && witnessOf(entry) === "socket";
+}
+
 /** Whether {@link judgeLook} needs the entry, which costs more to read than the socket. */
 export function needsEntry(flow: KnownFlow | undefined, socket: ObservedChange | undefined): boolean {
-  return flow?.witness !== "socket" || socket === undefined || socket.state === "closed";
+  return flow?.witness !== "socket" || flow.standing === "partial" || (socket?.state ?? "closed") === "closed";
 }
 
 export function judgeLook(flow: KnownFlow | undefined, look: Look, nowMs: number): LookVerdict {
@@ -150,7 +162,7 @@ export function judgeLook(flow: KnownFlow | undefined, look: Look, nowMs: number
   if (socket?.state === "half-open") return { kind: flow.cookie === 0 ? "wait" : "end" };
   if (socket !== undefined) return { kind: "take", change: socket };
   if (entry !== undefined && isEndedConnection(entry)) return { kind: "end" };
-  return { kind: flow.cookie === 0 && nowMs - flow.openedAtMs < patienceMs(flow, entry) ? "wait" : "end" };
+  return { kind: flow.cookie === 0 && nowMs - flow.openedAtMs < patienceMs(flow, look) ? "wait" : "end" };
 }
 
 function judgeUnknown({ socket, listed }: Look): LookVerdict {
@@ -175,11 +187,12 @@ export const unsureMs = 20_000;
  * How long a connection may lack its first socket. A server whose queue is full answers with a SYN cookie and keeps nothing,
  * while the client repeats its packets.
  */
-function patienceMs(flow: KnownFlow, entry: ConntrackRecord | undefined): number {
+function patienceMs(flow: KnownFlow, { entry, isFromPeer }: Look): number {
   if (flow.state === "half-open" && entry !== undefined) return isUnanswered(entry) ? unsureMs : handshakeMsMax;
   // The handshake may have lost its entry, and the next events may still show the connection.
   if (flow.state === "half-open") return flow.standing === "partial" ? unsureMs : 0;
-  if (entry === undefined || entry.isPickedUp === true) return 0;
+  if (entry === undefined) return flow.direction === "out" ? 0 : unsureMs;
+  if (entry.isPickedUp === true) return isFromPeer && isUnanswered(entry) ? handshakeMsMax : 0;
   if (entry.counters !== undefined && flow.standing === "own")
     return entry.counters.reply.packets <= 1 ? handshakeMsMax : 0;
   return entry.unacknowledged === "original" ? handshakeMsMax : unsureMs;
