@@ -30,7 +30,11 @@ export class Listeners implements Disposable {
   #seen: ReadonlySet<string> = new Set();
   #report: readonly Listener[] | undefined;
   #withoutSocket: readonly HostListener[] = [];
-  #late: { readonly ports: readonly Port[]; readonly dueMs: number } = { ports: [], dueMs: 0 };
+  #late: { readonly ports: readonly Port[]; readonly after: string; readonly dueMs: number } = {
+    ports: [],
+    after: "",
+    dueMs: 0,
+  };
   #udpPorts: readonly Port[] = [];
 
   /** Empty before the first listing, and if there are too many listeners. */
@@ -68,16 +72,24 @@ export class Listeners implements Disposable {
     this.#seen = new Set(all.keys());
     this.#udpPorts = sortedPorts(lasting.flatMap(([, { port }]) => (partsOfPort(port).protocol === "udp" ? port : [])));
     const next = lasting.length > listenersMax ? undefined : lasting.sort().map(([, listener]) => listener);
-    if (JSON.stringify(next) !== JSON.stringify(this.#report) || performance.now() >= this.#late.dueMs) {
-      const ports = latePortsOf(findLateServers(this.#sockets.diag)).slice(0, listenersMax);
-      this.#late = { ports, dueMs: performance.now() + lateSearchMs };
-    }
+    this.#searchLate(listed.filter(({ protocol, port }) => !isEphemeral(protocol, port)));
     this.#report = next;
     return JSON.stringify(this.report) !== before;
   }
 
   [Symbol.dispose](): void {
     this.#resources.dispose();
+  }
+
+  /** The search reads a file of each process, so the tunnel of a remap or a client's socket does not start one. */
+  #searchLate(listeners: readonly HostListener[]): void {
+    const after = listeners
+      .map(({ protocol, port, address }) => `${protocol} ${port} ${address}`)
+      .sort()
+      .join();
+    if (after === this.#late.after && performance.now() < this.#late.dueMs) return;
+    const ports = latePortsOf(findLateServers(this.#sockets.diag)).slice(0, listenersMax);
+    this.#late = { ports, after, dueMs: performance.now() + lateSearchMs };
   }
 
   #publishedPorts(): readonly PublishedPort[] {

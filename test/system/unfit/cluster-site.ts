@@ -2,7 +2,7 @@
 import { copyFileSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { expect } from "vitest";
+import { expect, vi } from "vitest";
 import { outsideEndpoints } from "../../../services/lab/config-files.ts";
 import { hostOf } from "../../../services/lab/lab.ts";
 import { fabricAddress } from "../../../services/lab/plan.ts";
@@ -96,15 +96,15 @@ export class ClusterSite extends Site {
       await lab.connected(host);
       await lab.calls.cordonInstance(host, false);
     }
-    if ((await this.holder()) !== source)
-      await expect.poll(() => this.#moveBack(), { ...patiently, interval: 500 }).toBe(0);
-    await expect.poll(async () => (await lab.calls.listRemaps()).every(hasEnded), patiently).toBe(true);
+    if ((await this.holder()) !== source) await vi.waitFor(() => this.#moveBack(), { ...patiently, interval: 500 });
+    for (const { id } of await lab.calls.listRemaps()) await lab.remapWhere(id, "ends", hasEnded);
   }
 
-  /** A host that has been unplugged may still count as connected. */
-  async #moveBack(): Promise<number> {
-    const options = ["--yes", "--linger", "200ms", "--wait", "completed"];
-    return (await this.baton("remap", this.address, "--to", this.source, ...options)).code;
+  /** It fails while a host that has been unplugged has not connected again. */
+  async #moveBack(): Promise<void> {
+    const { lab, address, source: target } = this;
+    const { id } = await lab.calls.createRemap({ address, target, policy: { lingerMs: 200 } });
+    await lab.remapWhere(id, "flips", ({ phase }) => phase === "draining" || phase === "completed");
   }
 
   logs(): string {
