@@ -19,7 +19,7 @@ export interface Destination {
 
 /**
  * - `late`: a server runs that binds the address when its host gets it. The move must confirm that.
- * - `unknown`: the host's report is missing, or can't tell. That is no reason against the host.
+ * - `unknown`: the host's report is missing, or can't tell. That causes no warning and no refusal.
  */
 export type Verdict = "serves" | "late" | "unknown" | "lacking";
 
@@ -78,11 +78,11 @@ export function judge(host: HostPorts | undefined, destination: Destination, por
 
 /**
  * Ranks the hosts among which baton chooses; lower is better. A host's other programs, such as an exporter of metrics, rarely
- * have a well-known port, so such a port weighs more than all others. A late server may still fail to bind, and weighs least.
+ * have a well-known port, so such a port weighs more than all others. A late or unknown port is only less sure, and weighs least.
  */
-export function shortfallOf({ lacking, late }: Fitness): number {
+export function shortfallOf({ lacking, late, unknown }: Fitness): number {
   const weightOf = (port: Port): number => (partsOfPort(port).number < firstRegisteredPort ? 2 ** 20 : 2 ** 10);
-  return lacking.reduce((sum, port) => sum + weightOf(port), late.length);
+  return lacking.reduce((sum, port) => sum + weightOf(port), late.length + unknown.length);
 }
 
 /** An evacuation asks about each host for each of its addresses. */

@@ -28,9 +28,12 @@ it.each([
   ["has no server", empty, "c"],
   ["listens at its own address", hostWith(["tcp/80 10.0.1.12"]), "c"],
   ["binds the port late, and the second one listens already", hostWith([], ["tcp/80"]), "c"],
-  ["has not reported", {}, "b"],
 ])("the first standby %s (R28)", (_, b, expected) => {
   expect(first({ b })).toBe(expected);
+});
+
+it("takes a standby that reports no listeners before one that lacks the port, but after one that serves it", () => {
+  expect([first({ b: empty, c: {} }), first({ b: {} })]).toEqual(["c", "c"]);
 });
 
 it("keeps the operator's order if no standby serves the port, or if a check decides about it", () => {

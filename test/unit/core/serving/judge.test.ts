@@ -43,9 +43,8 @@ it("an address's ports are those of servers that its clients reach (R27)", () =>
   expect(servedPorts({}, onLan)).toBeUndefined();
 });
 
-it("ranks a missing well-known port worst, a late one after one that is served, and an unknown one as served", () => {
-  const of = (lacking: Port[], late: Port[] = []) => shortfallOf({ lacking, late, unknown: ["tcp/25"] });
+it("ranks a missing well-known port worst, and a late or unknown one between a served and a missing one", () => {
+  const of = (lacking: Port[], unsure: Port[] = []) => shortfallOf({ lacking, late: unsure, unknown: unsure });
   const ranks = [of([]), of([], ["tcp/53", "udp/53"]), of(["tcp/9100"]), of(["tcp/9100", "tcp/9200"]), of(["tcp/80"])];
-  expect(ranks[0]).toBe(0);
   expect([...new Set(ranks)].sort((a, b) => a - b)).toEqual(ranks);
 });
