@@ -51,7 +51,7 @@ import { KeptState } from "../../src/runtime/kept-state.ts";
 import type { Logger } from "../../src/runtime/log.ts";
 import { writeStateFile } from "../../src/runtime/state-file.ts";
 import { version } from "../../src/runtime/version.ts";
-import { type Flows, openFlows, watchDrains } from "./flow-parts.ts";
+import { type Flows, openFlows, watchDrains, watchOldPaths } from "./flow-parts.ts";
 import { orderParts } from "./part-order.ts";
 import { clientWatcherOf, serviceParts } from "./service-parts.ts";
 import type { Surroundings } from "./surroundings.ts";
@@ -156,6 +156,7 @@ function openAgent(
     barriers,
     drainWatch,
     progressWatch,
+    oldPaths: watchOldPaths(surroundings, resources),
     linkCounters: new LinkCounters(kernel, linkProbesOf(surroundings, resources), log),
     services,
     clients: clientWatcherOf(serviceSources, resources),

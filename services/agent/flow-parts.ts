@@ -6,6 +6,7 @@ import { DrainWatch } from "../../src/agent/drain/drain-watch.ts";
 import { servedAddress } from "../../src/agent/drain/served-addresses.ts";
 import { SilenceWatch } from "../../src/agent/drain/silence-watch.ts";
 import { SupersededSockets } from "../../src/agent/drain/superseded-sockets.ts";
+import { OldPathWatch } from "../../src/agent/edges/old-path-watch.ts";
 import { type FlowEvents, openFlowEvents } from "../../src/agent/flows/flow-events.ts";
 import type { FlowObserver } from "../../src/agent/flows/flow-observer.ts";
 import { HostListings } from "../../src/agent/flows/host-listings.ts";
@@ -19,9 +20,11 @@ import { KernelConnections } from "../../src/host/connections/kernel-connections
 import { eachEntry, sampleEntries, sampleSockets } from "../../src/host/connections/kernel-samples.ts";
 import { externalActivity } from "../../src/host/connections/open-connections.ts";
 import { ProgressWatch } from "../../src/host/connections/progress-watch.ts";
+import { sendSampleKeepAlives } from "../../src/host/connections/sample-keep-alives.ts";
 import { TranslatedResets } from "../../src/host/connections/translated-resets.ts";
 import { muteSockets } from "../../src/host/dataplane/agent/flow-sets.ts";
 import { cutMark, segmentMark } from "../../src/host/dataplane/nft/mark.ts";
+import { oldPathCounter } from "../../src/host/dataplane/nft/names.ts";
 import {
   closeConntrack,
   entryTimeouts,
@@ -93,6 +96,18 @@ export function openFlows(
     listeners,
     tracking,
   };
+}
+
+export function watchOldPaths({ kernel, log }: Surroundings, resources: AsyncDisposableStack): OldPathWatch {
+  const connections = resources.use(new KernelConnections(kernel.marks));
+  const watch = new OldPathWatch({
+    packets: (link) => kernel.counters().get(oldPathCounter(link))?.packets ?? 0n,
+    provoke: (address, state, signal) =>
+      sendSampleKeepAlives(servedAddress(address, state), connections, { clock: systemClock, signal }),
+    clock: systemClock,
+    log,
+  });
+  return resources.use(watch);
 }
 
 export function watchDrains(

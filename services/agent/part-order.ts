@@ -11,6 +11,7 @@ import type { DeviceReport } from "../../src/agent/device-report.ts";
 import type { DrainWatch } from "../../src/agent/drain/drain-watch.ts";
 import type { OfflineHook } from "../../src/agent/drain/offline-hook.ts";
 import { drainingAddresses, moveStep } from "../../src/agent/drain/served-addresses.ts";
+import type { OldPathWatch } from "../../src/agent/edges/old-path-watch.ts";
 import type { Barriers } from "../../src/agent/flows/barriers.ts";
 import type { FlowObserver } from "../../src/agent/flows/flow-observer.ts";
 import type { Tracking } from "../../src/agent/flows/tracking.ts";
@@ -35,6 +36,7 @@ export interface PartSources {
   readonly drainWatch: DrainWatch;
   readonly progressWatch: ProgressWatch;
   readonly linkCounters: LinkCounters;
+  readonly oldPaths: OldPathWatch;
   readonly services: ServiceWatch;
   readonly clients: ClientWatcher;
   readonly keeper: ClaimKeeper;
@@ -70,6 +72,7 @@ export function orderParts(sources: PartSources): PartOrder {
       followSets,
       barriers,
       drains,
+      sources.oldPaths,
       services,
       sources.clients,
       orphans,
@@ -102,6 +105,7 @@ export function orderParts(sources: PartSources): PartOrder {
       answers,
       links,
       sources.clients,
+      sources.oldPaths,
     ],
   };
 }

@@ -37,7 +37,12 @@ export interface RemapJson {
   readonly followed: { readonly packets: number; readonly bytes: number };
   readonly switchMs?: number;
   readonly longestSilenceMs?: number;
-  readonly waitingFor: readonly { readonly node: string; readonly since: string; readonly what: string }[];
+  readonly waitingFor: readonly {
+    readonly node: string;
+    readonly since: string;
+    readonly what: string;
+    readonly cause?: string;
+  }[];
   readonly remarks?: readonly string[];
   readonly stall?: { readonly place: string; readonly message: string };
   readonly error?: { readonly code: string; readonly message: string };

@@ -80,8 +80,8 @@ export interface Orders {
 
 export const defaultKnobs: Readonly<Knobs> = {
   flip: "clean",
-  delayMs: 0,
-  confirmMs: 500,
+  delayMs: 4_000,
+  confirmMs: "early",
   unmapped: "drop",
   ownPublic: [],
   groups: "open",

@@ -24,6 +24,7 @@ export const causes = {
   "awaits-size": "Such a packet of full size.",
   "awaits-tracker": "The trackers.",
   "awaits-edge": "The edge, such as a provider or a router.",
+  "awaits-client": "A client's packet at the target, after the provider has answered.",
   "awaits-packets": "The end of a stall.",
   "awaits-check": "A check at the target.",
   "awaits-share": "The target's full share.",

@@ -115,6 +115,8 @@ export interface NodeStatus extends TroubleLists {
   readonly claims?: readonly ClaimReport[];
   readonly clients?: readonly ClientReport[];
   readonly segments?: readonly SegmentReport[];
+  /** Addresses of which this source may still get packets from a provider that is asked to move them. */
+  readonly oldPathsInUse?: readonly IpAddress[];
 }
 
 export interface TrackingReport {

@@ -9,7 +9,7 @@ import { dirname, join } from "node:path";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { fabricPrefixes } from "../../../services/lab/addresses.ts";
 import { readCardWatch, startCardWatch } from "../../../services/lab/demo/watch.ts";
-import { provider } from "../../system/edges/provider.ts";
+import { provider, strictKnobs } from "../../system/edges/provider.ts";
 import { LabFixture } from "../../system/lab-fixture.ts";
 import { isFull } from "../extent.ts";
 import { readCounts, readKernels, withHeapProbe } from "./census.ts";
@@ -35,7 +35,7 @@ it.for(isFull ? sites : sites.slice(0, 1))(
     onTestFinished(() => void vi.unstubAllEnvs());
     await using fixture = await LabFixture.start("chaos", site.options);
     // Addresses return to instances that still drain.
-    if (site.options.edge === "cloud") await provider(fixture, { windows: "ignored" });
+    if (site.options.edge === "cloud") await provider(fixture, { ...strictKnobs, windows: "ignored" });
     try {
       await runChaos(fixture, site);
     } catch (error) {

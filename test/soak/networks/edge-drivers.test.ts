@@ -55,13 +55,13 @@ describe("an edge with a driver", { timeout: 900_000 }, () => {
   }
 
   it.each([
-    ["aws", elastic],
-    ["hetzner", floating],
-  ])("passes baton edges test: %s", async (name, address) => {
+    ["aws", elastic, 8],
+    ["hetzner", floating, 5],
+  ])("passes baton edges test: %s", async (name, address, checks) => {
     const config = ["--config", fixture.lab.directory.config("coordinator1")];
     const [program = "", ...args] = [...fixture.inside("coordinator1"), batonProgram, "edges", "test", name, address];
     const { stdout } = await promisify(execFile)(program, [...args, ...config], { timeout: waiting.timeout });
-    expect(stdout.match(/^ok /gm)).toHaveLength(5);
+    expect(stdout.match(/^ok /gm)).toHaveLength(checks);
   });
 
   it("keeps connections of an Elastic IP to and fro and in a chain (X1, X4)", async () => {
@@ -174,6 +174,7 @@ describe("a return to an instance that still drains", { timeout: 900_000 }, () =
 describe("a return after the drain", { timeout: 900_000 }, () => {
   it("stalls a connection only while the provider's firewall remembers an earlier one with its ports", async () => {
     await using fixture = await LabFixture.start("edge-reuse", { edge: "cloud", hosts: "real" });
+    await provider(fixture, strictKnobs);
     const [traffic, client] = [new LiveTraffic(fixture, { address: floating }), fixture.client()];
     await client.visit(floating, 100);
     await expect.poll(async () => (await client.report()).visits.at(-1)?.server, waiting).toBe("vm-b");
@@ -202,6 +203,7 @@ describe("a return after the drain", { timeout: 900_000 }, () => {
 describe("a leader that is killed", { timeout: 900_000 }, () => {
   it("before, during and after a driver's call leaves the address where the store says (X5)", async () => {
     await using fixture = await LabFixture.start("edge-leader", { edge: "cloud" });
+    await provider(fixture, strictKnobs);
     const traffic = new LiveTraffic(fixture);
     const coordinator = serviceOf(fixture.lab, "coordinator1");
     const calls = async () => (await provider(fixture)).requests.length;

@@ -67,7 +67,7 @@ async function remap(cluster: TypedCluster, words: readonly string[], source: st
   expect(await remapped).toMatchObject({ outcome: "completed", flows: { cut: 0, lost: 0 } });
 }
 
-it("docs/aws-resize.md resizes an instance, and no client fails (X1, X4, X12)", { timeout: 900_000 }, async () => {
+it("docs/aws-resize.md resizes an instance, and no client fails (X1, X4, X13)", { timeout: 900_000 }, async () => {
   await using cluster = await TypedCluster.create({ name: "baton-t-resize", edge: "cloud", env: providerEnvironment });
   await prepare(cluster);
   await cluster.connect("first", address);

@@ -8,6 +8,7 @@ import { hostOf } from "../../../services/lab/lab.ts";
 import { fabricAddress } from "../../../services/lab/plan.ts";
 import { hasEnded } from "../../../src/core/api/goal.ts";
 import { repositoryRoot } from "../../check/files.ts";
+import { provider } from "../edges/provider.ts";
 import { OperatedLab } from "../operated-lab.ts";
 import { type Outcome, type Service, Site, type SiteKind, web, withinMs } from "./site.ts";
 
@@ -36,6 +37,8 @@ export class ClusterSite extends Site {
   static async start(kind: Exclude<SiteKind, "pair">, theme: string): Promise<ClusterSite> {
     const options = { edge: kind, instances: 3, ...(kind === "cloud" && ({ hosts: "real", mtu: 1450 } as const)) };
     const lab = await OperatedLab.start(`${theme}-${kind}`, options);
+    // A source that still answers would hide an unfit target.
+    if (kind === "cloud") await provider(lab.fixture, { delayMs: 0 });
     // The target has fewer addresses than the other host, and never counts as emptied.
     const further = kind === "lan" ? { "10.77.0.102": "vm-b", "10.77.0.103": "vm-c" } : {};
     for (const [address, instance] of Object.entries(further))

@@ -1,4 +1,5 @@
 /** The rows of the table: targets that can't serve an address's clients, and fit ones that look like them. */
+import { delayPackets, movePackets } from "./late-provider.ts";
 import { dns, type Service, type Site, web } from "./site.ts";
 import type { Way, WayName } from "./ways.ts";
 
@@ -68,5 +69,13 @@ export const rows: readonly Row[] = [
     appliesTo: ({ protects }) => protects === undefined,
     prepare: async () => undefined,
     atFlip: (site) => site.serve(site.target, web),
+  },
+  {
+    name: "a late provider",
+    isFit: true,
+    inCi: ["a remap at AWS"],
+    appliesTo: ({ site }) => site === "cloud",
+    prepare: delayPackets,
+    atFlip: movePackets,
   },
 ];

@@ -57,7 +57,7 @@ function account(NetworkInterfaces: readonly object[], group?: object): () => st
 
 const locate = async () => (await aws.locate({ address, survey: [primary, held] }, around)) as Location;
 
-describe("a move of an Elastic IP (X12)", () => {
+describe("a move of an Elastic IP (X13)", () => {
   it.each([
     [usual, `the secondary address ${secondary} has none`],
     [machine("eni-a", { [primary]: "203.0.113.99" }), "assign a a secondary private address"],

@@ -9,7 +9,16 @@ import { groupsToProto, readGroups, readSide, sideToProto } from "./drain-codec.
 import { readAddress, readList, readPresent, readText } from "./fields.ts";
 import { readServicePort } from "./port-codec.ts";
 
-type Field = "checks" | "listeners" | "censuses" | "sides" | "hosts" | "databases" | "bgpSessions" | "claims";
+type Field =
+  | "checks"
+  | "listeners"
+  | "censuses"
+  | "sides"
+  | "hosts"
+  | "databases"
+  | "bgpSessions"
+  | "claims"
+  | "oldPathsInUse";
 
 export function serviceReportsToProto(status: NodeStatus): Pick<proto.NodeStatus, Field> {
   const { checks = [], listeners, latePorts, censuses = [], sides = [], hosts = [] } = status;
@@ -24,6 +33,7 @@ export function serviceReportsToProto(status: NodeStatus): Pick<proto.NodeStatus
     hosts: [...hosts],
     databases: [...(status.databases ?? [])],
     bgpSessions: status.bgpSessions,
+    oldPathsInUse: [...(status.oldPathsInUse ?? [])],
     claims: (status.claims ?? []).map(claimReportToProto),
   };
 }
@@ -59,7 +69,11 @@ export function readServiceReports(message: proto.NodeStatus): Pick<NodeStatus, 
     host: readAddress(`${field}.host`, host),
     answers,
   }));
+  const oldPathsInUse = readList("old_paths_in_use", message.oldPathsInUse, addressesMax, (text, field) =>
+    readAddress(field, text),
+  );
   return {
+    ...(oldPathsInUse.length > 0 && { oldPathsInUse }),
     ...(checks.length > 0 && { checks }),
     ...(message.listeners && { listeners }),
     ...(late && { latePorts: readList("listeners.late", late.ports, listenersMax, readServicePort) }),

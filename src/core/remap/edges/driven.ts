@@ -1,16 +1,22 @@
 /**
  * Edges that flip when a driver asks their provider. Nobody knows the moment, and the two directions may flip at different
- * times. So the source is *guarded* from before the call until some seconds after the provider's confirmation.
+ * times. So the source is *guarded* from before the call until some seconds after the flip.
+ *
+ * The provider's answer does not end the flip, because it may come long before the packets move. Packets do.
  */
 import type { AddressEdge } from "../../api/edge.ts";
 import type { AgentAddress } from "../../node/state.ts";
 import type { AddressRemaps } from "../address-remaps.ts";
+import { clientsReached } from "../clients.ts";
 import type { Edge, Flip } from "../edge.ts";
-import type { RemapRecord, RemapState } from "../record.ts";
+import type { RemapRecord, RemapState, Wait } from "../record.ts";
+import type { View } from "../waits.ts";
 import { foreignEdge } from "./foreign.ts";
 
 /** How long parts of a provider's network may still act on the old mapping. */
 const settleMs = 3_000;
+/** How long after the provider's answer the flip waits for a packet at the target. */
+const arrivalMaxMs = 60_000;
 
 export function drivenEdge(edge: AddressEdge): Edge {
   const foreign = foreignEdge(edge);
@@ -31,7 +37,7 @@ export function drivenEdge(edge: AddressEdge): Edge {
         },
       ],
     },
-    flip: (state) => flip(edge, state),
+    flip: (state, view) => flip(edge, state, view),
   };
 }
 
@@ -64,9 +70,38 @@ function overtaken({ base, flipped: [newest, ...older] }: AddressRemaps): readon
     .filter(({ generation, source }) => generation > base.generation && source !== newest.record.target);
 }
 
-function flip({ name }: AddressEdge, { record, live: { driver } }: RemapState): Flip {
+function arrivalWaits(edge: string, state: RemapState, view: View): Wait[] {
+  const { address, target, failover } = state.record;
+  if (failover?.unattended || !mayBeUnderWay(state, view)) return [];
+  const what = `to bring a client's packet to ${target}; it already shows ${address} there`;
+  return [{ node: edge, what, kind: "edge", cause: "awaits-client", forMs: arrivalMaxMs }];
+}
+
+/**
+ * Until the flip ends, the source replies directly unless its kernel has seen the flip. A source that hears no clients gains
+ * nothing from that: it has none, or the edge has moved and they wait for its replies.
+ */
+function mayBeUnderWay(state: RemapState, view: View): boolean {
+  const { address, source, target, generation } = state.record;
+  const agent = view.world.agents.get(source);
+  if (agent?.connected !== true) return false;
+  // An agent of version 0.5.0 never says so.
+  const hears = agent.status.oldPathsInUse?.includes(address) === true;
+  const earlier = view.remaps.flipped.find(({ record }) => record.generation < generation);
+  if (earlier === undefined || !awaitsPackets(earlier)) return hears && !clientsReached(state, view);
+  // The packets may not have come to the source yet. After a return, no packet shows whether both moves are over, or neither.
+  return earlier.record.source === target || !clientsReached(state, view);
+}
+
+function awaitsPackets({ record: { phase }, live }: RemapState): boolean {
+  return phase.kind === "switching" && phase.stage === "flip" && live.driver?.kind === "moved";
+}
+
+function flip({ name }: AddressEdge, state: RemapState, view: View): Flip {
+  const { record } = state;
+  const { driver } = state.live;
   const noted = driver?.isCertain === true && { noted: { callsAnswered: true } as const };
-  if (driver?.kind === "moved") return { waits: [], ...noted };
+  if (driver?.kind === "moved") return { waits: arrivalWaits(name, state, view), ...noted };
   if (driver?.kind === "refused") {
     const message = `edge ${name} did not move ${record.address}: ${driver.why}`;
     return { refusal: { code: "NODE_FAILED", message }, ...noted };

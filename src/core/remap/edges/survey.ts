@@ -41,7 +41,7 @@ export function occupiedText(instance: string, own: IpAddress, survey: Survey): 
   const remedy =
     vacant === undefined
       ? `assign ${instance} a secondary private address, add it to the device, and list it in privateAddresses of its agent`
-      : `the secondary address ${vacant} has none, so add it to the device of ${instance} and to privateAddresses of its agent`;
+      : `the secondary address ${vacant} has none, and baton uses it if it is on the device of ${instance} and in privateAddresses of its agent`;
   return `${own} of ${instance} has the public address ${survey.get(own)?.public}, and would lose it: ${remedy}`;
 }
 

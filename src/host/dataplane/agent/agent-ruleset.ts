@@ -47,7 +47,7 @@ import { acceptBridged, bridgeChains } from "./bridge-rules.ts";
 import { dropStrayPackets } from "./channel-filter.ts";
 import { vxlanPort } from "./channel-ports.ts";
 import { clientChains, clientCounters, clientHooks, clientSets } from "./client-rules.ts";
-import { awaitedFlip, edgeChains } from "./edge-rules.ts";
+import { awaitedFlip, edgeChains, oldPathCounters } from "./edge-rules.ts";
 import { hiddenMarkChains } from "./hidden-marks.ts";
 import { decisionChains, fromOwner, returnSources, toOwner } from "./holder-rules.ts";
 import { guardHosted, guardSshServers } from "./hosted-rules.ts";
@@ -116,7 +116,12 @@ export function renderAgentRuleset(state: AgentState, host: AgentHost, present: 
   const chains = [...chainsOf(translated, state.links, ""), ...chainsOf(hosted, state.links, "on_host_")];
   const sets = new Map([...translated, ...hosted].flatMap((scope) => [...setsOf(scope), ...clientSets(scope)]));
   const ofLinks = state.links.flatMap((link) => counterKinds.map((kind) => counterName(kind, link.id)));
-  const counters = [...ofLinks, ...answerCounters(state), ...[...translated, ...hosted].flatMap(clientCounters)];
+  const counters = [
+    ...ofLinks,
+    ...answerCounters(state),
+    ...oldPathCounters(state),
+    ...[...translated, ...hosted].flatMap(clientCounters),
+  ];
   const whole = new RuleScope(state, host);
   const ofHost = [
     ...guardSshServers(state.links),

@@ -1,7 +1,7 @@
 /** Rules for edges that baton does not control: the guard around a flip, quiet spare addresses, and the segment size. */
-import type { AgentAddress, LinkId } from "../../../core/node/state.ts";
+import type { AgentAddress, AgentState, LinkId } from "../../../core/node/state.ts";
 import { arrivedMark, formatMark, packetMark } from "../nft/mark.ts";
-import { setName } from "../nft/names.ts";
+import { oldPathCounter, setName } from "../nft/names.ts";
 import { tcpPacketHeaderBytes } from "../packets/packet.ts";
 import type { Chain, RuleScope } from "./rule-scope.ts";
 
@@ -22,6 +22,7 @@ export function edgeChains(scope: RuleScope): Chain[] {
         // A reply that leaves with a wrong public address is answered with a reset that has the exact sequence number.
         // That reset comes through the channel if the reply has left from the target.
         ...guarded.map((address) => `${arriving(address)} ${isReset} drop`),
+        ...guarded.flatMap((address) => countOldPath(scope, address, arriving(address))),
       ],
     },
     {
@@ -48,6 +49,23 @@ export function edgeChains(scope: RuleScope): Chain[] {
 /** The link that replies begin or cease to use when the kernel notices the flip. Undefined if it awaits no flip. */
 export function awaitedFlip({ guarded, returning, egress }: AgentAddress): LinkId | undefined {
   return (guarded && egress.kind === "armed") || (returning && egress.kind === "channel") ? egress.link : undefined;
+}
+
+/** The link of a source that waits for its provider to move the packets. */
+export function oldPathLink({ guarded, egress }: AgentAddress): LinkId | undefined {
+  return guarded && egress.kind === "armed" ? egress.link : undefined;
+}
+
+export function oldPathCounters({ addresses }: AgentState): string[] {
+  return addresses.flatMap((address) => oldPathLink(address) ?? []).map(oldPathCounter);
+}
+
+/** Packets from the channel count too. They have reached the target, which ends the wait anyway. */
+function countOldPath({ words, state }: RuleScope, address: AgentAddress, arriving: string): string[] {
+  const link = oldPathLink(address);
+  if (link === undefined) return [];
+  const ofClient = `${words.saddr} != ${state.probeSource} iifname != "lo" meta l4proto { tcp, udp }`;
+  return [`${arriving} ${ofClient} counter name ${oldPathCounter(link)}`];
 }
 
 /** The first packet of an open connection that comes the new way shows that the edge has flipped. */

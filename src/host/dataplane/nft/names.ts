@@ -309,6 +309,11 @@ export function counterName(kind: CounterKind, link: LinkId): string {
   return `${kind}_packets_${link}`;
 }
 
+/** Source behind a driver, until the flip: the packets of clients. */
+export function oldPathCounter(link: LinkId): string {
+  return `old_path_packets_${link}`;
+}
+
 /** The name under which the fast path's share of a counter is read. */
 export function fastShareOf(counter: string): string {
   return `fast ${counter}`;

@@ -9,7 +9,7 @@ import type { Proposal } from "../../../../src/core/remap/proposal.ts";
 
 const [primary, secondary, outer] = ["10.0.1.11", "10.0.1.21", "203.0.113.99"] as [IpAddress, IpAddress, IpAddress];
 
-it("a private address with another public one is the last choice (X12)", () => {
+it("a private address with another public one is the last choice (X13)", () => {
   const node = { privateAddresses: [primary, secondary] } as unknown as NodeRecord;
   const survey = surveyOf([{ private: primary, machine: "eni-a", public: outer }]);
   const order = (known: IpAddress[]) =>

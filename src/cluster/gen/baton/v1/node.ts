@@ -718,6 +718,8 @@ export interface NodeStatus {
   claims: ClaimReport[];
   clients: ClientReport[];
   segments: SegmentReport[];
+  /** Guarded and armed addresses, except those whose clients have not been heard for two seconds, despite keep-alive packets. */
+  oldPathsInUse: string[];
 }
 
 /** What an agent does not know because it tracks on demand, or has paused tracking. */
@@ -5281,6 +5283,7 @@ function createBaseNodeStatus(): NodeStatus {
     claims: [],
     clients: [],
     segments: [],
+    oldPathsInUse: [],
   };
 }
 
@@ -5372,6 +5375,9 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     }
     for (const v of message.segments) {
       SegmentReport.encode(v!, writer.uint32(410).fork()).join();
+    }
+    for (const v of message.oldPathsInUse) {
+      writer.uint32(562).string(v!);
     }
     return writer;
   },
@@ -5621,6 +5627,14 @@ export const NodeStatus: MessageFns<NodeStatus> = {
             message.segments.push(SegmentReport.decode(reader, reader.uint32()));
             continue;
           }
+          case 70: {
+            if (tag !== 562) {
+              break;
+            }
+
+            message.oldPathsInUse.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5675,6 +5689,7 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     message.claims = object.claims?.map((e) => ClaimReport.fromPartial(e)) || [];
     message.clients = object.clients?.map((e) => ClientReport.fromPartial(e)) || [];
     message.segments = object.segments?.map((e) => SegmentReport.fromPartial(e)) || [];
+    message.oldPathsInUse = object.oldPathsInUse?.map((e) => e) || [];
     return message;
   },
 };
