@@ -135,7 +135,8 @@ function decideSyn(scope: RuleScope, address: AgentAddress, asksList: boolean): 
     ...address.follows.flatMap(({ link }) => [
       `${inbound} ${set("half", link)} counter name ${counterName("followed", link)} ${toOwnerOf(link)}`,
       `${inbound} ${set("follow", link)} ${toOwnerOf(link)}`,
-      `${inbound} ${set("learnt", link)} ${toOwnerOf(link)}`,
+      // The owner's ACK from TIME_WAIT is learnt too, and no event ends that flow. An open connection answers, and is learnt again.
+      `${inbound} ${set("learnt", link)} delete ${set("learnt", link)} { ${inbound} } ${toOwnerOf(link)}`,
       `${inbound} ${set("opened", link)} goto ${chainFor.opening(link)}`,
     ]),
     ...address.follows.map(

@@ -47,7 +47,7 @@ const settled: readonly Row[] = [
   ["TCP 2",      "repeated SYN",                      tcp("S"),                   "follow own_syn", "stays at the holder"],
   ["TCP 3",      "SYN that the owner answered",       tcp("S"),                   "half",           "goes to the owner"],
   ["TCP 3",      "SYN with the ports of an old flow", tcp("S"),                   "follow",         "goes to the owner"],
-  ["TCP 3",      "SYN of a simultaneous open",        tcp("S"),                   "learnt",         "goes to the owner"],
+  ["TCP 3",      "SYN of a flow that may have ended", tcp("S"),                   "learnt",         "goes to the owner",     ""],
   ["TCP 4",      "any other SYN",                     tcp("S"),                   "",               "stays at the holder",   "own_syn"],
   ["TCP 4",      "SYN after the end of an old flow",  tcp("S"),                   "closing",        "stays at the holder",   "own_syn"],
   ["TCP 4",      "SYN with data",                     tcp("S", data),             "",               "stays at the holder",   "own_syn"],
