@@ -1,6 +1,6 @@
 /**
  * Processor time of `baton flows --since` in a large history, beside another checkout. A real NATS server has batches as agents
- * write them. Each command must print exactly the events of its client.
+ * write them. A search must print as many events as its client has.
  */
 import { execFile } from "node:child_process";
 import { join } from "node:path";

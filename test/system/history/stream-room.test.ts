@@ -6,6 +6,7 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { createFlowStream } from "../../../src/cluster/bus/flow-stream.ts";
 import { connectBus } from "../../../src/cluster/bus/nats.ts";
 import { NatsKvBucket } from "../../../src/cluster/bus/nats-kv.ts";
+import { managedClusterName } from "../../../src/cluster/bus/stream-copies.ts";
 import { roomTrialStream } from "../../../src/cluster/bus/stream-room.ts";
 import { coordinatorConfigSchema } from "../../../src/coordinator/config.ts";
 import { SavedStore } from "../../../src/coordinator/control-hosts/saved-store.ts";
@@ -16,6 +17,7 @@ import { layoutOf } from "../../../src/core/flow/layout.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
 import { retry } from "../../../src/runtime/retry.ts";
 import { streamField, streamLimits } from "../../../src/tracker/setup.ts";
+import { freePort } from "../../support/free-port.ts";
 import { newNatsServer, startNatsServer } from "../../support/nats-server.ts";
 import { temporaryDirectory } from "../../support/tracker.ts";
 
@@ -31,13 +33,13 @@ beforeEach(() => {
 });
 afterEach(() => cleanUp.disposeAsync());
 
-async function startServer(program: string | undefined, roomMiB: number) {
+async function startServer(program: string | undefined, roomMiB: number, more = "") {
   const { path } = cleanUp.use(await temporaryDirectory());
   const storage = (size: number): string => `jetstream { store_dir: "${path}", max_file_store: ${size * mebibyte} }`;
-  const server = cleanUp.use(await startNatsServer("127.0.0.1", storage(roomMiB), "", program));
+  const server = cleanUp.use(await startNatsServer("127.0.0.1", storage(roomMiB) + more, "", program));
   const options = { servers: server.servers, maxReconnectAttempts: -1, reconnectTimeWait: 50 };
   const connection = cleanUp.adopt(await connect(options), (open) => open.close());
-  const { streams } = await connection.jetstreamManager();
+  const { streams } = await connection.jetstreamManager({ checkAPI: false });
   const infos = (): Promise<StreamInfo[]> => Array.fromAsync(streams.list());
   return {
     servers: server.servers,
@@ -213,4 +215,20 @@ describe.skipIf(!newNatsServer)("a history that is larger than the room", () => 
     startServices(small.servers, {});
     await expect.poll(small.limits, soon).toEqual({ ...all, [history]: 1_024 });
   });
+});
+
+it.skipIf(!newNatsServer)("three coordinators size the history of three servers by the smallest", async () => {
+  const routes = (await Promise.all([freePort(), freePort(), freePort()])).map((port) => `127.0.0.1:${port}`);
+  const urls = JSON.stringify(routes.map((route) => `nats://${route}`));
+  const hosts = await Promise.all(
+    [100_000, 4_000, 100_000].map((roomMiB, index) => {
+      const cluster = `cluster { name: ${managedClusterName(1)}, listen: "${routes[index]}", routes: ${urls} }`;
+      return startServer(newNatsServer, roomMiB, `\nserver_name: "s${index}"\n${cluster}`);
+    }),
+  );
+  for (const [index, { servers }] of hosts.entries()) startServices(servers, index === 0 ? undefined : {});
+  await expect
+    .poll(() => hosts[0]?.limits(), { timeout: 120_000, interval: 500 })
+    .toEqual({ ...all, [history]: 1_024 });
+  expect((await hosts[0]?.streams.info(history))?.config.num_replicas).toBe(3);
 });
