@@ -38,8 +38,9 @@ export function statusLines(judgement: Judgement, facts: Facts, columns: number)
   const width = Math.min(columns || widthMax, widthMax);
   const { findings, singleFailures } = judgement;
   const parts = judgement.parts.filter(({ part, total }) => part !== "gateways" || total > 0);
-  const history = judgement.history === undefined ? [] : [[historyText(judgement.history, facts.nowMs)]];
-  const head = [headline(judgement, facts), ...history, ...(parts.length === 0 ? [] : [[], ...partTable(parts)])];
+  // The line of the history takes the place of an empty one, so that it displaces no finding.
+  const history = judgement.history === undefined ? [] : [historyText(judgement.history, facts.nowMs)];
+  const head = [headline(judgement, facts), ...(parts.length === 0 ? [] : [history, ...partTable(parts)])];
   const problems = findings.filter(({ severity }) => severity !== "note").map((one) => findingLines(one, width));
   const notes = findings.filter(({ severity }) => severity === "note").map((one) => findingLines(one, width));
   const risks = singleFailures.map((one) => riskLines(one, width));
