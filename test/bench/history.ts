@@ -20,6 +20,7 @@ interface HistoryOptions {
   /** Connections per second. It decides the size of the batches. */
   readonly rate: number;
   readonly peer: string | undefined;
+  readonly only: "search" | undefined;
   readonly say: (line: string) => void;
   readonly signal: AbortSignal;
 }
@@ -45,7 +46,7 @@ const client = "198.51.100.7";
 /** One of so many connections is the client's. */
 const clientEvery = 5_000;
 
-export async function benchHistory({ rounds, rate, peer, say, signal }: HistoryOptions): Promise<HistoryResult> {
+export async function benchHistory({ rounds, rate, peer, only, say, signal }: HistoryOptions): Promise<HistoryResult> {
   await using nats = await startNatsServer();
   say("storing the events");
   const connection = await connect({ servers: nats.servers });
@@ -56,7 +57,7 @@ export async function benchHistory({ rounds, rate, peer, say, signal }: HistoryO
     ...(peer === undefined ? [] : [{ label: `one client, ${peer}`, checkout: peer, ...ofClient }]),
     { label: "one client", checkout, ...ofClient },
     { label: "one client, again", checkout, ...ofClient },
-    { label: "--by port", checkout, args: ["--by", "port"], lines: 2 },
+    ...(only === "search" ? [] : [{ label: "--by port", checkout, args: ["--by", "port"], lines: 2 }]),
   ];
   const seconds = new Map(searches.map((search): [Search, number[]] => [search, []]));
   // Fills the caches of compiled code.

@@ -60,7 +60,7 @@ const usage = `usage: npm run bench -- NAME [--json] [OPTIONS]
   comparing  an agent's comparison with the sockets: processor time with quiet connections, and of a short one beside a peer
              --flows ${comparingDefaults.flows}  --seconds ${comparingDefaults.seconds}  --rounds ${comparingDefaults.rounds}  --peer FOLDER (another checkout)
   history  processor time of baton flows --since in 250 MB of events: for one client, and with --by
-             --rounds ${historyDefaults.rounds}  --rate ${historyDefaults.rate} (connections per second)  --peer FOLDER (another checkout)
+             --rounds ${historyDefaults.rounds}  --rate ${historyDefaults.rate} (connections per second)  --only search  --peer FOLDER (another checkout)
   tracker  ingest, look-ups, memory and recovery of a tracker, compared with LevelDB alone and redis-server
              --flows ${trackerDefaults.flows}  --pairs ${trackerDefaults.pairs}
   gateway  cost of the hop through a gateway; with many addresses: time of a flip, processor time
@@ -151,12 +151,13 @@ const measurements: Readonly<
     },
   },
   history: {
-    options: ["rounds", "rate", "peer"],
-    of: ({ peer, ...values }) => {
+    options: ["rounds", "rate", "only", "peer"],
+    of: ({ peer, only, ...values }) => {
+      if (only !== undefined && only !== "search") throw new RangeError(`there is no part ${only}`);
       const rounds = Math.trunc(within(values["rounds"] ?? historyDefaults.rounds, 1, 100));
       const rate = within(values["rate"] ?? historyDefaults.rate, 1, 10_000);
       return async (surroundings) => {
-        const result = await benchHistory({ rounds, rate, peer, ...surroundings });
+        const result = await benchHistory({ rounds, rate, peer, only, ...surroundings });
         return { result, table: historyTable(result) };
       };
     },

@@ -17,6 +17,7 @@ import { apiCode, apiCodes } from "../../cluster/bus/nats-fault.ts";
 import { firstSequence } from "../../cluster/bus/stream-reach.ts";
 import { abortable } from "../../runtime/abortable.ts";
 import { sleep } from "../../runtime/retry.ts";
+import { fetchGroups } from "./fetch-groups.ts";
 import {
   type Cursor,
   deliveryFrom,
@@ -151,14 +152,11 @@ export class StreamReader {
   async *#fetch(consumer: Consumer): AsyncGenerator<Step, number | "lost"> {
     const { until, mayHaveEvents, signal } = this.#reading;
     const max_messages = mayHaveEvents ? fetchMessagesMax.search : fetchMessagesMax.usual;
-    const messages = await consumer.fetch({ max_messages, expires: fetchMs });
-    const stop = (): void => messages.stop();
-    signal.addEventListener("abort", stop);
     let count = 0;
-    let checked = 0;
-    try {
-      signal.throwIfAborted();
-      for await (const message of messages) {
+    for await (const group of fetchGroups(consumer, { max_messages, expires: fetchMs }, signal)) {
+      let isChecked = false;
+      for (const message of group) {
+        count++;
         signal.throwIfAborted();
         const { deliverySequence, pending } = message.info;
         if (deliverySequence !== ++this.#delivered) return "lost";
@@ -166,10 +164,9 @@ export class StreamReader {
         const cursor = this.#cursor;
         const last = isPosition(cursor) ? cursor : undefined;
         // The messages between have other subjects, or have expired. One look settles that for all that have arrived.
-        if (++count > checked && typeof cursor !== "string" && message.seq > (last ? nextSequence(last) : 1)) {
-          const arrived = messages.getReceived();
+        if (!isChecked && typeof cursor !== "string" && message.seq > (last ? nextSequence(last) : 1)) {
           const period = { fromMs: timeOf(cursor), toMs: position.atMs };
-          if (!hasExpired(cursor, await this.#streamInfo(), Date.now())) checked = arrived;
+          if (!hasExpired(cursor, await this.#streamInfo(), Date.now())) isChecked = true;
           else yield { missing: { cause: "expired", sequence: message.seq - 1, ...period } };
         }
         this.#cursor = position;
@@ -177,14 +174,10 @@ export class StreamReader {
         if (pending === 0 || count === max_messages || mayHaveEvents?.(message) !== false)
           yield { position, message, handled: last?.sequence === message.seq ? last.handled : undefined };
         this.#isDone = until !== undefined && (pending === 0 || message.seq >= until);
-        if (this.#isDone) break;
+        if (this.#isDone) return count;
       }
-      signal.throwIfAborted();
-      return count;
-    } finally {
-      signal.removeEventListener("abort", stop);
-      stop();
     }
+    return count;
   }
 
   /** Moves on to `end`. Otherwise the position in a quiet subject would expire, although nothing is missing. */
