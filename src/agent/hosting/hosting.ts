@@ -14,6 +14,8 @@ import type { HostingReport } from "../../core/node/status.ts";
 import { shardsOf } from "../../core/placement/assignment.ts";
 import { replacesOthers } from "../../core/placement/candidate.ts";
 import type { EpochLog } from "../../core/placement/epoch-log.ts";
+import { BatonProcesses } from "../../runtime/baton-processes.ts";
+import { systemClock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { isAbort, sleep } from "../../runtime/retry.ts";
 import type { HostedReport } from "../../tracker/hosted-protocol.ts";
@@ -75,12 +77,13 @@ export class Hosting implements AsyncDisposable {
     const { setup, gossip: section, readiness: hosting } = plan;
     const { name, endpoint, nats } = setup;
     let report = (): HostedReport | undefined => undefined;
+    const processes = new BatonProcesses(systemClock);
     const membership = await ClusterMembership.open({
       ...{ name, section, log, hosting },
       roles: ["agent", "tracker"],
       services: { grpc: endpoint },
       loadElsewhere: () => report()?.load ?? 0,
-      trackerProcessors: () => report()?.processors ?? 0,
+      batonUse: async (signal) => ({ tracker: report()?.processors ?? 0, services: await processes.sample(signal) }),
     });
     const bus = connectBus({ servers: nats.servers, learns: true, name: `host ${name}` });
     const host = new Hosting(plan, membership, bus, log);

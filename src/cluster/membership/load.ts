@@ -3,14 +3,15 @@
  *
  * - `loop`: share of the time in which the event loop was busy. A tracker applies events and answers look-ups in one
  *   thread, so this measures what they cost and not how many there are.
- * - `host`: share of the processor time that all processes on the host used. It includes processes that compete with
- *   the member, and the member's own worker threads.
+ * - `host`: share of the host's processor time that was not idle. It includes processes that compete with the member,
+ *   the member's own worker threads, the kernel's work on packets, and time that a hypervisor has stolen.
  * - `quota`: the same for the processor quota of the member's control group, such as a container, if it has one.
  * - `delay`: how long new work waits for the event loop, relative to {@link delayFullMs}. A loop that is stopped from
  *   outside (stolen time, swapping) is not busy, but can't serve either.
  */
 import { type EventLoopUtilization, type IntervalHistogram, monitorEventLoopDelay, performance } from "node:perf_hooks";
-import { processorQuota } from "../../runtime/processor-quota.ts";
+import type { ServiceUse } from "../../runtime/baton-processes.ts";
+import { isWithinGroup, processorQuota } from "../../runtime/processor-quota.ts";
 import { busyShare, processorTimes } from "../../runtime/processor-times.ts";
 
 export const loadSources = ["loop", "host", "quota", "delay"] as const;
@@ -30,6 +31,15 @@ export interface LoadSample {
 export interface Measurement extends LoadSample {
   /** Numbers of processors: what this process used, what the host has, and what the quota allows. */
   readonly processors: { readonly own: number; readonly host: number; readonly quota: number };
+  /** The control group that has the quota. Absent without a quota. */
+  readonly quotaGroup?: string;
+}
+
+/** What baton's processes on a host use, beside the measuring one. */
+export interface BatonUse {
+  /** Processors that the hosted tracker uses. It is in the control group of the measuring process. */
+  readonly tracker: number;
+  readonly services: readonly ServiceUse[];
 }
 
 /** Counts as full load: after this time, clients of look-ups ask another tracker. */
@@ -45,17 +55,26 @@ export function loadOf({ loop, host, quota = 0, delayMs }: LoadSample, sources: 
   return Math.min(1, Math.max(0, ...sources.map((source) => shares[source])));
 }
 
-/** The load that would remain without a tracker that uses so many processors. */
+/**
+ * The load that would remain without baton's processes, at the fuller one of host and quota. The other one does not
+ * cause the load. In a container, both may also describe the same processors with different totals.
+ */
 export function applicationLoadOf(
-  { host, quota = 0, processors }: Measurement,
-  trackerProcessors: number,
+  { host, quota = 0, quotaGroup = "/", processors }: Measurement,
+  { tracker, services }: BatonUse,
   sources: readonly LoadSource[],
 ): number {
-  const rest = {
-    host: host - trackerProcessors / processors.host,
-    quota: quota - trackerProcessors / processors.quota,
-  };
-  return loadOf({ ...rest, loop: 0, delayMs: 0 }, sources);
+  const usedIn = (group: string): number =>
+    services
+      .filter((service) => isWithinGroup(service.group, group))
+      .reduce((sum, service) => sum + service.processors, processors.own + tracker);
+  const [fuller] = [
+    { source: "quota", load: quota, baton: usedIn(quotaGroup) / processors.quota } as const,
+    { source: "host", load: host, baton: usedIn("/") / processors.host } as const,
+  ]
+    .filter(({ source }) => sources.includes(source))
+    .sort((a, b) => b.load - a.load);
+  return fuller === undefined ? 0 : Math.max(0, fuller.load - fuller.baton);
 }
 
 /**
@@ -106,12 +125,13 @@ export class LoadMeter implements Disposable {
     return { loop: utilization, host: busyShare(before, this.#host), ...quota, delayMs, processors };
   }
 
-  #sampleQuota(elapsedMs: number): Pick<LoadSample, "quota"> {
+  #sampleQuota(elapsedMs: number): Pick<Measurement, "quota" | "quotaGroup"> {
     const before = this.#quota;
     const after = processorQuota();
     this.#quota = after;
     if (after === undefined || before?.group !== after.group) return {};
-    return { quota: Math.min(1, (after.busyMs - before.busyMs) / elapsedMs / after.processors) };
+    const quota = Math.min(1, (after.busyMs - before.busyMs) / elapsedMs / after.processors);
+    return { quota, quotaGroup: after.group };
   }
 
   [Symbol.dispose](): void {

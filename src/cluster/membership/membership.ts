@@ -30,7 +30,7 @@ import { decodeMetadata, encodeMetadata, type MemberRole } from "../gossip/metad
 import { type KnownEndpoints, knownEndpoints } from "../rpc/known-endpoints.ts";
 import { type Characteristics, characteristics } from "./characteristics.ts";
 import type { GossipSection } from "./config.ts";
-import { applicationLoadOf, isApplicationCause, LoadMeter, loadOf, type Measurement, smoothed } from "./load.ts";
+import { applicationLoadOf, type BatonUse, isApplicationCause, LoadMeter, loadOf, smoothed } from "./load.ts";
 import { literalSeeds, type Resolve, resolveBySystem, watchSeeds } from "./seeds.ts";
 
 export interface ClusterMember {
@@ -39,7 +39,7 @@ export interface ClusterMember {
   readonly state: MemberState;
   /** 0 to 1, in steps of 1/7, as published by the member. A change may be published up to half a minute late. */
   readonly load: number;
-  /** Most of the load comes from other programs than the hosted tracker. Only agents report it. */
+  /** Most of the load comes from other programs than baton's. Only agents report it. */
   readonly isApplicationLoad?: boolean;
   /** Endpoints of its services: `grpc`. */
   readonly services: Readonly<Record<string, string>>;
@@ -92,8 +92,8 @@ export interface MembershipOptions extends Offer {
   readonly log: Logger;
   /** Load, 0 to 1, of other processes that work for this member. The member's load is the highest of all. */
   readonly loadElsewhere?: () => number;
-  /** Processors that the hosted tracker uses. With it, the member publishes whether other programs cause its load. */
-  readonly trackerProcessors?: () => number;
+  /** Measures baton's other processes on this host. With it, the member publishes whether other programs cause its load. */
+  readonly batonUse?: (signal: AbortSignal) => Promise<BatonUse>;
   /** Provides the keys, unless the section has some. */
   readonly identity?: Identity | undefined;
   /** Timing of the protocol; for tests. */
@@ -235,7 +235,7 @@ export class ClusterMembership implements Membership, AsyncDisposable {
   }
 
   async #measure(signal: AbortSignal): Promise<void> {
-    const { clock = systemClock, section, loadElsewhere = () => 0 } = this.#options;
+    const { clock = systemClock, section, loadElsewhere = () => 0, batonUse } = this.#options;
     using meter = new LoadMeter();
     // Starts at 0 and not at the first sample: the load of a start does not predict later load, and would stay
     // published for a while.
@@ -248,7 +248,8 @@ export class ClusterMembership implements Membership, AsyncDisposable {
         const sample = meter.sample();
         const now = Math.max(loadOf(sample, section.load), loadElsewhere());
         load = smoothed(load, now, nowMs - atMs);
-        this.#publishCause(load, sample, nowMs - atMs);
+        if (batonUse !== undefined)
+          this.#publishCause(load, applicationLoadOf(sample, await batonUse(signal), section.load), nowMs - atMs);
         atMs = nowMs;
         this.#load = load;
         this.#gossip.setLoad(load);
@@ -259,11 +260,8 @@ export class ClusterMembership implements Membership, AsyncDisposable {
     }
   }
 
-  #publishCause(load: number, sample: Measurement, elapsedMs: number): void {
-    const { section, trackerProcessors } = this.#options;
-    if (trackerProcessors === undefined) return;
-    const now = applicationLoadOf(sample, trackerProcessors(), section.load);
-    this.#applicationLoad = smoothed(this.#applicationLoad, now, elapsedMs);
+  #publishCause(load: number, applicationLoad: number, elapsedMs: number): void {
+    this.#applicationLoad = smoothed(this.#applicationLoad, applicationLoad, elapsedMs);
     const isCause = isApplicationCause(load, this.#applicationLoad, this.#isApplicationLoad);
     if (isCause === this.#isApplicationLoad) return;
     this.#isApplicationLoad = isCause;

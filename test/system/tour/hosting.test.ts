@@ -4,6 +4,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import type { Readable, Writable } from "node:stream";
+import { json } from "node:stream/consumers";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import type { MemberView, ShardView } from "../../../src/core/api/views.ts";
 import { readConfigDocument, writeConfigDocument } from "../../../src/runtime/config-file.ts";
@@ -67,6 +68,20 @@ it("instances host all shards after init --hosting, except one that declines (P1
   await expect.poll(() => member("vm-a-tracker"), patience).toMatchObject({ hosting: "reserve", shards: empty });
   await expect.poll(() => member("vm-c"), patience).toMatchObject({ roles: ["agent"] });
   expect(await cluster.eventually("vm-a", ["status"])).toMatchObject({ health: "healthy" });
+});
+
+it.each([
+  ["a control host: NATS, coordinator, tracker and agent", "vm-a", 4],
+  ["an instance: only the agent", "vm-b", 1],
+])("an agent's privileges are enough to find baton's services on %s (P15)", async (_what, host, count) => {
+  const asAgent = ["setpriv", "--bounding-set", "-all,+net_admin,+net_raw"];
+  const search = startOn(host, [
+    ...asAgent,
+    process.execPath,
+    join(import.meta.dirname, "../hosting/own-services.script.ts"),
+  ]);
+  const inHostsGroup = { group: expect.stringContaining(`${name}-${host}`), processors: expect.any(Number) };
+  expect(await json(search.stdout)).toEqual(Array.from({ length: count }, () => inHostsGroup));
 });
 
 it("one command turns hosting on, also in a file with UTF-16 and CR", async () => {

@@ -1,5 +1,8 @@
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { expect, it } from "vitest";
 import { busyShare, idleProcessors, processorTimes } from "../../../src/runtime/processor-times.ts";
+import { temporaryDirectory } from "../../support/tracker.ts";
 
 const before = { processors: 4, busyMs: 7_000, idleMs: 9_000 };
 
@@ -20,4 +23,19 @@ it("the work of this process counts as busy time", () => {
   const [first, usage] = [processorTimes(), process.cpuUsage()];
   while (process.cpuUsage(usage).user < 100_000);
   expect(processorTimes().busyMs).toBeGreaterThan(first.busyMs);
+});
+
+// The columns are user, nice, system, idle, iowait, irq, softirq, steal, guest and guest_nice.
+it.each([
+  ["the kernel's work on packets", "5 0 0 20 0 0 75 0 0 0", 0.8],
+  ["stolen time", "5 0 5 10 0 0 0 80 0 0", 0.9],
+  ["guests once", "40 10 0 50 0 0 0 0 40 10", 0.5],
+  ["no wait for a disk", "10 0 5 5 75 5 0 0 0 0", 0.2],
+])("the busy share includes %s", async (_what, ticks, share) => {
+  await using directory = await temporaryDirectory();
+  const file = join(directory.path, "stat");
+  const withoutFile = processorTimes(file);
+  writeFileSync(file, `cpu  ${ticks}\ncpu0 ${ticks}\ncpu1 0 0 0 0 0 0 0 0 0 0\nintr 7 1 2\n`);
+  const after = processorTimes(file);
+  expect([busyShare(withoutFile, after), after.processors]).toEqual([share, 2]);
 });

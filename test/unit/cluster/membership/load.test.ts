@@ -66,5 +66,38 @@ it.each([
 ])("the cause of a full load is found for %s", (_what, count, host, tracker, isApplication) => {
   const sample = { loop: 0, host, delayMs: 0, processors: { own: 0, host: count, quota: Number.POSITIVE_INFINITY } };
   for (const before of [false, true])
-    expect(isApplicationCause(1, applicationLoadOf(sample, tracker, ["host", "quota"]), before)).toBe(isApplication);
+    expect(isApplicationCause(1, applicationLoadOf(sample, { tracker, services: [] }, ["host", "quota"]), before)).toBe(
+      isApplication,
+    );
+});
+
+describe("the application's load (P15)", () => {
+  const coordinator = { group: "/system.slice/baton-coordinator.service", processors: 0.8 };
+  const nats = { group: "/system.slice/baton-nats.service", processors: 0.6 };
+  const baton = { tracker: 0.2, services: [coordinator, nats] };
+  const full = { ...idle, host: 1, processors: { own: 0.2, host: 2, quota: Number.POSITIVE_INFINITY } };
+  const limited = (quotaGroup: string) => ({
+    ...idle,
+    host: 0.25,
+    quota: 1,
+    quotaGroup,
+    processors: { own: 0.2, host: 8, quota: 2 },
+  });
+
+  it("leaves out the agent, its tracker, and the coordinator and NATS server of a control host", () => {
+    expect(applicationLoadOf(full, baton, loadSources)).toBeCloseTo(0.1);
+  });
+
+  it("leaves out of a quota only the services that share it", () => {
+    expect(applicationLoadOf(limited("/system.slice"), baton, loadSources)).toBeCloseTo(0.1);
+    expect(applicationLoadOf(limited("/system.slice/baton"), baton, loadSources)).toBeCloseTo(0.8);
+  });
+
+  it("is that of the fuller one of host and quota, among the configured measurements", () => {
+    const crowded = { ...limited("/"), host: 0.9 };
+    expect(applicationLoadOf(crowded, baton, loadSources)).toBeCloseTo(0.1);
+    expect(applicationLoadOf({ ...crowded, quota: 0.89 }, baton, loadSources)).toBeCloseTo(0.675);
+    expect(applicationLoadOf(crowded, baton, ["host"])).toBeCloseTo(0.675);
+    expect(applicationLoadOf(crowded, baton, ["loop", "delay"])).toBe(0);
+  });
 });
