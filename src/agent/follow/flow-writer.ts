@@ -28,17 +28,37 @@ export class FlowWriter {
 
   /**
    * A report can arrive after the client has ended the flow and reused its ports at the holder. `follow` would send the
-   * new connection to the owner, so it gets no flow whose handshake the holder has accepted.
+   * new connection to the owner, so it gets no flow whose handshake the holder has accepted. While the agent
+   * looks the flows up, they are in the set `adding`, so that the holder accepts no handshake after the look-up.
    *
+   * @param flows at most `addingEntriesMax`
    * @throws KernelError ENOENT if a set is missing; SetFull if ended flows stay in a set from which they don't expire soon.
    * The comparison with the next snapshot removes them.
    */
   write(link: LinkId, flows: readonly ReportedFlow[]): void {
+    const changes = followFlows(link, flows);
+    const isAddition = ({ action, set }: SetChange): boolean =>
+      action === "add" && set === setName.ofLink("follow", link);
+    const adding = {
+      set: setName.ofLink("adding", link),
+      flows: changes.filter(isAddition).flatMap((one) => one.flows),
+    };
+    if (adding.flows.length === 0) {
+      this.#apply(link, changes);
+      return;
+    }
+    this.#kernel.changeSets([{ ...adding, action: "add" }]);
     const withoutOwn = (change: SetChange): SetChange =>
-      change.action === "add" && change.set === setName.ofLink("follow", link)
+      isAddition(change)
         ? { ...change, flows: this.#kernel.absentFrom(setName.ofLink("own_syn", link), change.flows) }
         : change;
-    this.#apply(link, followFlows(link, flows).map(withoutOwn));
+    const removal: SetChange = { ...adding, action: "remove" };
+    try {
+      this.#apply(link, [...changes.map(withoutOwn), removal]);
+    } catch (error) {
+      this.#kernel.changeSets([removal]);
+      throw error;
+    }
   }
 
   /** A faster {@link write} for new sets, which have no handshake of the holder yet. */

@@ -13,6 +13,7 @@ import type { FlowAnswer } from "../../core/flow/answer.ts";
 import type { Flow, FlowKey } from "../../core/flow/flow.ts";
 import type { AgentAddress, Follow, Link, LinkId, ShardPosition } from "../../core/node/state.ts";
 import type { LoadReport } from "../../core/node/status.ts";
+import { forgetAdding } from "../../host/dataplane/agent/elements.ts";
 import type { ReportedFlow } from "../../host/dataplane/agent/flow-sets.ts";
 import { setName } from "../../host/dataplane/nft/names.ts";
 import { isAbort, sleep } from "../../runtime/retry.ts";
@@ -109,7 +110,9 @@ export class FollowSets implements Disposable {
   }
 
   #begin({ address, moving }: AgentAddress, follow: Follow, links: readonly Link[], wasWatched: boolean): void {
-    const filled = wasWatched || this.#parts.kernel.hasInherited(follow.link);
+    const isInherited = this.#parts.kernel.hasInherited(follow.link);
+    if (isInherited) this.#parts.kernel.run(forgetAdding(follow.link));
+    const filled = wasWatched || isInherited;
     const graceMs = follow.clientAffinityMs;
     const udp = links.find(({ id }) => id === follow.link)?.udp;
     const watched: Watched = {

@@ -10,7 +10,7 @@ import type { FlowAnswer } from "../../core/flow/answer.ts";
 import type { Flow, FlowKey } from "../../core/flow/flow.ts";
 import { flowKeyText } from "../../core/flow/flow.ts";
 import type { AgentState } from "../../core/node/state.ts";
-import { logGroups } from "../../host/dataplane/nft/names.ts";
+import { addingEntriesMax, logGroups } from "../../host/dataplane/nft/names.ts";
 import { parseTcpPacket } from "../../host/dataplane/packets/packet.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { BoundedQueue } from "../../runtime/queue.ts";
@@ -25,7 +25,7 @@ export interface UnknownPacketsParts {
 }
 
 /** Largest number of waiting look-ups. Further packets are not looked up, but their senders retransmit them. */
-const waitingMax = 4_096;
+const waitingMax = addingEntriesMax;
 /** A call costs half a millisecond of processor time, whatever it asks. The pause bounds what a scan can cause. */
 const pauseMs = 4;
 

@@ -1,11 +1,13 @@
 /** An actor that runs an agent's kernel code in its namespace. */
 
+import { readFileSync } from "node:fs";
 import { resendFirstPackets } from "../../../src/agent/channels/first-packets.ts";
 import { SshTunnels } from "../../../src/agent/channels/ssh-tunnels.ts";
-import { FlowWriter } from "../../../src/agent/follow/flow-writer.ts";
+import { type FlowSetsKernel, FlowWriter } from "../../../src/agent/follow/flow-writer.ts";
 import { KernelState } from "../../../src/agent/kernel/kernel-state.ts";
 import type { FlowKey, FlowState } from "../../../src/core/flow/flow.ts";
 import type { AgentState } from "../../../src/core/node/state.ts";
+import type { ReportedFlow } from "../../../src/host/dataplane/agent/flow-sets.ts";
 import { defaultMarkMask, markLayout } from "../../../src/host/dataplane/nft/mark.ts";
 import { createWireguardKeys } from "../../../src/host/kernel/devices/wireguard.ts";
 import { RawIpSocket } from "../../../src/host/kernel/sockets/raw-socket.ts";
@@ -68,6 +70,25 @@ const calls = {
     };
     const flows = Array.from({ length: count }, (_, index) => ({ key: keyOf(first + index), state }));
     for (let at = 0; at < count; at += 500) writer.write(5, flows.slice(at, at + 500));
+  },
+  /**
+   * Reports one flow of link 5. After `pause.after` calls of the kernel, it blocks until the test has closed a named pipe.
+   * If there are fewer calls, it blocks after the last one.
+   */
+  followWithPause(flow: ReportedFlow, pause?: { readonly after: number; readonly pipe: string }) {
+    let calls = 0;
+    const pauseIf = (isDue: (after: number) => boolean) => pause && isDue(pause.after) && readFileSync(pause.pipe);
+    const paused = <Result>(call: () => Result): Result => {
+      pauseIf((after) => after === calls);
+      calls++;
+      return call();
+    };
+    const stepping: FlowSetsKernel = {
+      changeSets: (changes) => paused(() => opened().changeSets(changes)),
+      absentFrom: (set, flows) => paused(() => opened().absentFrom(set, flows)),
+    };
+    new FlowWriter(stepping, quietLog).write(5, [flow]);
+    pauseIf((after) => after >= calls);
   },
   check() {
     opened().damage("everything");

@@ -109,6 +109,11 @@ export class PacketNetwork implements AsyncDisposable {
     await until("the tunnel", 20_000, () => hasCarrier("holder") && hasCarrier("owner"));
   }
 
+  /** The process that runs the kernel code of the holder's agent. */
+  async holderAgent(): Promise<Actor<AgentKernelCalls>> {
+    return (await this.#agentAt("holder")).actor;
+  }
+
   /** Starts the part of the owner's agent that sends the first packets of its containers again. */
   async resendFirstPackets(): Promise<void> {
     await (await this.#agentAt("owner")).actor.call("resendFirstPackets");

@@ -23,6 +23,8 @@ const soon = { signal, timeoutMs: 30_000 };
 class Rig implements Disposable {
   readonly events = new BoundedQueue<WatchEvent>(16);
   readonly commands: string[] = [];
+  /** Commands for nft. */
+  readonly texts: string[] = [];
   readonly asked: number[] = [];
   answer: (key: FlowKey) => FlowAnswer = () => ({ kind: "unknown", reason: "nobody was asked" });
   readonly watched: { owner: string | undefined; aborted: () => boolean }[] = [];
@@ -46,7 +48,7 @@ class Rig implements Disposable {
       return keys.map((key) => this.answer(key));
     },
     kernel: {
-      run: () => {},
+      run: (text) => void this.texts.push(text),
       absentFrom: (_set, flows) => [...flows],
       changeSets: (changes) => {
         if (changes.some(({ set }) => set === this.full)) throw new SetFull("a set of flows is full");
@@ -180,6 +182,20 @@ describe("sets of followed flows", () => {
       [2, 3],
       [1, 3],
     ]);
+  });
+
+  test("that an earlier run of the agent has filled lose the flows that it was adding when it died", () => {
+    rig.inherited = true;
+    rig.sets.sync([address]);
+    expect(rig.texts).toEqual(["flush set inet baton adding_5\n"]);
+  });
+
+  test("leave no flow in the set `adding` if a step fails", async () => {
+    await resumed(1, 2, 3, 4);
+    rig.full = "follow_5";
+    rig.events.push({ kind: "changes", flows: [flow(2, "closed"), flow(7, "open")], positions });
+    await waitFor(() => rig.watched.length === 2, { ...soon, what: "another watch" });
+    expect(rig.commands.at(-1)).toBe("remove adding_5 { 198.51.100.2 . 7 . 80 }");
   });
 
   test("keep flows that the watch names while they are being looked up", async () => {

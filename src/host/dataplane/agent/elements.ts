@@ -15,6 +15,11 @@ export function beginSettling(link: LinkId): string {
   return `flush set ${set}\nadd element ${set} { udp timeout ${settlingMs}ms }\n`;
 }
 
+/** Removes the flows that an earlier agent was adding to `follow` when it died. */
+export function forgetAdding(link: LinkId): string {
+  return `flush set ${tableName} ${setName.ofLink("adding", link)}\n`;
+}
+
 /** Adds clients to a set of clients with affinity, for as long as they have flows there. */
 export function addClients(name: string, clients: readonly IpAddress[]): string {
   return replaceClients(name, clients, "");

@@ -143,11 +143,17 @@ function decideSyn(scope: RuleScope, address: AgentAddress, asksList: boolean): 
       ({ link }) => `${inbound} ${set("closing", link)} delete ${set("closing", link)} { ${inbound} }`,
     ),
     ...(asksList ? [`jump ${chainFor.newConnection(address.private)}`] : []),
-    ...address.follows.map(({ link }) =>
-      address.egress.kind === "relay"
-        ? `${inbound} ${set("own_syn", link)} delete ${set("own_syn", link)} { ${inbound} }`
-        : `update ${set("own_syn", link)} { ${inbound} timeout ${ownSynSeconds}s }`,
-    ),
+    ...address.follows.flatMap(({ link }) => {
+      const forget = `delete ${set("own_syn", link)} { ${inbound} }`;
+      if (address.egress.kind === "relay") return [`${inbound} ${set("own_syn", link)} ${forget}`];
+      // The agent writes `adding`, reads `own_syn`, and moves the flow from `adding` to `follow` (flow-writer.ts). These
+      // rules write `own_syn`, and then read the other two in that order. So at least one side sees the other's entry.
+      return [
+        `update ${set("own_syn", link)} { ${inbound} timeout ${ownSynSeconds}s }`,
+        `${inbound} ${set("adding", link)} ${forget} ${toOwnerOf(link)}`,
+        `${inbound} ${set("follow", link)} ${forget} ${toOwnerOf(link)}`,
+      ];
+    }),
   ];
 }
 

@@ -23,6 +23,8 @@ export const logGroups = {
 /** Maximum sizes of the sets, elements. */
 const followEntriesMax = 1_048_576;
 const handshakeEntriesMax = 65_536;
+/** The most flows that the agent adds to `follow` in one step. */
+export const addingEntriesMax = 4_096;
 const portEntriesMax = 65_536;
 const clientEntriesMax = 262_144;
 const untrackedSeconds = 300;
@@ -69,6 +71,8 @@ export function definitionOf({ key, options }: SetKind, { addressType }: FamilyW
 export const followSets = [
   /** Flows that the tracker knows. Only the agent changes this set. */
   { name: "follow", key: tuple, options: `size ${followEntriesMax}; flags dynamic` },
+  /** Flows that the agent is about to add to `follow`. The holder accepts no SYN of theirs. Only the agent changes this set. */
+  { name: "adding", key: tuple, options: `size ${addingEntriesMax}` },
   /** Flows that the kernel has learnt from the owner's packets. */
   {
     name: "learnt",

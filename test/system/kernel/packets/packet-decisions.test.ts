@@ -48,6 +48,8 @@ const settled: readonly Row[] = [
   ["TCP 3",      "SYN that the owner answered",       tcp("S"),                   "half",           "goes to the owner"],
   ["TCP 3",      "SYN with the ports of an old flow", tcp("S"),                   "follow",         "goes to the owner"],
   ["TCP 3",      "SYN of a flow that may have ended", tcp("S"),                   "learnt",         "goes to the owner",     ""],
+  ["TCP 3",      "SYN of a flow that is being added", tcp("S"),                   "adding",         "goes to the owner"],
+  ["TCP 2",      "repeated SYN of such a flow",       tcp("S"),                   "adding own_syn", "stays at the holder"],
   ["TCP 4",      "any other SYN",                     tcp("S"),                   "",               "stays at the holder",   "own_syn"],
   ["TCP 4",      "SYN after the end of an old flow",  tcp("S"),                   "closing",        "stays at the holder",   "own_syn"],
   ["TCP 4",      "SYN with data",                     tcp("S", data),             "",               "stays at the holder",   "own_syn"],
@@ -155,7 +157,7 @@ const stages: readonly Stage[] = [
   { when: "through ssh", follow: {}, rows: tunnelled, tunnel: "ssh" },
 ];
 
-const watchedSets = "asked closing follow half learnt opened own own_syn quic_tried udp udp_learnt".split(" ");
+const watchedSets = "adding asked closing follow half learnt opened own own_syn quic_tried udp udp_learnt".split(" ");
 
 describe.each(["ipv4", "ipv6"] as const)("a packet over %s", (family) => {
   const { targetDraining, sourceSwitched } = family === "ipv4" ? states : ipv6States;
