@@ -61,7 +61,7 @@ export class FlowWriter {
     }
   }
 
-  /** A faster {@link write} for new sets, which have no handshake of the holder yet. */
+  /** A faster {@link write} for the first filling of new sets before the switch, when the holder accepts no handshake yet. */
   load(link: LinkId, flows: readonly ReportedFlow[]): void {
     this.#apply(link, followFlows(link, flows));
   }

@@ -200,7 +200,8 @@ export class FollowSets implements Disposable {
     const stepMax = flows.some(({ state }) => state === "closed") ? endsPerStepMax : flowsPerStepMax;
     for (const some of chunksOf(flows, stepMax)) {
       stop.signal.throwIfAborted();
-      if (filled) this.#writer.write(follow.link, some);
+      // After a reboot or a flush the sets are new, but the holder already accepts handshakes.
+      if (filled || follow.settled) this.#writer.write(follow.link, some);
       else this.#writer.load(follow.link, some);
       const affinity = clients?.change(some) ?? "";
       if (affinity !== "") kernel.run(affinity);

@@ -30,7 +30,9 @@ describe.each(["ipv4", "ipv6"] as const)("a client that reuses its ports over %s
     await network.start();
     [client, server] = await Promise.all([network.peer("client"), network.peer("holder")]);
     listener = await server.call("listen", port);
-    await network.apply(sourceSwitched, "owner");
+    const peerLinkAddress = network.hosts.holder.exec("cat", "/sys/class/net/eth0/address").trim();
+    const links = sourceSwitched.links.map((link) => ({ ...link, peerLinkAddress }));
+    await network.apply({ ...sourceSwitched, links }, "owner");
     await network.apply(targetDraining);
     // Both kernels answer for real here. The owner notes the client's port before baton's rules see the packet.
     network.hosts.client.exec("nft", `insert rule inet capture arrivals tcp sport ${port} tcp flags & rst == 0 accept`);

@@ -32,6 +32,8 @@ class Rig implements Disposable {
   loaded = 0;
   /** Flows in the kernel's set, by the peer's port. */
   readonly held = new Set<number>();
+  /** Flows whose handshake the holder has accepted, by the peer's port. */
+  readonly accepted = new Set<number>();
   inherited = false;
   visits = 0;
   /** The kernel refuses every transaction that changes this set. */
@@ -49,7 +51,7 @@ class Rig implements Disposable {
     },
     kernel: {
       run: (text) => void this.texts.push(text),
-      absentFrom: (_set, flows) => [...flows],
+      absentFrom: (_set, flows) => flows.filter(({ peerPort }) => !this.accepted.has(peerPort)),
       changeSets: (changes) => {
         if (changes.some(({ set }) => set === this.full)) throw new SetFull("a set of flows is full");
         const commands = changes.map(lineOf).join("\n");
@@ -102,6 +104,15 @@ describe("sets of followed flows", () => {
     expect(rig.watched.map(({ aborted }) => aborted())).toEqual([true, false]);
     expect(rig.sets.loads()).toEqual([]);
     await waitFor(() => rig.watched.length === 2, { ...soon, what: "another watch" });
+  });
+
+  test("that are filled again after the switch get no flow whose handshake the holder has accepted (D9)", async () => {
+    rig.accepted.add(2);
+    rig.sets.refill([{ ...address, follows: [{ ...follow, settled: true }] }]);
+    const flows = [flow(1, "open"), flow(2, "closing")];
+    rig.events.push({ kind: "snapshot", flows, first: true, complete: true, positions });
+    await waitFor(() => rig.loaded === 1, { ...soon, what: "the load's end" });
+    expect([...rig.held]).toEqual([1]);
   });
 
   test("hold half-open flows for a limited time, and lose ended ones (E5)", async () => {
