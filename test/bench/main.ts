@@ -18,6 +18,7 @@ import { benchFollow, followDefaults, followParts, followTable } from "./follow.
 import { benchGateway, gatewayBenchTable, gatewayDefaults } from "./gateway.ts";
 import { benchHistory, historyDefaults, historyTable } from "./history.ts";
 import { benchKubernetes, kubernetesDefaults, kubernetesTable } from "./kubernetes.ts";
+import { benchLanRemap, lanRemapDefaults, lanRemapTable } from "./lan-remap.ts";
 import { benchPublish, publishDefaults, publishTable } from "./publish.ts";
 import { benchReadme, readmeTable } from "./readme.ts";
 import { benchScale, scaleDefaults, scaleMeasurements, scaleTable } from "./scale.ts";
@@ -76,6 +77,8 @@ const usage = `usage: npm run bench -- NAME [--json] [OPTIONS]
              --rounds ${commandsDefaults.rounds}
   switch   switch time and longest delay of a remap with 1,000 connections, half of them busy
              --rounds ${switchDefaults.rounds}
+  lan-remap  time of a remap between healthy hosts on a LAN, beside another checkout
+             --rounds ${lanRemapDefaults.rounds}  --peer FOLDER
   tls      cost of TLS for batched look-ups and for the switch of a remap
              --pairs ${tlsPairs}
 `;
@@ -300,6 +303,16 @@ const measurements: Readonly<
       return async (surroundings) => {
         const result = await benchSwitch({ rounds, ...surroundings });
         return { result, table: switchTable(result) };
+      };
+    },
+  },
+  "lan-remap": {
+    options: ["rounds", "peer"],
+    of: ({ peer, ...values }) => {
+      const rounds = Math.trunc(within(values["rounds"] ?? lanRemapDefaults.rounds, 1, 1_000));
+      return async (surroundings) => {
+        const result = await benchLanRemap({ rounds, peer, ...surroundings });
+        return { result, table: lanRemapTable(result) };
       };
     },
   },

@@ -153,6 +153,14 @@ export async function setCable({ lab }: LabFixture, host: string, state: "up" | 
     await runCommand("ip", ["-n", lab.plan.fabricNamespace, "link", "set", port, state]);
 }
 
+/** Takes the clients' port of a host with `hosts: "real"` out of its VLAN, until disposed. The port keeps its carrier. */
+export async function isolate({ lab }: LabFixture, host: string): Promise<AsyncDisposable> {
+  const ip = (...args: string[]) => runCommand("ip", ["-n", lab.plan.fabricNamespace, ...args]);
+  const [{ master }] = JSON.parse(await ip("-j", "link", "show", `u-${host}`));
+  await ip("link", "set", `u-${host}`, "nomaster");
+  return { [Symbol.asyncDispose]: async () => void (await ip("link", "set", `u-${host}`, "master", master)) };
+}
+
 /** Waits until the witness of a failover has had answers to its echo requests. */
 export async function untilWatching(fixture: LabFixture, witness: string): Promise<void> {
   const replies = async (): Promise<number> => {

@@ -35,12 +35,14 @@ export class ClusterSite extends Site {
   }
 
   static async start(kind: Exclude<SiteKind, "pair">, theme: string): Promise<ClusterSite> {
-    const options = { edge: kind, instances: 3, ...(kind === "cloud" && ({ hosts: "real", mtu: 1450 } as const)) };
+    // On the LAN, the clients use eth1, and the cluster a private network at eth0.
+    const hosts = kind === "cloud" || kind === "lan" ? "real" : "plain";
+    const options = { edge: kind, instances: 3, hosts, ...(kind === "cloud" && { mtu: 1450 }) } as const;
     const lab = await OperatedLab.start(`${theme}-${kind}`, options);
     // A source that still answers would hide an unfit target.
     if (kind === "cloud") await provider(lab.fixture, { delayMs: 0 });
     // The target has fewer addresses than the other host, and never counts as emptied.
-    const further = kind === "lan" ? { "10.77.0.102": "vm-b", "10.77.0.103": "vm-c" } : {};
+    const further = kind === "lan" ? { "10.0.1.102": "vm-b", "10.0.1.103": "vm-c" } : {};
     for (const [address, instance] of Object.entries(further))
       await lab.baton("addresses", "add", address, "--instance", instance, "--edge", "lan");
     return new ClusterSite(lab, kind);

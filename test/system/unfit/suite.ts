@@ -18,7 +18,7 @@ export function describeUnfitTargets(extent: "ci" | "soak"): void {
       .map((row) => ({ row, way, name })),
   );
   for (const [kind, ofSite] of Map.groupBy(cells, ({ way }) => way.site))
-    describe(`unfit targets, ${kind} (R27, R28, R29)`, { timeout: cellTimeoutMs }, () => {
+    describe(`unfit targets, ${kind} (R27, R28, R29, R31, X12)`, { timeout: cellTimeoutMs }, () => {
       let site: Site | undefined;
       afterAll(() => site?.[Symbol.asyncDispose]());
       for (const { row, way, name } of ofSite)
@@ -81,5 +81,9 @@ async function judgeCell(site: Site, row: Row, way: Way, outcome: Outcome): Prom
     return await expect.poll(ask, context).toBeOneOf(hosts);
   }
   if ((await ask()) !== undefined) return;
-  expect(outcome.text).toMatch(row.says ?? /warning/i);
+  if (!row.isLate) expect(outcome.text).toMatch(row.says ?? /warning/i);
+  const isServedOrSaid = async (): Promise<string> => (await ask()) ?? (await site.status()).text;
+  await expect
+    .poll(isServedOrSaid, context)
+    .toMatch(/^vm-\w$|is failing.*clients of \S+\s+(are\s+refused|get\s+no\s+answer)/s);
 }

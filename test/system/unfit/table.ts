@@ -1,4 +1,7 @@
 /** The rows of the table: targets that can't serve an address's clients, and fit ones that look like them. */
+
+import { isolate } from "../operated-lab.ts";
+import { ClusterSite } from "./cluster-site.ts";
 import { delayPackets, movePackets } from "./late-provider.ts";
 import { dns, type Service, type Site, web } from "./site.ts";
 import type { Way, WayName } from "./ways.ts";
@@ -13,6 +16,8 @@ export interface Row {
   readonly isHidden?: true;
   /** What the command prints if the clients are not served. */
   readonly says?: RegExp;
+  /** The command may have ended before the fault shows, so only `baton status` must name it. */
+  readonly isLate?: true;
   /** The soak has the other ways. */
   readonly inCi: readonly WayName[];
   /** Default: every way. */
@@ -24,6 +29,8 @@ export interface Row {
 }
 
 const onHost = ({ site }: Way): boolean => site === "lan" || site === "pair";
+/** A single standby that is cut off never gets the address. */
+const onLan = ({ site }: Way, name: WayName): boolean => site === "lan" && name !== "a failover with one standby";
 const lacksWeb = /tcp\/80\b.*nothing listens there/;
 
 export const rows: readonly Row[] = [
@@ -77,5 +84,36 @@ export const rows: readonly Row[] = [
     appliesTo: ({ site }) => site === "cloud",
     prepare: delayPackets,
     atFlip: movePackets,
+  },
+  {
+    name: "the wrong segment",
+    inCi: ["a remap on a LAN"],
+    appliesTo: onLan,
+    async prepare(site, undo) {
+      await site.serve(site.target, web);
+      if (site instanceof ClusterSite) undo.use(await isolate(site.lab.fixture, site.target));
+    },
+  },
+  {
+    name: "the wrong subnet",
+    inCi: ["an evacuation to a named target"],
+    appliesTo: onLan,
+    async prepare(site, undo) {
+      await site.serve(site.target, web);
+      const renumber = (from: string, to: string): string =>
+        `ip address add ${to}.13/24 dev eth1; ip address del ${from}.13/24 dev eth1; ip route replace default via ${to}.1`;
+      await site.sh(site.target, renumber("10.0.1", "10.0.9"));
+      undo.defer(async () => void (await site.sh(site.target, renumber("10.0.9", "10.0.1"))));
+    },
+  },
+  {
+    name: "a server that dies at the flip",
+    isHidden: true,
+    isLate: true,
+    inCi: ["an evacuation"],
+    // A check may or may not notice the death before the remap ends.
+    appliesTo: ({ protects, chooses }) => protects === undefined || chooses === true,
+    prepare: (site) => site.serve(site.target, web),
+    atFlip: (site) => site.stopServers(site.target),
   },
 ];
