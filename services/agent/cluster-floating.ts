@@ -54,7 +54,13 @@ export class ClusterFloating implements Disposable {
     this.#config = config;
     this.#log = log;
     const sysctls = new SavedSysctls(sysctlFile(config), (message) => log.error(message));
-    const settings = { ...config, floating: config.floating ?? [], hasOwnerSets: true, leavesGate: true };
+    const settings = {
+      ...config,
+      floating: config.floating ?? [],
+      hasOwnerSets: true,
+      countsBytes: true,
+      leavesGate: true,
+    };
     this.#resources = new DisposableStack();
     this.agent = this.#resources.use(new FloatingAgent(openAgentParts(settings, { sysctls, log, clock })));
   }

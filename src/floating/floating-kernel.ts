@@ -28,6 +28,8 @@ import { openTunnels } from "./tunnels.ts";
 
 export interface KernelSettings
   extends Pick<FloatingConfig, "stateDirectory" | "udpIdleMs" | "peerTimeoutMs" | "markMask"> {
+  /** As in the layout. */
+  readonly countsBytes?: boolean;
   /** The caller removes the boot gate, because the host forwards other connections, too. */
   readonly leavesGate?: boolean;
 }
@@ -174,6 +176,7 @@ export class FloatingKernel implements Disposable {
       isTransparent: hasTransparentProxy(kernelReader.routes),
       ipvs: readIpvsLayout(floating),
       hasOwnerSets,
+      countsBytes: this.#config.countsBytes === true,
       served: floating.filter((address) => roles.of(address) !== "idle"),
       isFollowing:
         isPlanned ||

@@ -81,6 +81,8 @@ export interface FloatingLayout {
   readonly hasRested?: boolean;
   /** The agent fills each peer's set `owned`. */
   readonly hasOwnerSets: boolean;
+  /** Connection events may report what connection tracking counts. */
+  readonly countsBytes?: boolean;
   /** How long a peer that drains may be silent. */
   readonly peerTimeoutMs: number;
   /** The addresses that this host holds or has connections of. */

@@ -4,6 +4,7 @@
  * A packet stays at the host that knows its connection. A new connection goes to the holder. Sockets say which TCP
  * connections a host knows, and a set says which UDP flows. So the rules need no connection tracking.
  */
+
 import { type AddressFamily, familyOf } from "../../../core/flow/address.ts";
 import { isIcmpError } from "../nft/icmp-errors.ts";
 import { keptMark, locatingMark, setMark } from "../nft/mark.ts";
@@ -13,6 +14,7 @@ import { dnsPort } from "../nft/peer-protocol.ts";
 import { familyWords } from "../nft/rule-family.ts";
 import type { Chain, TableContent } from "../nft/table-update.ts";
 import { claimRules } from "./claim-rules.ts";
+import { countingRules } from "./counting-rules.ts";
 import { deliveryRules } from "./delivery-rules.ts";
 import { passingRules, portRules, routerRules } from "./exemption-rules.ts";
 import { refusals, refusalsChain } from "./guard.ts";
@@ -70,6 +72,7 @@ const features: readonly ((scope: Scope) => FeatureRules)[] = [
   livenessRules,
   nextHopRules,
   statefulRules,
+  countingRules,
 ];
 
 const errorLimit = "limit rate 1000/second burst 1000 packets";

@@ -54,6 +54,7 @@ describe.each([4, 6] as const)("the rules for floating IPv%i addresses", (family
   const tunnelled: FloatingLayout = {
     ...layout,
     hasOwnerSets: true,
+    countsBytes: true,
     peers: layout.peers.map(({ linkAddress: _, ...ends }) => ({
       ...ends,
       ...planTunnel("vxlan", ends, 1500),
