@@ -1,4 +1,4 @@
-/** Asks each driver about the instances' private addresses. The question is part of one `locate` in each round of polls. */
+/** Asks each driver about the instances' private addresses. The question is part of a poll's `locate`. */
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { NodeHello } from "../../core/node/status.ts";
 import { type DriverOutcome, surveyMax } from "../../core/remap/edges/driver-contract.ts";
@@ -12,6 +12,9 @@ export interface SurveysParts {
   readonly calls: DriverCalls;
   readonly clock: Clock;
 }
+
+/** The question costs further calls, and a remap of the address waits for them. */
+const intervalMs = 30_000;
 
 export class Surveys {
   readonly #parts: SurveysParts;
@@ -31,7 +34,7 @@ export class Surveys {
   async locate(edge: string, address: IpAddress): Promise<DriverOutcome<"locate"> | undefined> {
     const { cluster, calls, clock } = this.#parts;
     const sinceMs = clock.monotonicMs() - (this.#asked.get(edge)?.atMs ?? Number.NEGATIVE_INFINITY);
-    const isDue = sinceMs >= (calls.drivers.get(edge)?.pollMs ?? 0) || this.outdated().includes(edge);
+    const isDue = sinceMs >= intervalMs || this.outdated().includes(edge);
     if (!isDue) return await calls.call(edge, "locate", { address });
     this.#asked.set(edge, { atMs: clock.monotonicMs(), runs: new Set(this.#runs()) });
     const survey = this.#hellos()

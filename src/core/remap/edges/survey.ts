@@ -1,6 +1,6 @@
 /**
  * What a provider has said about the instances' private addresses: which have a public address, and which ports its firewall
- * does not track. The answer may be one poll old, so it only guides choices and warnings. The driver's `move` has the last word.
+ * does not track. The answer may be old, so it only guides choices and warnings. The driver's `move` has the last word.
  */
 import type { IpAddress } from "../../flow/address.ts";
 import type { Inventory, NodeRecord } from "../../inventory/inventory.ts";
