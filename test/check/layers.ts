@@ -100,7 +100,7 @@ const generated = "src/cluster/gen/";
 const usersOfGenerated = ["src/cluster/rpc", "src/tracker/server"];
 
 /** Clients and servers that generate and check traffic in the demo and the tests. They must not depend on baton. */
-const traffic = "services/lab/traffic/";
+const trafficFolders = ["services/lab/traffic/", "test/system/socket-truth/truth/"];
 const importPattern = /(?:^|\n)\s*(?:import|export)\s(?:[^;]*?\sfrom\s)?\s*"([^"]+)"|\bimport\(\s*"([^"]+)"\s*\)/g;
 
 /** Expressions that use a clock, randomness or input and output without an import. */
@@ -163,7 +163,8 @@ function importsOf(file: SourceFile): readonly Import[] {
 function importFault(from: string, specifier: string): string | undefined {
   if (!specifier.startsWith(".")) return packageFault(from, specifier);
   const target = resolve(from, specifier);
-  if (from.startsWith(traffic))
+  const traffic = trafficFolders.find((folder) => from.startsWith(folder));
+  if (traffic !== undefined)
     return target.startsWith(traffic) ? undefined : `${specifier}: traffic generators must not import baton`;
   if (from.startsWith("test/")) return undefined;
   const separation = separations.find(([one, other]) => from.startsWith(`${one}/`) && target.startsWith(`${other}/`));

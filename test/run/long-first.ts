@@ -13,6 +13,7 @@ const smallAndLong = [
   "test/system/reach/reach.test.ts",
   "test/system/tour/connection-log.test.ts",
   "test/system/tour/hosting.test.ts",
+  "test/system/socket-truth/socket-truth.test.ts",
   "test/system/troubles/troubles.test.ts",
   "test/unit/cli/slow/baton.test.ts",
   "test/unit/coordinator/slow/power-cut.test.ts",

@@ -54,6 +54,7 @@ export const parts: readonly Part[] = [
     lock: "kubernetes",
     processors: 0.6,
   },
+  folder("truth", "connection events and look-ups beside the sockets' own log, with 50 seeds"),
   folder("docs", "documented commands and the console's demo"),
   folder("troubles", "clocks, disks, pauses and partitions, by role"),
   folder("store", "backups, power cuts and control hosts"),

@@ -105,6 +105,7 @@ describe("an import between folders", () => {
     ["services/agent", "src/cluster/gen", "only src/cluster/rpc and src/tracker/server may import generated code"],
     ["services/lab", "test/check", "only tests may import tests"],
     ["services/lab/traffic", "src/core/flow", "traffic generators must not import baton"],
+    ["test/system/socket-truth/truth", "test/support", "traffic generators must not import baton"],
     ["src/agent", "src/host", "the folder of src/host/b.ts is missing in layers.ts"],
     ["src/host", "src/agent", "the folder of src/host/a.ts is missing in layers.ts"],
   ])("is refused from %s to %s", (from, to, message) => {

@@ -1,0 +1,98 @@
+/** Decides which gaps may exist, and what baton can't know about a connection. Pure. */
+import { keyText, type Log, type LoggedConnection, overlaps, type Period } from "../truth/log.ts";
+import { type Closed, type Difference, type Gap, noticedMs, type Opened, periodOf } from "./reports.ts";
+
+/** A gap begins at the agent's last checkpoint, and ends when the next agent has listed its connections. */
+const aroundOutageMs = 15_000;
+const handshakeMs = 300;
+
+export class Excuses {
+  /** The gaps that have no reason. They excuse nothing. */
+  readonly wrongGaps: readonly Difference[];
+  readonly #log: Log;
+  readonly #ofOutages: readonly Gap[];
+  /** These excuse only the translated connections that have lost their entries. */
+  readonly #ofTranslated: readonly Gap[];
+
+  constructor(log: Log, gaps: readonly Gap[]) {
+    this.#log = log;
+    const { outage = [], translated = [], none = [] } = Object.groupBy(gaps, (gap) => this.#reasonOf(gap));
+    this.#ofOutages = outage;
+    this.#ofTranslated = translated;
+    this.wrongGaps = none.map(({ cause, instance, from, to }) => ({
+      kind: "gap",
+      text: `the gap ${cause} at ${instance} from ${from} to ${to} has no reason`,
+    }));
+  }
+
+  isOlderThanBaton({ opening }: LoggedConnection): boolean {
+    return opening[0] < this.#log.startedMs;
+  }
+
+  /** If not, one tracking entry has seen all packets of the connection. */
+  mayHaveLostEntry(connection: LoggedConnection): boolean {
+    const { opening, closing, longestSilenceMs } = connection;
+    return (
+      this.isOlderThanBaton(connection) ||
+      this.#log.entryLosses.some(
+        ({ period, silenceMs }) => longestSilenceMs >= silenceMs && overlaps(period, [opening[0], closing[1]]),
+      )
+    );
+  }
+
+  /** Whether the connection's instance may have received a packet of the peer twice. */
+  mayHaveGotCopies({ instance, opening, closing }: LoggedConnection): boolean {
+    return this.#log.floatingMoves.some(
+      ({ from, period }) => from === instance && overlaps(period, [opening[0], closing[1]]),
+    );
+  }
+
+  /**
+   * A peer in TIME_WAIT acknowledges the answer to a late copy of its SYN, and the host resets that. The same four packets make a
+   * connection that its server aborts at once, and no socket is left to tell them apart.
+   */
+  isLateHandshake([opened, closed, ...more]: readonly (Opened | Closed)[]): boolean {
+    if (opened?.event !== "opened" || closed?.event !== "closed" || closed.end !== "reset" || more.length > 0)
+      return false;
+    const isWithin = ({ at }: Opened | Closed, [fromMs]: Period): boolean =>
+      Math.abs(Date.parse(at) - fromMs) < handshakeMs;
+    return this.#log.attempts.some(
+      ({ key, period, isCopy }) =>
+        isCopy && keyText(key) === keyText(opened) && isWithin(opened, period) && isWithin(closed, period),
+    );
+  }
+
+  isInGap(connection: LoggedConnection, period: Period): boolean {
+    return this.#gapsOf(connection).some((gap) => overlaps(gap, period));
+  }
+
+  /** The time by which baton must have noticed what the connection did at `atMs`. Gaps stop the clock. */
+  noticedBy(connection: LoggedConnection, atMs: number): number {
+    let limitMs = Math.max(atMs, this.#log.startedMs) + noticedMs;
+    for (const gap of this.#gapsOf(connection).toSorted((one, other) => one[0] - other[0]))
+      if (overlaps(gap, [atMs, limitMs])) limitMs = Math.max(limitMs, gap[1] + noticedMs);
+    return limitMs;
+  }
+
+  #gapsOf(connection: LoggedConnection): readonly Period[] {
+    const isBlind = connection.isTranslated && this.mayHaveLostEntry(connection);
+    const gaps = isBlind ? [...this.#ofOutages, ...this.#ofTranslated] : this.#ofOutages;
+    return gaps.filter(({ instance }) => instance === connection.instance).map(periodOf);
+  }
+
+  #reasonOf(gap: Gap): "outage" | "translated" | "none" {
+    const { startedMs, outages, connections } = this.#log;
+    const [fromMs, toMs] = periodOf(gap);
+    const covers = (period: Period): boolean =>
+      overlaps(period, [fromMs, toMs]) && fromMs >= period[0] - aroundOutageMs && toMs <= period[1] + aroundOutageMs;
+    if (!gap.translatedOnly && covers([0, startedMs])) return "outage";
+    const ofInstance = outages.filter(({ instance }) => instance === gap.instance);
+    if (gap.cause === "agent-down" && ofInstance.some(({ period }) => covers(period))) return "outage";
+    const explains = (connection: LoggedConnection): boolean =>
+      connection.instance === gap.instance &&
+      connection.isTranslated &&
+      this.mayHaveLostEntry(connection) &&
+      overlaps([connection.opening[0], connection.closing[1]], [fromMs, toMs]);
+    return gap.translatedOnly && connections.some(explains) ? "translated" : "none";
+  }
+}
