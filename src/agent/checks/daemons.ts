@@ -1,7 +1,8 @@
 /** Finds the programs of this host that make a move unsafe: databases with one writer, and a BGP daemon without sessions. */
 
 import { isDeepStrictEqual } from "node:util";
-import { type DatabaseReport, listenersMax, type NodeStatus } from "../../core/node/status.ts";
+import { listenersMax } from "../../core/flow/port.ts";
+import type { DatabaseReport, NodeStatus } from "../../core/node/status.ts";
 import { wildcards } from "../../host/connections/listeners.ts";
 import { DatabaseWatch } from "../../host/databases/watch.ts";
 import { openConntrack } from "../../host/kernel/conntrack/conntrack.ts";

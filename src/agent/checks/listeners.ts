@@ -1,7 +1,7 @@
 /** Lists the ports at which this host waits for clients, for the judge of src/core/serving and for checks. */
 
-import { type Port, partsOfPort, sortedPorts } from "../../core/flow/port.ts";
-import { type Listener, listenersMax } from "../../core/node/status.ts";
+import { listenersMax, type Port, partsOfPort, sortedPorts } from "../../core/flow/port.ts";
+import type { Listener } from "../../core/node/status.ts";
 import { everyPort, type HostPorts } from "../../core/serving/judge.ts";
 import { isHousekeepingPort } from "../../core/serving/server-ports.ts";
 import { findLateServers, latePortsOf } from "../../host/connections/late-servers.ts";

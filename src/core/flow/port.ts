@@ -4,6 +4,9 @@ import type { Protocol } from "./flow.ts";
 /** "tcp/443" */
 export type Port = `${Protocol}/${number}`;
 
+/** Maximum number of listeners that an agent reports. A host with more reports none. */
+export const listenersMax = 512;
+
 /** Maximum number of ports of one address that have a mapping of their own. */
 export const portsPerAddressMax = 64;
 

@@ -150,9 +150,6 @@ export interface DatabaseReport extends Listener {
   readonly server: string;
 }
 
-/** Maximum number of listeners that an agent reports. A host with more reports none. */
-export const listenersMax = 512;
-
 export interface FlowSummaryReport extends FlowGroups {
   readonly address: IpAddress;
 }

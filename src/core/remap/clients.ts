@@ -1,9 +1,8 @@
 /** What the target of a remap has seen of the address's clients: whether they reach it, and whether they are served (SPEC R30). */
 
 import type { RemapClients } from "../api/remap.ts";
-import { type Port, sortedPorts } from "../flow/port.ts";
+import { listenersMax, type Port, sortedPorts } from "../flow/port.ts";
 import type { ClientReport, ClientWatch } from "../node/clients.ts";
-import { listenersMax } from "../node/status.ts";
 import type { AddressRemaps } from "./address-remaps.ts";
 import { stillHolds } from "./phase.ts";
 import type { RemapRecord, RemapState } from "./record.ts";

@@ -24,13 +24,13 @@ import {
   type NodeReport,
   NodeServiceClient,
 } from "../../gen/baton/v1/node.ts";
-import { watchFromProto } from "../codec/check-codec.ts";
 import type { DesiredStateCodec, DesiredStateOf } from "../codec/desired-state.ts";
 import { fromServiceError } from "../codec/errors.ts";
 import { GatewayChangeReader } from "../codec/gateway-change-codec.ts";
 import { fenceFromProto } from "../codec/node-codec.ts";
 import { receiptsToProto, uncheckedReceipts } from "../codec/receipt-codec.ts";
 import { helloToProto, statusToProto } from "../codec/report-codec.ts";
+import { watchFromProto } from "../codec/watch-codec.ts";
 import { dial } from "./client.ts";
 import { type ConnectionEnd, EndpointChoice } from "./endpoint-choice.ts";
 import { SilenceWatch } from "./silence-watch.ts";

@@ -1,5 +1,6 @@
 /** Converts the watches of clients and the proofs of a segment to and from protobuf messages. The readers throw a FieldFault. */
-import type { RemapClients } from "../../../core/api/remap.ts";
+
+import { listenersMax } from "../../../core/flow/port.ts";
 import type { ClientReport, ClientWatch } from "../../../core/node/clients.ts";
 import {
   type SegmentReport,
@@ -7,9 +8,8 @@ import {
   segmentAnswersMax,
   segmentNeighboursMax,
 } from "../../../core/node/segment.ts";
-import { listenersMax, type NodeStatus } from "../../../core/node/status.ts";
+import type { NodeStatus } from "../../../core/node/status.ts";
 import type * as proto from "../../gen/baton/v1/node.ts";
-import type { RemapClients as RemapClientsMessage } from "../../gen/baton/v1/remap.ts";
 import { addressesMax } from "../limits.ts";
 import { readLanAddress } from "./claim-codec.ts";
 import { linkAddressToBytes, readAddress, readCount, readId, readLinkAddress, readList, readText } from "./fields.ts";
@@ -99,18 +99,5 @@ function readSegmentReport(message: proto.SegmentReport, field: string): Segment
     })),
     ...(message.router !== "" && { router: readAddress(`${field}.router`, message.router) }),
     isComplete: message.complete,
-  };
-}
-
-export function remapClientsToProto({ reached, firstServedAtMs, unserved = [] }: RemapClients): RemapClientsMessage {
-  const atMs = firstServedAtMs === undefined ? undefined : BigInt(firstServedAtMs);
-  return { reached, firstServedAtMs: atMs, unserved: [...unserved] };
-}
-
-export function readRemapClients({ reached, firstServedAtMs: atMs, unserved }: RemapClientsMessage): RemapClients {
-  return {
-    reached,
-    ...(atMs !== undefined && { firstServedAtMs: readCount("clients.first_served_at_ms", atMs) }),
-    ...(unserved.length > 0 && { unserved: readList("clients.unserved", unserved, listenersMax, readServicePort) }),
   };
 }

@@ -1,4 +1,5 @@
 /** Converts what steers a drain, and what shows its progress, to and from protobuf messages. The readers throw a FieldFault. */
+
 import { checksMax } from "../../../core/api/check.ts";
 import {
   type FlowGroup,
@@ -7,13 +8,14 @@ import {
   type SideCounts,
   samplesMax,
 } from "../../../core/api/drain.ts";
-import type { Remap } from "../../../core/api/remap.ts";
+import type { Remap, RemapClients } from "../../../core/api/remap.ts";
 import type { FlowSelection } from "../../../core/api/requests.ts";
 import { formatPrefix } from "../../../core/flow/address.ts";
+import { listenersMax } from "../../../core/flow/port.ts";
 import type * as proto from "../../gen/baton/v1/remap.ts";
 import { readCheckResult } from "./check-codec.ts";
 import { readCount, readInteger, readList, readPrefix, readPresent, readText } from "./fields.ts";
-import { readPorts } from "./port-codec.ts";
+import { readPorts, readServicePort } from "./port-codec.ts";
 
 type Field = "checks" | "rampToPercent" | "sides" | "busy" | "estimate" | "samples";
 
@@ -90,4 +92,17 @@ export function readGroups(field: string, message: proto.FlowGroups | undefined)
       flows: readCount(`${at}.flows`, flows),
     }));
   return { ports: read("ports"), networks: read("networks"), ages: read("ages") };
+}
+
+export function remapClientsToProto({ reached, firstServedAtMs, unserved = [] }: RemapClients): proto.RemapClients {
+  const atMs = firstServedAtMs === undefined ? undefined : BigInt(firstServedAtMs);
+  return { reached, firstServedAtMs: atMs, unserved: [...unserved] };
+}
+
+export function readRemapClients({ reached, firstServedAtMs: atMs, unserved }: proto.RemapClients): RemapClients {
+  return {
+    reached,
+    ...(atMs !== undefined && { firstServedAtMs: readCount("clients.first_served_at_ms", atMs) }),
+    ...(unserved.length > 0 && { unserved: readList("clients.unserved", unserved, listenersMax, readServicePort) }),
+  };
 }

@@ -11,9 +11,6 @@ import type {
   RemapOutcome as RemapOutcomeWord,
   RemapPhase as RemapPhaseWord,
 } from "../../../core/api/remap.ts";
-import type { Egress as EgressWord } from "../../../core/node/state.ts";
-import type { NodeKind as NodeKindWord } from "../../../core/node/status.ts";
-import { Egress, NodeKind } from "../../gen/baton/v1/node.ts";
 import {
   ChannelKind,
   ErrorCode,
@@ -24,17 +21,6 @@ import {
   UnknownPolicy,
 } from "../../gen/baton/v1/remap.ts";
 import { FieldFault } from "./fields.ts";
-
-export const nodeKinds: Record<NodeKindWord, NodeKind> = { agent: NodeKind.AGENT, gateway: NodeKind.GATEWAY };
-
-export const egressKinds: Record<EgressWord["kind"], Egress> = {
-  normal: Egress.NORMAL,
-  armed: Egress.ARMED,
-  channel: Egress.CHANNEL,
-  direct: Egress.DIRECT,
-  relay: Egress.RELAY,
-  relayed: Egress.RELAYED,
-};
 
 export const unknownPolicies: Record<UnknownPolicyWord, UnknownPolicy> = {
   follow: UnknownPolicy.FOLLOW,

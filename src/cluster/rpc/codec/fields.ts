@@ -146,3 +146,10 @@ export function hexToBytes(hex: string): Uint8Array {
 export function digestOfState(bytes: Uint8Array): string {
   return hash("sha256", bytes);
 }
+
+const mtuMin = 68;
+const mtuMax = 65_535;
+
+export function readMtu(field: string, mtu: number): number {
+  return readInteger(field, mtu, mtuMin, mtuMax);
+}

@@ -36,7 +36,6 @@ import type {
 } from "../../gen/baton/v1/node.ts";
 import type { ShardPosition as ShardPositionMessage } from "../../gen/baton/v1/tracker.ts";
 import * as limits from "../limits.ts";
-import { checkRequestToProto, readBarrierRequests, readCheckRequests } from "./check-codec.ts";
 import {
   clientWatchesToProto,
   readClientWatches,
@@ -44,7 +43,7 @@ import {
   segmentRequestsToProto,
 } from "./client-codec.ts";
 import { readFlowSelection, readPercent } from "./drain-codec.ts";
-import { channelKinds, egressKinds, readEnum, readOptionalEnum, returnPaths, unknownPolicies } from "./enums.ts";
+import { channelKinds, readEnum, readOptionalEnum, returnPaths, unknownPolicies } from "./enums.ts";
 import {
   decode,
   FieldFault,
@@ -57,18 +56,19 @@ import {
   readKey,
   readLinkAddress,
   readList,
+  readMtu,
   readName,
   readPrefix,
   readPresent,
 } from "./fields.ts";
 import { layoutToProto, readLayout } from "./layout-codec.ts";
+import { egressKinds } from "./node-enums.ts";
 import { readPorts } from "./port-codec.ts";
 import { readUdpPolicy, udpPolicyToProto } from "./udp-policy.ts";
+import { checkRequestToProto, readBarrierRequests, readCheckRequests } from "./watch-codec.ts";
 
 const digestBytes = 32;
 const leaseBytes = 12;
-const mtuMin = 68;
-const mtuMax = 65_535;
 export const shardMax = 65_535;
 
 /** A node's desired state and the fence that it is sent with. */
@@ -165,10 +165,6 @@ export function positionToProto(position: ShardPosition): ShardPositionMessage {
 
 export function readPosition(message: ShardPositionMessage, field: string): ShardPosition {
   return { shard: readInteger(`${field}.shard`, message.shard, 0, shardMax), sequence: message.sequence };
-}
-
-export function readMtu(field: string, mtu: number): number {
-  return readInteger(field, mtu, mtuMin, mtuMax);
 }
 
 export function readLinkId(field: string, id: number): number {

@@ -23,8 +23,7 @@ import type {
   WaitingFor as WaitingForMessage,
 } from "../../gen/baton/v1/remap.ts";
 import { remapsPerPageMax, waitingForMax } from "../limits.ts";
-import { readRemapClients, remapClientsToProto } from "./client-codec.ts";
-import { drainToProto, readDrainFields } from "./drain-codec.ts";
+import { drainToProto, readDrainFields, readRemapClients, remapClientsToProto } from "./drain-codec.ts";
 import {
   channelKinds,
   errorCodeNumbers,
@@ -43,11 +42,11 @@ import {
   readId,
   readInteger,
   readList,
+  readMtu,
   readName,
   readPresent,
   readText,
 } from "./fields.ts";
-import { readMtu } from "./node-codec.ts";
 import { policyToProto, readPolicy } from "./policy-codec.ts";
 import { readPorts } from "./port-codec.ts";
 

@@ -33,7 +33,7 @@ import * as limits from "../limits.ts";
 import { readTroubles, troublesToProto } from "./cause-codec.ts";
 import { peersToProto, readPeers } from "./claim-codec.ts";
 import { clientReportsToProto, readClientReports } from "./client-codec.ts";
-import { channelKinds, errorCodeNumbers, hookOutcomeNumbers, nodeKinds, readEnum } from "./enums.ts";
+import { channelKinds, errorCodeNumbers, hookOutcomeNumbers, readEnum } from "./enums.ts";
 import {
   decode,
   FieldFault,
@@ -48,10 +48,12 @@ import {
   readKey,
   readLinkAddress,
   readList,
+  readMtu,
   readName,
   readText,
 } from "./fields.ts";
-import { fenceToProto, positionToProto, readFence, readLinkId, readMtu, readPosition, shardMax } from "./node-codec.ts";
+import { fenceToProto, positionToProto, readFence, readLinkId, readPosition, shardMax } from "./node-codec.ts";
+import { nodeKinds } from "./node-enums.ts";
 import { readPorts } from "./port-codec.ts";
 import { readServiceReports, serviceReportsToProto } from "./service-report-codec.ts";
 

@@ -1,6 +1,7 @@
 /** Converts the parts of a node's status that describe its services and their clients. The reader throws a FieldFault. */
 
-import { listenersMax, type NodeStatus } from "../../../core/node/status.ts";
+import { listenersMax } from "../../../core/flow/port.ts";
+import type { NodeStatus } from "../../../core/node/status.ts";
 import type * as proto from "../../gen/baton/v1/node.ts";
 import { addressesMax, nodesMax, requestsMax } from "../limits.ts";
 import { readCheckResult } from "./check-codec.ts";

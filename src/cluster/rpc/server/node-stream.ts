@@ -9,11 +9,11 @@ import type { DueReceipts, Receipts } from "../../../core/node/receipts.ts";
 import type { WatchOrder } from "../../../core/node/state.ts";
 import type { NodeHello, NodeStatus } from "../../../core/node/status.ts";
 import { type NodeReport, NodeServiceService } from "../../gen/baton/v1/node.ts";
-import { watchToProto } from "../codec/check-codec.ts";
 import { toServiceError } from "../codec/errors.ts";
 import type { DesiredState } from "../codec/node-codec.ts";
 import { receiptsFromProto } from "../codec/receipt-codec.ts";
 import { helloFromProto, statusFromProto } from "../codec/report-codec.ts";
+import { watchToProto } from "../codec/watch-codec.ts";
 import type { Service } from "./server.ts";
 import { directiveBytes, StateSender } from "./state-sender.ts";
 
