@@ -72,7 +72,9 @@ export function verdictAt(host: HostPorts | undefined, { address, isPublic }: De
 }
 
 export function judge(host: HostPorts | undefined, destination: Destination, ports: readonly Port[]): Fitness {
-  const { lacking = [], late = [], unknown = [] } = Object.groupBy(ports, (port) => verdictAt(host, destination, port));
+  const byVerdict: Record<keyof Fitness | "serves", Port[]> = { serves: [], lacking: [], late: [], unknown: [] };
+  for (const port of ports) byVerdict[verdictAt(host, destination, port)].push(port);
+  const { lacking, late, unknown } = byVerdict;
   return { lacking, late, unknown };
 }
 
