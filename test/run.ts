@@ -60,7 +60,7 @@ async function buildImage(): Promise<Tally> {
 async function runFirst(): Promise<Tally> {
   const units = await stage(
     "checks and unit tests",
-    () => runScript("test/check.ts", options),
+    () => runScript("test/check.ts", { ...options, isYielding: true }),
     () => runVitest(["unit"], ["test/unit/", "test/property/"], options),
   );
   process.stdout.write("\n== set-up of the lab and of Docker\n");

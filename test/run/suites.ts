@@ -24,6 +24,8 @@ export interface SuiteOptions {
   readonly isOneOfMany?: boolean;
   /** The priority of that session. A negative one needs root. */
   readonly nice?: number;
+  /** A script runs at a lower priority than the suites beside it. */
+  readonly isYielding?: boolean;
   /** Vitest prints a line for each file, and details only for failures. */
   readonly isBrief?: boolean;
 }
@@ -36,7 +38,8 @@ const briefOptions = ["--silent=passed-only", `--slowTestThreshold=${2 ** 31 - 1
 
 /** For a script whose last line is "N passed, N failed". */
 export async function runScript(path: string, options: SuiteOptions = {}): Promise<Tally> {
-  return await counted([process.execPath, path], options, readLastLine);
+  const priority = options.isYielding ? ["nice"] : [];
+  return await counted([...priority, process.execPath, path], options, readLastLine);
 }
 
 /** `filters`: parts of the paths of test files. Without one, the whole projects run. */
