@@ -1,7 +1,7 @@
 /** What an agent keeps on disk, so that it can act without a leader after a restart. */
 import { join } from "node:path";
 import { z } from "zod";
-import { watchFromBytes, watchToBytes } from "../../cluster/rpc/codec/watch-codec.ts";
+import { watchFromBytes, watchToBytes } from "../../cluster/rpc/codec/watch-order-codec.ts";
 import type { WatchOrder } from "../../core/node/state.ts";
 import { addressField } from "../../runtime/config-fields.ts";
 import type { FileCodec } from "../../runtime/state-file.ts";

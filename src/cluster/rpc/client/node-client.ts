@@ -30,7 +30,7 @@ import { GatewayChangeReader } from "../codec/gateway-change-codec.ts";
 import { fenceFromProto } from "../codec/node-codec.ts";
 import { receiptsToProto, uncheckedReceipts } from "../codec/receipt-codec.ts";
 import { helloToProto, statusToProto } from "../codec/report-codec.ts";
-import { watchFromProto } from "../codec/watch-codec.ts";
+import { watchFromProto } from "../codec/watch-order-codec.ts";
 import { dial } from "./client.ts";
 import { type ConnectionEnd, EndpointChoice } from "./endpoint-choice.ts";
 import { SilenceWatch } from "./silence-watch.ts";

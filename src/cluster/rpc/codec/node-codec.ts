@@ -65,7 +65,7 @@ import { layoutToProto, readLayout } from "./layout-codec.ts";
 import { egressKinds } from "./node-enums.ts";
 import { readPorts } from "./port-codec.ts";
 import { readUdpPolicy, udpPolicyToProto } from "./udp-policy.ts";
-import { checkRequestToProto, readBarrierRequests, readCheckRequests } from "./watch-codec.ts";
+import { checkRequestToProto, readBarrierRequests, readCheckRequests } from "./watch-order-codec.ts";
 
 const digestBytes = 32;
 const leaseBytes = 12;

@@ -13,7 +13,7 @@ import { toServiceError } from "../codec/errors.ts";
 import type { DesiredState } from "../codec/node-codec.ts";
 import { receiptsFromProto } from "../codec/receipt-codec.ts";
 import { helloFromProto, statusFromProto } from "../codec/report-codec.ts";
-import { watchToProto } from "../codec/watch-codec.ts";
+import { watchToProto } from "../codec/watch-order-codec.ts";
 import type { Service } from "./server.ts";
 import { directiveBytes, StateSender } from "./state-sender.ts";
 
