@@ -37,7 +37,7 @@ describe("connection events", () => {
     expect(await json("--since", "1h", "--by", "port")).toMatchObject([{ groups: [{ port: "tcp/7100", closed }] }]);
     const status = await baton(["status"], site.env);
     const [, since = ""] =
-      /^Connection events reach back .*, to (\S+) \(.* MB of [\d.]+ GB\)\.$/m.exec(status.out) ?? [];
+      /^Connection events reach back .*, to (\S+) \(.* [kM]B of [\d.]+ GB\)\.$/m.exec(status.out) ?? [];
     expect(Date.parse(since), status.out).toBeLessThan(Date.parse(events[0]?.at ?? ""));
   });
 
