@@ -45,15 +45,14 @@ async function stage(title: string, ...suites: readonly (() => Promise<Tally>)[]
 }
 
 /** Only fills the cache. The container tests build what is missing, and report a failure. */
-async function buildImage(): Promise<Tally> {
-  // With its usual weight, the engine would take the processors from the lab.
+async function buildImage(): Promise<void> {
+  // With its usual weight, the engine would take the processors from the labs.
   const env = { ...process.env, ENGINE_WEIGHT: "1" };
   const timeout = options.limitMinutes * 60_000;
   await once(
     spawn("sh", ["test/containers/engine/run"], { cwd: repositoryRoot, env, stdio: "ignore", timeout }),
     "exit",
   );
-  return sum([]);
 }
 
 /** The first stage needs only npm's packages, so a broken unit test shows before any Debian package is installed. */
@@ -65,10 +64,13 @@ async function runFirst(): Promise<Tally> {
   );
   process.stdout.write("\n== set-up of the lab and of Docker\n");
   const containers = suite("containers-tour", needs.docker, needs.engine);
+  const image = buildImage();
   return sum([
     units,
-    await stage("a remap under live connections", suite("system-tour-traffic", needs.lab), buildImage),
-    await stage("trackers, events, hosting, keepalived and containers", suite("system-tour", needs.lab), containers),
+    await stage("a remap under live connections", suite("system-tour-traffic", needs.lab)),
+    await stage("trackers, events, hosting, keepalived and containers", suite("system-tour", needs.lab), () =>
+      image.then(containers),
+    ),
   ]);
 }
 
