@@ -36,7 +36,7 @@ export interface ConnectionLogParts {
   readonly clock: Pick<Clock, "nowMs">;
 }
 
-/** An opening time moves further only after a small step back of the clock. That must not shorten the duration. */
+/** An opening time lies further in the future only after a small step back of the clock. That must not shorten the duration. */
 const idShiftMsMax = 100;
 
 export class ConnectionLog implements LifecycleListener {
@@ -61,9 +61,10 @@ export class ConnectionLog implements LifecycleListener {
   }
 
   begin(key: FlowKey, atMs: number, shown: FlowDirection | undefined): Beginning {
-    const { clockHistory, directions } = this.#parts;
+    const { clockHistory, directions, clock } = this.#parts;
     const openedAtMs = this.mode === "off" ? atMs : this.#times.next(key, atMs);
-    const steadyMs = clockHistory.steadyOf(atMs) + Math.min(openedAtMs - atMs, idShiftMsMax);
+    // An event that has waited during a listing gets a later time than the listed flows.
+    const steadyMs = clockHistory.steadyOf(atMs) + Math.min(openedAtMs, clock.nowMs() + idShiftMsMax) - atMs;
     return { openedAtMs, steadyMs, direction: shown ?? directions.of(key) };
   }
 

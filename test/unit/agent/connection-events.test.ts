@@ -244,3 +244,14 @@ it("side flows are bounded", () => {
   expect(flows.takeExcept([]).length).toBe(2);
   expect(add(3)).toBe(true);
 });
+
+it("a connection whose opening gets a later time for its id does not end before that time (T13)", async () => {
+  const { clock, connections, events, feed } = await start();
+  const key = { protocol: "tcp", address: floating, port: 443, peer, peerPort: 40_000 } as const;
+  const listed = connections.log.begin(key, clock.nowMs(), "in");
+  const queued = connections.log.begin(key, listed.openedAtMs - 500, "in");
+  connections.log.opened(key, queued, false);
+  connections.log.closed(key, queued, "reset", { ...ownOpen("CLOSE"), atMs: listed.openedAtMs - 490 });
+  await feed();
+  expect(events).toMatchObject([{ event: "opened" }, { event: "closed", at: events[0]?.at, durationMs: 0 }]);
+});
