@@ -103,6 +103,7 @@ async function drain(): Promise<RemapJson[]> {
   const remaps: RemapJson[] = [];
   // One after the other, because the order of the links is that of their rules.
   for (const family of families) {
+    await untilPortsAreKnown(addressesOf[family].publicAddress);
     const result = await fixture.baton("remap", addressesOf[family].publicAddress, ...policy);
     if (result.code !== 0) throw new Error(await fixture.explain(result));
     remaps.push(result.json.at(-1) as RemapJson);
@@ -113,6 +114,14 @@ async function drain(): Promise<RemapJson[]> {
       rules.match(/@udp_settling/g)?.length === families.length && !/set udp_settling[^}]*elements/.test(rules),
   );
   return remaps;
+}
+
+/** The target has rules for the ports that the source has reported. Its own servers start later, so the preview warns of them. */
+function untilPortsAreKnown(address: string): Promise<void> {
+  return until("the source to report its listeners", waitMs, async () => {
+    const preview = JSON.stringify((await fixture.baton("remap", address, "--to", "vm-b", "--dry-run")).json);
+    return [/tcp\/\d[^"]*, but nothing listens/, /udp\/\d[^"]*, but nothing listens/].every((one) => one.test(preview));
+  });
 }
 
 async function restart(name: string, variable: string, value: string): Promise<void> {
