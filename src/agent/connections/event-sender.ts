@@ -67,7 +67,31 @@ export class EventSender {
 
   async flush(signal: AbortSignal): Promise<void> {
     await this.#parts.prepare();
-    for (const batch of this.#parts.queue.seal()) await this.#publish(batch, signal);
+    const batches = this.#parts.queue.seal();
+    if (batches.length === 0) return;
+    await using _preparing = this.#keepPreparing();
+    for (const batch of batches) await this.#publish(batch, signal);
+  }
+
+  /** While NATS does not answer, ended connections still get their counts and their places in the queue. */
+  #keepPreparing(): AsyncDisposable {
+    const { clock, prepare, log } = this.#parts;
+    let preparing: Promise<void> | undefined;
+    const repeat = (): void => {
+      preparing ??= prepare()
+        .catch((error: unknown) => log.warn({ error }, "could not read the counts of ended connections"))
+        .finally(() => {
+          preparing = undefined;
+        });
+      timer = clock.after(retryMs, repeat);
+    };
+    let timer = clock.after(retryMs, repeat);
+    return {
+      async [Symbol.asyncDispose]() {
+        timer[Symbol.dispose]();
+        await preparing;
+      },
+    };
   }
 
   /** Repeats a request to the stream until it succeeds. Throws like {@link run}. */

@@ -103,6 +103,7 @@ describe("connection events", { timeout: 180_000 }, () => {
   it("wait for NATS, and count those that exceed the buffer (T3)", async () => {
     await site.lab.kill("nats1");
     await site.open(portsFrom(21_000, 25), "close");
+    await eventually(() => agentMetric(atHolder, "connection_events_waiting")).toBeGreaterThanOrEqual(50);
     await site.open(Array(300).fill(21_100), "reset");
     await eventually(() => agentMetric(atHolder, "connection_events_dropped_total")).toBeGreaterThan(0);
     await site.lab.restart("nats1");
