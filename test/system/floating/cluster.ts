@@ -76,9 +76,9 @@ export class LanCluster {
   async #watch<Event>(script: string): Promise<() => Event[]> {
     const lan = this.#lan;
     const identity = join(lan.directory("near"), "carol.json");
-    writeFileSync(identity, JSON.stringify(await this.json("users", "add", "carol", "--role", "view")), {
-      mode: 0o600,
-    });
+    const { code, stdout, stderr } = await this.baton("users", "add", "carol", "--role", "view", "--json");
+    expect(code, stderr).toBe(0);
+    writeFileSync(identity, stdout, { mode: 0o600 });
     const server = formatEndpoint(lan.own("near"), 4222);
     lan.start(script, "near", process.execPath, join(import.meta.dirname, `${script}.script.ts`), server, identity);
     return () => {
