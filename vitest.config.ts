@@ -10,7 +10,7 @@ if (Number(process.versions.node.split(".")[0]) < nodeMajor)
 
 /** The system tests that `npm test` runs: one for each part of the design. */
 const tour = "test/system/tour";
-/** These system tests are short, so `npm run test:further` begins with them. */
+/** These system tests take little processor time, so three run at once. */
 const basic = "test/system/{kernel,basic}";
 /** These tests judge steady traffic. Another lab would take the processors from their clients. */
 const alone = "test/system/**/alone/*.test.ts";
@@ -62,7 +62,7 @@ export default defineConfig(({ mode }) => ({
       system("system-tour-traffic", 1, { include: [`${tour}/alone/*.test.ts`] }),
       system("system", 3, { include: [`${basic}/**/*.test.ts`], exclude: [alone] }),
       system("system-traffic", 1, { include: [`${basic}/**/alone/*.test.ts`] }),
-      system("system-further", 3, {
+      system("system-further", 2, {
         include: ["test/system/**/*.test.ts"],
         exclude: [`${tour}/**`, `${basic}/**`, alone],
       }),
