@@ -136,7 +136,8 @@ it("gives all UDP flows to the target when the source's socket has closed, also 
   await lab.peers["vm-a"].call("stop", udpPort);
   for (const flow of [...flows.splice(0, 1), ...flows.splice(-1)])
     await lab.peers.client1.call("send", flow, "refused");
-  await expect.poll(() => shell("vm-b", "nft list ruleset"), soon).not.toContain(`. ${udpPort}`);
+  // The key of a flow ends with two ports. The sets that note the target's answers have a protocol and a port.
+  await expect.poll(() => shell("vm-b", "nft list ruleset"), soon).not.toMatch(new RegExp(`\\d \\. ${udpPort}\\b`));
   await expectAnswers("vm-b");
 });
 
