@@ -1,5 +1,5 @@
 /** What this host is, for a command that knows no coordinator. */
-import { hostSettings } from "./host-settings.ts";
+import { hostSettings } from "../../src/runtime/host-settings.ts";
 
 export interface HostKind {
   readonly kind: "coordinator" | "member" | "floating" | "none";

@@ -1,12 +1,12 @@
 /** The context of every command: terminal, environment, clock, and access to coordinators. */
+
 import { randomUUID } from "node:crypto";
-import { accessSync, constants, existsSync } from "node:fs";
-import { join } from "node:path";
 import { setTimeout } from "node:timers/promises";
 import { ownIdentity, useIdentity } from "../../src/cluster/authority/own-identity.ts";
 import type { AuthorityClient } from "../../src/cluster/rpc/client/authority-client.ts";
 import type { BatonClient } from "../../src/cluster/rpc/client/baton-client.ts";
 import type { Clock } from "../../src/runtime/clock.ts";
+import { defaultEndpoints, findEndpoints, findIdentityFile, namedEndpoints } from "../../src/runtime/discovery.ts";
 import { type ExitCode, exitCodes } from "./exit-code.ts";
 import { CommandFailed } from "./failure.ts";
 import type { Terminal } from "./terminal.ts";
@@ -106,8 +106,7 @@ export async function refreshOwnIdentity(shell: Shell, options: CommonOptions): 
 export async function usableEndpoints(shell: Shell, options: CommonOptions): Promise<readonly string[]> {
   const { endpointForms, parseEndpoint } = await import("../../src/runtime/endpoint.ts");
   const own = await adoptOwnIdentity(shell.env);
-  const named = endpointTexts(shell, options);
-  const endpoints = named.length > 0 ? named : defaultEndpoints(own);
+  const endpoints = findEndpoints(shell.env, own, options.endpoint);
   const wrong = endpoints.find((endpoint) => parseEndpoint(endpoint) === undefined);
   if (wrong !== undefined)
     throw new CommandFailed(
@@ -129,26 +128,13 @@ export async function hasOnlyFloating(shell: Shell, options: CommonOptions): Pro
   return defaultEndpoints(await adoptOwnIdentity(shell.env)).length === 0;
 }
 
-/** On a coordinator's host, root administers the cluster through this socket. */
-const localSocket = "/run/baton/coordinator.sock";
-
-/** Endpoints of a command that names none. `own`: the coordinators in the user's identity. */
-export function defaultEndpoints(own: readonly string[]): readonly string[] {
-  try {
-    accessSync(localSocket, constants.W_OK);
-    return [`unix:${localSocket}`];
-  } catch {
-    return own;
-  }
-}
-
 /**
  * Acts as the person whose identity is in the file that `baton users add` describes. Returns the coordinators that the person
  * knows.
  */
 export async function adoptOwnIdentity(env: NodeJS.ProcessEnv): Promise<readonly string[]> {
-  const file = personIdentityFile(env);
-  if (env["BATON_IDENTITY"] === undefined && !existsSync(file)) return [];
+  const file = findIdentityFile(env);
+  if (file === undefined) return [];
   const [{ Identity }, { knownEndpoints }] = await Promise.all([
     import("../../src/cluster/authority/identity.ts"),
     import("../../src/cluster/rpc/known-endpoints.ts"),
@@ -158,14 +144,6 @@ export async function adoptOwnIdentity(env: NodeJS.ProcessEnv): Promise<readonly
   return knownEndpoints(identity).all("coordinators");
 }
 
-export function personIdentityFile(env: NodeJS.ProcessEnv): string {
-  return env["BATON_IDENTITY"] ?? join(env["HOME"] ?? "/", ".config/baton/identity.json");
-}
-
 export function endpointTexts(shell: Shell, options: CommonOptions): string[] {
-  const text = options.endpoint ?? shell.env["BATON_ENDPOINT"] ?? "";
-  return text
-    .split(",")
-    .map((part) => part.trim())
-    .filter((part) => part !== "");
+  return namedEndpoints(shell.env, options.endpoint);
 }

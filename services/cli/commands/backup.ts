@@ -1,10 +1,12 @@
 /** `baton backup`, `baton restore` and `baton reconnect`: recovery from the loss of all control hosts. */
+
 import type { Command } from "commander";
+import { personIdentityFile } from "../../../src/runtime/discovery.ts";
 import { catalogue } from "../catalogue.ts";
 import { action, addGroup, type CommandText, type Host, hostArgument } from "../command.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { filesOf, startedJson, startedLines } from "../setup/command-parts.ts";
-import { personIdentityFile, type Shell } from "../shell.ts";
+import type { Shell } from "../shell.ts";
 
 interface Options {
   readonly json?: true;

@@ -2,6 +2,7 @@
 
 import { type Command, Option } from "commander";
 import { ownIdentity } from "../../../src/cluster/authority/own-identity.ts";
+import { defaultEndpoints } from "../../../src/runtime/discovery.ts";
 import { withoutLogin } from "../../../src/runtime/endpoint.ts";
 import { catalogue } from "../catalogue.ts";
 import { action, addCommand, type Host } from "../command.ts";
@@ -10,7 +11,7 @@ import { applyFixes, fixesOf } from "../doctor/fix.ts";
 import { exitCodes } from "../exit-code.ts";
 import { checkJson, checkTable } from "../render/doctor.ts";
 import { commaList } from "../repeated-options.ts";
-import { adoptOwnIdentity, type CommonOptions, defaultEndpoints, endpointTexts, type Shell } from "../shell.ts";
+import { adoptOwnIdentity, type CommonOptions, endpointTexts, type Shell } from "../shell.ts";
 
 interface DoctorOptions extends CommonOptions {
   readonly nats?: string;
@@ -110,7 +111,7 @@ async function runChecks(shell: Shell, options: DoctorOptions): Promise<CheckRes
 
 /** False on a coordinator's host, and in a cluster without certificates. */
 async function adoptMemberIdentity(directory: string, endpoints: readonly string[]): Promise<boolean> {
-  const settings = (await import("../host-settings.ts")).hostSettings(directory);
+  const settings = (await import("../../../src/runtime/host-settings.ts")).hostSettings(directory);
   (await import("../members/host-identity.ts")).actAsMember(settings, endpoints);
   return settings.coordinator === undefined && ownIdentity() !== undefined;
 }

@@ -4,7 +4,7 @@ import type { BatonClient } from "../../../src/cluster/rpc/client/baton-client.t
 import { agentEdges, gatewaysEdge } from "../../../src/core/api/edge.ts";
 import { shippedDrivers } from "../../../src/core/remap/edges/driver-contract.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
-import { type HostSettings, hostSettings } from "../host-settings.ts";
+import { type HostSettings, hostSettings } from "../../../src/runtime/host-settings.ts";
 import { endAtClosedPipe, exitAfterOutput } from "../process-end.ts";
 import { createShell, type Shell, usableEndpoints } from "../shell.ts";
 import { processTerminal } from "../terminal.ts";

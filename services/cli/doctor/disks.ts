@@ -5,7 +5,7 @@ import { readOrNothing } from "../../../src/coordinator/authority/nats-users-fil
 import { storeDirectoryIn } from "../../../src/coordinator/control-hosts/nats-conf.ts";
 import { diskFaultOf } from "../../../src/runtime/disk-fault.ts";
 import { probeDisks } from "../../../src/runtime/disk-watch.ts";
-import { hostSettings } from "../host-settings.ts";
+import { hostSettings } from "../../../src/runtime/host-settings.ts";
 import type { CheckResult } from "./check.ts";
 
 /** Empty if this user sees no directory of a service. */

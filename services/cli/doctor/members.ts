@@ -4,7 +4,7 @@ import { AuthorityClient, type RotationProgress } from "../../../src/cluster/rpc
 import { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
 import { CallFailed } from "../../../src/cluster/rpc/client/failover.ts";
 import { certificateAdvice } from "../../../src/core/status/dates.ts";
-import { hostSettings } from "../host-settings.ts";
+import { hostSettings } from "../../../src/runtime/host-settings.ts";
 import { adviceFor, awaitedText } from "../render/rotation.ts";
 import { judgeHostDates } from "../status/host-dates.ts";
 import type { CheckResult } from "./check.ts";

@@ -1,9 +1,11 @@
 /** `baton flows --follow` and `--since`: a line for each connection that opens or closes, or their sums. */
+
 import { NatsError } from "nats";
 import { connectFault } from "../../../src/cluster/bus/nats-fault.ts";
 import type { ConnectionEvent } from "../../../src/core/api/connection-events.ts";
 import type { Json } from "../../../src/core/api/json.ts";
 import { abortable } from "../../../src/runtime/abortable.ts";
+import { defaultEndpoints } from "../../../src/runtime/discovery.ts";
 import type { BatonEvents } from "../../../src/sdk/events/subscription.ts";
 import { eventsConnector } from "../event-access.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
@@ -11,14 +13,7 @@ import { CommandFailed } from "../failure.ts";
 import { eventLine } from "../render/connection-events.ts";
 import { overflowNote, summaryJson, summaryLines } from "../render/flow-summary.ts";
 import { renderLine } from "../render/text.ts";
-import {
-  adoptOwnIdentity,
-  defaultEndpoints,
-  endpointTexts,
-  hasOnlyFloating,
-  type Shell,
-  withCoordinators,
-} from "../shell.ts";
+import { adoptOwnIdentity, endpointTexts, hasOnlyFloating, type Shell, withCoordinators } from "../shell.ts";
 import { clusterAddresses } from "./list.ts";
 import {
   eventSelector,

@@ -2,7 +2,7 @@
 import { Identity } from "../../../src/cluster/authority/identity.ts";
 import { useIdentity } from "../../../src/cluster/authority/own-identity.ts";
 import { knownEndpoints } from "../../../src/cluster/rpc/known-endpoints.ts";
-import { type HostSettings, type ServiceSettings, serviceRoles } from "../host-settings.ts";
+import { type HostSettings, type ServiceSettings, serviceRoles } from "../../../src/runtime/host-settings.ts";
 
 interface Membership {
   /** Absent in a cluster without certificates. */

@@ -4,9 +4,9 @@ import type { ControlStatus } from "../../../src/core/api/status.ts";
 import { counted } from "../../../src/core/api/units.ts";
 import { loadConfig } from "../../../src/runtime/config.ts";
 import { readConfigDocument, writeConfigDocument } from "../../../src/runtime/config-file.ts";
+import { hostSettings } from "../../../src/runtime/host-settings.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
-import { hostSettings } from "../host-settings.ts";
 import {
   configFile,
   type HostFiles,

@@ -1,4 +1,5 @@
 /** Where `baton init` and `baton join` write configurations and identities, and how the services start. */
+
 import { spawnSync } from "node:child_process";
 import {
   accessSync,
@@ -11,13 +12,14 @@ import {
   realpathSync,
   writeFileSync,
 } from "node:fs";
-import { dirname, join, resolve } from "node:path";
+import { dirname, join } from "node:path";
 import { parseDocument } from "yaml";
 import { isStandalone } from "../../../src/agent/standalone.ts";
 import { type IdentityContent, writeSecretFile } from "../../../src/cluster/authority/identity.ts";
 import type { NatsTls } from "../../../src/cluster/authority/nats-configuration.ts";
 import type { NodeRole } from "../../../src/cluster/authority/role.ts";
 import { readConfigDocument, writeConfigDocument } from "../../../src/runtime/config-file.ts";
+import { configFile, type HostFiles, hostFiles, systemFiles } from "../../../src/runtime/host-paths.ts";
 import { type DraftedService, type DraftOptions, draftConfig } from "../config/draft.ts";
 import type { HostFacts } from "../config/host-facts.ts";
 import { exitCodes } from "../exit-code.ts";
@@ -25,30 +27,7 @@ import { CommandFailed } from "../failure.ts";
 import type { Terminal } from "../terminal.ts";
 import { untilStarted, type Waiter } from "./unit-start.ts";
 
-export interface HostFiles {
-  /** Configurations of the services. */
-  readonly configuration: string;
-  /** Identities and databases. */
-  readonly state: string;
-  /** Sockets of operators. */
-  readonly run: string;
-  readonly natsPid: string;
-}
-
-const systemFiles: HostFiles = {
-  configuration: "/etc/baton",
-  state: "/var/lib/baton",
-  run: "/run/baton",
-  natsPid: "/run/baton-nats/nats.pid",
-};
-
-/** `directory`: everything lies below it, as for a trial or in a container. */
-export function hostFiles(directory: string | undefined): HostFiles {
-  if (directory === undefined) return systemFiles;
-  const configuration = resolve(directory);
-  const run = join(configuration, "run");
-  return { configuration, state: join(configuration, "state"), run, natsPid: join(run, "nats.pid") };
-}
+export { configFile, type HostFiles, hostFiles };
 
 /** Checked before a token is used up. */
 export function prepareFiles(files: HostFiles): void {
@@ -77,10 +56,6 @@ function prepareDirectory(path: string, mode: number): void {
 
 export function authorityFileOf(files: HostFiles): string {
   return join(files.state, "identity", "authority.json");
-}
-
-export function configFile(files: HostFiles, service: string): string {
-  return join(files.configuration, `${service}.yaml`);
 }
 
 /** Whether the service has a configuration for a cluster. */

@@ -6,7 +6,7 @@ import { knownEndpoints } from "../../../src/cluster/rpc/known-endpoints.ts";
 import { clocksDiffer } from "../../../src/core/api/status.ts";
 import { certificateAdvice, clockAdvice } from "../../../src/core/status/dates.ts";
 import type { Finding } from "../../../src/core/status/findings.ts";
-import type { HostSettings } from "../host-settings.ts";
+import type { HostSettings } from "../../../src/runtime/host-settings.ts";
 
 /** Compares the clocks until the signal aborts. */
 export async function judgeHostDates(settings: HostSettings, signal: AbortSignal): Promise<Finding[]> {

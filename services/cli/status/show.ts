@@ -1,17 +1,18 @@
 /** `baton status`: finds the cluster, or else this host's floating addresses, and prints the judgement. */
+
 import { CallFailed, hasCause } from "../../../src/cluster/rpc/client/failover.ts";
 import type { Finding } from "../../../src/core/status/findings.ts";
 import { type Health, judge } from "../../../src/core/status/judge.ts";
+import { defaultEndpoints } from "../../../src/runtime/discovery.ts";
+import { hostSettings } from "../../../src/runtime/host-settings.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed, explainFailure } from "../failure.ts";
 import { hostKind } from "../host-kind.ts";
-import { hostSettings } from "../host-settings.ts";
 import { actAsMember } from "../members/host-identity.ts";
 import { statusJson, statusLines } from "../render/status.ts";
 import {
   adoptOwnIdentity,
   type CommonOptions,
-  defaultEndpoints,
   endpointTexts,
   learnEndpoints,
   type Shell,

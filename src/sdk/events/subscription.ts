@@ -1,13 +1,16 @@
 /** Typed subscriptions to what baton publishes on NATS. */
+
 import type { ConnectionOptions, JetStreamManager, NatsConnection } from "nats";
 import { Identity } from "../../cluster/authority/identity.ts";
 import type { AuditMessage, ClusterMessage } from "../../cluster/bus/messages.ts";
 import { credentialsOf } from "../../cluster/bus/nats-credentials.ts";
 import { connectToNats } from "../../cluster/bus/nats-internals.ts";
 import { ServerPool } from "../../cluster/bus/server-pool.ts";
+import { foundNats } from "../../cluster/rpc/found-cluster.ts";
 import { knownEndpoints } from "../../cluster/rpc/known-endpoints.ts";
 import type { ConnectionEvent } from "../../core/api/connection-events.ts";
 import type { RemapMessage } from "../../core/api/remap-json.ts";
+import { isServerList, type ServerList } from "../../runtime/discovery.ts";
 import { Bookmark, removeBookmark } from "./bookmark.ts";
 import { connectionTopic } from "./connection-topic.ts";
 import { deliver, type Received, streamNames } from "./delivery.ts";
@@ -58,12 +61,22 @@ export class BatonEvents implements AsyncDisposable {
     void connection.closed().then(() => this.#closed.abort());
   }
 
+  /** Finds the servers and the identity as `baton flows` does, for example in BATON_NATS_SERVERS and BATON_IDENTITY. */
+  static connect(options?: EventsOptions): Promise<BatonEvents>;
   /**
    * `servers`: "host:port", as a list or separated by commas. Other options than `identity` are those of the package `nats`.
    * By default the connection is restored whenever it is lost. With `identity` the list may be empty: the coordinators
    * say which servers there are.
    */
-  static async connect(
+  static connect(servers: ServerList | undefined, options?: EventsOptions): Promise<BatonEvents>;
+  static async connect(first?: ServerList | EventsOptions, second: EventsOptions = {}): Promise<BatonEvents> {
+    if (isServerList(first)) return await BatonEvents.#connectTo(first, second);
+    const options = first ?? second;
+    const { servers, identity } = await foundNats(process.env, options.identity);
+    return await BatonEvents.#connectTo(servers, { ...options, identity });
+  }
+
+  static async #connectTo(
     servers: string | readonly string[],
     { identity, ...options }: EventsOptions = {},
   ): Promise<BatonEvents> {

@@ -2,9 +2,9 @@ import { chmodSync, lstatSync, readFileSync, statSync, symlinkSync, writeFileSyn
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { parseDocument } from "yaml";
-import { hostSettings } from "../../../services/cli/host-settings.ts";
 import { configuredName, hostFiles } from "../../../services/cli/setup/host-files.ts";
 import { inheritHosting, setAgentHosting } from "../../../services/cli/setup/hosting.ts";
+import { hostSettings } from "../../../src/runtime/host-settings.ts";
 import { temporaryDirectory } from "../../support/tracker.ts";
 
 const agent = '# Zürich\nname: vm-a\ncoordinators: ["[fd00::1]:7400"]\nprivateAddresses: ["fd00::2"]\n';

@@ -39,6 +39,7 @@ import type {
 } from "../../../core/api/views.ts";
 import { parseIpAddress, sortedIpAddresses } from "../../../core/flow/address.ts";
 import type { Flow } from "../../../core/flow/flow.ts";
+import { findIdentityFile, isServerList, namedEndpoints, type ServerList } from "../../../runtime/discovery.ts";
 import { Identity } from "../../authority/identity.ts";
 import { ClusterServiceClient } from "../../gen/baton/v1/cluster.ts";
 import { EvacuationServiceClient } from "../../gen/baton/v1/evacuation.ts";
@@ -59,6 +60,7 @@ import {
 import { readLayout } from "../codec/layout-codec.ts";
 import { policyRequestToProto } from "../codec/policy-codec.ts";
 import { previewFromProto, remapFromProto } from "../codec/remap-codec.ts";
+import { foundCoordinators } from "../found-cluster.ts";
 import { knownEndpoints } from "../known-endpoints.ts";
 import { nodesMax, remapsPerPageMax } from "../limits.ts";
 import type { TlsOptions } from "./client.ts";
@@ -116,13 +118,22 @@ export class BatonClient implements Disposable {
   readonly #learning: PersonEndpoints | undefined;
 
   /**
+   * Finds the coordinators and the identity as the command line does: in BATON_ENDPOINT and BATON_IDENTITY, in
+   * ~/.config/baton/identity.json, or at the socket of a control host.
+   */
+  constructor(options?: ClientOptions);
+  /**
    * `endpoints`: coordinators as "host:port" or "unix:PATH", as a list or separated by commas. One is enough. With the option
    * `identity` the list may be empty: the client also uses the coordinators that the identity names, and keeps them current.
    */
-  constructor(endpoints: string | readonly string[], options: ClientOptions = {}) {
-    const list = typeof endpoints === "string" ? endpoints.split(",") : endpoints;
-    const named = list.map((endpoint) => endpoint.trim()).filter((endpoint) => endpoint !== "");
-    const identity = options.identity === undefined ? undefined : Identity.follow(options.identity);
+  constructor(endpoints: ServerList | undefined, options?: ClientOptions);
+  constructor(first?: ServerList | ClientOptions, second: ClientOptions = {}) {
+    const { env } = process;
+    const isNamed = isServerList(first);
+    const options = isNamed ? second : (first ?? second);
+    const file = options.identity ?? (isNamed || options.tls ? undefined : findIdentityFile(env));
+    const named = isNamed ? namedEndpoints(env, first) : foundCoordinators(env, file);
+    const identity = file === undefined ? undefined : Identity.follow(file);
     // Who names only Unix sockets may be outside the cluster's network.
     const learner = named.length > 0 && named.every((one) => one.startsWith("unix:")) ? undefined : identity;
     const all = (): string[] => [

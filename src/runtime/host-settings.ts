@@ -1,8 +1,8 @@
-/** The few settings of this host's services that commands need to find their cluster. */
+/** The few settings of this host's services that commands and libraries need to find their cluster. */
 import { existsSync } from "node:fs";
 import { z } from "zod";
-import { readConfigDocument } from "../../src/runtime/config-file.ts";
-import { configFile, hostFiles } from "./setup/host-files.ts";
+import { readConfigDocument } from "./config-file.ts";
+import { configFile, hostFiles } from "./host-paths.ts";
 
 const settingsSchema = z.object({
   name: z.coerce.string().optional(),
