@@ -5,13 +5,12 @@ import type { PortRange, Surveyed } from "../../src/core/remap/edges/driver-cont
 import { read } from "./aws-tool.ts";
 import { Declined, type Surroundings } from "./driver.ts";
 
+const associationForm = z.object({ PublicIp: z.string(), IpOwnerId: z.string(), AllocationId: z.string() }).partial();
 const interfaceForm = z.object({
   NetworkInterfaceId: z.string(),
   VpcId: z.string(),
   PrivateIpAddress: z.string(),
-  PrivateIpAddresses: z.array(
-    z.object({ PrivateIpAddress: z.string(), Association: z.object({ PublicIp: z.string().optional() }).optional() }),
-  ),
+  PrivateIpAddresses: z.array(z.object({ PrivateIpAddress: z.string(), Association: associationForm.optional() })),
   Groups: z.array(z.object({ GroupId: z.string() })).default([]),
 });
 export type NetworkInterface = z.output<typeof interfaceForm>;
@@ -30,6 +29,7 @@ const groupForm = z.object({ GroupId: z.string(), IpPermissions: rulesForm, IpPe
 type Group = z.output<typeof groupForm>;
 
 const lastPort = 65_535;
+const replaceSetting = "BATON_AWS_REPLACE_AUTO_ASSIGNED_IP";
 
 export async function interfacesWith(
   addresses: readonly IpAddress[],
@@ -45,10 +45,14 @@ export async function interfacesWith(
 }
 
 /** Lists all private addresses of the interface. */
-export function surveyed(found: NetworkInterface, untracked?: PortRange[]): Surveyed[] {
+export function surveyed(found: NetworkInterface, { env }: Surroundings, untracked?: PortRange[]): Surveyed[] {
+  const consent =
+    env[replaceSetting] === "true" ? { replaceable: true } : { replaceableWith: `${replaceSetting}=true` };
   return found.PrivateIpAddresses.flatMap(({ PrivateIpAddress, Association }) => {
     const [own, outer] = [PrivateIpAddress, Association?.PublicIp ?? ""].map(parseIpAddress);
-    const more = { ...(outer && { public: outer }), ...(untracked && { untracked }) };
+    // An Elastic IP has an allocation, and belongs to an account.
+    const isAutoAssigned = Association?.IpOwnerId === "amazon" && !Association.AllocationId;
+    const more = { ...(outer && { public: outer }), ...(isAutoAssigned && consent), ...(untracked && { untracked }) };
     return own === undefined ? [] : { private: own, machine: found.NetworkInterfaceId, ...more };
   });
 }
@@ -63,7 +67,7 @@ export async function survey(addresses: readonly IpAddress[], around: Surroundin
   const groups = ids.length === 0 ? undefined : (await read(args, form, around).catch(untold))?.SecurityGroups;
   const entries = interfaces.flatMap((found) => {
     const own = groups?.filter(({ GroupId }) => found.Groups.some((group) => group.GroupId === GroupId));
-    return surveyed(found, own && untrackedPorts(own));
+    return surveyed(found, around, own && untrackedPorts(own));
   });
   return [...Map.groupBy(entries, (entry) => entry.private).values()].flatMap((same) => (same.length > 1 ? [] : same));
 }

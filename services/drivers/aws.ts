@@ -1,7 +1,7 @@
 /** The driver for AWS. A public address is an Elastic IP, and a private one a secondary address of a network interface. */
 import { z } from "zod";
 import { familyOf, type IpAddress, isPrivateAddress, parseIpAddress } from "../../src/core/flow/address.ts";
-import type { Location } from "../../src/core/remap/edges/driver-contract.ts";
+import type { DriverRequest, Location } from "../../src/core/remap/edges/driver-contract.ts";
 import { occupiedText, surveyOf } from "../../src/core/remap/edges/survey.ts";
 import { interfacesWith, type NetworkInterface, survey, surveyed } from "./aws-interfaces.ts";
 import { change, read } from "./aws-tool.ts";
@@ -28,17 +28,15 @@ export const aws: ShippedProgram = {
     return { ...location, ...(entries && { survey: entries }) };
   },
 
-  async move({ address, instance, private: own }, around) {
+  async move(move, around) {
+    const { address, private: own } = move;
     const [elastic, [target]] = await Promise.all([
       isSecondary(address) ? undefined : elasticIp(address, around),
       interfacesOf(own, around),
     ]);
     const allocation = elastic?.AllocationId;
     if (target === undefined) throw refusal(`no network interface has the private address ${own}`);
-    const known = surveyOf(surveyed(target));
-    // EC2 would replace that address without asking.
-    if (allocation !== undefined && (known.get(own)?.public ?? address) !== address)
-      throw refusal(occupiedText(instance, own, known));
+    if (allocation !== undefined) await expectVacant(move, target, around);
     const request =
       allocation === undefined
         ? ["assign-private-ip-addresses", "--private-ip-addresses", address, "--allow-reassignment"]
@@ -46,6 +44,18 @@ export const aws: ShippedProgram = {
     return await change([...request, "--network-interface-id", target.NetworkInterfaceId], around);
   },
 };
+
+/** EC2 would replace another public address without asking. */
+async function expectVacant(
+  { address, instance, private: own }: DriverRequest<"move">,
+  target: NetworkInterface,
+  around: Surroundings,
+): Promise<void> {
+  const known = surveyOf(surveyed(target, around));
+  const { public: other = address, replaceable } = known.get(own) ?? {};
+  if (other === address || replaceable) return;
+  throw refusal(occupiedText(instance, own, known));
+}
 
 async function locationOf(address: IpAddress, around: Surroundings): Promise<Location> {
   const edge = { clientMtu: internetMtu, keepsFlows: false };

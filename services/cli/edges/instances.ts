@@ -1,7 +1,7 @@
 /** The checks of `baton edges test` that ask which instances can take an address. Pure. */
 import type { IpAddress } from "../../../src/core/flow/address.ts";
 import type { Location, Surveyed } from "../../../src/core/remap/edges/driver-contract.ts";
-import { occupiedText, type Survey, surveyOf } from "../../../src/core/remap/edges/survey.ts";
+import { occupiedRemark, occupiedText, type Survey, surveyOf } from "../../../src/core/remap/edges/survey.ts";
 import type { ContractResult } from "./result.ts";
 
 export interface Instance {
@@ -46,15 +46,21 @@ function judge(
     const other = survey.get(own)?.public;
     return translated === undefined || other === undefined || other === translated;
   };
-  const own = privateAddresses.find(isVacant) ?? privateAddresses[0];
+  const own =
+    privateAddresses.find(isVacant) ??
+    privateAddresses.find((one) => survey.get(one)?.replaceable) ??
+    privateAddresses[0];
   const entry = own && survey.get(own);
   if (own === undefined || entry === undefined)
     return {
       isFit: false,
       found: `the provider knows no machine with ${own}: assign it to ${name} there, or remove it from privateAddresses of its agent`,
     };
-  if (!isVacant(own)) return { isFit: false, found: occupiedText(name, own, survey) };
-  return { isFit: true, found: `at ${own}; ${firewallText(entry)}` };
+  const found = `at ${own}; ${firewallText(entry)}`;
+  if (isVacant(own)) return { isFit: true, found };
+  return entry.replaceable
+    ? { isFit: true, found: `${found}; ${occupiedRemark(name, own, survey)}` }
+    : { isFit: false, found: occupiedText(name, own, survey) };
 }
 
 function firewallText({ untracked }: Surveyed): string {

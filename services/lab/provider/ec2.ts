@@ -34,8 +34,8 @@ const calls: Readonly<Record<string, Call>> = {
       const all = [...machine.addresses, ...secondary.map(({ ip }) => ip)];
       if (!filter(query, "addresses.private-ip-address").some((own) => all.includes(own))) return [];
       const privateIpAddressesSet = all.map((own, index) => {
-        const publicIp = publicAt(cloud, own);
-        return { privateIpAddress: own, primary: index === 0, ...(publicIp && { association: { publicIp } }) };
+        const association = associationAt(cloud, own);
+        return { privateIpAddress: own, primary: index === 0, ...(association && { association }) };
       });
       return {
         networkInterfaceId: interfaceId(machine),
@@ -102,9 +102,10 @@ function move(cloud: Cloud, address: CloudAddress | undefined, own: string | und
   return replies[cloud.request(address, own)];
 }
 
-function publicAt({ addresses, knobs }: Cloud, own: string): string | undefined {
-  const elastic = addresses.find(({ kind, holder }) => kind === "elastic" && holder === own)?.ip;
-  return elastic ?? (knobs.ownPublic.includes(own) ? aliasOf(own) : undefined);
+function associationAt({ addresses, knobs }: Cloud, own: string): Record<string, string> | undefined {
+  const elastic = addresses.find(({ kind, holder }) => kind === "elastic" && holder === own);
+  if (elastic) return { publicIp: elastic.ip, ipOwnerId: "123456789012", allocationId: allocationId(elastic) };
+  return knobs.ownPublic.includes(own) ? { publicIp: aliasOf(own), ipOwnerId: "amazon" } : undefined;
 }
 
 function withInstance(call: (instance: Instance, id: string, cloud: Cloud, query: URLSearchParams) => Reply): Call {

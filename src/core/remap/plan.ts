@@ -17,7 +17,7 @@ import { holderOf, movingAt, remapsOfPart } from "./address-remaps.ts";
 import type { ChosenChannel } from "./channel.ts";
 import { directRoutingRefusals, withReturnPath } from "./direct-routing.ts";
 import { chooseEdge } from "./edges/edges.ts";
-import { occupiedText, otherPublicAt, vacantFirst } from "./edges/survey.ts";
+import { occupiedRemark, otherPublicAt, vacantFirst } from "./edges/survey.ts";
 import { type PlannedOwner, planOwners, type Route } from "./owner-plan.ts";
 import type { Holdings } from "./proposal.ts";
 import { type Failover, noFlows, type RemapRecord } from "./record.ts";
@@ -108,7 +108,7 @@ export function planRemap(request: RemapRequest, input: PlanInput): Plan {
   const chosen = choosePrivate(offered, address, isOnHost ? [] : holdings.reservedAt(target), request.adopted);
   if (!chosen.ok) return { source, refusals: [...refusals, chosen.error], remarks };
   if (otherPublicAt(chosen.value, survey, inventory) !== undefined)
-    remarks.push(`the driver will refuse the move, because ${occupiedText(target, chosen.value, survey)}`);
+    remarks.push(occupiedRemark(target, chosen.value, survey));
   const limits = { clientMtu: edge.clientMtu(world, input.fabric), needsTunnel: edge.needsTunnel };
   const route = { ...proposal, targetPrivate: chosen.value, limits };
   const { owners, channels, mtu, refusals: ofChannels } = planOwners(route, input.recentLinks);

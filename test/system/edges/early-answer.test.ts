@@ -72,7 +72,9 @@ describe("a provider that answers early", { timeout: 600_000 }, () => {
       JSON.stringify((await fixture.baton("remap", elastic, "--to", "vm-b", "--dry-run")).json);
     await expect.poll(preview, waiting).toContain("the driver will refuse the move");
     const { error } = await traffic.follow(await traffic.begin("vm-b"), "aborted");
-    expect(error?.message).toMatch(/has the public address 203\.0\.113\.112.*secondary private address/);
+    expect(error?.message).toMatch(
+      /has the public address 203\.0\.113\.112.*secondary private address.*BATON_AWS_REPLACE_AUTO_ASSIGNED_IP=true/,
+    );
     expect(await provider(fixture)).toMatchObject({ requests: before, knobs: { ownPublic } });
   });
 

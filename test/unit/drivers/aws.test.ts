@@ -19,10 +19,10 @@ const everybody = [{ CidrIp: "0.0.0.0/0" }];
 const anything = { IpProtocol: "-1", IpRanges: everybody };
 const https = { IpProtocol: "tcp", FromPort: 443, ToPort: 443, IpRanges: everybody };
 
-function machine(id: string, publics: Record<string, string | undefined>): object {
+function machine(id: string, publics: Record<string, string | undefined>, owner: object = {}): object {
   const PrivateIpAddresses = Object.entries(publics).map(([PrivateIpAddress, PublicIp]) => ({
     PrivateIpAddress,
-    ...(PublicIp && { Association: { PublicIp } }),
+    ...(PublicIp && { Association: { PublicIp, ...owner } }),
   }));
   const [PrivateIpAddress] = Object.keys(publics);
   return { NetworkInterfaceId: id, VpcId: "vpc-1", PrivateIpAddress, PrivateIpAddresses, Groups: [{ GroupId: "sg" }] };
@@ -69,6 +69,29 @@ describe("a move of an Elastic IP (X13)", () => {
     });
     expect(changed()).toBeUndefined();
   });
+
+  const allowing = { ...around, env: { BATON_AWS_REPLACE_AUTO_ASSIGNED_IP: "true" } };
+  const toPrimary = { address, instance: "a", private: primary };
+
+  it("replaces an automatically assigned address only with the setting that the refusal names", async () => {
+    const changed = account([machine("eni-a", { [primary]: "203.0.113.99" }, { IpOwnerId: "amazon" })]);
+    await expect(aws.move(toPrimary, around)).rejects.toThrow("add BATON_AWS_REPLACE_AUTO_ASSIGNED_IP=true");
+    expect(changed()).toBeUndefined();
+    const location = (await aws.locate({ address, survey: [primary] }, allowing)) as Location;
+    expect(checkInstances(address, location, [])).toMatchObject([
+      { ok: true, found: expect.stringContaining("will lose its public address 203.0.113.99") },
+    ]);
+    expect(await aws.move(toPrimary, allowing)).toEqual({ accepted: true });
+  });
+
+  it.each([{ IpOwnerId: "123456789012" }, { IpOwnerId: "amazon", AllocationId: "eipalloc-2" }, {}])(
+    "keeps an address with %j despite that setting",
+    async (owner) => {
+      const changed = account([machine("eni-a", { [primary]: "203.0.113.99" }, owner)]);
+      await expect(aws.move(toPrimary, allowing)).rejects.toThrow(/would lose it(?!.*BATON_AWS)/);
+      expect(changed()).toBeUndefined();
+    },
+  );
 
   it.each([undefined, address])("goes to a private address that has %s", async (present) => {
     const changed = account([machine("eni-a", { [primary]: "203.0.113.99", [secondary]: present })]);

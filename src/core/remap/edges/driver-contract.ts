@@ -29,6 +29,10 @@ const surveyed = z.object({
   machine: text,
   /** The public address that the provider translates to it. */
   public: address.optional(),
+  /** The operator allows a move to replace that public address. */
+  replaceable: z.boolean().optional(),
+  /** The driver's setting that would allow it, for messages. */
+  replaceableWith: text.optional(),
   /** TCP ports whose connections the provider's firewall does not track. Absent: not known. */
   untracked: z.array(portRange).max(1_024).optional(),
 });

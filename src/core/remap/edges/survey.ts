@@ -23,10 +23,11 @@ export function otherPublicAt(
   return found === undefined || addresses.has(found) ? undefined : found;
 }
 
-/** A private address with another public address is chosen only if no other one is free. */
+/** A private address with another public address is chosen only if no other one is free, and one that may lose it comes first. */
 export function vacantFirst(node: NodeRecord, survey: Survey, inventory: Pick<Inventory, "addresses">): NodeRecord {
   const vacant = node.privateAddresses.filter((own) => otherPublicAt(own, survey, inventory) === undefined);
-  return { ...node, privateAddresses: [...new Set([...vacant, ...node.privateAddresses])] };
+  const replaceable = node.privateAddresses.filter((own) => survey.get(own)?.replaceable);
+  return { ...node, privateAddresses: [...new Set([...vacant, ...replaceable, ...node.privateAddresses])] };
 }
 
 /** The private addresses of the same machine that have no public one. */
@@ -42,7 +43,18 @@ export function occupiedText(instance: string, own: IpAddress, survey: Survey): 
     vacant === undefined
       ? `assign ${instance} a secondary private address, add it to the device, and list it in privateAddresses of its agent`
       : `the secondary address ${vacant} has none, and baton uses it if it is on the device of ${instance} and in privateAddresses of its agent`;
-  return `${own} of ${instance} has the public address ${survey.get(own)?.public}, and would lose it: ${remedy}`;
+  const setting = survey.get(own)?.replaceableWith;
+  const consent =
+    setting === undefined ? "" : `. To give that public address up, add ${setting} to the edge's environment`;
+  return `${own} of ${instance} has the public address ${survey.get(own)?.public}, and would lose it: ${remedy}${consent}`;
+}
+
+/** What a move to `own` does about the other public address there. */
+export function occupiedRemark(instance: string, own: IpAddress, survey: Survey): string {
+  const entry = survey.get(own);
+  return entry?.replaceable
+    ? `${instance} will lose its public address ${entry.public}, as the driver's settings allow`
+    : `the driver will refuse the move, because ${occupiedText(instance, own, survey)}`;
 }
 
 /** False also if the provider has not said. */
