@@ -45,7 +45,13 @@ export function serviceParts(
     reach: (address) => kernel.checkRoutes.reach(address),
     listeners: () => listeners.forCheck(),
   };
-  const checks = new CheckRunner({ probe: (request, signal) => probe(request, host, signal), onChange, clock, log });
+  const checks = new CheckRunner({
+    probe: (request, signal) => probe(request, host, signal),
+    has: host.has,
+    onChange,
+    clock,
+    log,
+  });
   const services = new ServiceWatch({
     checks: resources.use(checks),
     listeners: listeners,

@@ -25,6 +25,7 @@ export interface PolicyOptions {
   readonly port?: readonly Port[];
   readonly check?: readonly Check[];
   readonly skipChecks?: true;
+  readonly skipSegmentProof?: true;
   readonly onFailure?: "wait" | "return";
   readonly share?: number;
   readonly ramp?: number;
@@ -84,6 +85,7 @@ function gradualOptions(): Option[] {
       "--skip-checks",
       "leave out the checks that the address has from `baton addresses set`, and the proof that the target is on its LAN",
     ),
+    new Option("--skip-segment-proof", "leave out only the proof that the target is on its LAN"),
     choice(
       "--on-failure <what>",
       "if a check fails or old connections stall after the flip, keep the remap open (wait, the default) or move the address back (return)",
@@ -191,6 +193,7 @@ export function policyOf(options: PolicyOptions): Partial<RemapPolicy> {
     ...(options.port && { ports: options.port }),
     ...(options.check && { checks: options.check }),
     ...(options.skipChecks && { skipChecks: true }),
+    ...(options.skipSegmentProof && { skipSegmentProof: true }),
     ...(options.onFailure === "return" && { onFailure: "return" }),
     ...(options.share !== undefined && { sharePercent: options.share }),
     ...(options.ramp !== undefined && { rampMs: options.ramp }),

@@ -91,6 +91,7 @@ export class FakeNode {
   /** Watched hosts that do not answer this node. */
   readonly silentHosts = new Set<IpAddress>();
   failsChecks = false;
+  deferral: "deferred" | "overdue" | undefined;
   /** Ids of the cut orders that it reports as done. */
   cutsDone: readonly number[] = [];
   packets = 0n;
@@ -225,7 +226,13 @@ export class FakeNode {
       ...(this.latePorts && { latePorts: this.latePorts }),
       ...(this.claims && { claims: this.claims }),
       ...(checks.length > 0 && {
-        checks: checks.map(({ check, address }) => ({ check, address, passing: !this.failsChecks, message: "said" })),
+        checks: checks.map(({ check, address }) => ({
+          check,
+          address,
+          passing: !this.failsChecks,
+          message: "said",
+          ...(this.deferral && { passing: false, [this.deferral]: true }),
+        })),
       }),
       ...(hosts.length > 0 && { hosts: hosts.map((host) => ({ host, answers: !this.silentHosts.has(host) })) }),
       ...(this.devices && { devices: this.devices }),

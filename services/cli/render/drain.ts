@@ -1,5 +1,6 @@
 /** Renders the checks and the share of a remap, and who keeps its source busy, as pairs of a label and its content. */
 
+import { stateOfCheck } from "../../../src/core/api/check.ts";
 import type { FlowGroup, SideCounts } from "../../../src/core/api/drain.ts";
 import { formatDuration } from "../../../src/core/api/duration.ts";
 import { hasEnded } from "../../../src/core/api/goal.ts";
@@ -10,14 +11,16 @@ import { paint, type Span } from "./text.ts";
 export type Row = readonly [label: string, content: Span | readonly Span[]];
 
 const groupsShownMax = 5;
+const checkPaint = { passes: "green", fails: "red", "is deferred": "yellow" } as const;
 
 export function steeringRows(remap: Remap): Row[] {
   const { checks = [], policy, rampToPercent, sides, source, target } = remap;
   const ramp = rampToPercent === undefined ? "" : `, on a ramp to ${rampToPercent}%`;
   const share: Row = ["share", `${policy.sharePercent}% of new connections go to ${target}${ramp}`];
   return [
-    ...checks.map(({ check, passing, message }): Row => {
-      return ["check", [`${check} `, passing ? paint("passes", "green") : paint("fails", "red"), `: ${message}`]];
+    ...checks.map((result): Row => {
+      const state = stateOfCheck(result);
+      return ["check", [`${result.check} `, paint(state, checkPaint[state]), `: ${result.message}`]];
     }),
     ...(policy.sharePercent === undefined || hasEnded(remap) ? [] : [share]),
     ...(sides === undefined ? [] : [sideRow(source, sides.source), sideRow(target, sides.target)]),

@@ -1,6 +1,7 @@
 /** Answers which instances are free, and what keeps the others busy. Pure. */
 
 import { type Explanation, troublesIn } from "../../../src/core/api/cause.ts";
+import { isFailing } from "../../../src/core/api/check.ts";
 import { allUses, type Use } from "../../../src/core/api/use.ts";
 import { isEnded } from "./curve.ts";
 import type { AddressRow, InstanceRow, RemapRow, Tables } from "./tables.ts";
@@ -132,7 +133,7 @@ function troublesOf(row: InstanceRow, leaving: readonly RemapRow[], arriving: re
     ...troublesIn(row).flatMap((trouble) => (isRisk(trouble) ? [] : trouble.text)),
     ...leaving.flatMap(({ stall }) => stall?.message ?? []),
     ...arriving
-      .flatMap(({ checks = [] }) => checks.filter(({ passing }) => !passing))
+      .flatMap(({ checks = [] }) => checks.filter(isFailing))
       .map(({ check, message }) => `Its check ${check} fails: ${message}`),
   ];
 }

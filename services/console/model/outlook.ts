@@ -1,4 +1,5 @@
 /** When drains will end. Pure. */
+import { isFailing } from "../../../src/core/api/check.ts";
 import type { MoveRow, RemapRow } from "./tables.ts";
 
 /**
@@ -27,7 +28,7 @@ export function outlookOf(drains: readonly (RemapRow | MoveRow)[], nowMs: number
 }
 
 function outlookOfOne(remap: RemapRow, nowMs: number): Outlook {
-  if (remap.checks?.some(({ passing }) => !passing)) return { kind: "unchecked" };
+  if (remap.checks?.some(isFailing)) return { kind: "unchecked" };
   const own = outlookOfDrain(remap, nowMs);
   const cutAtMs = remap.policy.onDeadline === "cut" ? deadlineAtMs(remap) : undefined;
   if (cutAtMs === undefined || own.kind === "ending") return own;

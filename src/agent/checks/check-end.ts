@@ -1,22 +1,23 @@
 /** Decides where a check of a TCP port connects, so that it reaches the server that a client would reach. Pure. */
 import type { IpAddress } from "../../core/flow/address.ts";
-import type { Port } from "../../core/flow/port.ts";
 import type { CheckRequest } from "../../core/node/state.ts";
 import { verdictAt } from "../../core/serving/judge.ts";
 import { type HostListener, listenerOf, listensAt } from "../../host/connections/listeners.ts";
+import type { NatRule } from "../../host/kernel/nftables/published-ports.ts";
 
 export interface CheckedHost {
   readonly listeners: readonly HostListener[];
-  readonly latePorts: readonly Port[];
-  /** A device has the public address. */
-  readonly holds: boolean;
+  readonly natRules: readonly NatRule[];
 }
 
-export type CheckEnd =
-  /** `isPublic`: the host may lack that address, so the check needs a route to it. */
-  | { readonly host: IpAddress; readonly port: number; readonly isPublic?: true }
-  /** Why no client would reach a server. */
-  | { readonly failure: string };
+export interface CheckEnd {
+  readonly host: IpAddress;
+  readonly port: number;
+  /** The host may lack that address, so the check needs a route to it. */
+  readonly isPublic?: true;
+  /** No client reaches this server until it binds the public address, so its answer can only defer the check. */
+  readonly isUnbound?: true;
+}
 
 export function checkEndOf({ address, private: own, onHost }: CheckRequest, port: number, host: CheckedHost): CheckEnd {
   const atOwn = { host: own, port };
@@ -30,10 +31,11 @@ export function checkEndOf({ address, private: own, onHost }: CheckRequest, port
   if (named.some(({ via }) => via === "socket")) return atPublic;
   // Without a listener of its own, the private address leads to the same wildcard socket or NAT rule as the public one.
   if (onHost === undefined || !listeners.some((one) => one.address === own)) return atOwn;
-  const latePorts = host.holds ? [] : host.latePorts;
-  const ports = { listeners: host.listeners.map(listenerOf), latePorts };
-  const verdict = verdictAt(ports, { address, isPublic: true }, `tcp/${port}`);
-  if (verdict === "lacking") return { failure: `a server listens at ${own}, but none at ${address}` };
+  const leadsToOwn = (nat: NatRule): boolean =>
+    nat.protocol === "tcp" && nat.address === address && (nat.port ?? port) === port && (nat.target ?? own) === own;
+  if (host.natRules.some(leadsToOwn)) return atOwn;
+  const ports = { listeners: host.listeners.map(listenerOf) };
+  if (verdictAt(ports, { address, isPublic: true }, `tcp/${port}`) !== "serves") return { ...atOwn, isUnbound: true };
   const reached = listeners.filter((one) => listensAt(one, address));
   return reached.length > 0 && reached.every(({ via }) => via === "socket") ? atPublic : atOwn;
 }

@@ -1,13 +1,19 @@
 /** Repeats the checks that remaps and failovers ask for. A single deviating result does not change the report. */
+
+import { isFailing, stateOfCheck } from "../../core/api/check.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
 import type { CheckRequest } from "../../core/node/state.ts";
 import type { CheckReport } from "../../core/node/status.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { isAbort } from "../../runtime/retry.ts";
+import { Deferral } from "./deferral.ts";
 import type { Finding } from "./probes.ts";
 
 export interface CheckRunnerParts {
   probe(request: CheckRequest, signal: AbortSignal): Promise<Finding>;
+  /** Whether a device of this host has the address. */
+  has(address: IpAddress): boolean;
   readonly onChange: () => void;
   readonly clock: Clock;
   readonly log: Logger;
@@ -65,21 +71,27 @@ export class CheckRunner implements Disposable {
     const { clock, log, onChange } = this.#parts;
     const { signal } = running.stop;
     const { check, address } = request;
+    const deferral = new Deferral();
     for (let others = 0; ; ) {
       const found = await this.#parts
         .probe(request, signal)
+        .then((probed) => deferral.judge(probed, running.report, this.#parts.has(address), clock.monotonicMs()))
         .catch((error: unknown) => ({ passing: false, message: String(error) }));
       signal.throwIfAborted();
       const known = running.report;
-      others = found.passing === known?.passing ? 0 : others + 1;
-      const needed = found.passing ? (known === undefined ? 1 : inARow.passing) : inARow.failing;
-      if (others >= needed) {
+      others = known !== undefined && stateOfCheck(found) === stateOfCheck(known) ? 0 : others + 1;
+      if (others >= neededInARow(found, known)) {
         others = 0;
         running.report = { check, address, ...found };
-        log.info(running.report, found.passing ? "a check passes" : "a check fails");
+        log.info(running.report, `a check ${stateOfCheck(found)}`);
         onChange();
       }
       await clock.sleep(others > 0 ? doubtMs : intervalMs, signal);
     }
   }
+}
+
+function neededInARow(found: Finding, known: Finding | undefined): number {
+  if (isFailing(found)) return inARow.failing;
+  return known !== undefined && isFailing(known) ? inARow.passing : 1;
 }

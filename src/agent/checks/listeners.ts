@@ -14,7 +14,7 @@ import {
 } from "../../host/connections/listeners.ts";
 import { openConntrack } from "../../host/kernel/conntrack/conntrack.ts";
 import { rulesetGeneration } from "../../host/kernel/nftables/forward-filters.ts";
-import { type PublishedPort, readPublishedPorts } from "../../host/kernel/nftables/published-ports.ts";
+import { type NatRule, publishedBy, readNatRules } from "../../host/kernel/nftables/published-ports.ts";
 import { listTcpListeners, openSockDiag } from "../../host/kernel/sockets/sock-diag.ts";
 import type { CheckedHost } from "./check-end.ts";
 
@@ -26,7 +26,7 @@ const lateSearchMs = 30_000;
 export class Listeners implements Disposable {
   readonly #resources = new DisposableStack();
   readonly #sockets = { diag: this.#resources.use(openSockDiag()), netfilter: this.#resources.use(openConntrack()) };
-  #published: { ports: PublishedPort[]; generation: number | undefined; dueMs: number } | undefined;
+  #nat: { rules: NatRule[]; generation: number | undefined; dueMs: number } | undefined;
   #seen: ReadonlySet<string> = new Set();
   #report: readonly Listener[] | undefined;
   #withoutSocket: readonly HostListener[] = [];
@@ -43,9 +43,9 @@ export class Listeners implements Disposable {
   }
 
   /** Lists the TCP sockets again. The rest is that of the last listing. */
-  forCheck(): Omit<CheckedHost, "holds"> {
+  forCheck(): CheckedHost {
     const sockets = listenersOfSockets("tcp", listTcpListeners(this.#sockets.diag));
-    return { listeners: [...sockets, ...this.#withoutSocket], latePorts: this.#late.ports };
+    return { listeners: [...sockets, ...this.#withoutSocket], natRules: this.#nat?.rules ?? [] };
   }
 
   /** The ports of UDP servers, without those of `own`. */
@@ -59,7 +59,7 @@ export class Listeners implements Disposable {
   /** Lists again. Returns whether the report has changed. */
   check(): boolean {
     const before = JSON.stringify(this.report);
-    const listed = listListeners(this.#sockets, this.#publishedPorts());
+    const listed = listListeners(this.#sockets, publishedBy(this.#natRules()));
     this.#withoutSocket = listed.filter(({ via }) => via !== "socket");
     const found = listed.filter(({ port }) => port !== everyPort).map(listenerOf);
     const isEphemeral = readEphemeralPorts();
@@ -92,13 +92,13 @@ export class Listeners implements Disposable {
     this.#late = { ports, after, dueMs: performance.now() + lateSearchMs };
   }
 
-  #publishedPorts(): readonly PublishedPort[] {
+  #natRules(): readonly NatRule[] {
     const startMs = performance.now();
     const generation = rulesetGeneration(this.#sockets.netfilter);
-    const last = this.#published;
-    if (last !== undefined && (last.generation === generation || startMs < last.dueMs)) return last.ports;
-    const ports = readPublishedPorts(this.#sockets.netfilter);
-    this.#published = { ports, generation, dueMs: startMs + rulesPauseFactor * (performance.now() - startMs) };
-    return ports;
+    const last = this.#nat;
+    if (last !== undefined && (last.generation === generation || startMs < last.dueMs)) return last.rules;
+    const rules = readNatRules(this.#sockets.netfilter);
+    this.#nat = { rules, generation, dueMs: startMs + rulesPauseFactor * (performance.now() - startMs) };
+    return rules;
   }
 }

@@ -23,7 +23,7 @@ export interface ProbeHost {
   readonly commands: readonly CheckCommand[];
   /** Whether a device of this host has the address. */
   has(address: IpAddress): boolean;
-  listeners(): Omit<CheckedHost, "holds">;
+  listeners(): CheckedHost;
   /** Makes connections from the loopback address to this one stay on the host. */
   reach(address: IpAddress): void;
 }
@@ -43,14 +43,15 @@ export async function probe(request: CheckRequest, host: ProbeHost, signal: Abor
   if (parts.kind === "command") return await runCommand(parts.name, request, host, signal);
   const { address, private: own } = request;
   if (!host.has(own)) return { passing: false, message: `no device of this host has ${own}` };
-  const end = checkEndOf(request, parts.port, { ...host.listeners(), holds: host.has(address) });
-  if ("failure" in end) return { passing: false, message: end.failure };
+  const end = checkEndOf(request, parts.port, host.listeners());
   if (end.isPublic) host.reach(address);
   // baton's rules leave packets from the loopback address alone, so another instance can't answer in this one's place.
   const ends = { host: end.host, port: end.port, ...(end.isPublic && { localAddress: loopbackOf(familyOf(address)) }) };
   const limit = systemClock.timeout(timeoutMs);
   try {
-    return await ask(parts, { ...ends, signal: AbortSignal.any([signal, limit]) }, address);
+    const found = await ask(parts, { ...ends, signal: AbortSignal.any([signal, limit]) }, address);
+    if (!found.passing || !end.isUnbound) return found;
+    return { passing: false, deferred: true, message: `a server listens at ${own}, but none at ${address}` };
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     if (limit.aborted) return { passing: false, message: `no answer within ${timeoutMs / 1_000} s` };

@@ -2,6 +2,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import type { Identity } from "../../cluster/authority/identity.ts";
+import { isFailing } from "../../core/api/check.ts";
 import { Claims } from "../../core/failover/claims.ts";
 import { claimantOf } from "../../core/failover/departed.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
@@ -107,8 +108,8 @@ export class ClaimKeeper implements AsyncDisposable {
     const byHand = this.#takeByHand(state);
     segments.read(claims.places, this.#order.claims?.some(({ turn }) => turn !== undefined) === true);
     const keyOf = ({ address, check }: Pick<CheckReport, "address" | "check">): string => `${address} ${check}`;
-    const passing = new Set(this.#parts.checks().flatMap((result) => (result.passing ? keyOf(result) : [])));
-    const sick = new Set(this.#order.checks.flatMap((request) => (passing.has(keyOf(request)) ? [] : request.address)));
+    const healthy = new Set(this.#parts.checks().flatMap((result) => (isFailing(result) ? [] : keyOf(result))));
+    const sick = new Set(this.#order.checks.flatMap((request) => (healthy.has(keyOf(request)) ? [] : request.address)));
     const { questions, announced } = claims.round({
       segmentOf: (address) => segments.of(address),
       passesChecks: (address) => !sick.has(address),

@@ -94,7 +94,7 @@ export class Evacuations {
     if (rollCall !== undefined)
       return refuse("NODE_HELD_BACK", `the addresses of ${query.source} are not known yet: ${rollCall}`, "roll-call");
     const open = this.#open().map((record) => observe(record, this.#facts));
-    const facts = planFacts(this.#options, query.source, open);
+    const facts = planFacts(this.#options, query.source, open, query.policy);
     if (query.undo !== true) return planEvacuation(query, facts);
     const all = [...this.#records.values()].filter(({ source }) => source === query.source);
     const observed = all.map((record) => observe(record, this.#facts));

@@ -1,6 +1,7 @@
 /** Presents the leader's state to the pure code of evacuations. */
 
 import type { Evacuation } from "../../core/api/evacuation.ts";
+import { defaultPolicy, type RemapPolicy } from "../../core/api/policy.ts";
 import type { Remap } from "../../core/api/remap.ts";
 import { usesOf } from "../../core/api/use.ts";
 import type { PlanFacts } from "../../core/evacuation/plan.ts";
@@ -8,12 +9,13 @@ import type { ProgressFacts } from "../../core/evacuation/progress.ts";
 import { type IpAddress, sortedIpAddresses } from "../../core/flow/address.ts";
 import { choosePrivate } from "../../core/inventory/inventory.ts";
 import { holderOf } from "../../core/remap/address-remaps.ts";
+import { withOwnChecks } from "../../core/remap/checks.ts";
 import { hasEnded } from "../../core/remap/phase.ts";
 import type { RemapState } from "../../core/remap/record.ts";
 import { networkShortfall } from "../../core/remap/segment-proof.ts";
-import { fitnessAt, portsServedByHolder } from "../../core/remap/serving.ts";
+import { portsServedByHolder } from "../../core/remap/serving.ts";
 import { remapOf } from "../../core/remap/view.ts";
-import { shortfallOf } from "../../core/serving/judge.ts";
+import { destinationOf, expectedShortfall } from "../../core/serving/judge.ts";
 import type { InventoryRequests } from "../requests/inventory-requests.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
 
@@ -26,6 +28,7 @@ export function planFacts(
   { cluster, inventory }: FactSources,
   source: string,
   evacuations: readonly Evacuation[],
+  policy: RemapPolicy = defaultPolicy,
 ): PlanFacts {
   const own = new Set([...cluster.heldBy(source), ...cluster.reservedAt(source).map(({ address }) => address)]);
   const movedAway = [...cluster.remaps.values()].filter(
@@ -39,11 +42,15 @@ export function planFacts(
     evacuations,
     reservedAt: (instance) => cluster.reservedAt(instance),
     isOnHost: (address) => cluster.inventory.addresses.get(address)?.edge?.onHost === true,
-    shortfallAt: shortfallsOf(cluster, source),
+    shortfallAt: shortfallsOf(cluster, source, policy),
   };
 }
 
-function shortfallsOf(cluster: ClusterState, source: string): (instance: string, address: IpAddress) => number {
+function shortfallsOf(
+  cluster: ClusterState,
+  source: string,
+  policy: RemapPolicy,
+): (instance: string, address: IpAddress) => number {
   const { world, inventory } = cluster;
   const held = new Map(
     cluster.heldBy(source).map((address) => {
@@ -59,7 +66,10 @@ function shortfallsOf(cluster: ClusterState, source: string): (instance: string,
     const ofNetwork = isOnLan ? networkShortfall(address, instance, holderOf(remaps).instance, world) : 0;
     if (ports.length === 0) return ofNetwork;
     const own = choosePrivate(node, address, remaps.base.edge?.onHost === true ? [] : cluster.reservedAt(instance));
-    return ofNetwork + (own.ok ? shortfallOf(fitnessAt({ instance, private: own.value }, remaps, ports, world)) : 0);
+    if (!own.ok) return ofNetwork;
+    const { checks = [] } = withOwnChecks(policy, address, inventory);
+    const destination = destinationOf(address, own.value, remaps.base.edge);
+    return ofNetwork + expectedShortfall(world.agents.get(instance)?.status, destination, own.value, { ports, checks });
   };
 }
 

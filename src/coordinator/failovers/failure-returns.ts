@@ -1,4 +1,4 @@
-/** Moves an address back when a check of its remap fails or its old connections stall, if the policy says so. */
+/** Moves an address back when a check of its remap fails or its old connections stall. src/core/remap/returns.ts decides. */
 import { reasonToReturn } from "../../core/remap/returns.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";

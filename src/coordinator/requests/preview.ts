@@ -1,11 +1,13 @@
 /** Answers what a remap would do, from the leader's plan and the trackers' flows. */
 
+import { isFailing } from "../../core/api/check.ts";
 import type { Remap, RemapPreview } from "../../core/api/remap.ts";
 import type { MoveRequest } from "../../core/api/requests.ts";
 import { accept, type Result, reject } from "../../core/api/result.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { PortSelection } from "../../core/flow/port.ts";
 import { resultsAt, withOwnChecks } from "../../core/remap/checks.ts";
+import { expectedDeferrals } from "../../core/remap/deferred-checks.ts";
 import { silentFlowRemarks } from "../../core/remap/listeners.ts";
 import { lateRemarks, servingWarnings } from "../../core/remap/serving.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
@@ -59,13 +61,16 @@ export async function previewRemap(
   const { source, sourcePrivate, targetPrivate, channel, mtu, untrackedPorts } = plan;
   const route = sourcePrivate && targetPrivate && { ...plan, address, sourcePrivate, target, targetPrivate, policy };
   const failing = resultsAt(cluster.world.agents.get(target), address, policy.checks ?? [])
-    .filter(({ passing }) => !passing)
+    .filter(isFailing)
     .map(({ check, message }) => `the check ${check} fails at ${target} (${message}), so the remap would abort`);
   const remarks = [
     ...plan.remarks,
     ...(route ? [...silentFlowRemarks(route, ports, cluster.world), ...lateRemarks(route, cluster.world)] : []),
   ];
-  const warnings = [...(route ? servingWarnings(route, ports, cluster.world) : []), ...failing];
+  const warnings = [
+    ...(route ? [...servingWarnings(route, ports, cluster.world), ...expectedDeferrals(route, cluster.world)] : []),
+    ...failing,
+  ];
   const agent = cluster.world.agents.get(source);
   const isUnpublished = agent?.connected !== true || agent.status.flowsUnpublished === true;
   return accept({

@@ -12,7 +12,7 @@ function earlierChecks(all: readonly string[] = []): { readonly checks?: readonl
 }
 
 export function withEarlierPolicy<T extends { readonly policy: RemapPolicy }>(record: T): T {
-  const { skipChecks: _skip, checks, ...policy } = record.policy;
+  const { skipChecks: _skip, skipSegmentProof: _skipProof, checks, ...policy } = record.policy;
   return { ...record, policy: { ...policy, ...earlierChecks(checks) } };
 }
 

@@ -14,6 +14,22 @@ export interface CheckResult {
   readonly check: Check;
   readonly passing: boolean;
   readonly message: string;
+  /** It neither passes nor fails yet: a server answers at the host's own address, and may bind the public one when that arrives. */
+  readonly deferred?: boolean;
+  /** It was deferred, and has not passed within {@link deferralMs}. */
+  readonly overdue?: boolean;
+}
+
+/** How long after the address has arrived a deferred check has to pass. A script may have to restart the server. */
+export const deferralMs = 30_000;
+
+export function isFailing({ passing, deferred }: Omit<CheckResult, "check">): boolean {
+  return !passing && deferred !== true;
+}
+
+export function stateOfCheck(result: Omit<CheckResult, "check">): "passes" | "fails" | "is deferred" {
+  if (result.passing) return "passes";
+  return isFailing(result) ? "fails" : "is deferred";
 }
 
 /** Maximum number of checks of one remap or address. */

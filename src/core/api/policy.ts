@@ -78,6 +78,10 @@ export const policyOptions = {
   closeIdleMs: optional(duration("the idle time of connections", dayMs), "closeIdle", "milliseconds"),
   /** The address's own checks are not added to `checks`. The target needs no BGP session, and no proof of its segment. */
   skipChecks: { ...optional(flag, "skipChecks", "the address's own checks don't apply"), ignorable: true },
+  skipSegmentProof: {
+    ...optional(flag, "skipSegmentProof", "the target need not prove that it is on the clients' segment"),
+    ignorable: true,
+  },
 } as const satisfies Record<string, Option>;
 
 type Options = typeof policyOptions;

@@ -22,7 +22,15 @@ const groups = z.array(z.object({ name: z.string(), flows: count })).readonly();
 const plainFields = z.object({
   warnings: z.array(z.string()).readonly().exactOptional().describe("what may harm clients"),
   checks: z
-    .array(z.object({ check: z.string(), passing: z.boolean(), message: z.string() }))
+    .array(
+      z.object({
+        check: z.string(),
+        passing: z.boolean(),
+        message: z.string(),
+        deferred: z.boolean().exactOptional().describe("it is decided after the address has arrived"),
+        overdue: z.boolean().exactOptional().describe("it was deferred, and has not passed in time"),
+      }),
+    )
     .readonly()
     .exactOptional(),
   rampToPercent: count.exactOptional().describe("present while a ramp is under way"),

@@ -5,7 +5,7 @@ import type { Port } from "../flow/port.ts";
 import type { InstanceAddress } from "../inventory/inventory.ts";
 import { networkShortfall } from "../remap/segment-proof.ts";
 import type { World } from "../remap/world.ts";
-import { destinationOf, judge, servedPorts, shortfallOf } from "../serving/judge.ts";
+import { deferralShortfall, destinationOf, judge, servedPorts, shortfallOf } from "../serving/judge.ts";
 import type { Guarded } from "./guarded.ts";
 
 /** A holder's servers often end before it fails. So a port counts for this long after the holder has stopped listening. */
@@ -30,6 +30,7 @@ export class StandbyOrder {
       const ports = [...seen.keys()].filter((port) => !checks.some((check) => portOfCheck(check) === port));
       const shortfallAt = (place: InstanceAddress) =>
         shortfallOf(judge(agents.get(place.instance)?.status, at(place), ports)) +
+        deferralShortfall(agents.get(place.instance)?.status, at(place), place.private, checks) +
         (guarded.isOnLan ? networkShortfall(address, place.instance, holder.instance, world) : 0);
       return { ...guarded, standbys: [...standbys].sort((a, b) => shortfallAt(a) - shortfallAt(b)) };
     });

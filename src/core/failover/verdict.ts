@@ -6,6 +6,7 @@
  */
 
 import type { Explanation } from "../api/cause.ts";
+import { isFailing } from "../api/check.ts";
 import type { IpAddress } from "../flow/address.ts";
 import type { InstanceAddress } from "../inventory/inventory.ts";
 import type { HostReport } from "../node/status.ts";
@@ -41,7 +42,7 @@ export function failureOf(guarded: Guarded, facts: FailoverFacts): Failover | un
   if (hasDeadRelay(guarded, facts))
     return { reason: `the relay ${guarded.relay?.instance} does not answer ${all.join(", ")}`, unattended: true };
   if (!isHeard(holder.instance, facts)) return undefined;
-  const failed = resultsAt(facts.world.agents.get(holder.instance), address, checks).find(({ passing }) => !passing);
+  const failed = resultsAt(facts.world.agents.get(holder.instance), address, checks).find(isFailing);
   return failed && { reason: `the check ${failed.check} fails at ${holder.instance}: ${failed.message}` };
 }
 
@@ -71,7 +72,7 @@ export function obstacleAt(standby: InstanceAddress, guarded: Guarded, facts: Fa
   if (guarded.isRouted && lacksBgpSession(instance, holder.instance, facts.world))
     return `${instance} has no BGP session`;
   const results = resultsAt(facts.world.agents.get(instance), address, checks);
-  const open = checks.find((check) => !results.some((result) => result.check === check && result.passing));
+  const open = checks.find((check) => !results.some((result) => result.check === check && !isFailing(result)));
   return open && `the check ${open} does not pass at ${instance}`;
 }
 

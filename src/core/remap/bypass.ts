@@ -4,7 +4,7 @@
  *
  * Only the address's own checks count at the source, because those of a remap may test what is new at the target.
  */
-import type { Check } from "../api/check.ts";
+import { type Check, stateOfCheck } from "../api/check.ts";
 import { bypassSource, bypassTarget } from "../node/bypass.ts";
 import type { AgentAddress } from "../node/state.ts";
 import { type AddressRemaps, hasReturnedTo } from "./address-remaps.ts";
@@ -45,7 +45,8 @@ function bypassOf(state: RemapState, context: Context): Bypass | undefined {
     const agent = world.agents.get(instance);
     const results = resultsAt(agent, address, checks);
     const failed = results.find(({ passing }) => !passing);
-    if (failed !== undefined) return { instance, reason: `its check ${failed.check} fails (${failed.message})` };
+    if (failed !== undefined)
+      return { instance, reason: `its check ${failed.check} ${stateOfCheck(failed)} (${failed.message})` };
     const isHealthy = agent?.connected === true && results.length === checks.length;
     return !isHealthy && known?.instance === instance ? known : undefined;
   };

@@ -9,7 +9,7 @@ import type { Port } from "../flow/port.ts";
 import type { Inventory } from "../inventory/inventory.ts";
 import type { CheckRequest } from "../node/state.ts";
 import type { AddressRemaps } from "./address-remaps.ts";
-import { hasEnded } from "./phase.ts";
+import { hasEnded, isPending } from "./phase.ts";
 import type { RemapState, Wait } from "./record.ts";
 import { amend } from "./transition.ts";
 import type { View } from "./waits.ts";
@@ -33,7 +33,9 @@ export function resultsAt(agent: AgentFacts | undefined, address: IpAddress, che
   const reports = (agent?.connected === true && agent.status.checks) || [];
   return checks.flatMap((check) => {
     const report = reports.find((one) => one.address === address && one.check === check);
-    return report === undefined ? [] : [{ check, passing: report.passing, message: report.message }];
+    if (report === undefined) return [];
+    const { address: _address, ...result } = report;
+    return [result];
   });
 }
 
@@ -46,12 +48,14 @@ export function noteChecks<S extends RemapState>(state: S, { world, later }: Vie
   });
 }
 
-/** Call {@link noteChecks} first. */
-export function checkWaits({ record: { policy, target }, live: { checks } }: RemapState): Wait[] {
+/** Call {@link noteChecks} first. A deferred check lets the address flip. */
+export function checkWaits({ record, live: { checks } }: RemapState): Wait[] {
+  const { policy, target } = record;
   if (checks === undefined) return [];
   const open = (policy.checks ?? []).flatMap((check) => {
     const result = checks.find((one) => one.check === check);
-    return result?.passing ? [] : [`${check} (${result?.message ?? "no result yet"})`];
+    const isMet = result?.passing || (result?.deferred && isPending(record));
+    return isMet ? [] : [`${check} (${result?.message ?? "no result yet"})`];
   });
   return open.length === 0 ? [] : [{ node: target, what: `to pass the check ${open.join(", ")}`, kind: "check" }];
 }

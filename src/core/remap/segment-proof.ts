@@ -47,7 +47,7 @@ export function networkShortfall(address: IpAddress, instance: string, holder: s
 
 /** After an unattended failover the source may be dead, or the target has the address already. */
 function needsProof({ edge, policy, failover }: RemapRecord): boolean {
-  return edge?.name === "lan" && policy.skipChecks !== true && failover?.unattended !== true;
+  return edge?.name === "lan" && !policy.skipSegmentProof && !policy.skipChecks && failover?.unattended !== true;
 }
 
 export function segmentRequests(name: string, { pending }: AddressRemaps): SegmentRequest[] {
@@ -98,7 +98,7 @@ export function judgeSegment(state: RemapState, view: View): SegmentVerdict {
   if (evidence === undefined)
     return { waits: [], remark: `${silent}, and may be cut off itself: nothing proves that clients reach ${target}` };
   const remedy =
-    "Check the cable, the VLAN and the subnet of that device. To move the address anyway, add --skip-checks";
+    "Check the cable, the VLAN and the subnet of that device. To move the address anyway, add --skip-segment-proof";
   const message = `${target} is not on the clients' segment: ${silent}, and ${evidence}. ${remedy}`;
   return { waits: [], failure: { code: "NODE_FAILED", message } };
 }

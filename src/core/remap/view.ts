@@ -5,6 +5,7 @@ import type { AddressView } from "../api/views.ts";
 import { comparePorts } from "../flow/port.ts";
 import { type AddressRemaps, holderOf, placementOf, relayOf } from "./address-remaps.ts";
 import { bypassWarnings } from "./bypass.ts";
+import { deferralWarnings } from "./deferred-checks.ts";
 import { relayLinkOf } from "./entry.ts";
 import { areFlowsUnknown, mayHaveResetClients } from "./figures.ts";
 import { stillHolds } from "./phase.ts";
@@ -69,7 +70,11 @@ export function remapOf(state: RemapState): Remap {
 
 function drainProgressOf({ record, live }: RemapState): Partial<Remap> {
   const { checks, sides, samples } = live;
-  const warnings = [...bypassWarnings({ record, live }), ...(live.warnings ?? record.warnings ?? [])];
+  const warnings = [
+    ...bypassWarnings({ record, live }),
+    ...deferralWarnings({ record, live }),
+    ...(live.warnings ?? record.warnings ?? []),
+  ];
   if (mayHaveResetClients(record))
     warnings.push(`a client that sends after ${record.source} has been silent for 3 s loses its connection`);
   const { busy, estimate } = record.phase.kind === "draining" ? live : {};

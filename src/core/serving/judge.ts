@@ -2,6 +2,7 @@
  * Decides whether a host serves the ports of an address. Every way of moving an address asks here: remaps, evacuations,
  * failovers, shutdowns and the drains of floating addresses. The judge compares listeners, so it needs no open connection.
  */
+import { type Check, portOfCheck } from "../api/check.ts";
 import type { AddressEdge } from "../api/edge.ts";
 import { familyOf, type IpAddress } from "../flow/address.ts";
 import { type Port, partsOfPort, sortedPorts } from "../flow/port.ts";
@@ -29,6 +30,7 @@ export type Fitness = Readonly<Record<Exclude<Verdict, "serves">, readonly Port[
 /** A service of IPVS with this port takes all ports. */
 export const everyPort = 0;
 const firstRegisteredPort = 1_024;
+const deferralWeight = 2 ** 30;
 
 /** `edge`: undefined for the gateways. */
 export function destinationOf(
@@ -85,6 +87,50 @@ export function judge(host: HostPorts | undefined, destination: Destination, por
 export function shortfallOf({ lacking, late, unknown }: Fitness): number {
   const weightOf = (port: Port): number => (partsOfPort(port).number < firstRegisteredPort ? 2 ** 20 : 2 ** 10);
   return lacking.reduce((sum, port) => sum + weightOf(port), late.length + unknown.length);
+}
+
+/** The checks whose servers listen at the host's own address, and not yet where clients arrive. Its agent will defer them. */
+export function checksToDefer(
+  host: HostPorts | undefined,
+  destination: Destination,
+  own: IpAddress,
+  checks: readonly Check[],
+): Check[] {
+  return checks.filter((check) => {
+    const port = portOfCheck(check) as Port | undefined;
+    if (port === undefined || verdictAt(host, { address: own, isPublic: false }, port) !== "serves") return false;
+    return ["late", "lacking"].includes(verdictAt(host, destination, port));
+  });
+}
+
+/**
+ * Adds to {@link shortfallOf}. The operator has named the checks, so a deferred one outweighs all other ports. A server that is
+ * known to bind late is only less sure.
+ */
+export function deferralShortfall(
+  host: HostPorts | undefined,
+  destination: Destination,
+  own: IpAddress,
+  checks: readonly Check[],
+): number {
+  const ports = checksToDefer(host, destination, own, checks).map((check) => portOfCheck(check) as Port);
+  const { lacking, late } = judge(host, destination, ports);
+  return lacking.length > 0 ? deferralWeight : late.length;
+}
+
+/** The whole shortfall of a host that does not run the checks yet. One that will fail counts more than a deferred one. */
+export function expectedShortfall(
+  host: HostPorts | undefined,
+  destination: Destination,
+  own: IpAddress,
+  { ports, checks }: { readonly ports: readonly Port[]; readonly checks: readonly Check[] },
+): number {
+  const fitness = judge(host, destination, ports);
+  const deferred = checksToDefer(host, destination, own, checks);
+  const fails = checks.some(
+    (check) => !deferred.includes(check) && fitness.lacking.includes(portOfCheck(check) as Port),
+  );
+  return shortfallOf(fitness) + (fails ? 2 * deferralWeight : deferralShortfall(host, destination, own, checks));
 }
 
 /** An evacuation asks about each host for each of its addresses. */

@@ -109,7 +109,7 @@ async function wrongSegment(site: ServedLab): Promise<void> {
   expect({ kernel: await kernelState(fixture, "vm-b"), neighbour: await neighbour() }).toEqual(before);
   expect(await site.ask()).toBe("vm-a");
   // The control: without the proof, the clients lose the address.
-  const forced = await site.move("vm-b", "completed", "--skip-checks", "--linger", "1s");
+  const forced = await site.move("vm-b", "completed", "--skip-segment-proof", "--linger", "1s");
   expect([await site.ask(), forced.clients]).toEqual(["silence", { reached: false }]);
   const back = await site.move("vm-a", "completed");
   expect(back.remarks?.join()).toMatch(/vm-b did not answer .* may be cut off itself/);

@@ -14,6 +14,7 @@ const cellTimeoutMs = 360_000;
 export function describeUnfitTargets(extent: "ci" | "soak"): void {
   const cells = (Object.entries(ways) as [WayName, Way][]).flatMap(([name, way]) =>
     rows
+      .filter((row) => !way.needsServer || row.bindsLate)
       .filter((row) => (row.appliesTo?.(way, name) ?? true) && row.inCi.includes(name) === (extent === "ci"))
       .map((row) => ({ row, way, name })),
   );
@@ -71,7 +72,7 @@ async function judgeCell(site: Site, row: Row, way: Way, outcome: Outcome): Prom
   if (row.isFit) {
     expect(outcome).toMatchObject({ code: 0 });
     // A script's server is missing when the move begins, and a warning about that is right.
-    if (row.atFlip === undefined) expect(outcome.text).not.toMatch(/nothing listens|does not listen/);
+    if (row.atFlip === undefined && !row.isWarned) expect(outcome.text).not.toMatch(/nothing listens|does not listen/);
     return await expect.poll(ask, context).toBe(site.target);
   }
   const isProtected = way.protects && !(row.isHidden && way.chooses);

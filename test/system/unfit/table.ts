@@ -1,9 +1,10 @@
 /** The rows of the table: targets that can't serve an address's clients, and fit ones that look like them. */
 
+import { until } from "../../support/until.ts";
 import { isolate } from "../operated-lab.ts";
 import { ClusterSite } from "./cluster-site.ts";
 import { delayPackets, movePackets } from "./late-provider.ts";
-import { dns, type Service, type Site, web } from "./site.ts";
+import { dns, type Service, type Site, web, withinMs } from "./site.ts";
 import type { Way, WayName } from "./ways.ts";
 
 export interface Row {
@@ -12,6 +13,10 @@ export interface Row {
   readonly service?: Service;
   /** The target serves the clients after all, so the move must succeed and reach it. */
   readonly isFit?: true;
+  /** baton may warn about this fit target until a check has passed. */
+  readonly isWarned?: true;
+  /** A server runs at the target, and binds the address after the flip. */
+  readonly bindsLate?: true;
   /** Nothing shows the fault before the flip, so baton can't avoid the target. */
   readonly isHidden?: true;
   /** What the command prints if the clients are not served. */
@@ -30,7 +35,7 @@ export interface Row {
 
 const onHost = ({ site }: Way): boolean => site === "lan" || site === "pair";
 /** A single standby that is cut off never gets the address. */
-const onLan = ({ site }: Way, name: WayName): boolean => site === "lan" && name !== "a failover with one standby";
+const onLan = ({ site }: Way, name: WayName): boolean => site === "lan" && !name.endsWith("with one standby");
 const lacksWeb = /tcp\/80\b.*nothing listens there/;
 
 export const rows: readonly Row[] = [
@@ -53,6 +58,7 @@ export const rows: readonly Row[] = [
   },
   {
     name: "a server that binds the address when its host has it",
+    bindsLate: true,
     service: dns,
     isFit: true,
     inCi: ["a checked remap on a LAN", "a floating drain"],
@@ -76,6 +82,34 @@ export const rows: readonly Row[] = [
     appliesTo: ({ protects }) => protects === undefined,
     prepare: async () => undefined,
     atFlip: (site) => site.serve(site.target, web),
+  },
+  {
+    name: "a script that binds the server to the address after the move",
+    bindsLate: true,
+    isFit: true,
+    inCi: ["a checked remap on a LAN"],
+    appliesTo: ({ site, chooses }) => (site === "lan" || site === "bgp") && !chooses,
+    prepare: (site) => site.serve(site.target, web, site.ownAddress(site.target)),
+    async atFlip(site) {
+      const hasArrived = async () => (await site.sh(site.target, `ip -o address show to ${site.address}`)) !== "";
+      await until("the address at the target", withinMs, hasArrived);
+      await site.stopServers(site.target);
+      await site.serve(site.target, web, site.address);
+    },
+  },
+  {
+    name: "a NAT rule that leads to a server at the host's own address",
+    isFit: true,
+    isWarned: true,
+    inCi: [],
+    appliesTo: (_, name) => name === "a checked remap on a LAN",
+    async prepare(site, undo) {
+      const own = site.ownAddress(site.target);
+      const chain = `type nat hook prerouting priority dstnat; ip daddr ${site.address} tcp dport { 80, 443 } dnat to ${own};`;
+      await site.sh(site.target, `nft 'table ip own { chain inward { ${chain} }; }'`);
+      undo.defer(async () => void (await site.sh(site.target, "nft delete table ip own")));
+      await site.serve(site.target, web, own);
+    },
   },
   {
     name: "a late provider",

@@ -12,6 +12,8 @@ export interface Way {
   readonly protects?: true;
   /** baton chooses the target. */
   readonly chooses?: true;
+  /** The address never moves to a target without a server, so only the rows with `bindsLate` apply. */
+  readonly needsServer?: true;
   /** Returns what the commands have said, once the move has ended. */
   move(site: Site, service: Service): Promise<Outcome>;
 }
@@ -98,6 +100,11 @@ export const ways = {
     choosing,
   ),
   "a failover with one standby": inCluster("lan", (site) => failOver(site, site.target, "--standby", site.target)),
+  "a checked failover with one standby": inCluster(
+    "lan",
+    (site, { port }) => failOver(site, site.target, "--standby", site.target, "--check", `tcp:${port}`),
+    { needsServer: true },
+  ),
   "a remap behind gateways": inCluster("gateways", remap),
   "a checked remap behind gateways": inCluster("gateways", checkedRemap, { protects: true }),
   "a failover behind gateways": inCluster("gateways", (site) => failOver(site, "gw1", ...standbys), choosing),

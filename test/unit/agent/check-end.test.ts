@@ -15,28 +15,41 @@ const published = (bound: typeof own): HostListener => ({
 
 function endOf(onHost: boolean | undefined, listeners: HostListener[], more: Partial<CheckedHost> = {}): string {
   const request = { check: "tcp:53", address, private: own, ...(onHost !== undefined && { onHost }) };
-  const end = checkEndOf(request, 53, { listeners, latePorts: [], holds: false, ...more });
-  return "failure" in end ? end.failure : `${end.host}:${end.port}`;
+  const end = checkEndOf(request, 53, { listeners, natRules: [], ...more });
+  return `${end.host}:${end.port}${end.isUnbound ? " defers" : ""}`;
 }
 
-const failure = "a server listens at 10.0.1.12, but none at 10.0.1.100";
+const deferred = "10.0.1.12:53 defers";
 
 it.each([
   ["a server at the address", [socket(address), socket(own)], "10.0.1.100:53"],
   ["a server at all addresses", [socket(any)], "10.0.1.12:53"],
-  ["a server at the host's own address", [socket(own)], failure],
+  ["a server at the host's own address", [socket(own)], deferred],
   ["that server beside one at all addresses", [socket(own), socket(any)], "10.0.1.100:53"],
   ["a port that is published at all addresses", [published(any), socket(any)], "10.0.1.12:53"],
   ["a port that is published at the address", [published(address), socket(own)], "172.17.0.2:8053"],
-  ["a port that is published at the host's own address", [published(own)], failure],
+  ["a port that is published at the host's own address", [published(own)], deferred],
   ["NAT rules that baton does not read", [], "10.0.1.12:53"],
 ])("a check on a LAN, with %s (R29)", (_, listeners, expected) => {
   expect(endOf(true, listeners)).toBe(expected);
 });
 
-it("a server that binds late answers at the host's own address, until the host has the public one (R29)", () => {
-  const ends = [false, true].map((holds) => endOf(true, [socket(own)], { latePorts: ["tcp/53"], holds }));
-  expect(ends).toEqual(["10.0.1.12:53", failure]);
+it.each([
+  [{}, "10.0.1.12:53"],
+  [{ target: own }, "10.0.1.12:53"],
+  [{ port: 80 }, deferred],
+  [{ target: container }, deferred],
+  [{ address: container }, deferred],
+])("a server at the host's own address, behind a NAT rule with %j (R29)", (more, expected) => {
+  const rule = {
+    protocol: "tcp",
+    address,
+    port: undefined,
+    target: undefined,
+    targetPort: undefined,
+    ...more,
+  } as const;
+  expect(endOf(true, [socket(own)], { natRules: [rule] })).toBe(expected);
 });
 
 it("behind an edge that translates, a check ignores a server at the public address (R29)", () => {

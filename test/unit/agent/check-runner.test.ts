@@ -18,6 +18,7 @@ test.each([
   const [left, reported] = [[...results], [] as string[]];
   using runner: CheckRunner = new CheckRunner({
     probe: async () => ({ passing: (left.shift() ?? results.at(-1)) === "+", message: "" }),
+    has: () => false,
     onChange: () => reported.push(runner.reports()[0]?.passing ? "+" : "-"),
     clock,
     log: quietLog,
@@ -27,6 +28,32 @@ test.each([
   expect(reported.join("")).toBe(expected);
   runner.sync([]);
   expect(runner.reports()).toEqual([]);
+});
+
+// Each step lasts 20 s. "d": only the host's own address answers. "!": the host has the public address.
+test.each([
+  ["d d d", "deferred"],
+  ["d d d! +!", "deferred passing"],
+  ["d -! +!", "deferred passing"],
+  ["d -", "deferred failing"],
+  ["d d! d! d d!", "deferred overdue deferred"],
+  ["d -! -! +!", "deferred overdue passing"],
+  ["d +! d!", "deferred passing failing"],
+])("the steps %s are reported as %s (R29)", async (steps, expected) => {
+  using clock = new SimulatedClock();
+  const reported: string[] = [];
+  const flags = ["passing", "deferred", "overdue"] as const;
+  let step = "d";
+  using runner: CheckRunner = new CheckRunner({
+    probe: async () => ({ passing: step[0] === "+", deferred: step[0] === "d", message: "" }),
+    has: () => step[1] === "!",
+    onChange: () => reported.push(flags.find((flag) => runner.reports()[0]?.[flag]) ?? "failing"),
+    clock,
+    log: quietLog,
+  });
+  runner.sync([request]);
+  for (step of steps.split(" ")) await clock.advance(20_000);
+  expect(reported.join(" ")).toBe(expected);
 });
 
 test.each([
@@ -41,7 +68,7 @@ test.each([
   const host: ProbeHost = {
     commands: [{ name: "ready", command, timeoutMs }],
     has: () => true,
-    listeners: () => ({ listeners: [], latePorts: [] }),
+    listeners: () => ({ listeners: [], natRules: [] }),
     reach: () => undefined,
   };
   expect(await probe({ ...request, check }, host, new AbortController().signal)).toMatchObject({ passing });

@@ -15,7 +15,7 @@ async function check(form: string, server: Server): Promise<Finding> {
   const host = {
     commands: [],
     has: () => true,
-    listeners: () => ({ listeners: [], latePorts: [] }),
+    listeners: () => ({ listeners: [], natRules: [] }),
     reach: () => undefined,
   };
   return await probe(

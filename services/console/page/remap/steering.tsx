@@ -1,5 +1,7 @@
 /** The checks of a remap, and how both sides answer new connections while they share them. */
+
 import type { JSX } from "preact";
+import { stateOfCheck } from "../../../../src/core/api/check.ts";
 import { formatCount } from "../../../../src/core/api/units.ts";
 import type { RemapRow } from "../../model/tables.ts";
 import { Badge, Card } from "../parts/layout.tsx";
@@ -10,6 +12,8 @@ interface Props {
   readonly remap: RemapRow;
 }
 
+const checkTones = { passes: "good", fails: "bad", "is deferred": "plain" } as const;
+
 export function Checks({ remap: { policy, checks = [], target, outcome } }: Props): JSX.Element | null {
   if (policy.checks === undefined || (outcome !== undefined && checks.length === 0)) return null;
   const resultOf = (name: string) => checks.find(({ check }) => check === name);
@@ -18,11 +22,11 @@ export function Checks({ remap: { policy, checks = [], target, outcome } }: Prop
     {
       name: "Result",
       cell: (name) => {
-        const passing = resultOf(name)?.passing;
-        return passing === undefined ? (
+        const result = resultOf(name);
+        return result === undefined ? (
           <Badge tone="plain">no result</Badge>
         ) : (
-          <Badge tone={passing ? "good" : "bad"}>{passing ? "passes" : "fails"}</Badge>
+          <Badge tone={checkTones[stateOfCheck(result)]}>{stateOfCheck(result)}</Badge>
         );
       },
     },

@@ -8,6 +8,7 @@ import {
   isUrlCheck,
   parseCheck,
 } from "../../../core/api/check.ts";
+import type * as proto from "../../gen/baton/v1/remap.ts";
 import { FieldFault, readList, readText } from "./fields.ts";
 
 export function readCheck(text: string, field: string): Check {
@@ -34,6 +35,13 @@ export function checkTextsOf({ checks = [], allChecks = [] }: Partial<CheckField
   return allChecks.length > 0 ? allChecks : checks;
 }
 
-export function readCheckResult({ check, passing, message }: CheckResult, field: string): CheckResult {
-  return { check: readText(`${field}.check`, check), passing, message: readText(`${field}.message`, message) };
+export function readCheckResult(result: proto.CheckResult, field: string): CheckResult {
+  const { check, passing, message, deferred, overdue } = result;
+  return {
+    check: readText(`${field}.check`, check),
+    passing,
+    message: readText(`${field}.message`, message),
+    ...(deferred && { deferred }),
+    ...(overdue && { overdue }),
+  };
 }

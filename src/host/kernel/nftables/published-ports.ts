@@ -1,4 +1,4 @@
-/** Reads the DNAT rules of nftables and iptables-nft that pass one port to one address, as those of Docker do. */
+/** Reads the DNAT and REDIRECT rules of nftables and iptables-nft. */
 import { type AddressFamily, familyOf, type IpAddress } from "../../../core/flow/address.ts";
 import type { Protocol } from "../../../core/flow/flow.ts";
 import { type Attributes, decodeAttributes, viewOf, walkAttributes } from "../netlink/attributes.ts";
@@ -6,6 +6,7 @@ import type { NetlinkSocket } from "../netlink/netlink.ts";
 import { addressFromRaw } from "../routing/rtnetlink.ts";
 import { nftHeaderBytes, nftMessage, tableField } from "./nft-message.ts";
 
+/** A rule that passes one port to one address, as those of Docker do. */
 export interface PublishedPort {
   readonly protocol: Protocol;
   readonly family: AddressFamily;
@@ -14,6 +15,14 @@ export interface PublishedPort {
   readonly port: number;
   readonly target: IpAddress;
   readonly targetPort: number;
+}
+
+export interface NatRule extends Pick<PublishedPort, "protocol" | "address"> {
+  /** Undefined for all ports, and for a set or a range. */
+  readonly port: number | undefined;
+  /** Undefined for a redirect, which leads to the host's own address. */
+  readonly target: IpAddress | undefined;
+  readonly targetPort: number | undefined;
 }
 
 /** What the expressions of a rule have said so far. */
@@ -25,6 +34,7 @@ interface Rule {
   readonly registers: Map<number | undefined, Uint8Array | undefined>;
   target?: Uint8Array | undefined;
   targetPort?: Uint8Array | undefined;
+  redirects?: true;
 }
 
 /** Attributes and constants of linux/netfilter/nf_tables.h and nf_tables_compat.h. */
@@ -70,11 +80,15 @@ const readers: Readonly<Record<string, (data: Attributes, rule: Rule) => void>> 
     rule.target = rule.registers.get(data.be32(field.nat.address));
     rule.targetPort = rule.registers.get(data.be32(field.nat.port));
   },
+  redir(_data, rule) {
+    rule.redirects = true;
+  },
   match(data, rule) {
     if (["tcp", "udp"].includes(data.text(field.xtables.name) ?? ""))
       rule.compared.set("port", infoAt(data, offset.destinationPort, 2)?.toReversed());
   },
   target(data, rule) {
+    if (data.text(field.xtables.name) === "REDIRECT") rule.redirects = true;
     if (data.text(field.xtables.name) !== "DNAT" || data.be32(field.xtables.revision) === 0) return;
     rule.target = infoAt(data, offset.natAddress, rule.addressBytes);
     rule.targetPort = infoAt(data, offset.natPort, 2);
@@ -83,16 +97,29 @@ const readers: Readonly<Record<string, (data: Attributes, rule: Rule) => void>> 
 
 /** @param socket of the family netfilter */
 export function readPublishedPorts(socket: NetlinkSocket): PublishedPort[] {
+  return publishedBy(readNatRules(socket));
+}
+
+export function publishedBy(rules: readonly NatRule[]): PublishedPort[] {
+  return rules.flatMap(({ port, target, targetPort, ...rest }) =>
+    target === undefined || !port
+      ? []
+      : { ...rest, family: familyOf(target), port, target, targetPort: targetPort || port },
+  );
+}
+
+/** @param socket of the family netfilter */
+export function readNatRules(socket: NetlinkSocket): NatRule[] {
   const rules = socket.dump(nftMessage.getRule, new Uint8Array(nftHeaderBytes), "list the rules of nftables");
   return rules.flatMap(({ payload }) => {
     const rule = decodeAttributes(payload.subarray(nftHeaderBytes));
     const expressions = rule?.bytes(field.rule.expressions);
     if (expressions === undefined || rule?.text(tableField)?.startsWith("baton")) return [];
-    return publishedBy(expressions, payload[0] === constant.ipv6 ? 16 : 4) ?? [];
+    return natRuleOf(expressions, payload[0] === constant.ipv6 ? 16 : 4) ?? [];
   });
 }
 
-function publishedBy(expressions: Uint8Array, addressBytes: number): PublishedPort | undefined {
+function natRuleOf(expressions: Uint8Array, addressBytes: number): NatRule | undefined {
   const rule: Rule = { addressBytes, compared: new Map(), registers: new Map() };
   walkAttributes(expressions, 0, expressions.length, (_type, start, end) => {
     const expression = decodeAttributes(expressions.subarray(start, end));
@@ -103,8 +130,8 @@ function publishedBy(expressions: Uint8Array, addressBytes: number): PublishedPo
   const [address, target] = [rule.compared.get("address"), rule.target].map((raw) => raw && addressFromRaw(raw));
   const [port, targetPort] = [rule.compared.get("port"), rule.targetPort].map((raw) => raw && viewOf(raw).getUint16(0));
   const protocol = protocols[rule.compared.get("protocol")?.[0] ?? constant.tcp];
-  if (target === undefined || !port || protocol === undefined) return undefined;
-  return { protocol, family: familyOf(target), address, port, target, targetPort: targetPort || port };
+  if ((target === undefined && !rule.redirects) || protocol === undefined) return undefined;
+  return { protocol, address, port, target, targetPort };
 }
 
 function infoAt(data: Attributes, start: number, length: number): Uint8Array | undefined {

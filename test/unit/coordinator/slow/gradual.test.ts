@@ -107,6 +107,38 @@ describe("a check (R22)", () => {
   );
 });
 
+describe("a deferred check (R29)", () => {
+  it("lets the address flip, warns, and keeps the remap open until it passes", async () => {
+    const cluster = await twoAddresses();
+    cluster.node("vm-b").deferral = "deferred";
+    await start(cluster, { checks: ["tcp:443"], onFailure: "return" });
+    const warnings = [expect.stringMatching(/tcp:443 is deferred.*returns to vm-a/)];
+    expect(await remapsAfter(cluster, 20_000)).toMatchObject([{ phase: "draining", warnings }]);
+    Object.assign(cluster.node("vm-b"), { deferral: undefined }).report();
+    expect(await remapsAfter(cluster, 5_000)).toMatchObject([{ outcome: "completed" }]);
+  });
+
+  it("that is overdue returns the address without an option, also at the next leader, and only once", async () => {
+    const cluster = await twoAddresses();
+    const report = (a: string, b: string): void => {
+      Object.assign(cluster.node("vm-a"), { deferral: a }).report();
+      Object.assign(cluster.node("vm-b"), { deferral: b }).report();
+    };
+    await cluster.ask((leader) => leader.updateAddress(publicA, { checks: ["tcp:443"] }, "ops"));
+    report("deferred", "deferred");
+    await start(cluster);
+    await cluster.clock.advance(2_000);
+    (await cluster.leader()).crash();
+    report("deferred", "overdue");
+    await cluster.clock.advance(30_000);
+    report("overdue", "deferred");
+    expect(await remapsAfter(cluster, 30_000)).toMatchObject([
+      { returned: "the check tcp:443 failed at vm-b" },
+      { target: "vm-a", phase: "draining" },
+    ]);
+  });
+});
+
 describe("a share", () => {
   it("keeps the remap open until it is 100 %, and each change is in the audit", async () => {
     const cluster = await twoAddresses();

@@ -46,3 +46,8 @@ it("remembers for ten minutes a port whose server has ended at the holder (R28)"
   first({ b: empty }, order);
   expect([599_000, 600_000].map((nowMs) => first({ a: empty, b: empty }, order, nowMs))).toEqual(["c", "b"]);
 });
+
+it("takes a standby whose check is deferred after one that passes, even if that lacks another port (R29)", () => {
+  const [a, b] = [hostWith(["tcp/25 0.0.0.0"]), hostWith(["tcp/25 0.0.0.0", "tcp/80 10.0.1.12"])];
+  expect(first({ a, b }, new StandbyOrder(), 0, ["tcp:80"])).toBe("c");
+});

@@ -105,7 +105,9 @@ describe("the target of a LAN address (X12)", () => {
       const { phase, error, tookMs } = await cluster.move({ follow });
       expect({ phase, error }).toMatchObject({
         phase: "aborted",
-        error: { message: expect.stringMatching(/^vm-b is not on the clients' segment: .* on eth0, .*--skip-checks$/) },
+        error: {
+          message: expect.stringMatching(/^vm-b is not on the clients' segment: .* on eth0, .*--skip-segment-proof$/),
+        },
       });
       expect(tookMs).toBeLessThan(2_500);
       expect(cluster.wanted()).toEqual(before);
@@ -131,6 +133,15 @@ describe("the target of a LAN address (X12)", () => {
   ])("gets the address, with a remark, if %s", async (_name, source, target, remark) => {
     const cluster = await LanCluster.start(source, target);
     expect(await cluster.move()).toMatchObject({ phase: "draining", remarks: [expect.stringMatching(remark)] });
+  });
+
+  it("needs no proof with skipSegmentProof, but must pass the address's checks", async () => {
+    const cluster = await LanCluster.start(healthy, cutOff);
+    await cluster.inventory.updateAddress(address, { checks: ["tcp:80"] }, "test");
+    expect(await cluster.move({ skipSegmentProof: true })).toMatchObject({
+      phase: "draining",
+      checks: [{ check: "tcp:80" }],
+    });
   });
 
   it("needs no proof with version 0.5.0, with skipChecks, or if the source's agent is gone", async () => {

@@ -411,6 +411,10 @@ export interface RemapPolicy {
   skipChecks?:
     | boolean
     | undefined;
+  /** On a LAN, the target need not prove that it is on the clients' segment. All checks apply. */
+  skipSegmentProof?:
+    | boolean
+    | undefined;
   /** Replaces `checks` if one has HTTPS or a host name. `checks` lacks those, because clients of version 0.3.0 refuse them. */
   allChecks: string[];
 }
@@ -473,6 +477,7 @@ export interface RemapPolicyRequest {
   cutOverMs?: bigint | undefined;
   closeIdleMs?: bigint | undefined;
   skipChecks?: boolean | undefined;
+  skipSegmentProof?: boolean | undefined;
 }
 
 export interface Remap {
@@ -581,6 +586,12 @@ export interface CheckResult {
   check: string;
   passing: boolean;
   message: string;
+  /** It neither passes nor fails yet: a server answers at the host's own address, and may bind the public one when that arrives. */
+  deferred?:
+    | boolean
+    | undefined;
+  /** It was deferred, and has not passed within 30 s after the address arrived. */
+  overdue?: boolean | undefined;
 }
 
 export interface RemapSides {
@@ -935,6 +946,7 @@ function createBaseRemapPolicy(): RemapPolicy {
     cutOverMs: undefined,
     closeIdleMs: undefined,
     skipChecks: undefined,
+    skipSegmentProof: undefined,
     allChecks: [],
   };
 }
@@ -1015,6 +1027,9 @@ export const RemapPolicy: MessageFns<RemapPolicy> = {
     }
     if (message.skipChecks !== undefined) {
       writer.uint32(168).bool(message.skipChecks);
+    }
+    if (message.skipSegmentProof !== undefined) {
+      writer.uint32(176).bool(message.skipSegmentProof);
     }
     for (const v of message.allChecks) {
       writer.uint32(322).string(v!);
@@ -1187,6 +1202,14 @@ export const RemapPolicy: MessageFns<RemapPolicy> = {
             message.skipChecks = reader.bool();
             continue;
           }
+          case 22: {
+            if (tag !== 176) {
+              break;
+            }
+
+            message.skipSegmentProof = reader.bool();
+            continue;
+          }
           case 40: {
             if (tag !== 322) {
               break;
@@ -1239,6 +1262,7 @@ export const RemapPolicy: MessageFns<RemapPolicy> = {
       ? BigInt(object.closeIdleMs)
       : undefined;
     message.skipChecks = object.skipChecks ?? undefined;
+    message.skipSegmentProof = object.skipSegmentProof ?? undefined;
     message.allChecks = object.allChecks?.map((e) => e) || [];
     return message;
   },
@@ -1585,6 +1609,7 @@ function createBaseRemapPolicyRequest(): RemapPolicyRequest {
     cutOverMs: undefined,
     closeIdleMs: undefined,
     skipChecks: undefined,
+    skipSegmentProof: undefined,
   };
 }
 
@@ -1664,6 +1689,9 @@ export const RemapPolicyRequest: MessageFns<RemapPolicyRequest> = {
     }
     if (message.skipChecks !== undefined) {
       writer.uint32(168).bool(message.skipChecks);
+    }
+    if (message.skipSegmentProof !== undefined) {
+      writer.uint32(176).bool(message.skipSegmentProof);
     }
     return writer;
   },
@@ -1833,6 +1861,14 @@ export const RemapPolicyRequest: MessageFns<RemapPolicyRequest> = {
             message.skipChecks = reader.bool();
             continue;
           }
+          case 22: {
+            if (tag !== 176) {
+              break;
+            }
+
+            message.skipSegmentProof = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1879,6 +1915,7 @@ export const RemapPolicyRequest: MessageFns<RemapPolicyRequest> = {
       ? BigInt(object.closeIdleMs)
       : undefined;
     message.skipChecks = object.skipChecks ?? undefined;
+    message.skipSegmentProof = object.skipSegmentProof ?? undefined;
     return message;
   },
 };
@@ -2499,7 +2536,7 @@ export const RemapClients: MessageFns<RemapClients> = {
 };
 
 function createBaseCheckResult(): CheckResult {
-  return { check: "", passing: false, message: "" };
+  return { check: "", passing: false, message: "", deferred: undefined, overdue: undefined };
 }
 
 export const CheckResult: MessageFns<CheckResult> = {
@@ -2512,6 +2549,12 @@ export const CheckResult: MessageFns<CheckResult> = {
     }
     if (message.message !== "") {
       writer.uint32(26).string(message.message);
+    }
+    if (message.deferred !== undefined) {
+      writer.uint32(32).bool(message.deferred);
+    }
+    if (message.overdue !== undefined) {
+      writer.uint32(40).bool(message.overdue);
     }
     return writer;
   },
@@ -2553,6 +2596,22 @@ export const CheckResult: MessageFns<CheckResult> = {
             message.message = reader.string();
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.deferred = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.overdue = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2573,6 +2632,8 @@ export const CheckResult: MessageFns<CheckResult> = {
     message.check = object.check ?? "";
     message.passing = object.passing ?? false;
     message.message = object.message ?? "";
+    message.deferred = object.deferred ?? undefined;
+    message.overdue = object.overdue ?? undefined;
     return message;
   },
 };
