@@ -9,7 +9,13 @@ import { repositoryRoot } from "../check/files.ts";
 const run = promisify(execFile);
 
 /** The commit of each released version. */
-export const releases = { "0.1.0": "f805c73", "0.2.0": "dc4d7ca", "0.3.0": "6a57899", "0.4.0": "8daa5462" } as const;
+export const releases = {
+  "0.1.0": "f805c73",
+  "0.2.0": "dc4d7ca",
+  "0.3.0": "6a57899",
+  "0.4.0": "8daa5462",
+  "0.5.0": "09e86b60",
+} as const;
 export type Release = keyof typeof releases;
 
 export interface Checkout extends Disposable {
