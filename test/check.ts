@@ -27,7 +27,7 @@ const steps: readonly Step[] = [
   { name: "layers", about: "which folders import which", run: checkLayers },
   { name: "proto", about: "buf lint", run: () => tool("buf", ["lint"]) },
   { name: "breaking", about: "proto/ is compatible with the last promised version", run: checkBreaking },
-  { name: "generated", about: "src/cluster/gen matches proto/", run: checkGenerated },
+  { name: "generated", about: "src/cluster/gen and the descriptors match proto/", run: checkGenerated },
   { name: "invariants", about: "CI tests each invariant, and docs/invariants.md is current", run: checkInvariants },
 ];
 
@@ -58,8 +58,13 @@ function checkBreaking(): string {
 function checkGenerated(): string {
   const directory = mkdtempSync(join(tmpdir(), "baton-generated-"));
   try {
-    const failed = tool("buf", ["generate", "--include-imports", "--output", directory]);
+    const descriptors = join(directory, "descriptors.binpb");
+    const failed =
+      tool("buf", ["generate", "--include-imports", "--output", directory]) ||
+      tool("buf", ["build", "--as-file-descriptor-set", "--exclude-source-info", "-o", descriptors]);
     if (failed !== "") return failed;
+    if (!readFileSync(descriptors).equals(readFileSync(join(repositoryRoot, "proto/descriptors.binpb"))))
+      return "proto/descriptors.binpb does not match proto/: run  npm run generate";
     const pathOf = (path: string): string => path.slice("src/cluster/gen/".length);
     const wanted = new Map(sourceFiles(directory, ["src/cluster/gen"]).map(({ path, text }) => [pathOf(path), text]));
     const present = new Map(

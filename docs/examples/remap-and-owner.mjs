@@ -1,8 +1,10 @@
-// Moves an address over gRPC, and asks the trackers who owns a connection from before the move.
+// Moves an address over gRPC, and asks who owns a connection from before the move.
 //   node remap-and-owner.mjs ADDRESS INSTANCE
 // It needs the packages @grpc/grpc-js and @grpc/proto-loader, and the proto files of the package baton.
-// BATON_ENDPOINT is the leading coordinator, without TLS. On a control host that is unix:/run/baton/coordinator.sock.
+// BATON_ENDPOINT is the leading coordinator. On a control host that is unix:/run/baton/coordinator.sock.
+// At a TCP port of a secure cluster, BATON_KEYS is the directory of `baton users export`.
 import { randomUUID } from "node:crypto";
+import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import grpc from "@grpc/grpc-js";
@@ -12,12 +14,19 @@ const [address, target] = process.argv.slice(2);
 const [endpoint] = process.env.BATON_ENDPOINT?.split(",") ?? [];
 if (!endpoint || !target) throw new Error("set BATON_ENDPOINT, and name an address and an instance");
 
+const keys = endpoint.startsWith("unix:") ? undefined : process.env.BATON_KEYS;
+const credentials = keys
+  ? grpc.credentials.createSsl(...["ca", "key", "cert"].map((name) => readFileSync(`${keys}/${name}.pem`)))
+  : grpc.credentials.createInsecure();
+
+const files = ["baton/v1/owner.proto", "baton/v1/remap.proto", "baton/v1/tracker.proto"];
 const includeDirs = [fileURLToPath(new URL("proto", import.meta.resolve("baton/package.json")))];
 const options = { includeDirs, enums: String, defaults: true, oneofs: true };
-const { baton } = grpc.loadPackageDefinition(loadSync(["baton/v1/remap.proto", "baton/v1/tracker.proto"], options));
-const remaps = new baton.v1.RemapService(endpoint, grpc.credentials.createInsecure());
+const { baton } = grpc.loadPackageDefinition(loadSync(files, options));
+const remaps = new baton.v1.RemapService(endpoint, credentials);
+const owners = new baton.v1.OwnerService(endpoint, credentials);
 // A coordinator passes each question to the tracker that has the shard.
-const trackers = new baton.v1.TrackerService(endpoint, grpc.credentials.createInsecure());
+const trackers = new baton.v1.TrackerService(endpoint, credentials);
 const call = (client, method, request) => promisify(client[method]).call(client, request);
 
 const pages = await trackers.listFlows({ address, limit: 1 }).toArray();
@@ -32,9 +41,8 @@ console.log(`new connections go to ${target}`);
 
 if (old === undefined) console.log("no connection was open");
 else {
-  const { answers } = await call(trackers, "lookupFlows", { keys: [old.key] });
-  const [{ owned, answer }] = answers;
-  console.log(`${old.key.peer} port ${old.key.peerPort} is ${owned ? `owned by ${owned.owner}` : answer}`);
+  const { answers } = await call(owners, "lookupOwners", { keys: [old.key] });
+  const [{ kind, owner }] = answers;
+  console.log(`${old.key.peer} port ${old.key.peerPort} is ${owner ? `owned by ${owner}` : kind}`);
 }
-remaps.close();
-trackers.close();
+for (const client of [remaps, owners, trackers]) client.close();

@@ -1,13 +1,21 @@
 // Prints the stored connection events and then the new ones, of one address or of all.
 //   node subscriber.mjs [ADDRESS]
-// It needs only version 2 of the package nats, and BATON_NATS_SERVERS. For a secure cluster, see "TLS" in clients.md.
-import { connect } from "nats";
+// It needs only version 2 of the package nats, and BATON_NATS_SERVERS.
+// In a secure cluster, BATON_KEYS is the directory of `baton users export`, and BATON_INBOX_PREFIX the prefix that it prints.
+import { readFileSync } from "node:fs";
+import { connect, nkeyAuthenticator } from "nats";
 
 const servers = process.env.BATON_NATS_SERVERS?.split(",");
 if (!servers) throw new Error("set BATON_NATS_SERVERS");
 const address = process.argv[2]?.replace(/[.:]/g, "-") ?? "*";
 
-const nats = await connect({ servers, maxReconnectAttempts: -1 });
+const { BATON_KEYS: keys, BATON_INBOX_PREFIX: inboxPrefix } = process.env;
+const security = keys && {
+  tls: { caFile: `${keys}/ca.pem` },
+  authenticator: nkeyAuthenticator(Buffer.from(readFileSync(`${keys}/nats.nk`, "utf8").trim())),
+  inboxPrefix,
+};
+const nats = await connect({ servers, maxReconnectAttempts: -1, ...security });
 const options = { filterSubjects: `baton.connections.${address}.>` };
 const consumer = await nats.jetstream().consumers.get("BATON_CONNECTIONS", options);
 for await (const batch of await consumer.consume())

@@ -98,8 +98,8 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
     helloOf(surroundings, { boot, channels, resets, sshTunnels, devices, keeper }, held);
   const connect = (): NodeClient<"agent"> => {
     const receipts = resources.use(new ReceiptFile(config.stateDirectory, log));
-    const { onEvent, onWatch } = clientHandlers({ agent, edges, pace, log });
-    client = resources.use(new NodeClient({ endpoints, codec: stateCodec, hello, receipts, onEvent, onWatch }));
+    const handlers = { ...clientHandlers({ agent, edges, pace, log }), ownersOf: flows.ownersOf };
+    client = resources.use(new NodeClient({ endpoints, codec: stateCodec, hello, receipts, ...handlers }));
     agent.report();
     return client;
   };

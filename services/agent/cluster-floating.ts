@@ -1,6 +1,7 @@
 /** The floating addresses of an agent in a cluster: creates their parts, and runs them. */
+
 import type { AgentConfig } from "../../src/agent/config.ts";
-import { FloatingFlows } from "../../src/agent/floating/flows.ts";
+import { FloatingFlows, isLeftOut } from "../../src/agent/floating/flows.ts";
 import { FloatingMember } from "../../src/agent/floating/member.ts";
 import { OwnerHints } from "../../src/agent/floating/owner-hints.ts";
 import { KernelOwnerSets } from "../../src/agent/floating/owner-sets.ts";
@@ -11,13 +12,16 @@ import type { ListedFlows } from "../../src/agent/flows/listings.ts";
 import { Outbox } from "../../src/cluster/bus/outbox.ts";
 import { BatonClient } from "../../src/cluster/rpc/client/baton-client.ts";
 import type { TrackerClient } from "../../src/cluster/rpc/client/tracker-client.ts";
+import type { FlowKey } from "../../src/core/flow/flow.ts";
 import type { FloatingReport } from "../../src/core/node/status.ts";
 import { openAgentParts } from "../../src/floating/agent-parts.ts";
+import { hasUdpFlow } from "../../src/floating/counting/udp-flows.ts";
 import { FloatingAgent } from "../../src/floating/floating-agent.ts";
 import { FloatingKernelReader } from "../../src/floating/kernel-reader.ts";
 import { sysctlFile } from "../../src/floating/removal.ts";
 import { tickMs } from "../../src/floating/schedule.ts";
 import { peersOf } from "../../src/host/dataplane/floating/layout.ts";
+import { openConntrack } from "../../src/host/kernel/conntrack/conntrack.ts";
 import { SavedSysctls } from "../../src/host/kernel/sysctl.ts";
 import { systemClock as clock } from "../../src/runtime/clock.ts";
 import type { Logger } from "../../src/runtime/log.ts";
@@ -71,6 +75,16 @@ export class ClusterFloating implements Disposable {
 
   flows(listings: HostListings): ListedFlows {
     return new FloatingFlows(() => this.agent.addresses, listings, this.#resources.use(new FloatingKernelReader()));
+  }
+
+  /** Returns a test of whether the rules keep a UDP flow. Its result is undefined if their set need not have the flow. */
+  datagramTest(): (key: FlowKey) => boolean | undefined {
+    const netfilter = this.#resources.use(openConntrack());
+    return (key) => {
+      const entry = this.agent.addresses.find(({ address }) => address === key.address);
+      if (entry === undefined || isLeftOut(entry, key.port)) return undefined;
+      return hasUdpFlow(netfilter, key) || (entry.keep === "planned" ? undefined : false);
+    };
   }
 
   /** Resolves when keepalived may start. Call it beside {@link run}. */

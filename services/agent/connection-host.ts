@@ -25,7 +25,7 @@ export function connectionHost(
   { kernel, floating, log }: HostSources,
   { tracking, health }: { tracking(): Tracking; health(): HostHealth },
   resources: AsyncDisposableStack,
-): ConnectionHost {
+): ConnectionHost & { isBypassed(): boolean } {
   const conntrack = resources.use(openConntrack());
   const sockets = resources.use(openSockDiag());
   let prepared = "";
@@ -40,6 +40,7 @@ export function connectionHost(
     readEvents: () => tracking().readEvents(),
     isSubscribed: () => tracking().isOn,
     isTracking: () => tracking().isOn && health().report.untracked?.length === 0 && !isBypassed(),
+    isBypassed,
     countsTraffic: () => readSysctl(accounting.path) === accounting.value,
     readEntry: (record) => readConntrack(conntrack, record),
     listenerPorts() {

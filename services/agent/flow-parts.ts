@@ -13,7 +13,9 @@ import { HostListings } from "../../src/agent/flows/host-listings.ts";
 import type { Tracking } from "../../src/agent/flows/tracking.ts";
 import { UnknownPackets } from "../../src/agent/follow/unknown-packets.ts";
 import type { HostHealth } from "../../src/agent/host-health.ts";
+import { ownedFlows } from "../../src/agent/owned-flows.ts";
 import type { TrackerClient } from "../../src/cluster/rpc/client/tracker-client.ts";
+import type { Ownership } from "../../src/core/api/owner.ts";
 import type { FlowKey } from "../../src/core/flow/flow.ts";
 import { IpvsEntries } from "../../src/host/connections/ipvs-entries.ts";
 import { KernelConnections } from "../../src/host/connections/kernel-connections.ts";
@@ -52,6 +54,7 @@ export interface Flows {
   readonly translatedResets: TranslatedResets;
   readonly listeners: Listeners;
   readonly tracking: Tracking;
+  readonly ownersOf: (keys: readonly FlowKey[]) => readonly Ownership[];
 }
 
 interface FlowSources {
@@ -84,7 +87,9 @@ export function openFlows(
   const tracking: Tracking = resources.use(
     trackingOf({ config, kernel, observer, connections, listings, listeners, fail, log }),
   );
+  const owned = { instance: config.name, observer, host, keepsDatagrams: floating.datagramTest() };
   return {
+    ownersOf: (keys) => ownedFlows(keys, owned),
     trackers,
     listings,
     flowEvents,

@@ -48,6 +48,7 @@ export const exitCodeOf: Record<ErrorCode, ExitCode> = {
   NODE_FAILED: failed,
   TRACKER_BEHIND: failed,
   STORE_UNAVAILABLE: failed,
+  UNREACHABLE: exitCodes.unreachable,
   INTERNAL: failed,
   NOT_LEADER: unreachable,
   SHARD_MOVED: unreachable,

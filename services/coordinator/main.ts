@@ -18,6 +18,7 @@ import { coordinatorFlowService } from "../../src/cluster/rpc/server/coordinator
 import { coordinatorServices } from "../../src/cluster/rpc/server/coordinator-server.ts";
 import { LeaderProxy } from "../../src/cluster/rpc/server/leader-proxy.ts";
 import { nodeService } from "../../src/cluster/rpc/server/node-stream.ts";
+import { ownerService } from "../../src/cluster/rpc/server/owner-server.ts";
 import { serveGrpc } from "../../src/cluster/rpc/server/server.ts";
 import { statusService } from "../../src/cluster/rpc/server/status-server.ts";
 import { watchService } from "../../src/cluster/rpc/server/watch-server.ts";
@@ -113,6 +114,7 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
   using proxy = new LeaderProxy(() => (coordinator.leader === undefined ? coordinator.otherLeader() : undefined));
   const ready = (): string[] => [...identityTroubles(), ...reasonsNotReady(store, coordinator, disks.trouble())];
   const snapshot = (address: IpAddress) => coordinator.leader?.snapshots.take(address);
+  const flowService = coordinatorFlowService({ trackers, assignment: () => calls.assignment(), snapshot, onBug });
   const sources = { ...parts, coordinator, epochs, calls, ready, membership, authority, control, clocks };
   const status = () => controlStatus(sources, signal);
   await using _server = await serveGrpc({
@@ -120,10 +122,9 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
     services: [
       nodeService((hello, stream) => coordinator.greet(hello, stream)),
       ...coordinatorServices(calls.api(), onBug).map((service) => proxy.wrap(service)),
-      proxy.wrap(coordinatorFlowService({ trackers, assignment: () => calls.assignment(), snapshot, onBug }), [
-        "listFlows",
-      ]),
+      proxy.wrap(flowService, ["listFlows"]),
       proxy.wrap(watchService(clusterChanges({ ...sources, status }), clock, onBug)),
+      proxy.wrap(ownerService((query, stop) => coordinator.lookupOwners(query, trackers, stop), onBug)),
       statusService(status, onBug),
       ...(authority === undefined ? [] : [authorityService(authority, onBug)]),
       ...(control === undefined ? [] : [controlService(control.hosts, onBug)]),

@@ -8,10 +8,12 @@
 
 import type { KvBucket } from "../cluster/bus/kv.ts";
 import { replicationVersionMin } from "../cluster/bus/nats-version.ts";
+import type { OwnerQuery } from "../cluster/rpc/codec/owner-codec.ts";
 import type { EvacuationApi } from "../cluster/rpc/server/evacuation-server.ts";
 import { Refusal } from "../cluster/rpc/server/handler.ts";
 import type { Greeting, NodeStream } from "../cluster/rpc/server/node-stream.ts";
 import type { DetailedError } from "../core/api/error.ts";
+import type { OwnerAnswer } from "../core/api/owner.ts";
 import type { Remap, RemapPreview } from "../core/api/remap.ts";
 import type {
   AddressQuery,
@@ -38,6 +40,7 @@ import { type Leader, type LeaderOptions, lead, takeOver } from "./leader.ts";
 import {
   type AwaitedNodes,
   arrivalsOf,
+  nodesOfFlows,
   nodesOfList,
   nodesOfOrder,
   nodesOfRemap,
@@ -46,6 +49,7 @@ import {
   oneNode,
 } from "./nodes/arrivals.ts";
 import { WaitingNodes } from "./nodes/waiting-nodes.ts";
+import type { Trackers } from "./owners/owner-lookups.ts";
 import { type CountFlows, previewRemap } from "./requests/preview.ts";
 import { Mirror } from "./store/mirror.ts";
 import type { History } from "./store/stored.ts";
@@ -274,6 +278,10 @@ export class Coordinator {
 
   listFloatingAddresses(instance: string): Promise<Result<readonly FloatingAddressView[]>> {
     return this.#led(async (leader) => ({ ok: true, value: leader.cluster.floating.views(instance) }));
+  }
+
+  lookupOwners(query: OwnerQuery, trackers: Trackers, signal: AbortSignal): Promise<Result<readonly OwnerAnswer[]>> {
+    return this.#ledWith(nodesOfFlows(query.keys), (leader) => leader.owners.lookUp(query, trackers, signal));
   }
 
   listInstances(query: PageQuery): Promise<Result<Page<InstanceView>>> {

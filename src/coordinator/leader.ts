@@ -33,6 +33,7 @@ import { Failovers } from "./failovers/failovers.ts";
 import { FailureReturns } from "./failovers/failure-returns.ts";
 import { WatchedNodes } from "./failovers/watched-nodes.ts";
 import { paceNodes, paceOf } from "./nodes/node-pace.ts";
+import { OwnerLookups } from "./owners/owner-lookups.ts";
 import { Reconciler } from "./reconciler.ts";
 import type { FirstAddress } from "./requests/first-addresses.ts";
 import { addFirstAddresses } from "./requests/first-addresses.ts";
@@ -88,6 +89,7 @@ export interface Leader {
   readonly failovers: Failovers;
   readonly returns: FailureReturns;
   readonly snapshots: Snapshots;
+  readonly owners: OwnerLookups;
 }
 
 /**
@@ -157,7 +159,8 @@ export async function takeOver(term: Term, options: LeaderOptions): Promise<Lead
   const snapshots = new Snapshots({ ...options, cluster, nodes, signal });
   const failovers = new Failovers({ ...parts, nodes, brake: options.brake ?? defaultBrake, events, clock, log });
   const returns = new FailureReturns({ ...parts, clock, log });
-  return { term: term.term, ...parts, evacuations, adoption, rollCall, drift, failovers, returns, snapshots };
+  const owners = new OwnerLookups(cluster, clock);
+  return { term: term.term, ...parts, evacuations, adoption, rollCall, drift, failovers, returns, snapshots, owners };
 }
 
 async function loadCluster(term: Term, recovered: Recovered, store: LeaderStore, options: LeaderOptions) {

@@ -19,6 +19,7 @@ import { benchGateway, gatewayBenchTable, gatewayDefaults } from "./gateway.ts";
 import { benchHistory, historyDefaults, historyTable } from "./history.ts";
 import { benchKubernetes, kubernetesDefaults, kubernetesTable } from "./kubernetes.ts";
 import { benchLanRemap, lanRemapDefaults, lanRemapTable } from "./lan-remap.ts";
+import { benchOwners, ownersDefaults, ownersTable } from "./owners.ts";
 import { benchPublish, publishDefaults, publishTable } from "./publish.ts";
 import { benchReadme, readmeTable } from "./readme.ts";
 import { benchScale, scaleDefaults, scaleMeasurements, scaleTable } from "./scale.ts";
@@ -79,6 +80,8 @@ const usage = `usage: npm run bench -- NAME [--json] [OPTIONS]
              --rounds ${switchDefaults.rounds}
   lan-remap  time of a remap between healthy hosts on a LAN, beside another checkout
              --rounds ${lanRemapDefaults.rounds}  --peer FOLDER
+  owners   time of a fresh look-up of an owner; remaps and processor time during a flood of them
+             --rounds ${ownersDefaults.rounds}
   tls      cost of TLS for batched look-ups and for the switch of a remap
              --pairs ${tlsPairs}
 `;
@@ -303,6 +306,16 @@ const measurements: Readonly<
       return async (surroundings) => {
         const result = await benchSwitch({ rounds, ...surroundings });
         return { result, table: switchTable(result) };
+      };
+    },
+  },
+  owners: {
+    options: ["rounds"],
+    of: (values) => {
+      const rounds = Math.trunc(within(values["rounds"] ?? ownersDefaults.rounds, 1, 100));
+      return async (surroundings) => {
+        const result = await benchOwners({ rounds, ...surroundings });
+        return { result, table: ownersTable(result) };
       };
     },
   },

@@ -1,6 +1,6 @@
 /** Runs the programs of docs/clients.md as they stand there. */
 import { type ChildProcess, spawn } from "node:child_process";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { repositoryRoot } from "../check/files.ts";
 
@@ -19,9 +19,13 @@ export class DocumentedProgram implements Disposable {
     const cache = join(repositoryRoot, "node_modules/.cache");
     mkdirSync(cache, { recursive: true });
     this.#directory = mkdtempSync(join(cache, "documented-"));
+    const installed = join(this.#directory, "node_modules/baton");
+    mkdirSync(installed, { recursive: true });
+    for (const path of ["package.json", "proto"])
+      cpSync(join(repositoryRoot, path), join(installed, path), { recursive: true });
     const file = join(this.#directory, name);
     writeFileSync(file, program);
-    this.#child = spawn(process.execPath, [file, ...args], { cwd: repositoryRoot, env: { ...process.env, ...env } });
+    this.#child = spawn(process.execPath, [file, ...args], { cwd: this.#directory, env: { ...process.env, ...env } });
     for (const stream of [this.#child.stdout, this.#child.stderr])
       stream?.setEncoding("utf8").on("data", (chunk: string) => {
         this.output += chunk;

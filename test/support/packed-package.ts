@@ -1,10 +1,17 @@
-/**
- * The npm package as users get it: packed, and unpacked into an empty project. Its dependencies come from this checkout,
- * because the project is below node_modules.
- */
+/** The npm package as users get it: packed, and unpacked into an empty project. Its dependencies come from this checkout. */
 import { execFile } from "node:child_process";
-import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import {
+  copyFileSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
 import { promisify } from "node:util";
 import { repositoryRoot } from "../check/files.ts";
 
@@ -29,8 +36,9 @@ export class PackedPackage implements Disposable {
     this.files = files;
   }
 
-  static async create(): Promise<PackedPackage> {
-    const cache = join(repositoryRoot, "node_modules/.cache");
+  /** `only`: the project has these packages and baton's dependencies. By default it finds all packages of the checkout. */
+  static async create(only?: readonly string[]): Promise<PackedPackage> {
+    const cache = only === undefined ? join(repositoryRoot, "node_modules/.cache") : tmpdir();
     mkdirSync(cache, { recursive: true });
     const project = mkdtempSync(join(cache, "project-"));
     await run("flock", [buildLock, "npm", "pack", "--silent", "--pack-destination", project], { cwd: repositoryRoot });
@@ -39,6 +47,12 @@ export class PackedPackage implements Disposable {
     mkdirSync(target, { recursive: true });
     await run("tar", ["-xzf", join(project, archive), "-C", target, "--strip-components=1"]);
     writeFileSync(join(project, "package.json"), JSON.stringify({ type: "module" }));
+    const { dependencies } = JSON.parse(readFileSync(join(target, "package.json"), "utf8"));
+    for (const name of only === undefined ? [] : [...only, ...Object.keys(dependencies)]) {
+      const link = join(project, "node_modules", name);
+      mkdirSync(dirname(link), { recursive: true });
+      symlinkSync(join(repositoryRoot, "node_modules", name), link);
+    }
     const files = readdirSync(target, { recursive: true, withFileTypes: true })
       .filter((entry) => entry.isFile())
       .map((entry) => join(entry.parentPath, entry.name).slice(target.length + 1));
@@ -57,13 +71,19 @@ export class PackedPackage implements Disposable {
     return copy;
   }
 
-  /** Compiles a program of the documents as a project with strict types would. Returns its path as JavaScript. */
-  async compile(name: string, path = "docs/clients.md"): Promise<string> {
+  /** Saves a program of the documents in the project, and returns its path. */
+  copyProgram(name: string, path = "docs/clients.md"): string {
     const page = readFileSync(join(repositoryRoot, path), "utf8");
-    const [, text] = page.split(`\n\`\`\`ts ${name}\n`);
+    const [, text] = page.split(`\n\`\`\`${name.slice(-2)} ${name}\n`);
     const [program] = text?.split("\n```\n") ?? [];
     if (program === undefined) throw new Error(`${path} has no program ${name}`);
     writeFileSync(join(this.#project, name), program);
+    return join(this.#project, name);
+  }
+
+  /** Compiles a program of the documents as a project with strict types would. Returns its path as JavaScript. */
+  async compile(name: string, path?: string): Promise<string> {
+    this.copyProgram(name, path);
     const compilerOptions = {
       strict: true,
       module: "nodenext",

@@ -45,11 +45,10 @@ export const building: Readonly<Record<string, readonly Step[]>> = {
     run("apt-get update"),
     run("apt-get install python3-grpcio protobuf-compiler protobuf-compiler-grpc"),
     run(
-      "protoc -I proto --python_out=. --grpc_out=. --plugin=protoc-gen-grpc=/usr/bin/grpc_python_plugin baton/v1/remap.proto google/rpc/status.proto",
+      "protoc -I proto --python_out=. --grpc_out=. --plugin=protoc-gen-grpc=/usr/bin/grpc_python_plugin baton/v1/remap.proto baton/v1/refusal.proto",
     ),
     run("apt-get install protobuf-compiler protoc-gen-go-1-5 protoc-gen-go-grpc"),
-    run("options=module=example.com/app,Mbaton/v1/remap.proto=example.com/app/baton/v1"),
-    run('protoc -I proto --go_out=. --go-grpc_out=. --go_opt="$options" --go-grpc_opt="$options" baton/v1/remap.proto'),
+    run("protoc -I proto --go_out=. --go-grpc_out=. baton/v1/remap.proto"),
     run("cat baton/v1/*.go", /func NewRemapServiceClient/),
     run('npm run lab -- up --instances 2 --trackers 1 && eval "$(bin/baton lab env)"'),
     run("bin/baton remap 203.0.113.10 --to vm-b --linger 200ms --wait completed --json >remap.json"),

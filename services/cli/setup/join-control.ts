@@ -133,7 +133,7 @@ async function enrol(
 function patiently<T>(step: () => Promise<T>, signal: AbortSignal): Promise<T> {
   const onError = (error: unknown): void => {
     const isRefusal = error instanceof CallFailed || error instanceof JoinRefused;
-    if (!isRefusal || error.code !== "STORE_UNAVAILABLE") throw error;
+    if (!isRefusal || (error instanceof CallFailed ? error.received : error).code !== "STORE_UNAVAILABLE") throw error;
   };
   return retry(step, { signal, initialMs: pauseMaxMs / 8, maxMs: pauseMaxMs, attempts: attemptsMax, onError });
 }

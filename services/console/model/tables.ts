@@ -24,7 +24,10 @@ export type Plain<T> = T extends bigint
 
 /** JSON in which big integers are numbers. */
 export function plainText(value: unknown): string {
-  return JSON.stringify(value, (_key, part: unknown) => (typeof part === "bigint" ? Number(part) : part));
+  // The copy lacks the client's `toJSON`, which would write strings.
+  return JSON.stringify(structuredClone(value), (_key, part: unknown) =>
+    typeof part === "bigint" ? Number(part) : part,
+  );
 }
 
 export function plain<T>(value: T): Plain<T> {

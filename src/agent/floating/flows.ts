@@ -78,7 +78,7 @@ export class FloatingFlows implements ListedFlows {
       if (entry === undefined) return undefined;
       // The settings may have changed since the flow began, so every end counts.
       if (change.state === "closed") return change;
-      return entry.keep !== "planned" && (port === dnsPort || !isFollowed(entry, "udp", port)) ? change : undefined;
+      return entry.keep !== "planned" && isLeftOut(entry, port) ? change : undefined;
     };
   }
 
@@ -110,6 +110,11 @@ export class FloatingFlows implements ListedFlows {
     for (const family of families)
       await eachInSlices(this.#kernelReader.udpFlows(family), (flow) => note(changeOf(flow)), slices);
   }
+}
+
+/** Whether the set of UDP flows never has those of this port. */
+export function isLeftOut(entry: FloatingAddress, port: number): boolean {
+  return port === dnsPort || !isFollowed(entry, "udp", port);
 }
 
 function changeOf(flow: UdpFlow): ObservedChange {

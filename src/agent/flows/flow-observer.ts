@@ -24,6 +24,7 @@ import {
 } from "../../core/flow/observe.ts";
 import type { Applied } from "../../core/flow/reconciliation.ts";
 import type { EventBatch } from "../../core/flow/superseded.ts";
+import type { KnownFlow, Look } from "../../core/flow/verdicts.ts";
 import type { AgentState, BarrierRequest } from "../../core/node/state.ts";
 import type { BarrierReport } from "../../core/node/status.ts";
 import { publicAddressOf } from "../../host/connections/served-address.ts";
@@ -50,6 +51,7 @@ export class FlowObserver implements Disposable {
   readonly #opened = new Map<IpAddress, number>();
   readonly #comparer: FlowComparer;
   readonly #rounds: ComparisonRounds;
+  readonly #sights: FlowSights;
   readonly #kept: KeptDatagrams;
   readonly #intake: EventIntake;
   readonly #listings: TableListings;
@@ -94,6 +96,7 @@ export class FlowObserver implements Disposable {
       clock,
       log,
     });
+    this.#sights = sights;
     this.#kept = new KeptDatagrams(parts.visitSent);
     const common = {
       ...parts,
@@ -234,6 +237,15 @@ export class FlowObserver implements Disposable {
     if (key === undefined) return;
     this.#table.expectEnd(key, "cut");
     this.#comparer.doubt(key);
+  }
+
+  /** What the kernel has for a TCP flow now. Undefined until the agent has a state. */
+  look(key: FlowKey): Look | undefined {
+    return this.#watching ? this.#sights.look(key, this.known(key)) : undefined;
+  }
+
+  known(key: FlowKey): KnownFlow | undefined {
+    return this.#table.known(key);
   }
 
   forgetReported(): void {

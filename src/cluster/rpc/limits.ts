@@ -29,3 +29,6 @@ export const addressesPerDeviceMax = 256;
 export const nodesMax = 100_000;
 export const waitingForMax = 1_000;
 export const troublesMax = 1_000;
+
+/** Keys in one call of LookupOwners. */
+export const ownerKeysMax = 1_000;

@@ -12,6 +12,7 @@
 import type { DetailedError } from "../../core/api/error.ts";
 import type { EvacuationQuery } from "../../core/api/evacuation.ts";
 import type { MoveRequest, RemapOrder } from "../../core/api/requests.ts";
+import type { FlowKey } from "../../core/flow/flow.ts";
 import { instancesOf } from "../../core/remap/address-remaps.ts";
 import { hasEnded, isFlipped } from "../../core/remap/phase.ts";
 import { isUnheard } from "../../core/remap/world.ts";
@@ -84,6 +85,15 @@ export function nodesOfList(kind: "agents" | "gateways"): AwaitedNodes {
 export function nodesOfEvacuation({ source, to }: EvacuationQuery): AwaitedNodes {
   const needed: Names = ({ world }) => (to.length > 0 ? to : [...world.agents.keys()].filter((one) => one !== source));
   return { ...nodesOfList("agents"), needed };
+}
+
+/** Any agent may report an address that is not mapped as a floating one. */
+export function nodesOfFlows(keys: readonly FlowKey[]): AwaitedNodes {
+  const names: Names = (cluster) => {
+    const mapped = keys.flatMap(({ address }) => cluster.addressRemaps(address) ?? []);
+    return mapped.length < keys.length ? cluster.world.agents.keys() : new Set(mapped.flatMap(instancesOf));
+  };
+  return { names, graceMaxMs: listGraceMaxMs };
 }
 
 /** Nodes that know of newer mappings than the store. */

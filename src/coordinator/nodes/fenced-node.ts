@@ -15,7 +15,7 @@ import { agentStateBytes } from "../../cluster/rpc/codec/agent-state-bytes.ts";
 import { digestOfState } from "../../cluster/rpc/codec/fields.ts";
 import { digestOfGateway } from "../../cluster/rpc/codec/gateway-digest.ts";
 import type { DesiredState } from "../../cluster/rpc/codec/node-codec.ts";
-import type { NodePace } from "../../cluster/rpc/server/node-stream.ts";
+import type { NodePace, NodeStream } from "../../cluster/rpc/server/node-stream.ts";
 import type { Cause } from "../../core/api/cause.ts";
 import type { DetailedError } from "../../core/api/error.ts";
 import type { Fence } from "../../core/node/fence.ts";
@@ -36,6 +36,7 @@ export interface NodeSession {
   watch?(order: WatchOrder): void;
   sendReceipts?(due: DueReceipts): void;
   askReceipts?(onPart: (part: Receipts) => void): void;
+  askOwners?: NodeStream["askOwners"];
   end(error: DetailedError): void;
 }
 

@@ -24,6 +24,7 @@ import { BucketChanges } from "../shards/bucket-changes.ts";
 import { candidatesMax, livingTrackers } from "../shards/candidates.ts";
 import { ShardMoves } from "../shards/shard-moves.ts";
 import { bucketsOf, membersOf, shardsOf } from "./cluster-view.ts";
+import { isPageToken } from "./remap-requests.ts";
 
 export interface ClusterCallsOptions {
   readonly coordinator: Coordinator;
@@ -125,7 +126,11 @@ export class ClusterCalls {
   /** Remaps that the leader knows, and then, page by page, older ones from the stream. */
   async #remaps(query: RemapQuery, signal: AbortSignal): Promise<Result<Page<Remap>>> {
     const { coordinator, bus } = this.#options;
-    if (!isHistoryToken(query.pageToken)) return await coordinator.listRemaps(query);
+    if (isPageToken(query.pageToken)) return await coordinator.listRemaps(query);
+    if (!isHistoryToken(query.pageToken)) {
+      const message = `page_token: expected the next_page_token of an answer, found ${JSON.stringify(query.pageToken)}`;
+      return { ok: false, error: { code: "INVALID_ARGUMENT", message } };
+    }
     const leader = coordinator.leader;
     if (leader === undefined) return { ok: false, error: coordinator.notLeader() };
     const page = await remapHistory(bus, query, (id) => leader.cluster.remaps.has(id), signal);

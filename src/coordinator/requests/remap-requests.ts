@@ -285,6 +285,11 @@ function tokenOf({ record }: RemapState): string {
   return `${String(record.phaseAtMs.preparing ?? 0).padStart(16, "0")}.${record.id}`;
 }
 
+/** Whether {@link RemapRequests.page} takes this token. */
+export function isPageToken(token: string): boolean {
+  return token === "" || /^\d{16}\./.test(token);
+}
+
 function auditOf(action: string, by: string, remap: string, more: AuditEntry): Audit {
   return { action, entry: { by, remap, ...more } };
 }

@@ -35,6 +35,15 @@ export class FloatingIndex {
     return addresses.map((address) => viewOf(address, hosts.get(address) ?? []));
   }
 
+  /** The names of the address's hosts, holders first. The addresses of peers that have not reported follow them. */
+  hostsOf(address: IpAddress): readonly string[] {
+    const hosts = this.#hosts().filter(({ report }) => report.address === address);
+    hosts.sort((left, right) => Number(right.report.holds) - Number(left.report.holds));
+    const reported = new Set(hosts.flatMap(({ agent }) => addressesOf(agent.hello)));
+    const others = new Set(hosts.flatMap(({ report }) => report.peers.filter((peer) => !reported.has(peer))));
+    return [...hosts.map(({ agent }) => agent.name), ...others];
+  }
+
   /** Why baton neither maps nor moves the address; undefined if it is no floating address. */
   refusal(address: IpAddress, code: ErrorCode): BatonError | undefined {
     const names = this.#hosts().flatMap(({ agent, report }) => (report.address === address ? [agent.name] : []));

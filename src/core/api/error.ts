@@ -37,6 +37,7 @@ export const errorCodes = [
   "SHARD_BEHIND",
   "LAYOUT_CHANGED",
   "ACCESS_DENIED",
+  "UNREACHABLE",
 ] as const;
 
 export type ErrorCode = (typeof errorCodes)[number];

@@ -31,6 +31,7 @@ export const nodeFeatures = [
   "url-checks",
   "share",
   "cuts",
+  "owners",
   "failover",
   "claims",
 ] as const;

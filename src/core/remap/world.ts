@@ -42,6 +42,7 @@ const featureTexts: Readonly<Record<NodeFeature, string>> = {
   checks: "checks",
   "url-checks": "checks with HTTPS or a host name",
   share: "a share",
+  owners: "fresh look-ups of owners",
   cuts: "gradual and partial cuts",
   failover: "failover",
   claims: "takeovers without a leader",

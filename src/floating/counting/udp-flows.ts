@@ -1,9 +1,12 @@
 /** Reads the UDP flows of floating addresses from the set in which the rules keep them. */
-import type { AddressFamily, IpAddress } from "../../core/flow/address.ts";
+
+import { type AddressFamily, familyOf, type IpAddress, ipAddressToBytes } from "../../core/flow/address.ts";
+import type { FlowKey } from "../../core/flow/flow.ts";
 import { floatingTable } from "../../host/dataplane/floating/layout.ts";
 import { udpSet } from "../../host/dataplane/floating/sets.ts";
 import { KernelError } from "../../host/kernel/kernel-error.ts";
 import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
+import { absentFrom, type ElementKeys } from "../../host/kernel/nftables/set-changes.ts";
 import { streamSetKeys } from "../../host/kernel/nftables/set-elements.ts";
 import { addressFromRaw } from "../../host/kernel/routing/rtnetlink.ts";
 
@@ -21,6 +24,22 @@ export function udpFlowOf(family: AddressFamily, key: Uint8Array): UdpFlow | und
   const [address, client] = [0, size].map((at) => addressFromRaw(key.subarray(at, at + size)));
   const portAt = (at: number): number => ((key[at] ?? 0) << 8) | (key[at + 1] ?? 0);
   return address && client && { address, client, clientPort: portAt(2 * size), port: portAt(2 * size + 4) };
+}
+
+const udpKeys: ElementKeys<FlowKey> = {
+  bytes: ({ address }) => (familyOf(address) === 4 ? 16 : 40),
+  write({ address, peer, peerPort, port }, view, at, length) {
+    const size = (length - 8) / 2;
+    const key = new Uint8Array(view.buffer, view.byteOffset + at, length);
+    key.set(ipAddressToBytes(address).subarray(-size));
+    key.set(ipAddressToBytes(peer).subarray(-size), size);
+    view.setUint16(at + 2 * size, peerPort);
+    view.setUint16(at + 2 * size + 4, port);
+  },
+};
+
+export function hasUdpFlow(netfilter: NetlinkSocket, key: FlowKey): boolean {
+  return absentFrom(netfilter, floatingTable(familyOf(key.address)), udpSet, [key], udpKeys).length === 0;
 }
 
 export const isMissing = (error: unknown): boolean => error instanceof KernelError && error.errno === "ENOENT";

@@ -4,8 +4,10 @@ export type { ClientOptions } from "../../cluster/rpc/client/baton-client.ts";
 // biome-ignore lint/performance/noBarrelFile: an entry point of the package
 export { BatonClient } from "../../cluster/rpc/client/baton-client.ts";
 export type { TlsOptions } from "../../cluster/rpc/client/client.ts";
+export { type ConnectionEnds, flowKey } from "../../cluster/rpc/client/connection-ends.ts";
 export { CallFailed } from "../../cluster/rpc/client/failover.ts";
 export type { CallOptions } from "../../cluster/rpc/client/leader-calls.ts";
+export type { OwnerOptions } from "../../cluster/rpc/client/owner-client.ts";
 export type { Cause } from "../../core/api/cause.ts";
 export type { Check, CheckResult } from "../../core/api/check.ts";
 export type { AddressConnections, ClusterAccess, ClusterChange, TableChange } from "../../core/api/cluster-change.ts";
@@ -30,6 +32,7 @@ export type {
   PlannedMove as Move,
 } from "../../core/api/evacuation.ts";
 export type { RemapGoal } from "../../core/api/goal.ts";
+export type { Ownership } from "../../core/api/owner.ts";
 export type { ChannelKind, OnDeadline, RemapPolicy, ReturnPath, UnknownPolicy } from "../../core/api/policy.ts";
 export type {
   Remap,

@@ -1,15 +1,22 @@
 /** Floating addresses of agents that belong to a cluster. */
+
+import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { mkdirSync, readFileSync, symlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { parse } from "yaml";
 import { linkAddressFor } from "../../../services/lab/addresses.ts";
+import { outsideEndpoints } from "../../../services/lab/config-files.ts";
 import { serviceOf } from "../../../services/lab/lab.ts";
 import { stopService } from "../../../services/lab/services.ts";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { handedCounter } from "../../../src/host/dataplane/floating/layout.ts";
 import { peerSet } from "../../../src/host/dataplane/floating/sets.ts";
+import { BatonClient } from "../../../src/sdk/client/client.ts";
 import { repositoryRoot } from "../../check/files.ts";
+import { killed } from "../../support/killed.ts";
+import { type Probe, probeOwners, wrongProbes } from "../../support/owner-probe.ts";
 import { kernelState } from "../kernel-state.ts";
 import { LabFixture, publicAddress } from "../lab-fixture.ts";
 import { expectWhole } from "../live-remap.ts";
@@ -144,7 +151,7 @@ describe("floating addresses in a cluster", { timeout: 300_000 }, () => {
     await eventually(() => lb3.hints("lb1").join()).not.toContain(lan.at(2, 2));
   });
 
-  it("work beside a remap on the same hosts, and leave nothing behind", async () => {
+  it("work beside a remap on the same hosts, tell the owners of connections (L8), and leave nothing behind", async () => {
     await using fixture = await LabFixture.start("floating-cluster");
     const hosts = new LabHosts(fixture);
     const before = await kernelState(fixture, "vm-b");
@@ -156,9 +163,16 @@ describe("floating addresses in a cluster", { timeout: 300_000 }, () => {
     for (const { client, to } of groups) await client.open({ group: to, to, kind: "echo", count: 5, intervalMs: 50 });
     const remap = await fixture.remap("vm-b", "draining");
     await hosts.move("vm-b");
+    const endpoint = outsideEndpoints(fixture.lab.plan, fixture.lab.directory).join();
+    using calls = new BatonClient(endpoint);
     for (const { client, to } of groups) {
       const flows = async () => tally((await fixture.baton("flows", to)).json[0] as ListedFlow[]);
       await eventually(flows).toEqual({ "vm-a tcp": 5 });
+      const old = (await Array.fromAsync(calls.listFlows({ address: to }))).flat();
+      for (const fresh of [true, false])
+        expect(await Promise.all(old.map(({ key }) => calls.lookupOwner(key, { fresh })))).toEqual(
+          Array(5).fill({ kind: "owned", owner: "vm-a", state: "open" }),
+        );
       await client.open({ group: `new ${to}`, to, kind: "echo", count: 5 });
       for (const kind of await client.close(`new ${to}`)) expectWhole(kind, "closed", "vm-b");
       for (const kind of await client.close(to)) expectWhole(kind, "closed", "vm-a");
@@ -169,11 +183,14 @@ describe("floating addresses in a cluster", { timeout: 300_000 }, () => {
 
     await hosts.move("vm-a");
     await fixture.remap("vm-a", "completed");
+    const probes = await expectOwners(fixture, endpoint);
     for (const address of floating)
       await hosts.baton("vm-b", "floating", "rm", address, "--force", "--directory", hosts.directory("vm-b"));
     await eventually(() => kernelState(fixture, "vm-b")).toEqual(before);
 
     await stopService(fixture.lab, serviceOf(fixture.lab, "agent-vm-a"), AbortSignal.timeout(withinMs));
+    for (const { ends } of probes)
+      expect(await calls.lookupOwner(ends)).toEqual({ kind: "unknown", reason: expect.stringContaining("vm-a") });
     await hosts.baton("vm-a", "agent", "--cleanup", "--config", join(hosts.directory("vm-a"), "agent.yaml"));
     const { nftables, rules, links, sysctls } = await kernelState(fixture, "vm-a");
     expect({ nftables, links }).toEqual({ nftables: "", links: expect.not.stringContaining("baton-f") });
@@ -181,6 +198,35 @@ describe("floating addresses in a cluster", { timeout: 300_000 }, () => {
     expect(sysctls).not.toMatch(/accept_local:1|ip_nonlocal_bind:1/);
   });
 });
+
+const udpPort = 7013;
+/** The lab's own UDP server would not answer from a floating address. */
+const boundServer = `Promise.all(process.argv.slice(1).map((address) => {
+  const socket = dgram.createSocket(net.isIPv6(address) ? "udp6" : "udp4");
+  socket.on("message", (_, from) => socket.send("vm-a", from.port, from.address));
+  return events.once(socket.bind(${udpPort}, address), "listening");
+})).then(() => console.log("ready"))`;
+
+/** Expects the right answers about connections that have just begun, have ended, or have never existed. */
+async function expectOwners(fixture: LabFixture, endpoint: string): Promise<readonly Probe[]> {
+  const words = [...fixture.inside("vm-a"), process.execPath, "-e", boundServer, ...floating];
+  const server = spawn("env", words, { stdio: ["ignore", "pipe", "inherit"] });
+  await using _server = { [Symbol.asyncDispose]: () => killed(server) };
+  await once(server.stdout, "data");
+  const probes = [
+    ...(await probeOwners(fixture.inside("client1"), { endpoint, addresses: [publicAddress], rounds: 10 })),
+    ...(await probeOwners(fixture.inside("tracker1"), { endpoint, addresses: floating, rounds: 10, udpPort })),
+  ];
+  expect([probes.length, wrongProbes(probes)]).toEqual([60, []]);
+  using calls = new BatonClient(endpoint);
+  for (const { ends } of probes) {
+    expect(await calls.lookupOwner({ ...ends, peerPort: 9 })).toEqual({ kind: "absent" });
+    if (ends.protocol === "tcp") await eventually(() => calls.lookupOwner(ends)).toEqual({ kind: "absent" });
+  }
+  const foreign = calls.lookupOwner({ address: "192.0.2.1", port: 80, peer: "192.0.2.2", peerPort: 9 });
+  await expect(foreign).rejects.toMatchObject({ code: "UNKNOWN_ADDRESS" });
+  return probes;
+}
 
 const pair = ["vm-a", "vm-b"] as const;
 type Host = (typeof pair)[number];

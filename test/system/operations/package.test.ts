@@ -1,7 +1,7 @@
-/** The npm package runs a cluster, and programs that use its types control and follow that cluster. */
+/** The npm package runs a secure cluster, and programs that use its types control and follow that cluster. */
 import { spawn } from "node:child_process";
-import { existsSync, readFileSync } from "node:fs";
-import { join } from "node:path";
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { createInterface } from "node:readline";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { Client, startServer } from "../../../services/lab/traffic/driver.ts";
@@ -21,8 +21,11 @@ const systemNode =
     .map((directory) => join(directory, "node"))
     .find((path) => !path.includes("node_modules") && existsSync(path)) ?? process.execPath;
 
+const inside = (host: string): string[] => ["ip", "netns", "exec", `${name}-${host}`];
+
 describe("the npm package", () => {
   let installed: PackedPackage;
+  let labEnv: string;
   const baton = async (...args: string[]): Promise<string> => {
     const { code, stdout, stderr } = await installed.run(installed.baton, args);
     if (code !== 0) throw new Error(`baton ${args.join(" ")}: exit code ${code}: ${stderr}`);
@@ -31,8 +34,9 @@ describe("the npm package", () => {
   const lab = (verb: string, ...args: string[]): Promise<string> => baton("lab", verb, "--name", name, ...args);
 
   beforeAll(async () => {
-    installed = await PackedPackage.create();
-    await lab("up", "--instances", "2", "--trackers", "1");
+    installed = await PackedPackage.create(["@types/node", "@nats-io/transport-node", "@nats-io/jetstream"]);
+    await lab("up", "--instances", "2", "--trackers", "1", "--secure");
+    labEnv = await lab("env");
   }, patientMs);
 
   afterAll(async () => {
@@ -88,21 +92,22 @@ describe("the npm package", () => {
     timeout: patientMs,
   }, async () => {
     const [mover, follower] = [await installed.compile("move-address.ts"), await installed.compile("follow-remaps.ts")];
-    const env = { BATON_ENDPOINT: /BATON_ENDPOINT=(\S+)/.exec(await lab("env"))?.[1] };
+    const env = { BATON_ENDPOINT: /BATON_ENDPOINT=(\S+)/.exec(labEnv)?.[1] };
     const moved = await installed.run(systemNode, [mover, address, "vm-b"], env);
     expect(moved).toMatchObject({ code: 0, stderr: "" });
     expect(moved.stdout).toMatch(/^(?:.+\n)+completed 0\n$/);
     const refused = await installed.run(systemNode, [mover, address, "vm-b"], env);
     expect(refused).toMatchObject({ code: 1, stderr: expect.stringMatching(/^SOURCE_IS_TARGET: /) });
 
-    const script = `BATON_NATS_SERVERS=10.77.0.21:4222 timeout 30 "${systemNode}" "${follower}" | head -n 1`;
-    const followed = await lab("exec", "nats1", "--", "sh", "-c", script);
-    expect(followed).toMatch(/^\d+ \S+ 203\.0\.113\.10 completed\n$/);
+    const following = spawn("sh", ["-c", `${labEnv} exec "$@"`, "sh", systemNode, follower]);
+    await using _following = { [Symbol.asyncDispose]: () => killed(following) };
+    const { value: followed } = await createInterface(following.stdout)[Symbol.asyncIterator]().next();
+    expect(followed).toMatch(/^\d+ \S+ 203\.0\.113\.10 completed$/);
   });
 
   it("watches the cluster for a program that uses baton/client", { timeout: patientMs }, async () => {
     const program = await installed.compile("count-connections.ts");
-    const env = { ...process.env, BATON_ENDPOINT: /BATON_ENDPOINT=(\S+)/.exec(await lab("env"))?.[1] };
+    const env = { ...process.env, BATON_ENDPOINT: /BATON_ENDPOINT=(\S+)/.exec(labEnv)?.[1] };
     const watcher = spawn(systemNode, [program], { env, stdio: ["ignore", "pipe", "inherit"] });
     await using _watcher = { [Symbol.asyncDispose]: () => killed(watcher) };
     const { value: line } = await createInterface(watcher.stdout)[Symbol.asyncIterator]().next();
@@ -110,7 +115,7 @@ describe("the npm package", () => {
   });
 
   it("serves the console, which shows the cluster through a Unix socket and without NATS", async () => {
-    const endpoint = /BATON_ENDPOINT=(\S+)/.exec(await lab("env"))?.[1] ?? "";
+    const endpoint = /BATON_ENDPOINT=(\S+)/.exec(labEnv)?.[1] ?? "";
     const served = spawn(installed.baton, ["console", "--no-open", "--listen", "127.0.0.1:0", "--endpoint", endpoint]);
     await using _served = { [Symbol.asyncDispose]: () => killed(served) };
     const { value: line = "" } = await createInterface(served.stdout)[Symbol.asyncIterator]().next();
@@ -135,43 +140,73 @@ describe("the npm package", () => {
     await page.getByRole("link", { name: "Audit" }).click();
     await page.getByText("no NATS server is known").waitFor();
     await page.getByRole("link", { name: "Cluster" }).click();
-    await page.getByText("The cluster has no certificates.").waitFor();
+    await page.getByRole("row", { name: "subscriber" }).waitFor();
   });
 
-  it("runs the examples and the README's program with the variables of baton lab env", async () => {
-    const readme = await installed.compile("move-and-follow.ts", "README.md");
-    const withEnv = ["-c", `${await lab("env")} exec "$@"`, "sh", systemNode];
+  /** Adds an operator, and returns the variables of a person who has only an identity and its exported keys. */
+  async function addOperator(home: string) {
+    const endpoint = /BATON_ENDPOINT=(\S+)/.exec(labEnv)?.[1] ?? "";
+    const identity = await baton("users", "add", "alice", "--role", "operate", "--json", "--endpoint", endpoint);
+    mkdirSync(join(home, ".config/baton"), { recursive: true });
+    writeFileSync(join(home, ".config/baton/identity.json"), identity, { mode: 0o600 });
+    const env = { HOME: home, BATON_KEYS: join(home, "keys"), BATON_INBOX_PREFIX: "_INBOX.operate.alice" };
+    const exported = await installed.run(
+      "env",
+      [...inside("tracker1"), installed.baton, "users", "export", "keys"],
+      env,
+    );
+    expect(exported).toMatchObject({ code: 0, stdout: expect.stringContaining(env.BATON_INBOX_PREFIX) });
+    return { env, coordinator: String(JSON.parse(identity).coordinators[0]) };
+  }
+
+  it("runs the examples with TLS, and the README's program twice", { timeout: patientMs }, async () => {
+    const readme = installed.copyProgram("move-and-follow.mjs", "README.md");
+    const { env, coordinator } = await addOperator(dirname(readme));
+    const besideLab = ["sh", "-c", `${labEnv} exec "$@"`, "sh", systemNode];
+    const inLab = ["no_grpc_proxy=*", ...inside("tracker1"), systemNode];
     await using resources = new AsyncDisposableStack();
-    const outputOf = (program: string, ...args: string[]): (() => string) => {
+    const outputOf = (...words: string[]): (() => string) => {
       let output = "";
-      const child = spawn("sh", [...withEnv, program, ...args], { stdio: ["ignore", "pipe", "inherit"] });
+      const child = spawn("env", words, { env: { ...process.env, ...env }, stdio: ["ignore", "pipe", "inherit"] });
       resources.adopt(child, killed).stdout.on("data", (text) => {
         output += text;
       });
       return () => output;
     };
     const patient = { timeout: 60_000, interval: 200 };
-    const inside = (host: string): string[] => ["ip", "netns", "exec", `${name}-${host}`];
     resources.use(await startServer(inside("vm-b"), "vm-b"));
     const client = resources.use(new Client(inside("client1")));
 
-    const typed = outputOf(readme);
-    const plain = outputOf(installed.copyExample("subscriber.mjs"), address);
-    using calls = new BatonClient(/BATON_ENDPOINT=(\S+)/.exec(await lab("env"))?.[1] ?? "");
+    const first = outputOf(...besideLab, readme);
+    const plain = outputOf(...besideLab, installed.copyExample("subscriber.mjs"), address);
+    const log = outputOf(...besideLab, installed.copyExample("remap-log.mjs"));
+    using calls = new BatonClient(/BATON_ENDPOINT=(\S+)/.exec(labEnv)?.[1] ?? "");
     await expect.poll(() => calls.listRemaps({}), patient).toMatchObject(Array(3).fill({ phase: "completed" }));
+    expect(first()).toMatch(/^moving 203\.0\.113\.10 to vm-b\n/);
     await client.open({ group: "old", kind: "echo", to: address, count: 1 });
-    await expect
-      .poll(async () => (await Array.fromAsync(calls.listFlows({ address }))).flat(), patient)
-      .toHaveLength(1);
+    const flows = async () => (await Array.fromAsync(calls.listFlows({ address }))).flat();
+    await expect.poll(flows, patient).toHaveLength(1);
 
-    const mover = installed.copyExample("remap-and-owner.mjs");
-    expect(await installed.run("sh", [...withEnv, mover, address, "vm-a"])).toEqual({
+    const mover = [`BATON_ENDPOINT=${coordinator}`, ...inLab, installed.copyExample("remap-and-owner.mjs")];
+    expect(await installed.run("env", [...mover, address, "vm-a"], env)).toMatchObject({
       code: 0,
       stdout: expect.stringMatching(/^new connections go to vm-a\n198\.51\.100\.2 port \d+ is owned by vm-b\n$/),
+    });
+    await expect.poll(log, patient).toContain(`${address} from vm-b to vm-a: draining\n`);
+    const ends = (await flows()).flatMap(({ key }) => [key.address, key.port, key.peer, key.peerPort].map(String));
+    expect(await installed.run("env", [...inLab, await installed.compile("who-owns.ts"), ...ends], env)).toEqual({
+      code: 0,
+      stdout: "{ kind: 'owned', owner: 'vm-b', state: 'open' }\n",
       stderr: "",
     });
+    const answers = [calls.listRemaps(), calls.listAddresses(), calls.listInstances(), calls.shards(), flows()];
+    expect(JSON.stringify(await Promise.all(answers))).toMatch(/"generation":"\d+"/);
+
+    const second = outputOf(...inLab, readme);
+    await expect.poll(second, patient).toMatch(/^moving 203\.0\.113\.10 to vm-b\n/);
     await client.close("old");
     await expect.poll(plain, patient).toMatch(/port (\d+) opened at vm-b\n.* port \1 ended at vm-b: closed\n$/);
-    await expect.poll(typed, patient).toMatch(/'opened'.*'closed'/s);
+    await expect.poll(first, patient).toMatch(/'opened'.*'closed'/s);
+    await expect.poll(second, patient).toMatch(/'closed'/);
   });
 });

@@ -42,6 +42,11 @@ test("the history lists a remap with its UDP policy and its fast path", async ()
   expect(await api.listRemaps(query, signal)).toEqual({ ok: true, value: { items: [old], nextPageToken: "" } });
 });
 
+test("a page token that no answer has given is refused", async () => {
+  const query = { address: undefined, openOnly: false, pageSize: 10, pageToken: "junk" };
+  expect(await api.listRemaps(query, signal)).toMatchObject({ error: { code: "INVALID_ARGUMENT" } });
+});
+
 test("a remap of the history can be shown and watched", async () => {
   expect(await api.getRemap(old.id)).toEqual({ ok: true, value: old });
   expect(await Array.fromAsync(api.watchRemap(old.id, signal))).toEqual([old]);

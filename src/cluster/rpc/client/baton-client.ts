@@ -16,6 +16,7 @@ import type {
 } from "../../../core/api/evacuation.ts";
 import { hasReached, type RemapGoal } from "../../../core/api/goal.ts";
 import { type EndingOrder, remapBack, showsEffect } from "../../../core/api/order-effect.ts";
+import type { Ownership } from "../../../core/api/owner.ts";
 import { optionsToConfirm } from "../../../core/api/policy.ts";
 import type { Remap, RemapPreview } from "../../../core/api/remap.ts";
 import type {
@@ -48,7 +49,7 @@ import { RemapServiceClient } from "../../gen/baton/v1/remap.ts";
 import { TrackerServiceClient } from "../../gen/baton/v1/tracker.ts";
 import { addressShardsFromProto, memberFromProto, shardFromProto } from "../codec/cluster-codec.ts";
 import { evacuationFromProto, planFromProto, queryToProto } from "../codec/evacuation-codec.ts";
-import { decode, readList, readName, readPresent } from "../codec/fields.ts";
+import { decode, readList, readName, readPresent, writeDuration } from "../codec/fields.ts";
 import { readFlow } from "../codec/flow-codec.ts";
 import {
   addressFromProto,
@@ -64,9 +65,11 @@ import { foundCoordinators } from "../found-cluster.ts";
 import { knownEndpoints } from "../known-endpoints.ts";
 import { nodesMax, remapsPerPageMax } from "../limits.ts";
 import type { TlsOptions } from "./client.ts";
+import type { ConnectionEnds } from "./connection-ends.ts";
 import { CallFailed, Failover } from "./failover.ts";
 import {
   type CallOptions,
+  checked,
   expectKnownOptions,
   isRefusedRepeat,
   isUnknownCall,
@@ -77,6 +80,7 @@ import {
   throwInDoubt,
   valid,
 } from "./leader-calls.ts";
+import { OwnerClient, type OwnerOptions } from "./owner-client.ts";
 import { PersonEndpoints } from "./person-endpoints.ts";
 import { readCounts } from "./shard-client.ts";
 import type { FlowCounts } from "./tracker-queries.ts";
@@ -114,6 +118,7 @@ export interface EdgeOptions {
  */
 export class BatonClient implements Disposable {
   readonly #calls: LeaderCalls;
+  readonly #owners: OwnerClient;
   readonly #requestedBy: string;
   readonly #learning: PersonEndpoints | undefined;
 
@@ -148,11 +153,13 @@ export class BatonClient implements Disposable {
     });
     this.#requestedBy = options.requestedBy ?? defaultRequester();
     this.#calls = new LeaderCalls(failover, options.signal ?? new AbortController().signal);
+    this.#owners = new OwnerClient(this.#calls);
   }
 
   /** Closes all connections. Calls that are in progress fail. */
   close(): void {
     this.#learning?.[Symbol.dispose]();
+    this.#owners[Symbol.dispose]();
     this.#calls[Symbol.dispose]();
   }
 
@@ -240,7 +247,8 @@ export class BatonClient implements Disposable {
   ): Promise<Remap> {
     if (!Number.isInteger(percent) || percent < 0 || percent > 100)
       throw new RangeError(`a share must be a whole number from 0 to 100, not ${percent}`);
-    const request = { id, percent, rampMs: BigInt(options.rampMs ?? 0), requestedBy: this.#requestedBy };
+    const rampMs = checked(() => writeDuration("rampMs", options.rampMs ?? 0));
+    const request = { id, percent, rampMs, requestedBy: this.#requestedBy };
     return valid(remapFromProto(await this.#calls.change(RemapServiceClient, "setShare", request, options)));
   }
 
@@ -254,14 +262,15 @@ export class BatonClient implements Disposable {
 
   /** `deadlineMs`: milliseconds from now. Without it, the deadline is removed. */
   async setDeadline(id: string, deadlineMs?: number, options?: CallOptions): Promise<Remap> {
-    const deadline = { deadlineMs: deadlineMs === undefined ? undefined : BigInt(deadlineMs) };
-    const request = { id, ...deadline, requestedBy: this.#requestedBy };
+    const deadline = deadlineMs === undefined ? undefined : checked(() => writeDuration("deadlineMs", deadlineMs));
+    const request = { id, deadlineMs: deadline, requestedBy: this.#requestedBy };
     return valid(remapFromProto(await this.#calls.change(RemapServiceClient, "setDeadline", request, options)));
   }
 
   /** Returns which instance would get which address, and changes nothing. */
   async planEvacuation(request: EvacuationRequest, options?: CallOptions): Promise<EvacuationPlan> {
-    const answer = await this.#calls.ask(EvacuationServiceClient, "planEvacuation", queryToProto(request), options);
+    const query = checked(() => queryToProto(request));
+    const answer = await this.#calls.ask(EvacuationServiceClient, "planEvacuation", query, options);
     const plan = valid(planFromProto(answer));
     expectKnownOptions(request.policy, plan.policy);
     if (request.undo === true && plan.undo !== true) throw lackOfOption("undo");
@@ -273,7 +282,12 @@ export class BatonClient implements Disposable {
     if (request.undo === true || optionsToConfirm(request.policy ?? {}).length > 0)
       await this.planEvacuation(request, options);
     const { parallel = 0, confirmed = [] } = request;
-    const message = { ...queryToProto(request), parallel, confirmed: [...confirmed], ...this.#originOf(request) };
+    const message = {
+      ...checked(() => queryToProto(request)),
+      parallel,
+      confirmed: [...confirmed],
+      ...this.#originOf(request),
+    };
     return valid(evacuationFromProto(await this.#calls.change(EvacuationServiceClient, "evacuate", message, options)));
   }
 
@@ -436,6 +450,14 @@ export class BatonClient implements Disposable {
     return valid(decode(() => readList("nodes", nodes, nodesMax, (name, field) => readName(field, name))));
   }
 
+  /**
+   * Which instance owns this connection now? Fails with `UNKNOWN_ADDRESS` if the cluster does not have the address. For many
+   * connections, use `Promise.all`: the client sends them in batches.
+   */
+  lookupOwner(connection: ConnectionEnds, options?: OwnerOptions): Promise<Ownership> {
+    return this.#owners.lookUp(connection, options);
+  }
+
   /** Yields pages as they arrive. */
   async *listFlows(filter: FlowFilter, options?: CallOptions): AsyncGenerator<Flow[], void, undefined> {
     const { address, owner, peer, limit } = filter;
@@ -486,7 +508,7 @@ export class BatonClient implements Disposable {
   async setBuckets(address: string, buckets: number, options?: CallOptions): Promise<BucketsSet> {
     const request = { address, buckets, requestedBy: this.#requestedBy };
     const { epoch, layout } = await this.#calls.once(ClusterServiceClient, "setBuckets", request, options);
-    return { epoch, layout: valid(decode(() => readLayout("layout", readPresent("layout", layout)))) };
+    return valid(decode(() => ({ epoch, layout: readLayout("layout", readPresent("layout", layout)) })));
   }
 
   /** Returns the epoch in which `to` is the shard's primary. */
@@ -530,7 +552,7 @@ export class BatonClient implements Disposable {
   }
 
   #messageOf({ address, target, policy }: RemapRequest) {
-    return { address, target, policy: policyRequestToProto(policy ?? {}) };
+    return { address, target, policy: checked(() => policyRequestToProto(policy ?? {})) };
   }
 }
 

@@ -48,9 +48,9 @@ export class CallFailed extends Error {
     this.inDoubt = inDoubt;
   }
 
-  /** Why the cluster refused the call. Codes never change their meaning; messages may. */
+  /** Why the call failed: `UNREACHABLE` if no coordinator has answered. Codes never change their meaning; messages may. */
   get code(): ErrorCode {
-    return this.received.code;
+    return isUnreachable(this.received) ? "UNREACHABLE" : this.received.code;
   }
 }
 

@@ -1,11 +1,15 @@
 /** The kinds of calls that a client makes to the leader, and what their errors say about the outcome of a change. */
+
 import { type Client, status } from "@grpc/grpc-js";
 import type { ErrorCode } from "../../../core/api/error.ts";
 import { optionsToConfirm, type RemapPolicy } from "../../../core/api/policy.ts";
 import type { Result } from "../../../core/api/result.ts";
 import { systemClock } from "../../../runtime/clock.ts";
+import { fromServiceError, toServiceError } from "../codec/errors.ts";
+import { decode } from "../codec/fields.ts";
 import type { ClientConstructor, StreamMethodName, StreamTypes, UnaryMethodName, UnaryTypes } from "./client.ts";
 import { CallFailed, type Failover, type StreamKind, withUnknownOutcome } from "./failover.ts";
+import { withJsonForm } from "./json-form.ts";
 
 export interface CallOptions {
   /** Aborts this call or watch. The method then throws the signal's reason. */
@@ -114,12 +118,24 @@ export function isUnknownCall(error: unknown): boolean {
   return error instanceof CallFailed && error.code === "UNSUPPORTED" && !error.received.stated;
 }
 
-/** An invalid answer is a bug of the coordinator, or comes from another version. */
+/** Returns the answer for the caller. An invalid one is a bug of the coordinator, or comes from another version. */
 export function valid<T>(decoded: Result<T, string>): T {
-  if (decoded.ok) return decoded.value;
+  if (decoded.ok) return withJsonForm(decoded.value);
   throw new Error(
     `the coordinator's answer is not valid: ${decoded.error}; check that both sides run the same version`,
   );
+}
+
+/** A refusal that the client has found by itself. */
+export function refused(code: ErrorCode, message: string): CallFailed {
+  return new CallFailed(fromServiceError(toServiceError({ code, message })));
+}
+
+/** Returns what `write` makes of a caller's arguments. An invalid one is refused as a coordinator would refuse it. */
+export function checked<T>(write: () => T): T {
+  const written = decode(write);
+  if (written.ok) return written.value;
+  throw refused("INVALID_ARGUMENT", written.error);
 }
 
 /** `understood`: the policy in the coordinator's answer. */

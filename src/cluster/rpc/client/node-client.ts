@@ -9,7 +9,9 @@
 import { lookup } from "node:dns/promises";
 import { isIP } from "node:net";
 import { type ChannelInterface, type ClientDuplexStream, connectivityState } from "@grpc/grpc-js";
+import type { Ownership } from "../../../core/api/owner.ts";
 import type { Result } from "../../../core/api/result.ts";
+import type { FlowKey } from "../../../core/flow/flow.ts";
 import type { ReceiptBook, Receipts } from "../../../core/node/receipts.ts";
 import type { WatchOrder } from "../../../core/node/state.ts";
 import type { NodeFault, NodeHello, NodeKind, NodeStatus } from "../../../core/node/status.ts";
@@ -24,10 +26,13 @@ import {
   type NodeReport,
   NodeServiceClient,
 } from "../../gen/baton/v1/node.ts";
+import type { LookupOwnersRequest } from "../../gen/baton/v1/owner.ts";
 import type { DesiredStateCodec, DesiredStateOf } from "../codec/desired-state.ts";
 import { fromServiceError } from "../codec/errors.ts";
+import { decode } from "../codec/fields.ts";
 import { GatewayChangeReader } from "../codec/gateway-change-codec.ts";
 import { fenceFromProto } from "../codec/node-codec.ts";
+import { ownersToProto, readOwnerQuery } from "../codec/owner-codec.ts";
 import { receiptsToProto, uncheckedReceipts } from "../codec/receipt-codec.ts";
 import { helloToProto, statusToProto } from "../codec/report-codec.ts";
 import { watchFromProto } from "../codec/watch-order-codec.ts";
@@ -45,6 +50,8 @@ export interface NodeClientOptions<K extends NodeKind> {
   readonly receipts?: ReceiptBook;
   /** Called with each new order to watch hosts or checks. */
   readonly onWatch?: (order: WatchOrder) => void;
+  /** Returns for each key whether this host has the connection. */
+  readonly ownersOf?: (keys: readonly FlowKey[]) => readonly Ownership[];
   /** Called for events of the connection, for the log. */
   readonly onEvent: (event: NodeClientEvent) => void;
   /** Returns a number from 0 to below 1. */
@@ -170,6 +177,7 @@ export class NodeClient<K extends NodeKind> implements AsyncDisposable {
       else if (directive.$case === "watch") this.#watch(watchFromProto(directive.value), endpoint);
       else if (directive.$case === "receipts") this.#options.receipts?.add(uncheckedReceipts(directive.value));
       else if (directive.$case === "showReceipts") this.#show(this.#options.receipts?.parts());
+      else if (directive.$case === "ownerQuery") this.#answer(directive.value, stream);
       else if (directive.$case === "state") this.#receive(directive.value, endpoint, changes);
       else if (!this.#change(directive.value, endpoint, changes)) {
         // Only a new stream brings the whole state again.
@@ -208,6 +216,12 @@ export class NodeClient<K extends NodeKind> implements AsyncDisposable {
   #watch(order: Result<WatchOrder, string>, endpoint: string): void {
     if (order.ok) this.#options.onWatch?.(order.value);
     else this.#options.onEvent({ kind: "unreadable-state", endpoint, message: order.error });
+  }
+
+  #answer(request: LookupOwnersRequest, stream: Stream): void {
+    const query = decode(() => readOwnerQuery(request));
+    const answers = query.ok ? this.#options.ownersOf?.(query.value.keys) : undefined;
+    this.#congested = !stream.write({ report: { $case: "owners", value: ownersToProto(answers ?? []) } });
   }
 
   #hello(): NodeHello {

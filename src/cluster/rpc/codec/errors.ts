@@ -68,6 +68,7 @@ const statusOf: Record<ErrorCode, status> = {
   SHARD_MOVED: status.UNAVAILABLE,
   LAYOUT_CHANGED: status.UNAVAILABLE,
   STORE_UNAVAILABLE: status.UNAVAILABLE,
+  UNREACHABLE: status.UNAVAILABLE,
   ACCESS_DENIED: status.PERMISSION_DENIED,
   INTERNAL: status.INTERNAL,
 };
@@ -103,7 +104,7 @@ export function fromServiceError(error: unknown): ReceivedError {
   const { cause: sent, ...details } = info?.details ?? {};
   const cause = info === undefined ? handshakeCause(message) : receivedCause("refusal", message, sent);
   return {
-    code: info?.code ?? nearestCode(error.code),
+    code: info?.code ?? (wasNotEncoded(message) ? "INVALID_ARGUMENT" : nearestCode(error.code)),
     message,
     grpcCode: error.code,
     details,
@@ -111,6 +112,11 @@ export function fromServiceError(error: unknown): ReceivedError {
     ...(cause && { cause }),
     ...(error instanceof ConnectionTimeout && { unconnected: true }),
   };
+}
+
+/** A value of the request does not fit its field. grpc-js reports this only in its message. */
+function wasNotEncoded(message: string): boolean {
+  return message.startsWith("Request message serialization failure");
 }
 
 /** grpc-js passes on only the text of a failed handshake. That text contains OpenSSL's code. */

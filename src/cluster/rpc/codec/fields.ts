@@ -103,6 +103,12 @@ export function readDuration(field: string, ms: bigint): number {
   return readInteger(field, readCount(field, ms), 0, durationMsMax);
 }
 
+/** Throws a {@link FieldFault} for a duration that a message can't hold. The receiver checks the upper limit. */
+export function writeDuration(field: string, ms: number): bigint {
+  if (!Number.isInteger(Number(ms)) || ms < 0) throw new FieldFault(field, "whole milliseconds from 0", ms);
+  return BigInt(ms);
+}
+
 export function readDecimal(field: string, value: number): number {
   if (!Number.isFinite(value) || value < 0) throw new FieldFault(field, "a number from 0", value);
   return value;

@@ -18,18 +18,18 @@ import type { Port } from "../../../core/flow/port.ts";
 import * as proto from "../../gen/baton/v1/remap.ts";
 import { checksToProto, checkTextsOf, readChecks } from "./check-codec.ts";
 import { readEnum } from "./enums.ts";
-import { readDuration } from "./fields.ts";
+import { readDuration, writeDuration } from "./fields.ts";
 import { readPorts } from "./port-codec.ts";
 import { readUdpPolicy, udpPolicyToProto } from "./udp-policy.ts";
 
 interface Conversion<Value, Field> {
-  write(value: Value): Field;
+  write(value: Value, name: string): Field;
   /** Undefined: the field says that the option is absent. Throws a FieldFault. */
   read(name: string, field: Field): Value | undefined;
 }
 
 const conversions = {
-  duration: { write: (ms: number): bigint => BigInt(ms), read: readDuration },
+  duration: { write: (ms: number, name: string): bigint => writeDuration(name, ms), read: readDuration },
   integer: { write: (value: number): number => value, read: (_name: string, value: number): number => value },
   flag: { write: (value: boolean): boolean => value, read: (_name: string, value: boolean): boolean => value },
   udp: { write: udpPolicyToProto, read: readUdpPolicy } satisfies Conversion<UdpPolicy, proto.UdpPolicy>,
@@ -111,5 +111,5 @@ export function readPolicy(message: proto.RemapPolicy | proto.RemapPolicyRequest
 
 function writeOptions(policy: Partial<RemapPolicy>): Partial<TableFields> {
   const given = optionEntries.filter(([name]) => policy[name] !== undefined);
-  return Object.fromEntries(given.map(([name]) => [name, fields[name].write(policy[name])]));
+  return Object.fromEntries(given.map(([name]) => [name, fields[name].write(policy[name], `policy.${name}`)]));
 }

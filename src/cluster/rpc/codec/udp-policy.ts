@@ -2,13 +2,17 @@
 
 import { type UdpPolicy, udpPortsMax } from "../../../core/api/udp-policy.ts";
 import type { UdpPolicy as UdpPolicyMessage } from "../../gen/baton/v1/remap.ts";
-import { readCount, readInteger, readList } from "./fields.ts";
+import { readCount, readInteger, readList, writeDuration } from "./fields.ts";
 
 const portMax = 65_535;
 const idleMsMax = 86_400_000;
 
 export function udpPolicyToProto(policy: UdpPolicy): UdpPolicyMessage {
-  return { idleMs: BigInt(policy.idleMs), move: policy.flows === "move", exceptPorts: [...policy.exceptPorts] };
+  return {
+    idleMs: writeDuration("policy.udp.idleMs", policy.idleMs),
+    move: policy.flows === "move",
+    exceptPorts: [...policy.exceptPorts],
+  };
 }
 
 /** Throws a FieldFault. */

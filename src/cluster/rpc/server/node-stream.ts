@@ -5,12 +5,17 @@
 
 import { Metadata, type ServerDuplexStream } from "@grpc/grpc-js";
 import type { DetailedError } from "../../../core/api/error.ts";
+import type { OwnerAnswer } from "../../../core/api/owner.ts";
+import type { FlowKey } from "../../../core/flow/flow.ts";
 import type { DueReceipts, Receipts } from "../../../core/node/receipts.ts";
 import type { WatchOrder } from "../../../core/node/state.ts";
 import type { NodeHello, NodeStatus } from "../../../core/node/status.ts";
 import { type NodeReport, NodeServiceService } from "../../gen/baton/v1/node.ts";
+import type { LookupOwnersResponse } from "../../gen/baton/v1/owner.ts";
 import { toServiceError } from "../codec/errors.ts";
+import { decode } from "../codec/fields.ts";
 import type { DesiredState } from "../codec/node-codec.ts";
+import { ownerQueryToProto, readOwners } from "../codec/owner-codec.ts";
 import { receiptsFromProto } from "../codec/receipt-codec.ts";
 import { helloFromProto, statusFromProto } from "../codec/report-codec.ts";
 import { watchToProto } from "../codec/watch-order-codec.ts";
@@ -34,6 +39,8 @@ export interface NodeStream {
   sendReceipts(due: DueReceipts): void;
   /** Asks the node for all its receipts. */
   askReceipts(onPart: (part: Receipts) => void): void;
+  /** Asks an agent which of these connections its host has. Ask again only after the answers. */
+  askOwners?(keys: readonly FlowKey[], onAnswers: (answers: readonly OwnerAnswer[]) => void): void;
   /** Ends the stream with an error. NOT_LEADER with the detail `leader` redirects the node to the leader. */
   end(error: DetailedError): void;
 }
@@ -69,6 +76,7 @@ function serve(call: Call, greet: Greet): void {
   let ended = false;
   let states: StateSender | undefined;
   let onReceipts: ((part: Receipts) => void) | undefined;
+  let onOwners: ((response: LookupOwnersResponse) => void) | undefined;
   const close = (): void => {
     ended = true;
     states?.[Symbol.dispose]();
@@ -96,6 +104,14 @@ function serve(call: Call, greet: Greet): void {
       onReceipts = onPart;
       if (!ended) call.write(directiveBytes({ $case: "showReceipts", value: {} }));
     },
+    askOwners(keys, onAnswers) {
+      onOwners = (response) => {
+        onOwners = undefined;
+        const answers = decode(() => readOwners(response, keys.length));
+        onAnswers(answers.ok ? answers.value : []);
+      };
+      if (!ended) call.write(directiveBytes({ $case: "ownerQuery", value: ownerQueryToProto({ keys, fresh: true }) }));
+    },
     end(error) {
       if (ended) return;
       states?.finish();
@@ -112,6 +128,7 @@ function serve(call: Call, greet: Greet): void {
       if (listener === undefined) return refuse("a node must send its hello before its first status");
       return listener.status(status.value);
     }
+    if (report.$case === "owners") return onOwners?.(report.value);
     if (report.$case === "receipts") {
       const part = receiptsFromProto(report.value);
       if (!part.ok) return refuse(part.error);

@@ -74,14 +74,15 @@ export function commit(netlink: NetlinkSocket, transaction: Transaction, operati
 }
 
 /** Those of the flows that the set does not have. A missing set has none. */
-export function absentFrom(
+export function absentFrom<T extends FlowTuple>(
   netlink: NetlinkSocket,
   table: string,
   set: string,
-  flows: readonly FlowTuple[],
-): FlowTuple[] {
+  flows: readonly T[],
+  keys: ElementKeys<T> = tupleKeys,
+): T[] {
   const about = concatBytes([aboutTable(table), textAttribute(listField.set, set)]);
-  const elements = encodeElements(flows, tupleKeys, {});
+  const elements = encodeElements(flows, keys, {});
   const bytes = elements.length / flows.length;
   // One request for each, because the kernel ends a request at the first missing element.
   const requests = flows.map((_, index) =>

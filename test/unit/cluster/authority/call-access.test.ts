@@ -11,6 +11,7 @@ import { ControlServiceService } from "../../../../src/cluster/gen/baton/v1/cont
 import { EvacuationServiceService } from "../../../../src/cluster/gen/baton/v1/evacuation.ts";
 import { InventoryServiceService } from "../../../../src/cluster/gen/baton/v1/inventory.ts";
 import { NodeServiceService } from "../../../../src/cluster/gen/baton/v1/node.ts";
+import { OwnerServiceService } from "../../../../src/cluster/gen/baton/v1/owner.ts";
 import { RemapServiceService } from "../../../../src/cluster/gen/baton/v1/remap.ts";
 import { StatusServiceService } from "../../../../src/cluster/gen/baton/v1/status.ts";
 import { TrackerServiceService } from "../../../../src/cluster/gen/baton/v1/tracker.ts";
@@ -30,6 +31,7 @@ const definitions: readonly ServiceDefinition[] = [
   StatusServiceService,
   InventoryServiceService,
   NodeServiceService,
+  OwnerServiceService,
   RemapServiceService,
   TrackerServiceService,
   WatchServiceService,

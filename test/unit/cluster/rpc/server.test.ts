@@ -5,6 +5,7 @@ import { fromBinary } from "@bufbuild/protobuf";
 import { FileDescriptorProtoSchema } from "@bufbuild/protobuf/wkt";
 import { status } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
+import { callAccess } from "../../../../src/cluster/authority/call-access.ts";
 import { RemapServiceClient } from "../../../../src/cluster/gen/baton/v1/remap.ts";
 import { HealthClient } from "../../../../src/cluster/gen/grpc/health/v1/health.ts";
 import { dial, serverStream, unary } from "../../../../src/cluster/rpc/client/client.ts";
@@ -271,6 +272,14 @@ describe("reflection", () => {
     expect(describes).toBe(true);
     expect((await askReflection(endpoint, "baton.v1.RemapService.GetRemap")).describes).toBe(true);
     expect((await askReflection(endpoint, "baton.v1.Nothing")).describes).toBe(false);
+  });
+
+  it("has every service that somebody may call, and a valid map in ErrorInfo", async () => {
+    await using server = await serveGrpc({ endpoints: ["127.0.0.1:0"], services: [], signal });
+    const { names, file } = await askReflection(server.endpoints[0] ?? "", "google.rpc.ErrorInfo");
+    const services = Object.keys(callAccess).flatMap((call) => /^baton[^/]+/.exec(call) ?? []);
+    expect(names).toEqual(expect.arrayContaining(services));
+    expect(String(file)).toContain(".google.rpc.ErrorInfo.MetadataEntry");
   });
 
   it("describes no empty reserved range, which grpcurl refuses", async () => {

@@ -18,6 +18,7 @@ import {
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
 import { BucketLayout } from "./flow.ts";
+import { LookupOwnersRequest, LookupOwnersResponse } from "./owner.ts";
 import {
   ChannelKind,
   CheckResult,
@@ -36,7 +37,7 @@ import { ShardPosition } from "./tracker.ts";
  *
  * Both directions are level-triggered: a DesiredState contains everything that a node should be, and a NodeStatus
  * everything that it is. Repeating a message changes nothing, and the next message makes up for a lost one. Only
- * GatewayChange and Receipts depend on the messages before it on the same stream.
+ * GatewayChange, Receipts and answers about owners depend on the messages before them on the same stream.
  */
 
 export const NodeKind = { UNSPECIFIED: 0, AGENT: 1, GATEWAY: 2 } as const;
@@ -88,7 +89,9 @@ export namespace Egress {
 export interface NodeReport {
   report: { $case: "hello"; value: NodeHello } | { $case: "status"; value: NodeStatus } | //
   /** Only in answer to ShowReceipts. */
-  { $case: "receipts"; value: Receipts } | undefined;
+  { $case: "receipts"; value: Receipts } | //
+  /** Only in answer to NodeDirective.owner_query. */
+  { $case: "owners"; value: LookupOwnersResponse } | undefined;
 }
 
 export interface NodeDirective {
@@ -103,6 +106,12 @@ export interface NodeDirective {
     { $case: "receipts"; value: Receipts }
     | { $case: "showReceipts"; value: ShowReceipts }
     | { $case: "watch"; value: WatchOrder }
+    | //
+    /**
+     * For agents with the feature "owners": which of these connections does the host have? The next query on a stream
+     * comes only after the answer.
+     */
+    { $case: "ownerQuery"; value: LookupOwnersRequest }
     | undefined;
 }
 
@@ -958,6 +967,9 @@ export const NodeReport: MessageFns<NodeReport> = {
       case "receipts":
         Receipts.encode(message.report.value, writer.uint32(26).fork()).join();
         break;
+      case "owners":
+        LookupOwnersResponse.encode(message.report.value, writer.uint32(34).fork()).join();
+        break;
     }
     return writer;
   },
@@ -999,6 +1011,14 @@ export const NodeReport: MessageFns<NodeReport> = {
             message.report = { $case: "receipts", value: Receipts.decode(reader, reader.uint32()) };
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.report = { $case: "owners", value: LookupOwnersResponse.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1035,6 +1055,12 @@ export const NodeReport: MessageFns<NodeReport> = {
         }
         break;
       }
+      case "owners": {
+        if (object.report?.value !== undefined && object.report?.value !== null) {
+          message.report = { $case: "owners", value: LookupOwnersResponse.fromPartial(object.report.value) };
+        }
+        break;
+      }
     }
     return message;
   },
@@ -1064,6 +1090,9 @@ export const NodeDirective: MessageFns<NodeDirective> = {
         break;
       case "watch":
         WatchOrder.encode(message.directive.value, writer.uint32(50).fork()).join();
+        break;
+      case "ownerQuery":
+        LookupOwnersRequest.encode(message.directive.value, writer.uint32(58).fork()).join();
         break;
     }
     return writer;
@@ -1130,6 +1159,14 @@ export const NodeDirective: MessageFns<NodeDirective> = {
             message.directive = { $case: "watch", value: WatchOrder.decode(reader, reader.uint32()) };
             continue;
           }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.directive = { $case: "ownerQuery", value: LookupOwnersRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1181,6 +1218,12 @@ export const NodeDirective: MessageFns<NodeDirective> = {
       case "watch": {
         if (object.directive?.value !== undefined && object.directive?.value !== null) {
           message.directive = { $case: "watch", value: WatchOrder.fromPartial(object.directive.value) };
+        }
+        break;
+      }
+      case "ownerQuery": {
+        if (object.directive?.value !== undefined && object.directive?.value !== null) {
+          message.directive = { $case: "ownerQuery", value: LookupOwnersRequest.fromPartial(object.directive.value) };
         }
         break;
       }

@@ -243,6 +243,8 @@ export const ErrorCode = {
   LAYOUT_CHANGED: 34,
   /** ACCESS_DENIED - The caller's role does not allow the call, or the caller has no valid certificate. */
   ACCESS_DENIED: 35,
+  /** UNREACHABLE - No coordinator has answered. Only baton's client reports it; no server sends it. */
+  UNREACHABLE: 36,
 } as const;
 
 export type ErrorCode = typeof ErrorCode[keyof typeof ErrorCode];
@@ -284,6 +286,7 @@ export namespace ErrorCode {
   export type SHARD_BEHIND = typeof ErrorCode.SHARD_BEHIND;
   export type LAYOUT_CHANGED = typeof ErrorCode.LAYOUT_CHANGED;
   export type ACCESS_DENIED = typeof ErrorCode.ACCESS_DENIED;
+  export type UNREACHABLE = typeof ErrorCode.UNREACHABLE;
 }
 
 /** What happens when a check fails after the flip, or when the old connections stall at the flip. */

@@ -3380,7 +3380,10 @@ export const ShardRow: MessageFns<ShardRow> = {
  */
 export type TrackerServiceService = typeof TrackerServiceService;
 export const TrackerServiceService = {
-  /** Returns the owners of up to 10,000 flows. */
+  /**
+   * Returns the owners of up to 10,000 flows. Agents publish in batches, so a flow that has just opened is still
+   * `absent`. OwnerService.LookupOwners gives a fresh answer.
+   */
   lookupFlows: {
     path: "/baton.v1.TrackerService/LookupFlows" as const,
     requestStream: false as const,
@@ -3488,7 +3491,10 @@ export const TrackerServiceService = {
 } as const;
 
 export interface TrackerServiceServer extends UntypedServiceImplementation {
-  /** Returns the owners of up to 10,000 flows. */
+  /**
+   * Returns the owners of up to 10,000 flows. Agents publish in batches, so a flow that has just opened is still
+   * `absent`. OwnerService.LookupOwners gives a fresh answer.
+   */
   lookupFlows: handleUnaryCall<LookupFlowsRequest, LookupFlowsResponse>;
   /** Returns all matching flows, in pages of at most 1,000. */
   listFlows: handleServerStreamingCall<ListFlowsRequest, FlowPage>;
@@ -3522,7 +3528,10 @@ export interface TrackerServiceServer extends UntypedServiceImplementation {
 }
 
 export interface TrackerServiceClient extends Client {
-  /** Returns the owners of up to 10,000 flows. */
+  /**
+   * Returns the owners of up to 10,000 flows. Agents publish in batches, so a flow that has just opened is still
+   * `absent`. OwnerService.LookupOwners gives a fresh answer.
+   */
   lookupFlows(
     request: LookupFlowsRequest,
     callback: (error: ServiceError | null, response: LookupFlowsResponse) => void,
