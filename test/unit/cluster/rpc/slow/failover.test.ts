@@ -180,9 +180,9 @@ describe("a stream from the coordinators", () => {
     using failover = new Failover([directory.endpoint("1"), directory.endpoint("2")]);
     const messages = watch(failover, false);
     await messages.next();
-    const next = messages.next();
+    const fails = expect(messages.next()).rejects.toBeInstanceOf(CallFailed);
     await first[Symbol.asyncDispose]();
-    await expect(next).rejects.toBeInstanceOf(CallFailed);
+    await fails;
   });
 
   it("fails with the refusal of the server", async () => {
