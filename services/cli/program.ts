@@ -34,6 +34,7 @@ const loaders: Readonly<Record<CommandName, Load>> = {
   hosting: async () => (await import("./commands/hosting.ts")).registerHosting,
   nodes: async () => (await import("./commands/nodes.ts")).registerNodes,
   users: async () => (await import("./commands/users.ts")).registerUsers,
+  subscriptions: async () => (await import("./commands/subscriptions.ts")).registerSubscriptions,
   gossip: async () => (await import("./commands/gossip.ts")).registerGossip,
   backup,
   restore: backup,

@@ -16,7 +16,7 @@ export const helpGroups: Readonly<Record<string, Readonly<Record<string, string>
   "Pairs and clusters": {
     "status, console": "show what is wrong, here or in a browser",
     doctor: "check this host",
-    flows: "list the connections of an address",
+    "flows, subscriptions": "list connections; list who reads their events",
     "drain-at-shutdown": "move this host's addresses before each shutdown",
   },
   "Addresses of a cluster": {

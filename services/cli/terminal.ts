@@ -12,6 +12,8 @@ export interface Terminal {
   lines(lines: readonly Line[]): void;
   json(value: Json): void;
   write(text: string): void;
+  /** Resolves when standard output has taken all that was written. Undefined if it has already. */
+  writing(): Promise<void> | undefined;
   /** Writes a line to standard error. */
   note(text: string): void;
   /** Rejects with the signal's abort reason. */
@@ -31,6 +33,11 @@ export function processTerminal(env: NodeJS.ProcessEnv): Terminal {
     interactive: live && process.stdin.isTTY === true,
     style,
     write,
+    // An error ends the process.
+    writing: () =>
+      process.stdout.writableLength === 0 && !process.stdout.errored
+        ? undefined
+        : new Promise((resolve) => process.stdout.write("", (error) => error || resolve())),
     lines: (lines) =>
       write(
         renderLines(lines, style())

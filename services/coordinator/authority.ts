@@ -110,7 +110,13 @@ function natsUsersOf(
   { natsUsersFile = "", natsPidFile }: NonNullable<CoordinatorConfig["authority"]>,
   log: Logger,
 ): NatsUsersFile {
-  return new NatsUsersFile({ file: natsUsersFile, pidFile: natsPidFile, tls: natsTlsBeside(natsUsersFile), log });
+  return new NatsUsersFile({
+    file: natsUsersFile,
+    pidFile: natsPidFile,
+    tls: natsTlsBeside(natsUsersFile),
+    clock: systemClock,
+    log,
+  });
 }
 
 function natsTlsBeside(natsUsersFile: string): NatsTls {

@@ -1,7 +1,7 @@
 /** A NATS server with JetStream for a single test: on loopback, at a free port, with data in a temporary directory. */
 
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
-import { once } from "node:events";
+import { on, once } from "node:events";
 import { existsSync } from "node:fs";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { connect } from "node:net";
@@ -62,6 +62,18 @@ export class TestNatsServer implements AsyncDisposable {
   async configure(text: string): Promise<void> {
     const own = `listen: "${this.host}:${this.port}"\n${this.#storage}\n`;
     await writeFile(this.#configurationFile, own + text);
+  }
+
+  /** Resolves when the running server has loaded this configuration. */
+  async reload(text: string): Promise<void> {
+    await this.configure(text);
+    const { stderr } = this.#process ?? {};
+    if (!stderr) throw new Error("nats-server does not run");
+    this.#process?.kill("SIGHUP");
+    for await (const [logged] of on(stderr, "data", { signal: AbortSignal.timeout(startTimeoutMs) })) {
+      if (logged.includes("Failed to reload")) throw new Error(logged);
+      if (logged.includes("Reloaded server configuration")) return;
+    }
   }
 
   get #configurationFile(): string {

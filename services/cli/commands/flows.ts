@@ -7,8 +7,10 @@ import { action, addCommand, addressArgument, type Host, integerArgument } from 
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import {
+  durableArgument,
   endArgument,
   groupingArgument,
+  natsOption,
   ownerArgument,
   peerArgument,
   portArgument,
@@ -17,7 +19,7 @@ import {
 } from "../flows/arguments.ts";
 import { listFlows } from "../flows/list.ts";
 import { contradiction, type FlowsOptions, groupings } from "../flows/selection.ts";
-import { commaList, listOf } from "../repeated-options.ts";
+import { listOf } from "../repeated-options.ts";
 import { hasOnlyFloating, type Shell } from "../shell.ts";
 
 const limitMax = 10_000_000;
@@ -38,6 +40,7 @@ export function registerFlows(program: Command, host: Host): void {
       { command: "baton flows 203.0.113.10 --owner vm-a --limit 20", what: "list 20 connections that vm-a owns" },
       { command: "baton flows 203.0.113.10 --json", what: "print all connections as JSON" },
       { command: "baton flows --follow --port 443", what: "watch connections open and close" },
+      { command: "baton flows --follow --json --durable logs", what: "feed a log collector" },
       { command: "baton flows --since 1h --peer 198.51.100.7", what: "see what happened to a client" },
       { command: "baton flows --since 2h --until 1h --end reset --by peer", what: "count the resets of each client" },
     ],
@@ -61,11 +64,8 @@ export function registerFlows(program: Command, host: Host): void {
         .choices(groupings)
         .argParser(groupingArgument),
     )
-    .option(
-      "--nats <list>",
-      "comma-separated NATS servers, for events (default: $BATON_NATS_SERVERS, else the known ones)",
-      commaList,
-    )
+    .option("--durable <name>", "print the events that no earlier run with this name has printed", durableArgument)
+    .addOption(natsOption())
     .option(
       "--limit <number>",
       `maximum number of connections, events or rows, 0 for all (default: ${tableRowsDefault} in a table, else all)`,
@@ -84,7 +84,8 @@ async function showFlows(shell: Shell, options: FlowsOptions): Promise<ExitCode>
     throw new CommandFailed(exitCodes.wrongUsage, wrong, "name a period of the past, as in  --since 2h --until 1h");
   const limited = { ...options, limit: options.limit ?? (options.json ? 0 : tableRowsDefault) };
   if (options.by) return (await import("../flows/events.ts")).printSummary(shell, options.by, limited);
-  if (options.follow || options.since) return (await import("../flows/events.ts")).printEvents(shell, options);
+  if (options.follow || options.since || options.durable)
+    return (await import("../flows/events.ts")).printEvents(shell, options);
   if (await hasOnlyFloating(shell, options)) return (await import("../floating/flows.ts")).listFlows(shell, limited);
   return listFlows(shell, limited);
 }

@@ -1,11 +1,23 @@
 /** Reads the values of the options of `baton flows`. */
-import { InvalidArgumentError } from "commander";
+import { InvalidArgumentError, Option } from "commander";
 import { connectionEnds } from "../../../src/core/api/connection-ends.ts";
 import type { ConnectionEnd } from "../../../src/core/api/connection-events.ts";
 import { durationForms, parseDuration } from "../../../src/core/api/duration.ts";
+import { durableNameForms, isDurableName } from "../../../src/core/api/name.ts";
 import { type Prefix, parsePrefix } from "../../../src/core/flow/address.ts";
 import { allPorts, type PortRange, parsePortRange, portRangeForms } from "../../../src/core/flow/port-range.ts";
+import { commaList } from "../repeated-options.ts";
 import { type Grouping, groupings } from "./selection.ts";
+
+export function natsOption(): Option {
+  const description = "comma-separated NATS servers, for events (default: $BATON_NATS_SERVERS, else the known ones)";
+  return new Option("--nats <list>", description).argParser(commaList);
+}
+
+export function durableArgument(text: string): string {
+  if (!isDurableName(text)) throw new InvalidArgumentError(`Expected ${durableNameForms}.`);
+  return text;
+}
 
 export function ownerArgument(text: string): string {
   if (text === "") throw new InvalidArgumentError("Expected the name of an instance.");

@@ -1,19 +1,14 @@
 /** `baton flows --follow` and `--since`: a line for each connection that opens or closes, or their sums. */
 
-import { NatsError } from "nats";
-import { connectFault } from "../../../src/cluster/bus/nats-fault.ts";
 import type { ConnectionEvent } from "../../../src/core/api/connection-events.ts";
 import type { Json } from "../../../src/core/api/json.ts";
 import { abortable } from "../../../src/runtime/abortable.ts";
-import { defaultEndpoints } from "../../../src/runtime/discovery.ts";
-import type { BatonEvents } from "../../../src/sdk/events/subscription.ts";
-import { eventsConnector } from "../event-access.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
-import { CommandFailed } from "../failure.ts";
 import { eventLine } from "../render/connection-events.ts";
 import { overflowNote, summaryJson, summaryLines } from "../render/flow-summary.ts";
 import { renderLine } from "../render/text.ts";
-import { adoptOwnIdentity, endpointTexts, hasOnlyFloating, type Shell, withCoordinators } from "../shell.ts";
+import { type Shell, withCoordinators } from "../shell.ts";
+import { connectEvents } from "./connection.ts";
 import { clusterAddresses } from "./list.ts";
 import {
   eventSelector,
@@ -29,7 +24,6 @@ import { Summariser } from "./summary.ts";
 /** A repeat is dropped if at most so many events were printed since the first. */
 const recentIdsMax = 100_000;
 const nameCheckMs = 3_000;
-const nameServers = "name the cluster's NATS servers with --nats or BATON_NATS_SERVERS";
 
 export async function printEvents(shell: Shell, options: FlowsOptions): Promise<ExitCode> {
   const { terminal } = shell;
@@ -43,7 +37,7 @@ export async function printEvents(shell: Shell, options: FlowsOptions): Promise<
     return event.event !== "gap" && ++count === options.limit ? "stop" : undefined;
   });
   if (count === 0 && !hasGap && !options.json) terminal.lines([["No connection events."]]);
-  return count === 0 && hasGap ? exitCodes.failed : exitCodes.done;
+  return count === 0 && hasGap && !options.follow ? exitCodes.failed : exitCodes.done;
 }
 
 export async function printSummary(shell: Shell, by: Grouping, options: FlowsOptions): Promise<ExitCode> {
@@ -68,8 +62,8 @@ async function readEvents(
   options: FlowsOptions,
   take: (event: ConnectionEvent) => "stop" | undefined,
 ): Promise<void> {
-  const { since, follow = false } = options;
-  await using events = await connect(shell, options);
+  const { since, durable, follow = false } = options;
+  await using events = await connectEvents(shell, options, "baton flows");
   const unseen = new Set<string>([...(options.address ?? []), ...(options.owner ?? [])]);
   const warn = async (): Promise<void> => {
     const known = unseen.size === 0 ? {} : await knownNames(shell, options, unseen);
@@ -77,18 +71,37 @@ async function readEvents(
   };
   if (follow) void warn();
   const [selects, isNew] = [eventSelector(options), repeatFilter()];
-  const part = { address: only(options.address), containing: searchTexts(options) };
-  for await (const { message } of events.connections({
-    ...part,
-    from: since ? { since } : "new",
-    follow,
-    signal: shell.signal,
-  })) {
-    if (!selects(message) || !isNew(message.id)) continue;
-    if (unseen.size > 0) for (const name of [message.address, message.instance]) unseen.delete(name ?? "");
-    if (take(message) === "stop") return;
+  using stop = stopper(durable !== undefined);
+  const signal = AbortSignal.any([shell.signal, stop.signal]);
+  const subscription = events.connections({
+    ...{ address: only(options.address), durable, follow, signal, onNotice: shell.terminal.note },
+    ...(since && { from: { since } }),
+    // A position within a batch must count all events, because the next run may have other filters.
+    ...(durable === undefined && { containing: searchTexts(options) }),
+  });
+  try {
+    for await (const { message } of subscription) {
+      if (!selects(message) || !isNew(message.id)) continue;
+      if (unseen.size > 0) for (const name of [message.address, message.instance]) unseen.delete(name ?? "");
+      const isLast = take(message) === "stop";
+      // An event is handled only when it has left this process.
+      const writing = shell.terminal.writing();
+      if (writing !== undefined) await abortable(writing, signal);
+      // After a `break`, a durable subscription would repeat this event.
+      if (isLast) stop.abort();
+    }
+  } catch (error) {
+    if (!stop.signal.aborted) throw error;
   }
-  await warn();
+  if (!stop.signal.aborted) await warn();
+}
+
+/** Collectors stop their programs with SIGTERM. A durable subscription must store its position first. */
+function stopper(isDurable: boolean): AbortController & Disposable {
+  const controller = new AbortController();
+  const abort = (): void => controller.abort();
+  if (isDurable) process.once("SIGTERM", abort);
+  return Object.assign(controller, { [Symbol.dispose]: () => void process.off("SIGTERM", abort) });
 }
 
 function repeatFilter(): (id: string) => boolean {
@@ -103,36 +116,6 @@ function repeatFilter(): (id: string) => boolean {
     newer.add(id);
     return true;
   };
-}
-
-async function connect(shell: Shell, options: FlowsOptions): Promise<BatonEvents> {
-  const own = await adoptOwnIdentity(shell.env);
-  const named = endpointTexts(shell, options);
-  const connector = await eventsConnector(
-    shell,
-    options,
-    named.length > 0 ? named : defaultEndpoints(own),
-    "baton flows",
-  );
-  if (connector === undefined && (await hasOnlyFloating(shell, options)))
-    throw new CommandFailed(
-      exitCodes.refused,
-      "connection events need a cluster, and this host has none",
-      "create one with  baton init --agent",
-    );
-  if (connector === undefined)
-    throw new CommandFailed(
-      exitCodes.wrongUsage,
-      "no NATS server is known",
-      `run the command as root on a control host, set BATON_IDENTITY, or ${nameServers}`,
-    );
-  try {
-    return await abortable(connector(), shell.signal);
-  } catch (error) {
-    if (!(error instanceof NatsError)) throw error;
-    const next = `check that NATS runs and accepts your identity, or ${nameServers}`;
-    throw new CommandFailed(exitCodes.unreachable, `could not connect to NATS: ${connectFault(error)}`, next);
-  }
 }
 
 /**

@@ -29,6 +29,7 @@ export interface Selection {
 export interface FlowsOptions extends NatsOptions, Selection {
   readonly limit?: number;
   readonly follow?: true;
+  readonly durable?: string;
   readonly by?: Grouping;
 }
 
@@ -109,11 +110,12 @@ function portText({ from, to }: Interval): string | undefined {
 }
 
 /** Why the options can't be used together. */
-export function contradiction({ since, until, end, by, follow }: FlowsOptions): string | undefined {
+export function contradiction({ since, until, end, by, follow, durable }: FlowsOptions): string | undefined {
   const ofStored = until ? "--until" : by && "--by";
+  if (ofStored && durable) return `${ofStored} does not print every event, so it can't be used with --durable`;
   if (ofStored && follow) return `${ofStored} reads stored events, so it can't be used with --follow`;
   if (ofStored && !since) return `${ofStored} reads stored events, so it needs --since`;
-  if (end && !since && !follow) return "open connections have no end, so --end needs --since or --follow";
+  if (end && !since && !follow && !durable) return "open connections have no end, so --end needs --since or --follow";
   if (since && until && until <= since)
     return `--until (${until.toISOString()}) is not later than --since (${since.toISOString()})`;
   return undefined;

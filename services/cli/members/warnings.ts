@@ -1,4 +1,5 @@
 /** Warnings after a command has changed the cluster's members. The change has succeeded, so a failed call only omits them. */
+import { inboxOf } from "../../../src/cluster/authority/nats-permissions.ts";
 import type { Subject } from "../../../src/cluster/authority/role.ts";
 import type { AuthorityClient } from "../../../src/cluster/rpc/client/authority-client.ts";
 import type { Shell } from "../shell.ts";
@@ -8,6 +9,18 @@ export async function warnOfOutdatedNats({ terminal }: Shell, authority: Authori
   if (servers.length === 0) return;
   const { found, next } = (await import("../doctor/members.ts")).outdatedNats(servers);
   terminal.note(`warning: ${found}\nnext: ${next}`);
+}
+
+export async function warnOfSharedAccount(
+  { terminal }: Shell,
+  authority: AuthorityClient,
+  collector: Subject,
+): Promise<void> {
+  if (!(await authority.credentials().catch(() => undefined))?.natsAccountShared) return;
+  terminal.note(
+    `warning: all members share one account in NATS, so a NATS client needs the inbox prefix ${inboxOf(collector)}\n` +
+      'next: to allow the default inbox, do step 6 of "A running cluster" in docs/security.md',
+  );
 }
 
 export async function warnOfSameName(

@@ -3,22 +3,22 @@
  * is refused.
  */
 import type { Explanation } from "../../core/api/cause.ts";
-import { nodeRoles, type Role, type Subject, userRoles } from "./role.ts";
+import { nodeRoles, personRoles, type Role, type Subject, userRoles } from "./role.ts";
 
 /** `guest`: a client that uses TLS without a certificate, as before it joins. */
 export type CallerRole = Role | "guest";
 export const callerRoles: readonly CallerRole[] = [...nodeRoles, ...userRoles, "guest"];
 
 /** A coordinator that does not lead forwards the calls of its Unix socket, where only root can make them. */
-const people: readonly CallerRole[] = ["coordinator", ...userRoles];
+const people: readonly CallerRole[] = ["coordinator", ...personRoles];
 const operators: readonly CallerRole[] = ["coordinator", "operate", "administer"];
 const proxiedAdministrators: readonly CallerRole[] = ["coordinator", "administer"];
 const administrators: readonly CallerRole[] = ["administer"];
-const flowReaders: readonly CallerRole[] = ["coordinator", "tracker", "agent", ...userRoles];
+const flowReaders: readonly CallerRole[] = ["coordinator", "tracker", "agent", ...personRoles];
 const holders: readonly CallerRole[] = ["coordinator", "tracker", "agent", "administer"];
 const members: readonly CallerRole[] = [...nodeRoles, ...userRoles];
 /** `baton status` uses the certificate of its host. Its calls change nothing. */
-const statusReaders: readonly CallerRole[] = members;
+const statusReaders: readonly CallerRole[] = [...nodeRoles, ...personRoles];
 
 export const callAccess: Readonly<Record<string, readonly CallerRole[]>> = {
   "baton.v1.NodeService/Connect": ["agent", "gateway"],

@@ -1,7 +1,7 @@
 /** The part of nats-server's configuration that says who may connect. It contains no secret. */
 
 import { accountOf, natsAccounts, storeAccount } from "./nats-accounts.ts";
-import { accessOf, type NatsUser } from "./nats-permissions.ts";
+import { accessOf, everyInbox, inboxOf, type NatsAccess, type NatsUser } from "./nats-permissions.ts";
 
 export type AnonymousAccess =
   /** The server refuses clients without a key. */
@@ -40,13 +40,21 @@ export function natsConfiguration(
   ].join("\n");
 }
 
+/** nats-server activates the imports of a new collector's account only when it loads the configuration a second time. */
+export function addsAccount(before: string, after: string): boolean {
+  return (after.match(/^ {2}BATON_COLLECTOR_\S+ \{$/gm) ?? []).some((heading) => !before.includes(heading));
+}
+
 function separateAccounts(users: readonly NatsUser[], systemKeys: readonly string[]): readonly string[] {
-  const accounts = natsAccounts.flatMap(({ name, exports, imports }) =>
+  const accounts = natsAccounts(users).flatMap(({ name, exports, imports }) =>
     section(name, [
       ...(name === storeAccount ? ["jetstream: enabled"] : []),
       ...list("exports", exports.map(toJson)),
       ...list("imports", imports.map(toJson)),
-      ...list("users", users.filter(({ role }) => accountOf(role) === name).flatMap(userLines)),
+      ...list(
+        "users",
+        users.filter((user) => accountOf(user) === name).flatMap((user) => userLines(user, accessOf(user))),
+      ),
     ]),
   );
   const systemUsers = systemKeys.filter((key) => userForm.test(key)).map((key) => `{ nkey: ${key} }`);
@@ -59,13 +67,20 @@ function globalAccount(users: readonly NatsUser[], anonymous: "everything" | "no
   const keyless = `{ user: anonymous, password: anonymous${anonymous === "nothing" ? nothing : ""} }`;
   return [
     "no_auth_user: anonymous",
-    ...section("authorization", list("users", [...users.flatMap(userLines), keyless])),
+    ...section(
+      "authorization",
+      list("users", [...users.flatMap((user) => userLines(user, withOwnInboxOnly(user))), keyless]),
+    ),
   ];
 }
 
-function userLines(user: NatsUser): readonly string[] {
-  const allow = (subjects: readonly string[]): string => toJson(subjects.length === 0 ? { deny: ">" } : subjects);
+function withOwnInboxOnly(user: NatsUser): NatsAccess {
   const { publish, subscribe } = accessOf(user);
+  return { publish, subscribe: subscribe.map((subject) => (subject === everyInbox ? `${inboxOf(user)}.>` : subject)) };
+}
+
+function userLines(user: NatsUser, { publish, subscribe }: NatsAccess): readonly string[] {
+  const allow = (subjects: readonly string[]): string => toJson(subjects.length === 0 ? { deny: ">" } : subjects);
   const permissions = `{ publish: ${allow(publish)}, subscribe: ${allow(subscribe)} }`;
   return [`# ${user.role} ${user.name}`, `{ nkey: ${user.natsKey}, permissions: ${permissions} }`];
 }

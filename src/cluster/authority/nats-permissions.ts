@@ -3,7 +3,7 @@
  * documentation and a test for each cell are generated from it.
  */
 import { nameInSubject } from "../../core/api/name.ts";
-import type { Role, Subject } from "./role.ts";
+import { type Role, roleOf, type Subject } from "./role.ts";
 
 export interface NatsAccess {
   readonly publish: readonly string[];
@@ -37,20 +37,32 @@ const flowStream = "BATON_FLOWS";
 const connectionStream = "BATON_CONNECTIONS";
 const store = "KV_baton";
 const common = ["$JS.API.INFO", "$JS.API.STREAM.NAMES"];
+const eventStreams = [connectionStream, "BATON_REMAPS", "BATON_AUDIT", "BATON_CLUSTER"];
 
-/** People and their programs read the published streams, and not the store. */
-function subscriber(role: Role): NatsAccess {
+/** Includes NATS's default inbox. It is safe only for a user who is alone in an account. */
+export const everyInbox = "_INBOX.>";
+
+/** The published streams that a subscriber may read. */
+export function streamsOf(role: Role | undefined): readonly string[] {
+  return role === "collect" ? eventStreams : [flowStream, ...eventStreams];
+}
+
+function subscriberRequests(role: Role): readonly string[] {
   const reads = (stream: string): readonly string[] => [
     ...readsOf(stream),
+    `$JS.API.CONSUMER.LIST.${stream}`,
+    `$JS.API.CONSUMER.NAMES.${stream}`,
     `$JS.API.CONSUMER.MSG.NEXT.${stream}.>`,
     `$JS.ACK.${stream}.>`,
     `$JS.ACK.${domainAndAccount}.${stream}.*.*.*.*.*.>`,
   ];
+  return [...common, ...streamsOf(role).flatMap(reads)];
+}
+
+/** People and their programs read the published streams, and not the store. */
+function subscriber(role: Role): NatsAccess {
   return {
-    publish: [
-      ...common,
-      ...[flowStream, connectionStream, "BATON_REMAPS", "BATON_AUDIT", "BATON_CLUSTER"].flatMap(reads),
-    ],
+    publish: [...subscriberRequests(role), "$JS.API.STREAM.LIST"],
     subscribe: [`_INBOX.${role}.NAME.>`, "baton.>"],
   };
 }
@@ -94,11 +106,22 @@ export const natsAccess: Readonly<Record<Role, NatsAccess>> = {
   view: subscriber("view"),
   operate: subscriber("operate"),
   administer: subscriber("administer"),
+  collect: {
+    publish: subscriberRequests("collect"),
+    subscribe: [everyInbox, "baton.connections.>"],
+  },
 };
 
 /** Where a member gets answers. Nobody else can read them. */
 export function inboxOf({ role, name }: Subject): string {
   return `_INBOX.${role}.${nameInSubject(name)}`;
+}
+
+/** The inverse of {@link inboxOf}. */
+export function ownerOfInbox(inbox: string): Subject | undefined {
+  const [, word = "", name = ""] = /^_INBOX\.([a-z]+)\.(.+)$/.exec(inbox) ?? [];
+  const role = roleOf(word);
+  return role && { role, name: name.replaceAll("~", ".") };
 }
 
 export interface NatsUser {

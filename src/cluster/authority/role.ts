@@ -1,7 +1,9 @@
 /** The roles that a certificate can name, of nodes and of people. */
 
 export const nodeRoles = ["coordinator", "tracker", "agent", "gateway"] as const;
-export const userRoles = ["view", "operate", "administer"] as const;
+export const personRoles = ["view", "operate", "administer"] as const;
+/** `collect`: a log collector, which reads only events. */
+export const userRoles = [...personRoles, "collect"] as const;
 
 export type NodeRole = (typeof nodeRoles)[number];
 export type UserRole = (typeof userRoles)[number];

@@ -58,7 +58,8 @@ export async function saveStream(
   signal: AbortSignal,
 ): Promise<SavedStream> {
   const what = `save the stream ${stream}`;
-  const inbox = createInbox();
+  // Collectors can listen at the default inbox.
+  const inbox = createInbox("_INBOX.coordinator.snapshot");
   const subscription = connection.subscribe(inbox);
   const handle = await open(file, "w", secretMode);
   try {

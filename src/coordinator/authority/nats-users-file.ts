@@ -6,8 +6,9 @@ import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Trust } from "../../cluster/authority/identity.ts";
-import { type NatsTls, natsConfiguration } from "../../cluster/authority/nats-configuration.ts";
+import { addsAccount, type NatsTls, natsConfiguration } from "../../cluster/authority/nats-configuration.ts";
 import type { NatsUser } from "../../cluster/authority/nats-permissions.ts";
+import type { Clock } from "../../runtime/clock.ts";
 import { writeDurableFile } from "../../runtime/durable-file.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { readPid } from "../../runtime/pid-file.ts";
@@ -18,18 +19,22 @@ export interface NatsUsersFileOptions {
   readonly file: string;
   readonly pidFile: string;
   readonly tls: NatsTls;
+  readonly clock: Clock;
   readonly log: Logger;
 }
 
 /** nats-server runs as another user. The file contains no secret. */
 const fileMode = 0o644;
 const accountsFileName = "nats-accounts.conf";
+/** When the signal is repeated for a new account. A busy server takes two signals in quick succession for one. */
+const repeatsMs = [250, 5_000];
 
 export class NatsUsersFile {
   readonly #options: NatsUsersFileOptions;
   /** The last text for which nats-server got a signal, and the last one for which the signal failed. */
   #signalled: string | undefined;
   #reported: string | undefined;
+  #hasNewAccount = false;
 
   constructor(options: NatsUsersFileOptions) {
     this.#options = options;
@@ -43,7 +48,7 @@ export class NatsUsersFile {
 
   /** `plainAtFirst`: the cluster began without certificates. `admission`: of a control host. */
   write(members: readonly NatsUser[], { plainAccepted }: Trust, plainAtFirst: boolean, admission?: Admission): void {
-    const { file, pidFile, tls, log } = this.#options;
+    const { file, pidFile, tls, clock, log } = this.#options;
     const { isOpen = true, hostUsers = [], systemKeys = [], isFirstGeneration = true } = admission ?? {};
     const users = [...(isOpen ? members : []), ...hostUsers];
     const anonymous = plainAccepted ? "everything" : plainAtFirst && isFirstGeneration ? "nothing" : "refused";
@@ -52,8 +57,8 @@ export class NatsUsersFile {
     // The operator includes this file instead, after moving the streams out of the global account.
     const isAccountsChanged =
       anonymous === "nothing" &&
-      replacePublicFile(join(dirname(file), accountsFileName), natsConfiguration(users, "refused", tls));
-    const isChanged = replacePublicFile(file, text) || isAccountsChanged;
+      this.#replace(join(dirname(file), accountsFileName), natsConfiguration(users, "refused", tls));
+    const isChanged = this.#replace(file, text) || isAccountsChanged;
     if (!isChanged && this.#signalled === undefined && this.#reported === undefined) {
       this.#signalled = text;
       return;
@@ -61,12 +66,28 @@ export class NatsUsersFile {
     try {
       process.kill(readPid(pidFile), "SIGHUP");
       this.#signalled = text;
+      if (this.#hasNewAccount)
+        for (const ms of repeatsMs) clock.timeout(ms).addEventListener("abort", () => this.#signalAgain());
+      this.#hasNewAccount = false;
       log.info({ users: users.length }, "made nats-server reload its users");
     } catch (error) {
       if (text !== this.#reported)
         log.warn({ error, file }, "could not make nats-server reload its users: run  nats-server --signal reload");
       this.#signalled = undefined;
       this.#reported = text;
+    }
+  }
+
+  #replace(file: string, text: string): boolean {
+    this.#hasNewAccount ||= addsAccount(readOrNothing(file) ?? text, text);
+    return replacePublicFile(file, text);
+  }
+
+  #signalAgain(): void {
+    try {
+      process.kill(readPid(this.#options.pidFile), "SIGHUP");
+    } catch {
+      // The server has stopped, and activates all accounts at its start.
     }
   }
 }

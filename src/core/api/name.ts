@@ -33,6 +33,14 @@ export function nameFault(text: string, use: NameUse): string | undefined {
   return form.test(text) && !unsuitable?.test(text) ? undefined : expected;
 }
 
+/** The name of a durable subscription. It is a part of the names of consumers, which have no ".". */
+export const durableNamePattern = "[\\w-]{1,64}";
+export const durableNameForms = '1 to 64 letters, digits, "-" and "_"';
+
+export function isDurableName(text: string): boolean {
+  return new RegExp(`^${durableNamePattern}$`).test(text);
+}
+
 /** A subject has no empty part between dots, and nats-server refuses a configuration with one. No name contains "~". */
 export function nameInSubject(name: string): string {
   return name.replace(/\.(?=\.|$)/g, "~");

@@ -3,80 +3,116 @@
  *
  * Acknowledgements can't serve: the server moves them past expired messages, so the subscriber could not tell what it has missed.
  */
-import { AckPolicy, DeliverPolicy, type JetStreamManager } from "nats";
+import { AckPolicy, type ConsumerInfo, DeliverPolicy } from "nats";
 import { z } from "zod";
-import { apiCode, apiCodes } from "../../cluster/bus/nats-fault.ts";
+import { consumerOf, type Durable, findConsumer, removeConsumer, silentSubject, unlessAbsent } from "./durable.ts";
 import type { Position } from "./position.ts";
 
 /** After a crash, a subscriber gets again what it has handled in this time. */
-const saveIntervalMs = 1_000;
-const nameForm = /^[\w-]{1,64}$/;
+export const saveIntervalMs = 1_000;
 
-const storedPosition = z.object({ sequence: z.int(), atMs: z.number().optional(), handled: z.int().optional() });
+const storedPosition = z.object({
+  sequence: z.int(),
+  atMs: z.number().optional(),
+  handled: z.int().optional(),
+  /** Version 0.5.0 has it only in the consumer's filter. */
+  subject: z.string().optional(),
+});
+const idle = { deliver_policy: DeliverPolicy.New, ack_policy: AckPolicy.Explicit } as const;
 
-function consumerOf(name: string): string {
-  if (nameForm.test(name)) return `position-${name}`;
-  throw new Error(`${JSON.stringify(name)} is not a durable name: use 1 to 64 letters, digits, "-" and "_"`);
+interface Stored {
+  readonly subject: string;
+  readonly position: Position;
 }
 
-/** Returns false if the stream has no bookmark of this name. */
-export async function removeBookmark(manager: JetStreamManager, stream: string, name: string): Promise<boolean> {
+/** Undefined if the consumer is no bookmark. */
+export function parseBookmark(consumer: ConsumerInfo | undefined): Stored | undefined {
+  const { description = "", filter_subject = "" } = consumer?.config ?? {};
   try {
-    return await manager.consumers.delete(stream, consumerOf(name));
-  } catch (error) {
-    if (apiCode(error) === apiCodes.consumerNotFound) return false;
-    throw error;
+    const { subject = filter_subject, ...position } = storedPosition.parse(JSON.parse(description));
+    return { subject, position };
+  } catch {
+    return undefined;
   }
 }
 
+/** The position of this name from version 0.5.0, or from before the cluster became secure. Several users may need it. */
+async function unownedBookmark(durable: Durable): Promise<Stored | undefined> {
+  if (durable.user === undefined) return undefined;
+  const stored = parseBookmark(await findConsumer({ ...durable, user: undefined }, "position"));
+  return stored === undefined || (await findConsumer(durable, "forgotten")) ? undefined : stored;
+}
+
+/** Returns false if the user has no position of this name in the stream. */
+export async function removeBookmark(durable: Durable): Promise<boolean> {
+  const { manager, stream } = durable;
+  const hasUnowned = (await unownedBookmark(durable)) !== undefined;
+  if (hasUnowned) {
+    const durable_name = consumerOf(durable, "forgotten");
+    await manager.consumers.add(stream, { ...idle, durable_name, filter_subject: silentSubject(stream) });
+  }
+  await removeConsumer(durable, "shared");
+  return (await removeConsumer(durable, "position")) || hasUnowned;
+}
+
 export class Bookmark {
-  readonly #manager: JetStreamManager;
-  readonly #stream: string;
+  readonly durable: Durable;
   readonly #subject: string;
-  readonly #name: string;
   readonly #consumer: string;
+  readonly #onNotice: (text: string) => void;
   #unsaved: Position | undefined;
   #timer: NodeJS.Timeout | undefined;
   #saving: Promise<void> = Promise.resolve();
 
-  constructor(manager: JetStreamManager, stream: string, subject: string, name: string) {
-    this.#manager = manager;
-    this.#stream = stream;
+  constructor(durable: Durable, subject: string, onNotice: (text: string) => void) {
+    this.durable = durable;
     this.#subject = subject;
-    this.#name = name;
-    this.#consumer = consumerOf(name);
+    this.#consumer = consumerOf(durable, "position");
+    this.#onNotice = onNotice;
   }
 
   /** Undefined for a new name. */
   async read(): Promise<Position | undefined> {
-    try {
-      const { config } = await this.#manager.consumers.info(this.#stream, this.#consumer);
-      if (config.filter_subject === this.#subject) return storedPosition.parse(JSON.parse(config.description ?? ""));
-      throw new Error(
-        `the durable subscription ${this.#name} reads ${config.filter_subject}, not ${this.#subject}: ` +
-          "use another name, or remove it with forget()",
-      );
-    } catch (error) {
-      if (apiCode(error) === apiCodes.consumerNotFound) return undefined;
-      throw error;
-    }
+    const consumer = await findConsumer(this.durable, "position");
+    if (consumer === undefined) return await this.#copyUnowned();
+    const stored = parseBookmark(consumer);
+    if (stored?.subject === this.#subject) return stored.position;
+    const fault = stored === undefined ? "has no valid position" : `reads ${stored.subject}, not ${this.#subject}`;
+    throw new Error(
+      `the durable subscription ${this.durable.name} ${fault}: ` +
+        "use another name, or remove it with forget() or  baton subscriptions remove",
+    );
+  }
+
+  async #copyUnowned(): Promise<Position | undefined> {
+    const stored = await unownedBookmark(this.durable);
+    if (stored?.subject !== this.#subject) return undefined;
+    await this.write(stored.position);
+    this.#onNotice(
+      `the durable subscription ${this.durable.name} continues at a position that was stored without a user`,
+    );
+    return stored.position;
   }
 
   async write(position: Position): Promise<void> {
-    const { consumers } = this.#manager;
-    const description = JSON.stringify(position);
+    const { manager, stream, user } = this.durable;
+    const description = JSON.stringify({ ...position, subject: this.#subject });
+    const update = (): Promise<unknown> =>
+      unlessAbsent(manager.consumers.update(stream, this.#consumer, { description }));
+    if (await update()) return;
+    // Version 0.5.0 needs the real subject, although NATS then counts pending messages that nobody waits for.
+    const filter_subject = user === undefined ? this.#subject : silentSubject(stream);
     try {
-      await consumers.update(this.#stream, this.#consumer, { description });
+      await manager.consumers.add(stream, { ...idle, durable_name: this.#consumer, description, filter_subject });
     } catch (error) {
-      if (apiCode(error) !== apiCodes.consumerNotFound) throw error;
-      await consumers.add(this.#stream, {
-        durable_name: this.#consumer,
-        description,
-        filter_subject: this.#subject,
-        deliver_policy: DeliverPolicy.New,
-        ack_policy: AckPolicy.Explicit,
-      });
+      // Another replica may have been faster.
+      if (!(await update())) throw error;
     }
+  }
+
+  /** Drops the position that is not written yet. */
+  discard(): void {
+    this.#unsaved = undefined;
   }
 
   /** Writes the position soon. */

@@ -6,6 +6,7 @@ export async function* fetchGroups(
   consumer: Consumer,
   options: FetchOptions,
   signal: AbortSignal,
+  onArrival?: (message: JsMsg) => void,
 ): AsyncGenerator<readonly JsMsg[], void> {
   const arrived: JsMsg[] = [];
   let end: { readonly error: unknown } | undefined;
@@ -14,6 +15,7 @@ export async function* fetchGroups(
   const calling: FetchOptions & { callback: ConsumerCallbackFn } = {
     ...options,
     callback: (message) => {
+      onArrival?.(message);
       if (arrived.push(message) === 1) wake();
     },
   };

@@ -40,10 +40,10 @@ export function nextSequence({ sequence, handled }: Position): number {
   return handled === undefined ? sequence + 1 : sequence;
 }
 
-export function cursorAt(start: Start, stream: StreamInfo): Cursor {
+export function cursorAt(start: Start | Cursor, stream: StreamInfo): Cursor {
   // A sequence, not the policy `new`: that would skip what is published while the connection is lost.
   if (start === "new") return endOf(stream);
-  if (typeof start === "string" || "since" in start) return start;
+  if (typeof start === "string" || "since" in start || "sequence" in start) return start;
   if ("after" in start) return { sequence: start.after };
   return { sequence: Math.max(firstSequence(stream) - 1, stream.state.last_seq - start.last) };
 }

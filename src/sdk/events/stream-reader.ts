@@ -3,24 +3,13 @@
  *
  * The ordered consumer of the package `nats` skips expired messages silently, and queues a whole stream for a slow reader.
  */
-import {
-  AckPolicy,
-  type Consumer,
-  ErrorCode,
-  type JetStreamManager,
-  type JsMsg,
-  NatsError,
-  nanos,
-  type StreamInfo,
-} from "nats";
-import { apiCode, apiCodes } from "../../cluster/bus/nats-fault.ts";
-import { firstSequence } from "../../cluster/bus/stream-reach.ts";
+import type { Consumer, JsMsg, StreamInfo } from "nats";
 import { abortable } from "../../runtime/abortable.ts";
-import { sleep } from "../../runtime/retry.ts";
 import { fetchGroups } from "./fetch-groups.ts";
+import { findExpiry, findRollback, type Missing } from "./missing.ts";
+import { Patience } from "./patience.ts";
 import {
   type Cursor,
-  deliveryFrom,
   endOf,
   hasExpired,
   isPosition,
@@ -30,15 +19,7 @@ import {
   timeOf,
 } from "./position.ts";
 import { mayBeReload } from "./reload.ts";
-
-/** A period whose messages NATS no longer has. Its beginning may be unknown. */
-export interface Missing {
-  readonly cause: "expired" | "stream-lost";
-  /** No message is skipped by continuing after this sequence. */
-  readonly sequence: number;
-  readonly fromMs: number | undefined;
-  readonly toMs: number;
-}
+import { addTemporaryConsumer, type Selected } from "./subject-reads.ts";
 
 /** `position`: where to continue after this step. A step without a message only passes those of other subjects. */
 export interface Step {
@@ -49,10 +30,7 @@ export interface Step {
   readonly missing?: Missing;
 }
 
-export interface Reading {
-  readonly manager: JetStreamManager;
-  readonly stream: string;
-  readonly subject: string;
+export interface Reading extends Selected {
   readonly from: Cursor;
   /** What the stream has never had. */
   readonly before: Missing | undefined;
@@ -68,25 +46,18 @@ export interface Reading {
 /** At most so many messages wait in memory. A search handles them faster than it can ask for more. */
 const fetchMessagesMax = { usual: 64, search: 512 } as const;
 const fetchMs = 5_000;
-const retryMs = 500;
-/** So long a reader waits for an optional stream, and for NATS if it has an end or has not begun. */
-const patienceMs = 30_000;
-/** The server then removes the consumer of a reader that has crashed. */
-const abandonedMs = 60_000;
-/** Two forms of one timestamp differ by their rounding. */
-const roundingMs = 1;
 
 export class StreamReader {
   readonly #reading: Reading;
+  readonly #patience: Patience;
   #cursor: Cursor;
   /** Messages that the present consumer has delivered. */
   #delivered = 0;
-  #hasBegun = false;
   #isDone = false;
-  #givesUpAtMs: number | undefined;
 
   constructor(reading: Reading) {
     this.#reading = reading;
+    this.#patience = new Patience({ ...reading, follow: reading.until === undefined }, mayBeReload);
     this.#cursor = reading.from;
   }
 
@@ -96,39 +67,19 @@ export class StreamReader {
       try {
         yield* this.#consume();
       } catch (error) {
-        if (!this.#outlasts(error)) throw error;
-        await sleep(retryMs, this.#reading.signal);
+        await this.#patience.outlast(error);
       }
     }
   }
 
-  #outlasts(error: unknown): boolean {
-    const { until, isOptional } = this.#reading;
-    if (!(error instanceof NatsError) || error.code === ErrorCode.PermissionsViolation) return false;
-    if (!this.#hasBegun && !mayBeReload(error)) return false;
-    const isTurnedOff = isOptional && apiCode(error) === apiCodes.streamNotFound;
-    if (this.#hasBegun && until === undefined && !isTurnedOff) return true;
-    this.#givesUpAtMs ??= performance.now() + patienceMs;
-    return performance.now() < this.#givesUpAtMs;
-  }
-
   /** Reads with one temporary consumer, until a delivery is lost. */
   async *#consume(): AsyncGenerator<Step, void> {
-    const { manager, stream, subject, until, signal } = this.#reading;
+    const { manager, stream, until, signal } = this.#reading;
     const before = await this.#streamInfo();
     yield* this.#noticeRollback(before);
     yield* this.#noticeExpiry(before);
-    const adding = manager.consumers.add(stream, {
-      ...deliveryFrom(this.#cursor),
-      filter_subject: subject,
-      ack_policy: AckPolicy.None,
-      inactive_threshold: nanos(abandonedMs),
-      mem_storage: true,
-      num_replicas: 1,
-    });
-    const added = await abortable(adding, signal);
-    this.#hasBegun = true;
-    this.#givesUpAtMs = undefined;
+    const added = await abortable(addTemporaryConsumer(this.#reading, this.#cursor), signal);
+    this.#patience.noteSuccess();
     this.#delivered = 0;
     this.#isDone = until !== undefined && added.num_pending === 0;
     try {
@@ -189,34 +140,18 @@ export class StreamReader {
   }
 
   *#noticeExpiry(stream: StreamInfo): Generator<Step, void> {
-    const cursor = this.#cursor;
-    if (typeof cursor === "string" || !hasExpired(cursor, stream, Date.now())) return;
-    const fromMs = timeOf(cursor);
-    const toMs = stream.state.messages > 0 ? Date.parse(stream.state.first_ts) : Date.now();
-    this.#cursor = { sequence: firstSequence(stream) - 1, atMs: toMs };
-    yield { missing: { cause: "expired", sequence: this.#cursor.sequence, fromMs, toMs }, position: this.#cursor };
+    const expiry = findExpiry(this.#cursor, stream);
+    if (expiry === undefined) return;
+    this.#cursor = expiry.next;
+    yield { missing: expiry.missing, position: expiry.next };
   }
 
-  /** A stream that was replaced, or has lost writes, uses sequences again. The reader then continues by the time. */
-  async *#noticeRollback(info: StreamInfo): AsyncGenerator<Step, void> {
-    if (!isPosition(this.#cursor)) return;
-    const { sequence, atMs } = this.#cursor;
-    if (atMs === undefined) return;
-    if (sequence <= info.state.last_seq && ((await this.#storedAtMs(sequence, info)) ?? atMs) <= atMs + roundingMs)
-      return;
-    this.#cursor = { since: new Date(atMs) };
-    yield { missing: { cause: "stream-lost", sequence: 0, fromMs: atMs, toMs: Date.now() } };
-  }
-
-  async #storedAtMs(sequence: number, info: StreamInfo): Promise<number | undefined> {
-    const { manager, stream, signal } = this.#reading;
-    if (sequence < firstSequence(info)) return undefined;
-    try {
-      return (await abortable(manager.streams.getMessage(stream, { seq: sequence }), signal)).time.getTime();
-    } catch (error) {
-      if (apiCode(error) === apiCodes.messageNotFound) return undefined;
-      throw error;
-    }
+  async *#noticeRollback(stream: StreamInfo): AsyncGenerator<Step, void> {
+    const { manager, signal } = this.#reading;
+    const rollback = await abortable(findRollback(this.#cursor, stream, manager), signal);
+    if (rollback === undefined) return;
+    this.#cursor = rollback.next;
+    yield { missing: rollback.missing };
   }
 
   #streamInfo(): Promise<StreamInfo> {

@@ -1,20 +1,32 @@
 /** Typed subscriptions to what baton publishes on NATS. */
 
-import type { ConnectionOptions, JetStreamManager, NatsConnection } from "nats";
+import {
+  type ConnectionOptions,
+  createInbox,
+  ErrorCode,
+  type JetStreamManager,
+  type NatsConnection,
+  NatsError,
+} from "nats";
 import { Identity } from "../../cluster/authority/identity.ts";
-import type { AuditMessage, ClusterMessage } from "../../cluster/bus/messages.ts";
+import { ownerOfInbox, streamsOf } from "../../cluster/authority/nats-permissions.ts";
+import type { Role } from "../../cluster/authority/role.ts";
 import { credentialsOf } from "../../cluster/bus/nats-credentials.ts";
-import { connectToNats } from "../../cluster/bus/nats-internals.ts";
+import { connectToNats, liveOptions } from "../../cluster/bus/nats-internals.ts";
 import { ServerPool } from "../../cluster/bus/server-pool.ts";
 import { foundNats } from "../../cluster/rpc/found-cluster.ts";
 import { knownEndpoints } from "../../cluster/rpc/known-endpoints.ts";
-import type { ConnectionEvent } from "../../core/api/connection-events.ts";
-import type { RemapMessage } from "../../core/api/remap-json.ts";
+import { abortable } from "../../runtime/abortable.ts";
 import { isServerList, type ServerList } from "../../runtime/discovery.ts";
 import { Bookmark, removeBookmark } from "./bookmark.ts";
 import { connectionTopic } from "./connection-topic.ts";
 import { deliver, type Received, streamNames } from "./delivery.ts";
-import type { Start } from "./position.ts";
+import { userOf } from "./durable.ts";
+import type { AuditMessage, ClusterMessage, ConnectionEvent, RemapMessage } from "./event-types.ts";
+import { type DurableSubscription, listDurables } from "./listing.ts";
+import type { Cursor, Start } from "./position.ts";
+import { presentEnd } from "./present-end.ts";
+import { ReaderLock } from "./reader-lock.ts";
 import { despiteReload } from "./reload.ts";
 import { auditTopic, clusterTopic, type FlowMessage, flowTopic, remapTopic, type Topic } from "./topics.ts";
 
@@ -32,16 +44,27 @@ export interface SubscribeOptions {
   readonly from?: Start;
   /**
    * NATS keeps the position under this name, and the next subscription with it continues there. `from` applies only to
-   * the first, and its default is `all`. A message counts as handled when the loop asks for the next one.
+   * the first, and its default is `all`. A message counts as handled when the loop asks for the next one. Each user has
+   * their own names. While one process reads, a second one with the same name waits.
    */
   readonly durable?: string | undefined;
+  /** With `durable`: all processes with this name share the messages. They handle them in no fixed order. */
+  readonly shared?: boolean | undefined;
+  /** Gets notices for a log, such as that the subscription waits for another process. Default: standard error. */
+  readonly onNotice?: ((text: string) => void) | undefined;
   /** `false` ends the subscription after the messages that are stored already. */
   readonly follow?: boolean;
   /** Ends the subscription. The iterator then throws the signal's reason. */
   readonly signal?: AbortSignal;
 }
 
+export interface Subscription<T> extends AsyncGenerator<Received<T>, void> {
+  /** Resolves when the start of a subscription to new messages is fixed, one round trip after the call. Never rejects. */
+  readonly ready: Promise<void>;
+}
+
 export interface ConnectionsOptions extends SubscribeOptions {
+  /** Only the events of this public or floating address. */
   readonly address?: string | undefined;
   /**
    * Speeds up a search: the subscription may skip an event unless its JSON contains one of these texts, such as
@@ -55,9 +78,19 @@ export class BatonEvents implements AsyncDisposable {
   readonly #connection: NatsConnection;
   readonly #bookmarks = new Set<Bookmark>();
   readonly #closed = new AbortController();
+  readonly #lockInbox: string;
+  /** Both are undefined without an identity. */
+  readonly #user: string | undefined;
+  readonly #role: Role | undefined;
 
   private constructor(connection: NatsConnection) {
     this.#connection = connection;
+    // A program with exported keys has no identity, but it has the user's inbox.
+    const { inboxPrefix } = liveOptions(connection);
+    const owner = ownerOfInbox(inboxPrefix ?? "");
+    this.#user = owner && userOf(owner);
+    this.#role = owner?.role;
+    this.#lockInbox = createInbox(inboxPrefix);
     void connection.closed().then(() => this.#closed.abort());
   }
 
@@ -118,54 +151,102 @@ export class BatonEvents implements AsyncDisposable {
   }
 
   /** An event for each connection that opens or closes, at one address or at all, and a `gap` where some may be missing. */
-  connections(options: ConnectionsOptions = {}): AsyncGenerator<Received<ConnectionEvent>, void> {
-    return this.#read(connectionTopic(options.address, options.containing), options);
+  connections(options: ConnectionsOptions = {}): Subscription<ConnectionEvent> {
+    return this.#subscribe(connectionTopic(options.address, options.containing), options);
   }
 
   /** Changes of remaps, or of the one with this id. */
-  remaps(options: SubscribeOptions & { readonly id?: string } = {}): AsyncGenerator<Received<RemapMessage>, void> {
-    return this.#read(remapTopic(options.id), options);
+  remaps(options: SubscribeOptions & { readonly id?: string } = {}): Subscription<RemapMessage> {
+    return this.#subscribe(remapTopic(options.id), options);
   }
 
   /** Operators' actions that took effect, and refused calls. */
-  audit(options: SubscribeOptions = {}): AsyncGenerator<Received<AuditMessage>, void> {
-    return this.#read(auditTopic, options);
+  audit(options: SubscribeOptions = {}): Subscription<AuditMessage> {
+    return this.#subscribe(auditTopic, options);
   }
 
   /** Changes of members and shards, and moves of floating addresses. Skips events that this version does not know. */
-  cluster(options: SubscribeOptions = {}): AsyncGenerator<Received<ClusterMessage>, void> {
-    return this.#read(clusterTopic, options);
+  cluster(options: SubscribeOptions = {}): Subscription<ClusterMessage> {
+    return this.#subscribe(clusterTopic, options);
   }
 
   /** The trackers' log, of all shards or of one. flow.proto says how to build the table of open connections. */
-  flows(options: SubscribeOptions & { readonly shard?: number } = {}): AsyncGenerator<Received<FlowMessage>, void> {
-    return this.#read(flowTopic(options.shard), options);
+  flows(options: SubscribeOptions & { readonly shard?: number } = {}): Subscription<FlowMessage> {
+    return this.#subscribe(flowTopic(options.shard), options);
   }
 
-  /** Removes the positions of this durable name in all streams. Returns false if there was none. */
-  async forget(durable: string): Promise<boolean> {
+  /** The user's durable subscriptions, and how far behind each is. `all`: those of everybody, for administrators. */
+  async subscriptions({ all = false }: { readonly all?: boolean | undefined } = {}): Promise<DurableSubscription[]> {
+    if (all) this.#requireAdministrator("list");
     const manager = await this.#manager();
-    const topics = [connectionTopic(), remapTopic(), auditTopic, clusterTopic, flowTopic()];
-    const streams = (await streamNames(manager)).filter((name) => topics.some(({ stream }) => stream === name));
-    return (await Promise.all(streams.map((stream) => removeBookmark(manager, stream, durable)))).includes(true);
+    const list = (stream: string): Promise<readonly DurableSubscription[]> =>
+      despiteReload(() => listDurables(manager, stream, all ? undefined : this.#user));
+    try {
+      return (await Promise.all((await this.#streams(manager)).map(list))).flat();
+    } catch (error) {
+      if (!(error instanceof NatsError) || error.code !== ErrorCode.PermissionsViolation) throw error;
+      throw new Error(
+        "NATS refuses to list subscriptions: upgrade the coordinators, which permit it after version 0.5.0",
+        { cause: error },
+      );
+    }
   }
 
-  async *#read<T>(topic: Topic<T>, options: SubscribeOptions): AsyncGenerator<Received<T>, void> {
-    const { durable, from = durable === undefined ? "new" : "all", follow = true } = options;
+  /**
+   * Removes the user's positions of this durable name in all streams. Returns false if there was none. Administrators can
+   * name another `user`, or `null` for a position without one.
+   */
+  async forget(durable: string, options: { readonly user?: string | null | undefined } = {}): Promise<boolean> {
+    const user = options.user === null ? undefined : (options.user ?? this.#user);
+    if (user !== this.#user) this.#requireAdministrator("remove");
+    const manager = await this.#manager();
+    const remove = (stream: string): Promise<boolean> => removeBookmark({ manager, stream, name: durable, user });
+    return (await Promise.all((await this.#streams(manager)).map(remove))).includes(true);
+  }
+
+  /** Prevents accidents only: NATS lets every user change all consumers of a stream. */
+  #requireAdministrator(verb: string): void {
+    if (this.#role === undefined || this.#role === "administer" || this.#role === "coordinator") return;
+    throw new Error(
+      `${this.#user} has the role ${this.#role}, and only administrators ${verb} the subscriptions of others`,
+    );
+  }
+
+  async #streams(manager: JetStreamManager): Promise<readonly string[]> {
+    return (await despiteReload(() => streamNames(manager))).filter((name) => streamsOf(this.#role).includes(name));
+  }
+
+  #subscribe<T>(topic: Topic<T>, options: SubscribeOptions): Subscription<T> {
+    const { durable, shared, from = durable === undefined ? "new" : "all" } = options;
+    if (shared && durable === undefined) throw new Error("a shared subscription needs a name: add the option durable");
+    if (shared && from === "latest")
+      throw new Error('a shared subscription has no order, so it can\'t begin at "latest"');
+    const start = from === "new" ? presentEnd(this.#connection, topic.stream) : Promise.resolve(from);
+    return Object.assign(this.#read(topic, start, options), { ready: start.then(() => undefined) });
+  }
+
+  async *#read<T>(
+    topic: Topic<T>,
+    start: Promise<Start | Cursor>,
+    options: SubscribeOptions,
+  ): AsyncGenerator<Received<T>, void> {
+    const { durable: name, shared = false, follow = true, onNotice = printNotice } = options;
     options.signal?.throwIfAborted();
     if (this.#connection.isClosed()) throw new Error("the connection to NATS is closed");
     const signal = AbortSignal.any([this.#closed.signal, ...(options.signal ? [options.signal] : [])]);
     const manager = await this.#manager();
-    const bookmark = durable === undefined ? undefined : new Bookmark(manager, topic.stream, topic.subject, durable);
+    const durable = name === undefined ? undefined : { manager, stream: topic.stream, name, user: this.#user };
+    const bookmark = durable && new Bookmark(durable, topic.subject, onNotice);
+    const locking = { connection: this.#connection, inbox: this.#lockInbox, onNotice };
+    const lock = durable && !shared ? new ReaderLock({ ...locking, durable }) : undefined;
     if (bookmark) this.#bookmarks.add(bookmark);
     try {
-      yield* deliver(topic, { manager, bookmark, from, follow, signal });
+      yield* deliver(topic, { manager, bookmark, lock, from: await abortable(start, signal), follow, signal });
     } catch (error) {
       options.signal?.throwIfAborted();
       const failure = this.#connection.isClosed() ? await this.#connection.closed() : error;
       if (failure) throw failure;
     } finally {
-      await bookmark?.flush();
       if (bookmark) this.#bookmarks.delete(bookmark);
     }
   }
@@ -173,6 +254,10 @@ export class BatonEvents implements AsyncDisposable {
   #manager(): Promise<JetStreamManager> {
     return this.#connection.jetstreamManager({ checkAPI: false });
   }
+}
+
+function printNotice(text: string): void {
+  process.stderr.write(`baton/events: ${text}\n`);
 }
 
 /** Waits for the coordinators' answer, `learnt`, only if the servers that are known without it don't suffice. */

@@ -12,7 +12,7 @@ import { decodeFlowEventBatch } from "../../cluster/rpc/codec/flow-event-codec.t
 import { type RemapMessage, remapMessage } from "../../core/api/remap-json.ts";
 import { type FlowEventBatch, flowStreamName, flowSubject, flowSubjects } from "../../core/flow/events.ts";
 import type { FlowRow } from "../../core/flow/flow.ts";
-import type { Missing } from "./stream-reader.ts";
+import type { Missing } from "./missing.ts";
 
 export interface Topic<T> {
   readonly stream: string;

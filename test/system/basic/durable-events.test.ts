@@ -9,24 +9,16 @@ import { connectionStreamName as stream } from "../../../src/core/api/connection
 import { connectionTopic } from "../../../src/sdk/events/connection-topic.ts";
 import { deliver } from "../../../src/sdk/events/delivery.ts";
 import { BatonEvents, type ConnectionEvent, type Received } from "../../../src/sdk/events/events.ts";
-import { newNatsServer, startNatsServer } from "../../support/nats-server.ts";
+import { startNatsServer } from "../../support/nats-server.ts";
 import { type SecureNats, startSecureNats } from "../../support/secure-nats.ts";
 import { soon } from "../dual-lab.ts";
+import { opened, servers, wordOf } from "../subscribers/event-source.ts";
 
 const address = "203.0.113.10";
 const other = "2001:db8::10";
 const at = "2026-01-31T12:00:00.000Z";
-const opened = (id: string, to = address): object => ({
-  ...{ event: "opened", id, connection: id, at, instance: "vm-a", protocol: "tcp" },
-  ...{ address: to, port: 443, peer: "198.51.100.7", peerPort: 40_000 },
-});
-const wordOf = ({ message }: Received<ConnectionEvent>): string =>
-  message.event === "gap" ? message.cause : message.id;
 
-describe.each([
-  ["the oldest", undefined],
-  ["a new", newNatsServer],
-])("a subscriber at %s nats-server", (_name, program) => {
+describe.each(servers)("a subscriber at %s nats-server", (_name, program) => {
   let nats: SecureNats;
   let manager: JetStreamManager;
   let events: BatonEvents;
@@ -142,7 +134,7 @@ describe.each([
     for (const id of "bc") await publish(id, other);
     const waiting = next(subscription);
     const position = async (): Promise<unknown> =>
-      (await manager.consumers.info(stream, "position-audit")).config.description;
+      (await manager.consumers.info(stream, "position-audit@the-view")).config.description;
     await expect.poll(position, { ...soon, timeout: 60_000, interval: 200 }).toContain('"sequence":3');
     await keepOnly(1);
     await publish("d");
@@ -182,7 +174,7 @@ describe.each([
       const name = `BATON_${kind.toUpperCase()}`;
       await manager.streams.add({ name, subjects: [`baton.${kind}.*`] });
       await events[kind](options).next();
-      await expect(manager.consumers.info(name, "position-others")).resolves.toBeDefined();
+      await expect(manager.consumers.info(name, "position-others@the-view")).resolves.toBeDefined();
     }
   });
 

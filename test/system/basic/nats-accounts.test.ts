@@ -12,11 +12,13 @@ import { type FlowStreamLimits, requestFlowStream, serveFlowStream } from "../..
 import { NatsKvBucket } from "../../../src/cluster/bus/nats-kv.ts";
 import { isInStoreAccount } from "../../../src/cluster/bus/store-account.ts";
 import { NatsUsersFile } from "../../../src/coordinator/authority/nats-users-file.ts";
+import { systemClock } from "../../../src/runtime/clock.ts";
 import { nameOf, natsRoles, type SecureNats, startSecureNats } from "../../support/secure-nats.ts";
 
 const { signal } = new AbortController();
 const log = pino({ level: "silent" });
 const members = natsRoles.filter((role) => role !== "coordinator");
+const streamOf = (role: Role): string => (role === "collect" ? "BATON_CLUSTER" : "BATON_FLOWS");
 const limits: FlowStreamLimits = { maxAgeMs: 600_000, maxBytes: 1_048_576, keepsMaxBytes: false, replicas: 1 };
 /** Streams that only coordinators write, each with one of its subjects. */
 const guarded = {
@@ -30,9 +32,9 @@ async function createStreams(nats: SecureNats): Promise<void> {
   const connection = await nats.connection("coordinator");
   const { streams } = await connection.jetstreamManager();
   for (const bucket of ["baton", "baton_access"]) await NatsKvBucket.open(connection, 1, bucket);
-  for (const name of ["remaps", "audit", "flows"])
+  for (const name of ["remaps", "audit", "flows", "cluster"])
     await streams.add({ name: `BATON_${name.toUpperCase()}`, subjects: [`baton.${name}.*`] });
-  await connection.jetstream().publish("baton.flows.1", "an event");
+  for (const name of ["flows", "cluster"]) await connection.jetstream().publish(`baton.${name}.1`, "an event");
 }
 
 /**
@@ -75,7 +77,7 @@ describe("a new secure cluster", () => {
   afterAll(() => nats?.[Symbol.asyncDispose]());
 
   it.each(members)("stores no answer to the role %s under the reply subject", async (role) => {
-    const ask = () => askWithGuardedReplies(nats, role, "$JS.API.STREAM.MSG.GET.BATON_FLOWS", '{"seq":1}');
+    const ask = () => askWithGuardedReplies(nats, role, `$JS.API.STREAM.MSG.GET.${streamOf(role)}`, '{"seq":1}');
     expect(await writtenBy(nats, ask)).toEqual([]);
   });
 
@@ -102,8 +104,8 @@ describe("a new secure cluster", () => {
     const push = async (deliver_subject: string): Promise<boolean> => {
       // A consumer waits for a subscription to its subject. People may make one.
       const subscription = connection.subscribe(deliver_subject, { callback: () => undefined });
-      const { name } = await consumers.add("BATON_FLOWS", { deliver_subject, ack_policy: AckPolicy.None });
-      const { push_bound = false } = await consumers.info("BATON_FLOWS", name);
+      const { name } = await consumers.add(streamOf(role), { deliver_subject, ack_policy: AckPolicy.None });
+      const { push_bound = false } = await consumers.info(streamOf(role), name);
       subscription.unsubscribe();
       return push_bound;
     };
@@ -179,7 +181,11 @@ it("a cluster that began without certificates stores such answers until its stre
   };
   const before = await contents();
   const files = { file: join(directory, "nats-users.conf"), pidFile: join(directory, "none.pid") };
-  new NatsUsersFile({ ...files, tls, log }).write(users, { plainAccepted: false, revoked: [] }, true);
+  new NatsUsersFile({ ...files, tls, clock: systemClock, log }).write(
+    users,
+    { plainAccepted: false, revoked: [] },
+    true,
+  );
   await server.kill();
   renameSync(join(server.storeDirectory, "$G"), join(server.storeDirectory, "BATON"));
   await server.configure(readFileSync(join(directory, "nats-accounts.conf"), "utf8"));

@@ -5,6 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { parseDocument } from "yaml";
 import { Person, pythonProgram } from "../secure/standard-clients.ts";
 import { TypedCluster, waitMs } from "../secure/typed-cluster.ts";
+import { addWorkingCollector } from "../subscribers/added-collector.ts";
 
 describe("standard clients of a secure cluster", { timeout: 3 * waitMs }, () => {
   let cluster: TypedCluster;
@@ -31,9 +32,14 @@ describe("standard clients of a secure cluster", { timeout: 3 * waitMs }, () => 
   it("get their files from a person's identity, which only that person can read", async () => {
     const { code, stdout } = await alice.baton("users", "export", alice.keys);
     expect({ code, stdout }).toMatchObject({ code: 0, stdout: expect.stringContaining("_INBOX.view.alice") });
-    expect(readFileSync(join(alice.keys, "nats.nk"), "utf8")).toMatch(/^SU[A-Z2-7]{56}\n$/);
+    expect(readFileSync(join(alice.keys, "nats.nk"), "utf8")).toMatch(/^SU[A-Z2-7]{56}$/);
     for (const secret of ["key.pem", "nats.nk"]) expect(statSync(join(alice.keys, secret)).mode & 0o077).toBe(0);
     expect((await cluster.run("vm-a", ["users", "export", alice.keys])).stderr).toContain("you have no identity");
+  });
+
+  it("read events as a collector that one command adds, with the default inbox", async () => {
+    const env = { BATON_IDENTITY: await addWorkingCollector(cluster, "logs") };
+    expect((await cluster.run("gw1", ["addresses"], { env })).stderr).toContain("logs has the role collect");
   });
 
   it("call a coordinator with the documented program in Python", async () => {

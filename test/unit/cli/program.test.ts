@@ -111,6 +111,8 @@ describe("the command tree", () => {
       "baton users add",
       "baton users revoke",
       "baton users export",
+      "baton subscriptions list",
+      "baton subscriptions remove",
       "baton gossip rotate-key",
       "baton backup",
       "baton restore",

@@ -44,6 +44,16 @@ const elsewhere: readonly (readonly [command: string, file: string, code: string
     "test/system/floating/floating-cluster.test.ts",
     'json("addresses", "--floating")',
   ],
+  [
+    "baton users add logs --role collect --export keys",
+    "test/system/subscribers/added-collector.ts",
+    '"collect", "--export"',
+  ],
+  [
+    "baton flows --follow --json --durable logs",
+    "test/system/subscribers/collectors.test.ts",
+    '"--follow", "--json", "--durable", "logs"',
+  ],
   ["baton users export keys", "test/system/basic/standard-clients.test.ts", '"users", "export"'],
   ["baton nodes rotate-authority", "test/soak/security/rotate-authority.test.ts", '"nodes", "rotate-authority"'],
   ["ss -tn src 10.0.1.100", "test/system/basic/floating-commands.test.ts", '"ss -tn src 10.0.1.100"'],

@@ -156,7 +156,7 @@ export interface CreateTokenResponse {
 
 export interface AddUserRequest {
   name: string;
-  /** view, operate or administer. */
+  /** view, operate, administer or collect. */
   role: string;
   publicKey: string;
   requestedBy: string;

@@ -1,0 +1,95 @@
+/** Lists the durable subscriptions of a stream, and how far behind each is. */
+import type { ConsumerInfo, JetStreamManager, StreamInfo } from "nats";
+import { parseBookmark } from "./bookmark.ts";
+import { consumerOf, parseConsumer } from "./durable.ts";
+import { hasExpired, nextSequence, type Position } from "./position.ts";
+import { holderOf } from "./reader-lock.ts";
+import { acknowledgedSequence } from "./shared-reader.ts";
+import { firstMessageFrom, locate } from "./subject-reads.ts";
+
+export interface DurableSubscription {
+  readonly name: string;
+  /** Absent without an identity, for a position of version 0.5.0, and for the kind `nats`. */
+  readonly user?: string;
+  readonly stream: string;
+  readonly subject: string;
+  /** `nats`: a durable consumer of another NATS client. */
+  readonly kind: "single" | "shared" | "nats";
+  /** A process reads it now. Processes of version 0.5.0 don't show that. */
+  readonly active: boolean;
+  /** The process that reads a single subscription, as in "process 4711 on web-1". */
+  readonly reader?: string;
+  /** Stored messages that it has not handled. A message of connections has one or more events. */
+  readonly pendingMessages: number;
+  /** When NATS stored the oldest of them: milliseconds since the Unix epoch. */
+  readonly oldestPendingAtMs?: number;
+  /** NATS has removed messages after its position, so it will get a gap. */
+  readonly expired: boolean;
+}
+
+interface Found extends Pick<DurableSubscription, "name" | "kind" | "subject"> {
+  readonly user?: string | undefined;
+  readonly reader?: string | undefined;
+  readonly position: Position;
+  /** The consumer that has its acknowledgements. */
+  readonly acknowledging: ConsumerInfo | undefined;
+}
+
+/** Without a user, it lists those of all. */
+export async function listDurables(
+  manager: JetStreamManager,
+  stream: string,
+  user: string | undefined,
+): Promise<readonly DurableSubscription[]> {
+  const consumers = new Map<string, ConsumerInfo>();
+  for await (const consumer of manager.consumers.list(stream))
+    if (consumer.config.durable_name) consumers.set(consumer.name, consumer);
+  const info = await manager.streams.info(stream);
+  const listed: DurableSubscription[] = [];
+  for (const consumer of consumers.values()) {
+    const found = subscriptionOf(consumer, consumers);
+    if (found && (user === undefined || found.user === user)) listed.push(await measure(found, info, manager));
+  }
+  return listed;
+}
+
+/** Undefined for the further consumers of a subscription. */
+function subscriptionOf(consumer: ConsumerInfo, all: ReadonlyMap<string, ConsumerInfo>): Found | undefined {
+  const durable = parseConsumer(consumer.name);
+  const stored = durable && parseBookmark(all.get(consumerOf(durable, "position")));
+  if (durable !== undefined && stored !== undefined) {
+    if (durable.part !== "position") return undefined;
+    const acknowledging = all.get(consumerOf(durable, "shared"));
+    const reader = holderOf(all.get(consumerOf(durable, "lock")));
+    return { ...durable, ...stored, kind: acknowledging ? "shared" : "single", reader, acknowledging };
+  }
+  if (durable?.part === "lock" || durable?.part === "forgotten") return undefined;
+  const { name, config } = consumer;
+  const position = { sequence: acknowledgedSequence(consumer) };
+  return { name, kind: "nats", subject: config.filter_subject || ">", position, acknowledging: consumer };
+}
+
+async function measure(found: Found, info: StreamInfo, manager: JetStreamManager): Promise<DurableSubscription> {
+  const { name, user, kind, subject, reader, position, acknowledging } = found;
+  const stream = info.config.name;
+  const selected = { manager, stream, subject };
+  const pendingMessages = acknowledging
+    ? acknowledging.num_pending + acknowledging.num_ack_pending
+    : (await locate(selected, position)).count;
+  const oldest = pendingMessages === 0 ? undefined : await firstMessageFrom(selected, nextSequence(position));
+  return {
+    ...{ name, ...(user !== undefined && { user }), stream, subject, kind },
+    active: reader !== undefined || (acknowledging !== undefined && isActive(acknowledging)),
+    ...(reader !== undefined && { reader }),
+    pendingMessages,
+    ...(oldest && { oldestPendingAtMs: oldest.time.getTime() }),
+    expired: kind !== "nats" && hasExpired(position, info, Date.now()),
+  };
+}
+
+/** A replica that is busy has no request open. */
+const recentDeliveryMs = 10_000;
+
+function isActive({ push_bound, num_waiting, delivered }: ConsumerInfo): boolean {
+  return push_bound || num_waiting > 0 || Date.now() - Date.parse(String(delivered.last_active)) < recentDeliveryMs;
+}
