@@ -198,7 +198,7 @@ async function place(parts: PlaceParts, signal: AbortSignal): Promise<void> {
   const begin = config.identity === undefined && !config.hosting ? {} : { beginMs: secureBeginMs };
   const reports = (stop: AbortSignal) => calls.reports(stop);
   const assignmentAt = peers.assignment.bind(peers);
-  const trackers = { epochs, membership, peers, revoked };
+  const trackers = { epochs, membership, peers, revoked, firstTrackers: config.hosting ? [] : config.trackers };
   const dedicated = liveEndpoints("trackers", config.trackers);
   await Promise.all([
     adoptLostEpochs({ epochs, reports, assignmentAt, dedicated, clock, log }, signal),

@@ -91,7 +91,7 @@ export class Placer {
 
   async #takeTurn(signal: AbortSignal): Promise<void> {
     const { epochs, clock, log, random, onMoves } = this.#options;
-    await clock.sleep(random() * turnMaxMs, signal);
+    if (!this.#decider.canBegin) await clock.sleep(random() * turnMaxMs, signal);
     this.#observe();
     const placement = this.#decider.decide(clock.monotonicMs());
     if (placement.kind === "unchanged") return;

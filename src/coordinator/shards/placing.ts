@@ -1,6 +1,7 @@
 /** Runs the placement of shards in a coordinator, and publishes the moves. */
 import type { Bus } from "../../cluster/bus/bus.ts";
 import { announceClusterEvent } from "../../cluster/bus/cluster-events.ts";
+import type { DeciderOptions } from "../../core/placement/decider.ts";
 import type { EpochLog } from "../../core/placement/epoch-log.ts";
 import { type CopyMove, moveText } from "../../core/placement/move.ts";
 import type { Logger } from "../../runtime/log.ts";
@@ -8,7 +9,7 @@ import { isAbort } from "../../runtime/retry.ts";
 import { TrackerCandidates, type TrackerCandidatesOptions } from "./candidates.ts";
 import { Placer } from "./placer.ts";
 
-export interface PlacingOptions extends TrackerCandidatesOptions {
+export interface PlacingOptions extends TrackerCandidatesOptions, Pick<DeciderOptions, "firstTrackers"> {
   /** Name of this coordinator. */
   readonly name: string;
   readonly shards: number;

@@ -17,9 +17,11 @@ import type { Relief } from "./situation.ts";
 export interface DeciderOptions {
   readonly shards: number;
   readonly policy?: PlacementPolicy;
+  /** Endpoints of the trackers with which a new cluster begins, if they are known. */
+  readonly firstTrackers?: readonly string[];
 }
 
-/** The first epoch is created when no member has joined or gone for this long. */
+/** The first epoch is created when no member has joined or gone for this long, or when all `firstTrackers` have joined. */
 const quietMs = 3_000;
 /** A holder that was never seen keeps its shards for this long, because gossip may not have reported it yet. */
 const unseenMs = 60_000;
@@ -67,6 +69,13 @@ export class Decider {
     return this.#current;
   }
 
+  /** True if there is no epoch yet, and no further tracker to wait for. */
+  get canBegin(): boolean {
+    const { firstTrackers = [] } = this.#options;
+    const isPresent = (wanted: string): boolean => this.#candidates.some(({ endpoint }) => endpoint === wanted);
+    return this.#current === undefined && firstTrackers.length > 0 && firstTrackers.every(isPresent);
+  }
+
   /**
    * Takes the current members. It must also be called regularly without any change, because it measures how long an
    * overload lasts.
@@ -102,7 +111,7 @@ export class Decider {
   decide(nowMs: number): Placement {
     const { shards, policy = defaultPolicy } = this.#options;
     const previous = this.#current;
-    if (previous === undefined && nowMs - this.#changedMs < quietMs) return { kind: "unchanged" };
+    if (previous === undefined && !this.canBegin && nowMs - this.#changedMs < quietMs) return { kind: "unchanged" };
     return nextAssignment({
       shards,
       candidates: [...this.#candidates, ...this.#presumed(nowMs)],

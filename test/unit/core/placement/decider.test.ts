@@ -33,6 +33,12 @@ describe("Decider", () => {
     expect(countOf(first, "m3")).toBeGreaterThan(0);
   });
 
+  test("creates the first epoch as soon as all configured trackers have joined", () => {
+    const decider = new Decider({ shards: 8, firstTrackers: candidates(3).map(({ endpoint }) => endpoint) });
+    expect(step(decider, candidates(2), 1_000)).toBeUndefined();
+    expect(countOf(step(decider, candidates(3), 1_100), "m3")).toBeGreaterThan(0);
+  });
+
   test("moves the shards of a member that has disappeared at once (P11)", () => {
     const decider = begun(candidates(3));
     const next = step(decider, candidates(2), 11_000);
