@@ -19,6 +19,7 @@ x-after-setup: &after-setup
 x-control: &control
   <<: *baton
   user: baton
+  environment: &bundled { BUNDLED_SERVICES: "true" }
   restart: unless-stopped
   depends_on: *after-setup
 
@@ -32,6 +33,7 @@ x-tracker: &tracker
   <<: *control
   command: [tracker, --config, /var/lib/baton/config.yaml]
 
+# Commands such as `baton flows` look for the configuration in /etc/baton, so each coordinator has its volume there too.
 x-coordinator: &coordinator
   <<: *control
   command: [coordinator, --config, /var/lib/baton/config.yaml]
@@ -52,6 +54,7 @@ x-instance: &instance
 
 x-node: &node
   <<: *baton
+  environment: *bundled
   cap_add: [NET_ADMIN, NET_RAW]
   # Agents and gateways set sysctls of their host. Docker makes /proc/sys read-only, and so does its profile for AppArmor.
   security_opt: ["systempaths=unconfined", "apparmor=unconfined"]
@@ -119,11 +122,11 @@ services:
   coordinator-1:
     <<: *coordinator
     networks: { fabric: { ipv4_address: 10.78.0.91 } }
-    volumes: ["coordinator-1:/var/lib/baton", "nats-access:/var/lib/baton-nats"]
+    volumes: ["coordinator-1:/var/lib/baton", "coordinator-1:/etc/baton:ro", "nats-access:/var/lib/baton-nats"]
   coordinator-2:
     <<: *coordinator
     networks: { fabric: { ipv4_address: 10.78.0.92 } }
-    volumes: ["coordinator-2:/var/lib/baton", "nats-access:/var/lib/baton-nats"]
+    volumes: ["coordinator-2:/var/lib/baton", "coordinator-2:/etc/baton:ro", "nats-access:/var/lib/baton-nats"]
 
   gateway-host:
     <<: *host
@@ -136,7 +139,7 @@ services:
   gateway-1:
     <<: *node
     command: [gateway, --config, /var/lib/baton/config.yaml]
-    environment: { FABRIC_DEVICE_ADDRESS: 10.78.0.101, PUBLIC_DEVICE_ADDRESS: 10.78.1.101 }
+    environment: { <<: *bundled, FABRIC_DEVICE_ADDRESS: 10.78.0.101, PUBLIC_DEVICE_ADDRESS: 10.78.1.101 }
     network_mode: service:gateway-host
     depends_on: { gateway-host: { condition: service_started } }
     volumes: ["gateway-1:/var/lib/baton"]

@@ -1,33 +1,86 @@
-// A vitest suite with a whole cluster in containers.
+// A vitest suite that moves an address while a client is connected to a server of your own.
 //   npx vitest run remap.spec.mjs
-// It needs the packages baton, vitest and testcontainers, and Docker with the image `baton`: see containers.md.
+// It needs Docker, and the packages baton, vitest and testcontainers: see testing.md.
+import { connect } from "node:net";
+import { createInterface } from "node:readline";
 import { BatonCluster } from "baton/testing";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { GenericContainer } from "testcontainers";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 
-const address = "203.0.113.10";
-const timeout = 180_000;
+// Your server. This one answers each line with its instance's name and the number of lines in this connection.
+const server = `
+  net.createServer((socket) => {
+    let count = 0;
+    readline.createInterface(socket)
+      .on("line", () => socket.write(process.env.INSTANCE + " " + ++count + "\\n"))
+      .on("error", console.error);
+  }).listen(9000);`;
+
+// Your client.
+function openSession({ host, port }) {
+  const socket = connect(port, host);
+  const lines = createInterface(socket)[Symbol.asyncIterator]();
+  onTestFinished(() => socket.destroy());
+  return {
+    async ask() {
+      socket.write("next\n");
+      return (await lines.next()).value;
+    },
+    close: () => socket.end(),
+  };
+}
+
+// Each test has an address of its own, so that the tests don't depend on each other.
+const [moved, cut, watched] = ["203.0.113.10", "203.0.113.11", "203.0.113.12"];
+const timeout = 120_000;
+// The first start builds baton's image.
+const startTimeout = 900_000;
 let cluster;
 
-const whoAnswers = async () => (await cluster.getOutsideHost().exec(`curl -s ${address}:8080/whoami`)).stdout.trim();
-
 beforeAll(async () => {
-  cluster = await new BatonCluster("baton").withAddress(address, "vm-a").withDemoApplication().start();
-}, timeout);
+  cluster = await new BatonCluster()
+    .withAddress(moved, "vm-a")
+    .withAddress(cut, "vm-a")
+    .withAddress(watched, "vm-a")
+    .start();
+  await cluster.runOnInstances(({ name }) =>
+    new GenericContainer("node:24-bookworm-slim")
+      .withCommand(["node", "-e", server])
+      .withEnvironment({ INSTANCE: name })
+      .withExposedPorts(9000),
+  );
+}, startTimeout);
 afterAll(() => cluster?.stop(), timeout);
 
-test("a remap sends new connections to the target", { timeout }, async () => {
-  expect(await whoAnswers()).toBe("vm-a");
-  await cluster.remap(address, "vm-b");
-  expect(await whoAnswers()).toBe("vm-b");
+async function expectSessionToSurvive(address, policy) {
+  const endpoint = await cluster.forwardPort(address, 9000);
+  const session = openSession(endpoint);
+  expect(await session.ask()).toBe("vm-a 1");
+
+  await cluster.remap(address, "vm-b", { policy });
+
+  expect(await openSession(endpoint).ask()).toBe("vm-b 1");
+  expect(await session.ask()).toBe("vm-a 2");
+}
+
+test("a session survives a remap, and new sessions go to the target", { timeout }, async () => {
+  await expectSessionToSurvive(moved, { follow: true });
+});
+
+test("the same check fails if baton does not keep the connection", { timeout }, async () => {
+  await expect(expectSessionToSurvive(cut, { follow: false })).rejects.toThrow("ECONNRESET");
 });
 
 test("the end of a connection is an event", { timeout }, async ({ signal }) => {
-  const instance = await whoAnswers();
+  const session = openSession(await cluster.forwardPort(watched, 9000));
+  await session.ask();
+  session.close();
+
   const events = await cluster.getEvents();
   expect.assertions(1);
-  for await (const { message } of events.connections({ address, from: "all", signal })) {
-    if (message.event !== "closed" || message.instance !== instance) continue;
-    expect(message).toMatchObject({ peer: "198.51.100.2", port: 8080, end: "closed" });
+  for await (const { message } of events.connections({ address: watched, from: "all", signal })) {
+    if (message.event !== "closed") continue;
+    expect(message).toMatchObject({ instance: "vm-a", peer: "198.51.100.2", port: 9000, end: "closed" });
     break;
   }
 });

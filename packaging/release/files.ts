@@ -31,6 +31,7 @@ const fromCheckout = [
   ],
   "packaging/monitoring",
 ];
+const onlyForImage = ["dist/package-lock.json", "dist/services/containers/bundle"];
 const systemd = "packaging/systemd";
 /** The console's page contains these. */
 const bundledPackages = ["preact", "uplot"];
@@ -43,6 +44,7 @@ export async function writeCommonFiles(root: string, architecture: Architecture)
   const used = filesIn(join(checkout, systemd)).filter(isUsedByUnit);
   for (const path of [...fromCheckout, ...used.map((name) => join(systemd, name))])
     cpSync(join(checkout, path), join(lib, path), { recursive: true });
+  for (const path of onlyForImage) rmSync(join(lib, path), { recursive: true, force: true });
   for (const path of ["usr/bin", "etc/baton", `${home}/node`]) mkdirSync(join(root, path), { recursive: true });
   symlinkSync("../lib/baton/bin/baton", join(root, "usr/bin/baton"));
 

@@ -6,6 +6,7 @@ import { ports } from "../../src/core/api/ports.ts";
 import { formatPrefix } from "../../src/core/flow/address.ts";
 import {
   type ClusterPlan,
+  dataDirectory,
   machinesOf,
   natsAccess,
   ownDirectory,
@@ -25,7 +26,6 @@ export const files = {
   },
 } as const;
 
-const dataDirectory = `${ownDirectory}/data`;
 const adminEndpoint = `127.0.0.1:${ports.admin}`;
 
 export function endpointsOf(

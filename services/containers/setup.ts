@@ -2,11 +2,19 @@
  * `baton-setup FABRIC OUTSIDE SPEC` in the image: writes the files of a secure cluster into its volumes, unless an earlier
  * run has done that. FABRIC and OUTSIDE are the prefixes of its networks, and SPEC is a `ClusterSpec` as YAML or JSON.
  */
-import { chmodSync, chownSync, existsSync, statSync } from "node:fs";
+import { chmodSync, chownSync, existsSync, statSync, symlinkSync } from "node:fs";
 import { basename, join } from "node:path";
 import { parse } from "yaml";
 import { writeSecretFile } from "../../src/cluster/authority/identity.ts";
-import { checkedSpec, natsAccess, ownDirectory, planCluster, setupDirectory } from "../../src/sdk/testing/plan.ts";
+import {
+  checkedSpec,
+  configFile,
+  machinesOf,
+  natsAccess,
+  ownDirectory,
+  planCluster,
+  setupDirectory,
+} from "../../src/sdk/testing/plan.ts";
 import { clusterFiles, type VolumeContent } from "./cluster-files.ts";
 import { files } from "./configurations.ts";
 
@@ -25,12 +33,19 @@ function fill({ volume, isForRoot, files: texts }: VolumeContent): void {
   }
 }
 
+/** Commands in a coordinator's container find its configuration by this name. */
+function linkConfiguration(volume: string): void {
+  const link = join(setupDirectory, volume, "coordinator.yaml");
+  if (!existsSync(link)) symlinkSync(basename(configFile), link);
+}
+
 async function setUp([fabric = "", outside = "", spec = ""]: readonly string[]): Promise<string> {
   const plan = planCluster(checkedSpec(parse(spec)), { fabric, outside });
   const lastFile = join(setupDirectory, natsAccess.volume, basename(files.natsUsers));
-  if (existsSync(lastFile)) return "kept the files of the existing cluster";
-  for (const volume of await clusterFiles(plan, Date.now())) fill(volume);
-  return "wrote the files of a new cluster";
+  const isNew = !existsSync(lastFile);
+  if (isNew) for (const volume of await clusterFiles(plan, Date.now())) fill(volume);
+  for (const { name } of machinesOf(plan, "coordinator")) linkConfiguration(name);
+  return isNew ? "wrote the files of a new cluster" : "kept the files of the existing cluster";
 }
 
 try {

@@ -18,6 +18,12 @@ export async function docker(...args: readonly string[]): Promise<string> {
   return await output("docker", ...args);
 }
 
+/** Loads an archive of engine/build-image or engine/build-release. The lock keeps another run from replacing it meanwhile. */
+export async function load(archive: string): Promise<void> {
+  const cache = process.env["ENGINE_CACHE"];
+  await output("flock", `${cache}/lock`, "docker", "load", "--quiet", "--input", `${cache}/${archive}`);
+}
+
 /** Names of all containers, volumes, and networks other than Docker's own. */
 export async function leftovers(): Promise<readonly string[]> {
   const lists = await Promise.all([

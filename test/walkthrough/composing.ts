@@ -11,6 +11,7 @@ export const firstRemap: readonly Step[] = [
   run(whoAnswers, /^vm-b$/),
   retry("docker compose logs --tail 1 client", /first connection: vm-a, new connection: vm-b/),
   run("docker compose exec coordinator-1 baton remaps", /203\.0\.113\.10.*draining/),
+  retry("docker compose exec coordinator-1 baton flows --since 1m", /198\.51\.100\.2/),
   run("docker compose restart client"),
   retry("docker compose exec coordinator-1 baton remaps", /203\.0\.113\.10.*completed/),
 ];

@@ -14,7 +14,7 @@ const folder = join(installationDirectory, "dist/services/cli");
  * Lets esbuild leave out unused code: the parts of zod, such as its languages, if `z` is the module itself; and the messages
  * of a gRPC service if nothing uses its client.
  */
-const unusedCode: Plugin = {
+export const unusedCode: Plugin = {
   name: "unused code",
   setup: (bundler) =>
     bundler.onLoad({ filter: /\.js$/ }, ({ path }) => {
@@ -52,7 +52,7 @@ export async function writeRemapBundle(): Promise<void> {
   }
 }
 
-function licencesOf(inputs: readonly string[]): string {
+export function licencesOf(inputs: readonly string[]): string {
   const packages = new Set(inputs.flatMap((path) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path) ?? []));
   const texts = [...packages].sort().map((path) => {
     const manifest = join(installationDirectory, path, "package.json");

@@ -1,4 +1,5 @@
 /** Describes a cluster in containers, and starts it. */
+import { provideOwnImage } from "./image.ts";
 import { checkedSpec } from "./plan.ts";
 import { startCluster } from "./start-cluster.ts";
 import type { StartedBatonCluster } from "./types.ts";
@@ -7,7 +8,7 @@ const defaultStartupTimeoutMs = 120_000;
 
 /** By default: one NATS server, one tracker, one coordinator, one gateway, and the instances vm-a and vm-b. */
 export class BatonCluster {
-  readonly #image: string;
+  readonly #image: string | undefined;
   readonly #addresses: { address: string; instance: string }[] = [];
   #natsServers = 1;
   #trackers = 1;
@@ -16,9 +17,14 @@ export class BatonCluster {
   #hasDemoApplication = false;
   #startupTimeoutMs = defaultStartupTimeoutMs;
 
-  /** `image`: built from baton's Dockerfile, of the same version as this package. */
-  constructor(image: string) {
+  /** `image`: built from baton's Dockerfile, of the same version as this package. Default: that of {@link buildImage}. */
+  constructor(image?: string) {
     this.#image = image;
+  }
+
+  /** Builds baton's image from this package, unless Docker has it already. Returns its name. */
+  static async buildImage({ signal }: { readonly signal?: AbortSignal } = {}): Promise<string> {
+    return await provideOwnImage(signal ?? new AbortController().signal);
   }
 
   withNatsServers(count: 1 | 3 | 5): this {
@@ -63,7 +69,11 @@ export class BatonCluster {
   }
 
   /** Resolves when the public addresses are reachable and can move. Removes what it has created if it fails. */
-  async start({ signal }: { readonly signal?: AbortSignal } = {}): Promise<StartedBatonCluster> {
+  async start({
+    signal = new AbortController().signal,
+  }: {
+    readonly signal?: AbortSignal;
+  } = {}): Promise<StartedBatonCluster> {
     const spec = checkedSpec({
       natsServers: this.#natsServers,
       trackers: this.#trackers,
@@ -72,10 +82,10 @@ export class BatonCluster {
       addresses: this.#addresses,
     });
     return await startCluster(spec, {
-      image: this.#image,
+      image: this.#image ?? (await provideOwnImage(signal)),
       hasDemoApplication: this.#hasDemoApplication,
       startupTimeoutMs: this.#startupTimeoutMs,
-      signal: signal ?? new AbortController().signal,
+      signal,
     });
   }
 }

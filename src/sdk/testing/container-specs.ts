@@ -20,6 +20,9 @@ export interface Site {
   readonly hasDemoApplication: boolean;
 }
 
+/** A host prints this when it has its addresses and routes. */
+export const hostReadyLine = "the network is set up";
+
 const networkCapabilities = ["NET_ADMIN", "NET_RAW"];
 const hostCapabilities = [...networkCapabilities, "NET_BIND_SERVICE"];
 
@@ -34,7 +37,7 @@ export function setupSpec({ plan, image }: Site): ContainerSpec {
     command: ["baton-setup", formatPrefix(plan.fabric), formatPrefix(plan.outside), JSON.stringify(plan.spec)],
     user: "root",
     capabilities: ["CHOWN", "DAC_OVERRIDE", "FOWNER"],
-    volumes: Object.fromEntries(volumesOf(plan).map((name) => [name, `${setupDirectory}/${name}`])),
+    volumes: Object.fromEntries(volumesOf(plan).map((name) => [`${setupDirectory}/${name}`, name])),
     network: "none",
     runsOnce: true,
   };
@@ -52,7 +55,7 @@ export function hostSpec(site: Site, { name, service, address, furtherAddresses 
     case "agent": {
       const addresses = furtherAddresses.map((further) => `${further}/${plan.fabric.length}`).join(" ");
       const environment = { ADDRESSES: addresses, ROUTES: "default", VIA: plan.gateway.fabricAddress };
-      return host(site, inFabric, environment, hasDemoApplication ? ["baton-demo-server"] : []);
+      return host(site, inFabric, environment, hasDemoApplication ? "baton-demo-server" : undefined);
     }
     case "tracker":
       return host(site, inFabric, {});
@@ -73,10 +76,10 @@ function host(
   { image }: Site,
   network: HostNetwork,
   environment: Readonly<Record<string, string>>,
-  application: readonly string[] = [],
+  program = "sleep infinity",
 ): ContainerSpec {
   const name = `${network.hostname}.host`;
-  const command = ["baton-host", ...application];
+  const command = ["baton-host", "sh", "-c", `echo ${hostReadyLine}; exec ${program}`];
   return { image, name, command, user: "root", capabilities: hostCapabilities, environment, network };
 }
 
@@ -87,12 +90,18 @@ export function serviceSpec({ plan, image }: Site, { name, service }: PlannedMac
     image,
     name: `${name}.service`,
     command: service === "nats" ? ["baton-nats"] : ["baton-entrypoint", service, "--config", configFile],
-    volumes: { [name]: ownDirectory, ...(isShared && { [natsAccess.volume]: natsAccess.directory }) },
+    volumes: {
+      [ownDirectory]: name,
+      ...(isShared && { [natsAccess.directory]: natsAccess.volume }),
+      // Commands such as `baton flows` look for the configuration there.
+      ...(service === "coordinator" && { "/etc/baton": name }),
+    },
+    environment: { BUNDLED_SERVICES: "true" },
     network,
   };
   if (service !== "agent" && service !== "gateway") return { ...common, user: "baton" };
   const { outsideAddress, fabricAddress } = plan.gateway;
   const devices = { PUBLIC_DEVICE_ADDRESS: outsideAddress, FABRIC_DEVICE_ADDRESS: fabricAddress };
-  const environment = service === "gateway" ? devices : {};
+  const environment = { ...common.environment, ...(service === "gateway" && devices) };
   return { ...common, user: "root", capabilities: networkCapabilities, setsSysctls: true, environment };
 }

@@ -11,6 +11,7 @@ import {
   Wait,
 } from "testcontainers";
 import { retry } from "../../runtime/retry.ts";
+import { networksWithin } from "./plan.ts";
 
 type Docker = ContainerRuntimeClient["container"]["dockerode"];
 export type DockerContainer = ReturnType<Docker["getContainer"]>;
@@ -28,7 +29,7 @@ export interface ContainerSpec {
   readonly user: "root" | "baton";
   readonly capabilities?: readonly string[];
   readonly environment?: Readonly<Record<string, string>>;
-  /** Directories by the name of their volume. */
+  /** Names of volumes by their directory. */
   readonly volumes?: Readonly<Record<string, string>>;
   /** A host with its addresses, or the network mode of a container without any. */
   readonly network: HostNetwork | string;
@@ -48,17 +49,20 @@ export interface HostNetwork {
 const clusterLabel = "baton.cluster";
 /** Another cluster may take a prefix in the moment in which it is free. */
 const networkAttempts = 10;
+const headerBytes = 8;
 const linesInError = 20;
 
 export class Engine implements AsyncDisposable {
   readonly #client: ContainerRuntimeClient;
   readonly #id = `baton-${randomBytes(4).toString("hex")}`;
-  readonly #labels: Record<string, string>;
+  /** What has these labels is removed with the cluster. */
+  readonly labels: Record<string, string>;
+  #freePrefixes: string[] = [];
 
   private constructor(client: ContainerRuntimeClient, sessionId: string) {
     this.#client = client;
     // By the second label, Ryuk removes what a killed process has left behind.
-    this.#labels = { [clusterLabel]: this.#id, [LABEL_TESTCONTAINERS_SESSION_ID]: sessionId };
+    this.labels = { [clusterLabel]: this.#id, [LABEL_TESTCONTAINERS_SESSION_ID]: sessionId };
   }
 
   static async connect(): Promise<Engine> {
@@ -75,22 +79,28 @@ export class Engine implements AsyncDisposable {
     return this.#docker.getContainer(id);
   }
 
-  /** Fixed addresses need a network that was created with a prefix. A first network shows which prefix Docker has free. */
+  /** Fixed addresses need a network that was created with a prefix. */
   async createNetwork(role: string, signal: AbortSignal): Promise<Network> {
-    const options = { Name: `${this.#id}-${role}`, Labels: this.#labels };
+    const options = { Name: `${this.#id}-${role}`, Labels: this.labels };
     const create = async (): Promise<Network> => {
-      const trial = await this.#docker.createNetwork(options);
-      const { IPAM } = await trial.inspect();
-      await trial.remove();
-      const prefix = IPAM?.Config?.find(({ Subnet }) => Subnet?.includes("."))?.Subnet ?? "";
+      if (this.#freePrefixes.length === 0) this.#freePrefixes = [...networksWithin(await this.#freePrefix())];
+      const prefix = this.#freePrefixes.shift() ?? "";
       await this.#docker.createNetwork({ ...options, IPAM: { Driver: "default", Config: [{ Subnet: prefix }] } });
       return { name: options.Name, prefix };
     };
     return await retry(create, { signal, attempts: networkAttempts, initialMs: 50, maxMs: 500, onError: () => {} });
   }
 
+  /** A trial network shows which prefix Docker has free. An internal one needs fewer firewall rules. */
+  async #freePrefix(): Promise<string> {
+    const trial = await this.#docker.createNetwork({ Name: `${this.#id}-trial`, Labels: this.labels, Internal: true });
+    const { IPAM } = await trial.inspect();
+    await trial.remove();
+    return IPAM?.Config?.find(({ Subnet }) => Subnet?.includes("."))?.Subnet ?? "";
+  }
+
   async createVolume(name: string): Promise<void> {
-    await this.#docker.createVolume({ Name: `${this.#id}-${name}`, Labels: this.#labels });
+    await this.#docker.createVolume({ Name: `${this.#id}-${name}`, Labels: this.labels });
   }
 
   async connect(container: StartedTestContainer, { name }: Network, address: string): Promise<void> {
@@ -104,19 +114,18 @@ export class Engine implements AsyncDisposable {
   }
 
   async start(spec: ContainerSpec): Promise<StartedTestContainer> {
-    const container = await new SpecifiedContainer(spec, this.#id).withLabels(this.#labels).start();
+    const container = await new SpecifiedContainer(spec, this.#id).withLabels(this.labels).start();
     if (spec.runsOnce !== true) return container;
     const { StatusCode } = await this.container(container.getId()).wait();
     if (StatusCode === 0) return container;
     throw new Error(`${spec.name} ended with exit code ${StatusCode}:\n${await this.lastLines(container.getId())}`);
   }
 
-  /** The containers have a terminal, so Docker returns their output as plain text. */
   async logs(id: string, tail?: number): Promise<string> {
     const options = { stdout: true, stderr: true, follow: false, ...(tail !== undefined && { tail }) } as const;
     const output: unknown = await this.container(id).logs(options);
     // The library parses an output that is a single line of JSON.
-    return Buffer.isBuffer(output) ? output.toString().replaceAll("\r\n", "\n") : `${JSON.stringify(output)}\n`;
+    return Buffer.isBuffer(output) ? withoutHeaders(output).replaceAll("\r\n", "\n") : `${JSON.stringify(output)}\n`;
   }
 
   async lastLines(id: string): Promise<string> {
@@ -127,7 +136,8 @@ export class Engine implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     const filters = { label: [`${clusterLabel}=${this.#id}`] };
     const containers = await this.#docker.listContainers({ all: true, filters });
-    await allSettled(containers.map(({ Id }) => this.container(Id).remove({ force: true })));
+    await this.#releaseGuests(containers.map(({ Id }) => Id));
+    await allSettled(containers.map(({ Id }) => this.container(Id).remove({ force: true, v: true }).catch(unlessGone)));
     const networks = await this.#docker.listNetworks({ filters });
     const { Volumes } = await this.#docker.listVolumes({ filters });
     await allSettled([
@@ -136,9 +146,40 @@ export class Engine implements AsyncDisposable {
     ]);
   }
 
+  /**
+   * Ends the containers that a test has started on the hosts by itself, and disconnects those in the networks. They are not
+   * removed, because the test may still call their `stop()`.
+   */
+  async #releaseGuests(own: readonly string[]): Promise<void> {
+    const others = (await this.#docker.listContainers()).filter(({ Id }) => !own.includes(Id));
+    for (const { Id, HostConfig, NetworkSettings } of others) {
+      if (own.some((host) => HostConfig.NetworkMode === `container:${host}`))
+        await this.container(Id).kill().catch(unlessGone);
+      for (const name of Object.keys(NetworkSettings.Networks).filter((one) => one.startsWith(`${this.#id}-`)))
+        await this.#docker.getNetwork(name).disconnect({ Container: Id, Force: true }).catch(unlessGone);
+    }
+  }
+
   get #docker(): Docker {
     return this.#client.container.dockerode;
   }
+}
+
+/** Docker answers 404 or 409 if the container has ended, or if somebody else removes it. */
+function unlessGone(error: { readonly statusCode?: number }): void {
+  if (error.statusCode !== 404 && error.statusCode !== 409) throw error;
+}
+
+/** Unless a container has a terminal, each part of its output begins with the stream's number, three zeros and a length. */
+function withoutHeaders(output: Buffer): string {
+  const parts: Buffer[] = [];
+  let rest = output;
+  while (rest.length >= headerBytes && rest.readUIntBE(1, 3) === 0) {
+    const end = headerBytes + rest.readUInt32BE(4);
+    parts.push(rest.subarray(headerBytes, end));
+    rest = rest.subarray(end);
+  }
+  return Buffer.concat([...parts, rest]).toString();
 }
 
 /** Like Promise.all, but throws only when all have ended, so that nothing is created during the cleanup. */
@@ -164,7 +205,7 @@ class SpecifiedContainer extends GenericContainer {
     this.createOpts.Tty = true;
     this.createOpts.Healthcheck = { Test: ["NONE"] };
     this.hostConfig.Init = true;
-    this.hostConfig.Binds = Object.entries(volumes).map(([name, directory]) => `${clusterId}-${name}:${directory}`);
+    this.hostConfig.Binds = Object.entries(volumes).map(([directory, name]) => `${clusterId}-${name}:${directory}`);
     if (spec.setsSysctls === true) {
       this.hostConfig.ReadonlyPaths = ["/proc/bus", "/proc/fs", "/proc/irq", "/proc/sysrq-trigger"];
       // Docker's default profile forbids writing to /proc/sys/net.

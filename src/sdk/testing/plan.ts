@@ -9,6 +9,7 @@ export const ownDirectory = "/var/lib/baton";
 export const natsAccess = { volume: "nats-access", directory: "/var/lib/baton-nats" } as const;
 /** The container that writes the files has each volume below this directory. */
 export const setupDirectory = "/volumes";
+export const dataDirectory = `${ownDirectory}/data`;
 export const configFile = `${ownDirectory}/config.yaml`;
 /** The identity of a person with the role `administer`, in the volume of each coordinator. */
 export const administratorFile = `${ownDirectory}/administrator.json`;
@@ -99,7 +100,7 @@ export function planCluster(spec: ClusterSpec, networks: { fabric: string; outsi
     const furtherAddresses = spec.addresses.map((_, offset) => addressIn(fabric, first + 1 + offset));
     return { name, service: "agent", address: addressIn(fabric, first), furtherAddresses };
   });
-  const others = spec.addresses.filter(({ address }) => !address.startsWith("203.0.113."));
+  const others = spec.addresses.filter(({ address }) => !isDefaultPublic(address));
   return {
     spec,
     fabric,
@@ -120,8 +121,29 @@ export function planCluster(spec: ClusterSpec, networks: { fabric: string; outsi
   };
 }
 
+/** Throws a RangeError unless the outside host can reach this port through the gateway. */
+export function checkPublicPort({ spec, publicPrefixes }: ClusterPlan, address: string, port: number): void {
+  const isPublic = isDefaultPublic(address) || spec.addresses.some((listed) => listed.address === address);
+  if (!isPublic)
+    throw new RangeError(`${address} is no public address of the cluster, which has ${publicPrefixes.join(", ")}`);
+  if (!z.int().min(1).max(65_535).safeParse(port).success)
+    throw new RangeError(`a port is a number from 1 to 65535, not ${JSON.stringify(port)}`);
+}
+
+function isDefaultPublic(address: string): boolean {
+  return z.ipv4().startsWith("203.0.113.").safeParse(address).success;
+}
+
 export function machinesOf({ machines }: ClusterPlan, service: ServiceKind): readonly PlannedMachine[] {
   return machines.filter((machine) => machine.service === service);
+}
+
+/** One or two networks for a plan, within an IPv4 prefix. */
+export function networksWithin(prefix: string): readonly string[] {
+  const { address, length } = networkOf(prefix);
+  if (length === networkLengthMax) return [prefix];
+  const [first, second, third = 0] = address.split(".").map(Number);
+  return [third, third + 1].map((number) => `${first}.${second}.${number}.0/${networkLengthMax}`);
 }
 
 function networkOf(text: string): Prefix {

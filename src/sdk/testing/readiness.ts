@@ -5,7 +5,10 @@ import { CallFailed } from "../../cluster/rpc/client/failover.ts";
 import { ports } from "../../core/api/ports.ts";
 import { systemClock } from "../../runtime/clock.ts";
 import { sleep } from "../../runtime/retry.ts";
+import { hostReadyLine } from "./container-specs.ts";
+import { allSettled, type Engine } from "./engine.ts";
 import type { HostContainer, MachineContainers } from "./machine.ts";
+import { dataDirectory } from "./plan.ts";
 
 /** Returns what is not ready yet. */
 export type Check = (signal: AbortSignal) => Promise<readonly string[]>;
@@ -15,8 +18,17 @@ export interface WaitTerms {
   readonly signal: AbortSignal;
 }
 
-/** Most checks start a process in a container, which takes the processor from the services that are starting. */
-const pollMs = 300;
+const pollMs = 100;
+
+/**
+ * Asks a port of the host for up to three seconds, and prints the last answer. A command in a container costs much more
+ * processor time than a further try within the command.
+ */
+function askCommand(port: number, path: string): readonly string[] {
+  const ask = `baton-health http://127.0.0.1:${port}${path}`;
+  const tries = `while ((SECONDS < 3)); do : </dev/tcp/127.0.0.1/${port} && ${ask} && exit; sleep 0.2; done`;
+  return ["bash", "-c", `${tries} &>/dev/null; exec ${ask}`];
+}
 
 /** Waits for one check after the other. All together have `timeoutMs`. */
 export async function untilPassed(checks: readonly Check[], { timeoutMs, signal }: WaitTerms): Promise<void> {
@@ -37,24 +49,46 @@ export async function untilPassed(checks: readonly Check[], { timeoutMs, signal 
   }
 }
 
-/** `answersAt`: a URL that must answer on the host. */
-export function hostIsReady(host: HostContainer, answersAt?: string): Check {
-  const command = `test -e /run/host-ready${answersAt === undefined ? "" : ` && baton-health ${answersAt}`}`;
+export function networkIsSetUp(engine: Engine, host: HostContainer): Check {
   return async () => {
-    const { exitCode, output } = await host.exec(command);
-    return exitCode === 0 ? [] : [`${host.name}: ${output.trim() || "its network is not set up"}`];
+    const output = await engine.logs(host.getId());
+    return output.includes(hostReadyLine) ? [] : [`${host.name}: ${output.trim() || "its network is not set up"}`];
+  };
+}
+
+export function answers(host: HostContainer, port: number, path: string): Check {
+  return async () => {
+    const { exitCode, stdout, stderr } = await host.exec(askCommand(port, path));
+    return exitCode === 0 ? [] : [`${host.name}: ${(stdout || stderr).trim()}`];
+  };
+}
+
+/** Runs the checks at the same time, and repeats only those that have not passed. */
+export function together(checks: readonly Check[]): Check {
+  let open = checks;
+  return async (signal) => {
+    const faults = await allSettled(open.map((check) => check(signal)));
+    open = open.filter((_, index) => faults[index]?.length !== 0);
+    return faults.flat();
   };
 }
 
 /** The check throws if the service does not run, because waiting would not change that. */
 export function serviceIsReady(machine: MachineContainers): Check {
-  const url = `http://127.0.0.1:${ports.admin}/${machine.service === "nats" ? "healthz" : "readyz"}`;
-  return async () => {
+  const isReady = answers(machine, ports.admin, machine.service === "nats" ? "/healthz" : "/readyz");
+  return async (signal) => {
     const state = await machine.state();
     if (state !== "running")
       throw new Error(`the service of ${machine.name} is ${state}. Its last lines:\n${await machine.lastLines()}`);
-    const { exitCode, stdout, stderr } = await machine.exec(["baton-health", url]);
-    return exitCode === 0 ? [] : [`${machine.name}: ${(stdout || stderr).trim()}`];
+    return await isReady(signal);
+  };
+}
+
+/** An agent is ready before it has its first addresses, and would miss their connections. It saves a state after applying it. */
+export function agentHas(instance: MachineContainers, address: string): Check {
+  return async () => {
+    const saved = await instance.read(`${dataDirectory}/state`).catch(() => "");
+    return saved.match(/[\d.]+/g)?.includes(address) ? [] : [`${instance.name} does not have ${address} yet`];
   };
 }
 

@@ -4,13 +4,27 @@ import { BatonClient } from "../../cluster/rpc/client/baton-client.ts";
 import type { CallOptions } from "../../cluster/rpc/client/leader-calls.ts";
 import type { Remap } from "../../core/api/remap.ts";
 import { BatonEvents } from "../events/subscription.ts";
+import { startApplication } from "./application.ts";
+import { allSettled, type Engine } from "./engine.ts";
+import { Forwarder } from "./forwarding/forwarder.ts";
 import type { HostContainer, MachineContainers } from "./machine.ts";
 import { cutBetween } from "./partition.ts";
-import type { ServiceKind } from "./plan.ts";
-import { leaderSeesAll, serviceIsReady, untilPassed } from "./readiness.ts";
-import type { Host, Machine, Partition, RemapOptions, StartedBatonCluster } from "./types.ts";
+import { type ClusterPlan, checkPublicPort, type ServiceKind } from "./plan.ts";
+import { leaderSeesAll, serviceIsReady, together, untilPassed } from "./readiness.ts";
+import type {
+  Application,
+  ForwardedPort,
+  ForwardOptions,
+  Host,
+  Machine,
+  Partition,
+  RemapOptions,
+  StartedBatonCluster,
+} from "./types.ts";
 
 export interface ClusterParts {
+  readonly engine: Engine;
+  readonly plan: ClusterPlan;
   readonly machines: readonly MachineContainers[];
   readonly outsideHost: HostContainer;
   readonly fabricName: string;
@@ -22,12 +36,15 @@ export class RunningCluster implements StartedBatonCluster {
   readonly #parts: ClusterParts;
   readonly #resources: AsyncDisposableStack;
   readonly #client: BatonClient;
+  readonly #forwarder: Forwarder;
+  readonly #stopped = new AbortController();
 
   /** Takes over `resources`. */
   constructor(parts: ClusterParts, resources: AsyncDisposableStack) {
     this.#parts = parts;
     this.#resources = resources;
     this.#client = resources.use(new BatonClient(this.getEndpoint(), { identity: parts.identityFile }));
+    this.#forwarder = resources.use(new Forwarder(parts.engine, this.#stopped.signal));
   }
 
   getEndpoint(): string {
@@ -72,8 +89,37 @@ export class RunningCluster implements StartedBatonCluster {
     return this.#parts.fabricName;
   }
 
+  async forwardPort(address: string, port: number, { protocol = "tcp" }: ForwardOptions = {}): Promise<ForwardedPort> {
+    checkPublicPort(this.#parts.plan, address, port);
+    if (protocol !== "tcp" && protocol !== "udp") throw new RangeError(`the protocol is tcp or udp, not ${protocol}`);
+    return await this.#forwarder.forward(this.#parts.outsideHost, { protocol, address, port });
+  }
+
+  async runOnInstances<Started>(
+    describe: (instance: Machine) => Application<Started> | Promise<Application<Started>>,
+  ): Promise<Readonly<Record<string, Started>>> {
+    const usage = "runOnInstances needs a function that returns a new container each time, and does not start it";
+    if (typeof describe !== "function") throw new TypeError(usage);
+    const instances = new Map<Application<Started>, MachineContainers>();
+    for (const instance of this.#running("agent")) {
+      const application = await describe(instance);
+      if (typeof application?.withNetworkMode !== "function" || instances.has(application)) throw new TypeError(usage);
+      instances.set(application, instance);
+    }
+    const place = { engine: this.#parts.engine, forwarder: this.#forwarder, signal: this.#stopped.signal };
+    place.signal.throwIfAborted();
+    const starts = [...instances].map(
+      async ([application, instance]) =>
+        [instance.name, await startApplication(application, { ...place, instance })] as const,
+    );
+    // A container that is created during the cleanup would stay.
+    this.#resources.defer(async () => void (await Promise.allSettled(starts)));
+    return Object.fromEntries(await allSettled(starts));
+  }
+
   async remap(address: string, target: string, options: RemapOptions = {}): Promise<Remap> {
     const { policy = {}, wait = "draining", ...call } = options;
+    await this.#forwarder.untilOpened(call.signal);
     const { id } = await this.#client.createRemap({ address, target, policy }, call);
     const remap = await this.#client.waitForRemap(id, wait, call);
     if (remap.phase !== "aborted") return remap;
@@ -99,11 +145,12 @@ export class RunningCluster implements StartedBatonCluster {
   async waitUntilReady(options: CallOptions = {}): Promise<void> {
     const { machines, startupTimeoutMs } = this.#parts;
     const { timeoutMs = startupTimeoutMs, signal = new AbortController().signal } = options;
-    const checks = [...machines.map(serviceIsReady), leaderSeesAll(this.#client, machines, [])];
+    const checks = [together(machines.map(serviceIsReady)), leaderSeesAll(this.#client, machines, [])];
     await untilPassed(checks, { timeoutMs, signal });
   }
 
   async stop(): Promise<void> {
+    this.#stopped.abort(new Error("the cluster has stopped"));
     await this.#resources.disposeAsync();
   }
 

@@ -3,4 +3,14 @@ import "../../runtime/standard-library.ts";
 
 // biome-ignore lint/performance/noBarrelFile: an entry point of the package
 export { BatonCluster } from "./baton-cluster.ts";
-export type { ExecResult, Host, Machine, Partition, RemapOptions, StartedBatonCluster } from "./types.ts";
+export type {
+  Application,
+  ExecResult,
+  ForwardedPort,
+  ForwardOptions,
+  Host,
+  Machine,
+  Partition,
+  RemapOptions,
+  StartedBatonCluster,
+} from "./types.ts";

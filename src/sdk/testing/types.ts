@@ -51,6 +51,25 @@ export interface Partition extends AsyncDisposable {
   heal(): Promise<void>;
 }
 
+/** A `GenericContainer` of testcontainers, or the container of one of its modules, before its start. */
+export interface Application<Started> {
+  withNetworkMode(mode: string): unknown;
+  start(): Promise<Started>;
+}
+
+export interface ForwardOptions {
+  /** Default: `tcp`. */
+  readonly protocol?: "tcp" | "udp";
+}
+
+/** A port of this process. The cluster closes it when it stops. */
+export interface ForwardedPort extends Disposable {
+  readonly host: string;
+  readonly port: number;
+  /** Ends the port's connections too. */
+  close(): void;
+}
+
 export interface RemapOptions extends CallOptions {
   readonly policy?: Partial<RemapPolicy>;
   /** `draining`, the default: until new connections go to the target. `completed`: until the old ones have ended. */
@@ -77,6 +96,15 @@ export interface StartedBatonCluster extends AsyncDisposable {
   getOutsideHost(): Host;
   /** Name of the Docker network between the machines. */
   getFabricName(): string;
+  /** Opens a local port whose connections go through the outside host to a public address. Ends and resets pass in both directions. */
+  forwardPort(address: string, port: number, options?: ForwardOptions): Promise<ForwardedPort>;
+  /**
+   * Runs a container on each instance, and waits until all are ready. `describe` must return a new container each time. Resolves
+   * with the started containers by the instance's name. `stop()` removes them.
+   */
+  runOnInstances<Started>(
+    describe: (instance: Machine) => Application<Started> | Promise<Application<Started>>,
+  ): Promise<Readonly<Record<string, Started>>>;
   /** Moves a public address to an instance. Throws if the remap is refused or aborts. */
   remap(address: string, target: string, options?: RemapOptions): Promise<Remap>;
   /** Drops all packets between two groups of machines. Default of `others`: all that are not in `names`. */

@@ -1,19 +1,50 @@
-/** The program of docs/containers.md, compiled against the npm package, starts a cluster and uses its API. */
-import { describe, expect, it } from "vitest";
+/** `baton/testing` as users get it: the program of docs/testing.md, the example suites, and starts that fail. */
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { BatonCluster } from "../../../src/sdk/testing/testing.ts";
-import { PackedPackage } from "../../support/packed-package.ts";
-import { image, leftovers } from "../docker.ts";
+import { repositoryRoot } from "../../check/files.ts";
+import { type Outcome, PackedPackage } from "../../support/packed-package.ts";
+import { image, leftovers, load, output } from "../docker.ts";
 
 describe("baton/testing", () => {
-  it("moves an address for a program that has only the published package", async () => {
-    using installed = await PackedPackage.create();
-    const program = await installed.compile("first-remap.ts", "docs/containers.md");
+  let installed: PackedPackage;
+
+  beforeAll(async () => {
+    await load("downloads.tar");
+    installed = await PackedPackage.create();
+    const build = 'await (await import("baton/testing")).BatonCluster.buildImage()';
+    expect(await installed.run(process.execPath, ["--input-type=module", "-e", build])).toMatchObject({ code: 0 });
+  });
+  afterAll(() => installed?.[Symbol.dispose]());
+
+  async function runExample(change: (text: string) => string): Promise<Outcome> {
+    const file = installed.copyExample("remap.spec.mjs");
+    writeFileSync(file, change(readFileSync(file, "utf8")));
+    const vitest = join(repositoryRoot, "node_modules/vitest/vitest.mjs");
+    return await installed.run(process.execPath, [vitest, "run", file], { NO_COLOR: "1" });
+  }
+
+  it("moves an address for a program that has only the published package, and builds no second image", async () => {
+    const program = await installed.compile("first-remap.ts", "docs/testing.md");
     expect(await installed.run(process.execPath, [program])).toEqual({
       code: 0,
-      stdout: "vm-b\n203.0.113.10 vm-b\n",
+      stdout: "first connection: vm-a\nfirst connection: vm-a\nnew connection: vm-b\n",
       stderr: "",
     });
     expect(await leftovers()).toEqual([]);
+  });
+
+  it("fails the example suite if the remap breaks the connection", async () => {
+    const { stdout, stderr } = await runExample((text) => text.replace("follow: true", "follow: false"));
+    expect(stdout, stderr).toContain("1 failed | 2 passed");
+    expect(stderr).toContain("ECONNRESET");
+  });
+
+  it("passes the example suite of version 0.5.0", async () => {
+    const released = await output("git", "show", "09e86b60:docs/examples/remap.spec.mjs");
+    const { stdout, stderr } = await runExample(() => released);
+    expect(stdout, stderr).toContain("2 passed (2)");
   });
 
   it("removes what it has started if the cluster is not ready in time", async () => {

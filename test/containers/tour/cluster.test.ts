@@ -1,7 +1,10 @@
 /** One cluster of `baton/testing`. The tests build on each other: the address moves to vm-b, and back. */
+import { once } from "node:events";
 import { writeFileSync } from "node:fs";
+import { get } from "node:http";
 import { dirname, join } from "node:path";
-import { GenericContainer, Wait } from "testcontainers";
+import { text } from "node:stream/consumers";
+import { GenericContainer, type StartedTestContainer, Wait } from "testcontainers";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { BatonClient } from "../../../src/sdk/client/client.ts";
 import { BatonEvents } from "../../../src/sdk/events/events.ts";
@@ -9,10 +12,14 @@ import { BatonCluster, type StartedBatonCluster } from "../../../src/sdk/testing
 import { docker, image, leftovers, usersOf } from "../docker.ts";
 import { address, connectionsPerGroup, patient, Traffic } from "../traffic.ts";
 
+const nodeWith = (script: string): GenericContainer =>
+  new GenericContainer(image).withEntrypoint(["node", "-e", script]);
+
 describe("a cluster in containers", () => {
   let cluster: StartedBatonCluster;
   let traffic: Traffic;
   let remapId: string;
+  let guests: readonly StartedTestContainer[] = [];
   const whoAnswers = async (): Promise<string> =>
     (await cluster.getOutsideHost().exec(`curl -sS --max-time 5 ${address}:8080/whoami`)).output.trim();
 
@@ -24,11 +31,19 @@ describe("a cluster in containers", () => {
       .withDemoApplication()
       .start();
     traffic = new Traffic(cluster);
+    // These containers still run when the cluster stops.
+    const idle = () =>
+      new GenericContainer(image).withEntrypoint(["sleep", "infinity"]).withWaitStrategy(Wait.forAll([]));
+    const modes = [cluster.getInstance("vm-b").getNetworkMode(), cluster.getFabricName()];
+    guests = await Promise.all(modes.map((mode) => idle().withNetworkMode(mode).start()));
   });
 
   afterAll(async () => {
     await traffic?.[Symbol.asyncDispose]();
     await cluster?.stop();
+    const running = await docker("ps", "--quiet", "--no-trunc");
+    for (const guest of guests) await guest.stop();
+    expect(running, "only the guest in the fabric").toBe(guests[1]?.getId() ?? "");
     expect(await leftovers()).toEqual([]);
   });
 
@@ -69,6 +84,34 @@ describe("a cluster in containers", () => {
       .withWaitStrategy(Wait.forLogMessage("ready"))
       .start();
     expect(await cluster.getOutsideHost().exec(["curl", "-sS", address])).toMatchObject({ output: "guest" });
+  });
+
+  it("runs an application on each instance, which the test reaches directly and at the public address", async () => {
+    const started = await cluster.runOnInstances(({ name }) =>
+      nodeWith(`http.createServer((_, response) => response.end("${name}")).listen(81)`)
+        .withExposedPorts(81)
+        .withWaitStrategy(Wait.forHttp("/", 81)),
+    );
+    const ask = async (port = 0) =>
+      await text((await once(get({ host: "127.0.0.1", port, agent: false }), "response"))[0]);
+    expect(await ask(started["vm-b"]?.getMappedPort(81))).toBe("vm-b");
+    expect(await ask((await cluster.forwardPort(address, 81)).port)).toBe("vm-a");
+  });
+
+  it("says why an application does not start, or a port can't be forwarded", async () => {
+    const failing = () => nodeWith("console.error('no database'); process.exit(3)").withExposedPorts(82);
+    await expect(cluster.runOnInstances(() => failing().withWaitStrategy(Wait.forLogMessage("ready")))).rejects.toThrow(
+      /^the application on vm-a is not ready: .*last lines:\nno database\n$/,
+    );
+    const shared = failing();
+    await expect(cluster.runOnInstances(() => shared)).rejects.toThrow("a new container each time");
+    await expect(cluster.forwardPort("vm-a", 80)).rejects.toThrow("vm-a is no public address");
+    await expect(cluster.forwardPort(address, 0)).rejects.toThrow("a port is a number");
+  });
+
+  it("shows past connections to a command in a coordinator's container", async () => {
+    const command = ["exec", cluster.getMachine("coordinator-1").getServiceId(), "baton", "flows", "--since", "10m"];
+    await vi.waitFor(async () => expect(await docker(...command)).toContain("198.51.100.2"), patient);
   });
 
   it("moves the address while connections live", async () => {

@@ -9,7 +9,7 @@ import { agentConfigSchema } from "../../../../src/agent/config.ts";
 import { coordinatorConfigSchema } from "../../../../src/coordinator/config.ts";
 import { gatewayConfigSchema } from "../../../../src/gateway/config.ts";
 import { parseConfig } from "../../../../src/runtime/config.ts";
-import { checkedSpec, planCluster } from "../../../../src/sdk/testing/plan.ts";
+import { checkedSpec, networksWithin, planCluster } from "../../../../src/sdk/testing/plan.ts";
 import { repositoryRoot } from "../../../check/files.ts";
 
 const small = { natsServers: 1, trackers: 1, coordinators: 1, instances: ["vm-a"], addresses: [] };
@@ -38,6 +38,11 @@ describe("the plan of a cluster in containers", () => {
 
   it("refuses a network that is too small", () => {
     expect(() => planCluster(checkedSpec(small), { ...networks, fabric: "10.0.0.0/25" })).toThrow("256 addresses");
+  });
+
+  it("takes both networks from one prefix of Docker if they fit", () => {
+    expect(networksWithin("192.168.16.0/20")).toEqual(["192.168.16.0/24", "192.168.17.0/24"]);
+    expect(networksWithin("10.9.8.0/24")).toEqual(["10.9.8.0/24"]);
   });
 
   it("gives no address to two machines of the largest cluster", () => {
