@@ -31,18 +31,19 @@ export async function benchOwners({ rounds, say, signal }: OwnersOptions): Promi
   await using fixture = await LabFixture.start("bench-owners", { secure: true, edge: "lan" });
   const { plan, directory } = fixture.lab;
   const result: OwnersResult = {};
-  const caller = { endpoint: coordinatorEndpoints(plan).join(), identity: directory.identity(subscriberName) };
-  for (const fresh of [true, false]) {
-    const options = { ...caller, addresses: [fixture.publicAddress], rounds: 10 * rounds, pauseMs: 20, fresh };
-    const probes = await probeOwners(fixture.inside("tracker1"), options);
-    result[`fresh ${fresh}: ms`] = probes.map(({ ms }) => ms);
-    result[`fresh ${fresh}: wrong answers of ${probes.length}`] = [wrongProbes(probes).length];
-  }
   for (let round = 0; round < rounds; round++) {
     say(`round ${round + 1} of ${rounds}`);
     for (const [name, load] of Object.entries(loads))
       for (const [figure, value] of Object.entries(await underLoad(fixture, load, signal)))
         result[`${name}: ${figure}`] = [...(result[`${name}: ${figure}`] ?? []), value];
+  }
+  // These come last, because a drain would wait for their UDP flows.
+  const caller = { endpoint: coordinatorEndpoints(plan).join(), identity: directory.identity(subscriberName) };
+  for (const fresh of [true, false]) {
+    const options = { ...caller, addresses: [fixture.publicAddress], rounds: 100, pauseMs: 20, fresh };
+    const probes = await probeOwners(fixture.inside("tracker1"), options);
+    result[`fresh ${fresh}: ms`] = probes.map(({ ms }) => ms);
+    result[`fresh ${fresh}: wrong answers of ${probes.length}`] = [wrongProbes(probes).length];
   }
   return result;
 }
@@ -52,16 +53,16 @@ async function underLoad(
   { clients, atOnce }: (typeof loads)[keyof typeof loads],
   signal: AbortSignal,
 ): Promise<Record<string, number>> {
-  using resources = new DisposableStack();
-  const connect = (): BatonClient => resources.use(new BatonClient(outsideEndpoints(plan, directory), { signal }));
+  using flooders = new DisposableStack();
+  const connect = (): BatonClient => new BatonClient(outsideEndpoints(plan, directory), { signal });
   let answered = 0;
   const flood = async (client: BatonClient, peerPort: number): Promise<void> => {
     for (; ; answered++) await client.lookupOwner({ address, port: 7000, peer: clientAddress, peerPort });
   };
   // Closing a client ends its look-ups with an error.
-  for (const client of Array.from({ length: clients }, connect))
+  for (const client of Array.from({ length: clients }, () => flooders.use(connect())))
     for (let port = 1; port <= atOnce; port++) flood(client, port).catch(() => undefined);
-  const operator = connect();
+  using operator = connect();
   const holder = (await operator.listAddresses()).find((one) => one.address === address)?.instance;
   const usedMs = (service: string): number => processorMsOf(readProcessFile(directory.processFile(service))?.pid ?? 0);
   const leader = plan.services.find(({ kind }) => kind === "coordinator")?.name ?? "";
@@ -76,7 +77,9 @@ async function underLoad(
     target: holder === "vm-a" ? "vm-b" : "vm-a",
     policy: { lingerMs: 0 },
   });
-  const { phaseAtMs } = await operator.waitForRemap(id);
+  const { phaseAtMs } = await operator.waitForRemap(id, "draining");
+  flooders.dispose();
+  await operator.waitForRemap(id);
   return {
     "look-ups a second": 1_000 * perMs("answered"),
     "leader, % of a processor": 100 * perMs("leader"),

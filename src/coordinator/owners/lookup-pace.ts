@@ -1,4 +1,4 @@
-/** Limits the rate of look-ups of owners, so that they take only a small part of the leader's and each agent's time. */
+/** Limits the rate of look-ups of owners, so that the leader and the agents keep time for remaps. */
 
 /** Each call takes this much of a schedule. That allows 227 calls with one key a second, or nearly 2,500 keys. */
 const costMs = { call: 4, key: 0.4 } as const;
