@@ -3,10 +3,11 @@ import { portOfCheck } from "../api/check.ts";
 import type { IpAddress } from "../flow/address.ts";
 import type { Port } from "../flow/port.ts";
 import type { InstanceAddress } from "../inventory/inventory.ts";
-import { networkShortfall } from "../remap/segment-proof.ts";
+import { networkShortfall, offNetworkShortfall } from "../remap/segment-proof.ts";
 import type { World } from "../remap/world.ts";
 import { deferralShortfall, destinationOf, judge, servedPorts, shortfallOf } from "../serving/judge.ts";
 import type { Guarded } from "./guarded.ts";
+import { SegmentMemory } from "./segment-memory.ts";
 
 /** A holder's servers often end before it fails. So a port counts for this long after the holder has stopped listening. */
 const rememberMs = 600_000;
@@ -14,10 +15,12 @@ const rememberMs = 600_000;
 export class StandbyOrder {
   /** For each address: when a holder last served each port, monotonic milliseconds. */
   #seenMs: ReadonlyMap<IpAddress, ReadonlyMap<Port, number>> = new Map();
+  readonly #segments = new SegmentMemory();
 
   /** Call it with all guarded addresses. */
   rank(all: readonly Guarded[], world: World, nowMs: number): Guarded[] {
     const { agents } = world;
+    this.#segments.note(all, world, nowMs);
     const seenMs = new Map<IpAddress, ReadonlyMap<Port, number>>();
     const ranked = all.map((guarded) => {
       const { address, holder, standbys, checks, isOnHost: onHost = false } = guarded;
@@ -31,6 +34,7 @@ export class StandbyOrder {
       const shortfallAt = (place: InstanceAddress) =>
         shortfallOf(judge(agents.get(place.instance)?.status, at(place), ports)) +
         deferralShortfall(agents.get(place.instance)?.status, at(place), place.private, checks) +
+        (this.#segments.isOffSegment(address, place.instance, world) ? offNetworkShortfall : 0) +
         (guarded.isOnLan ? networkShortfall(address, place.instance, holder.instance, world) : 0);
       return { ...guarded, standbys: [...standbys].sort((a, b) => shortfallAt(a) - shortfallAt(b)) };
     });

@@ -25,7 +25,7 @@ export interface SegmentVerdict {
 const passed: SegmentVerdict = { waits: [] };
 
 /** Outweighs all ports that a host can lack. */
-const offNetworkShortfall = 2 ** 32;
+export const offNetworkShortfall = 2 ** 32;
 
 /** Whether the holder has a device in the network of a LAN address, and the instance has none. */
 export function lacksNetwork(address: IpAddress, instance: string, holder: string, { agents }: World): boolean {

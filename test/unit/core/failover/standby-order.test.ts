@@ -51,3 +51,23 @@ it("takes a standby whose check is deferred after one that passes, even if that 
   const [a, b] = [hostWith(["tcp/25 0.0.0.0"]), hostWith(["tcp/25 0.0.0.0", "tcp/80 10.0.1.12"])];
   expect(first({ a, b }, new StandbyOrder(), 0, ["tcp:80"])).toBe("c");
 });
+
+// A word names the standbys that the holder answers, for two seconds.
+it.each([
+  ["c - -", "c"],
+  ["bc c c -", "c"],
+  ["bc c -", "b"],
+  ["c c bc -", "b"],
+  ["- -", "b"],
+])("after the answers %s on a LAN, the first standby is %s (X12)", (steps, expected) => {
+  const order = new StandbyOrder();
+  const hostThat = (hears: boolean) => {
+    const answers = hears ? { unanswered: 0, rival: "02:00:00:00:00:0b" } : { unanswered: 3 };
+    return { ...web, claims: [{ address: guarded.address, holds: false, ...answers }] };
+  };
+  const firsts = steps.split(" ").map((step, index) => {
+    const world = worldOf({ a: web, b: hostThat(step.includes("b")), c: hostThat(step.includes("c")) });
+    return order.rank([{ ...guarded, isOnLan: true }], world, index * 2_000)[0]?.standbys[0]?.instance;
+  });
+  expect(firsts.at(-1)).toBe(expected);
+});
