@@ -2,7 +2,7 @@
 import type { ConsumerInfo, JetStreamManager } from "nats";
 import { isNodeRole, type Subject } from "../../cluster/authority/role.ts";
 import { apiCode, apiCodes } from "../../cluster/bus/nats-fault.ts";
-import { durableNameForms, durableNamePattern, isDurableName } from "../../core/api/name.ts";
+import { durableNameForms, durableNamePattern, isDurableName, nameFault } from "../../core/api/name.ts";
 
 export interface Durable {
   readonly manager: JetStreamManager;
@@ -21,16 +21,21 @@ export interface Durable {
 const parts = ["position", "lock", "shared", "forgotten"] as const;
 export type Part = (typeof parts)[number];
 
-const consumerForm = new RegExp(`^(${parts.join("|")})-(${durableNamePattern})(?:@(.+))?$`);
+const userPattern = "_root|[A-Za-z0-9][\\w~-]{0,62}";
+const consumerForm = new RegExp(`^(${parts.join("|")})-(${durableNamePattern})(?:@(${userPattern}))?$`);
 
 /** Root reads as the coordinator of its host, and has the same positions on each. No person's name begins with "_". */
+const rootUser = "_root";
+
 export function userOf({ role, name }: Subject): string {
-  return isNodeRole(role) ? "_root" : name;
+  return isNodeRole(role) ? rootUser : name;
 }
 
 /** A consumer's name has no ".", and a user's name has no "~". */
 export function consumerOf({ name, user }: Pick<Durable, "name" | "user">, part: Part): string {
   if (!isDurableName(name)) throw new Error(`${JSON.stringify(name)} is not a durable name: use ${durableNameForms}`);
+  const expected = user === undefined || user === rootUser ? undefined : nameFault(user, "existing");
+  if (expected !== undefined) throw new Error(`${JSON.stringify(user)} is not a user: expected ${expected}`);
   return user === undefined ? `${part}-${name}` : `${part}-${name}@${user.replaceAll(".", "~")}`;
 }
 

@@ -30,6 +30,7 @@ describe.each(servers)("at %s nats-server", (_name, program) => {
     expect(await stored(bob, audit)).toBe("a b");
     expect([await bob.forget("audit"), await bob.forget("audit")]).toEqual([true, false]);
     await expect(bob.forget("audit", { user: "the-view" })).rejects.toThrow("only administrators");
+    await expect((await source.as("administer")).forget("audit", { user: "a/b" })).rejects.toThrow("is not a user");
     expect(await stored(alice, audit)).toBe("b");
   });
 
