@@ -74,7 +74,8 @@ class Client {
     truth.endedMs = clock.nowMs();
     // The entry outlives the agent's next reading, unless the port is used again.
     if (hasLatePacket && end === "closed" && by === "server") await this.#repeatFin();
-    if (isOld) await this.#wait(11_000).then(() => kernel.drop(port, "expired"));
+    if (isOld) await this.#wait(11_000);
+    if (isOld && kernel.hasEndedEntry(port)) kernel.drop(port, "expired");
     await this.#wait(truth.isPlain ? restMs : Math.max(restMs, 600));
   }
 
@@ -257,6 +258,24 @@ it("a client that waits for a full queue is one connection, also after a flush (
   await clock.advance(30_000);
   expect([agent.ports, agent.events]).toMatchObject([[7], [{ event: "opened" }]]);
 });
+
+it.each([
+  ["closed", ["client fin", "server fin", "client ack"]],
+  ["reset", ["server rst"]],
+])(
+  "a short connection has both events if the entry of a late packet hides its handshake: %s (T1)",
+  async (end, last) => {
+    const agent = new ModelAgent("mapped");
+    agent.start();
+    await agent.clock.advance(1_000);
+    const late = ["client fin", "server ack"];
+    for (const packet of [...late, "client syn", "server syn-ack", "client ack", "client ack", ...last])
+      agent.kernel.packet(7, ...(packet.split(" ") as [Sender, Segment]), 40);
+    await agent.clock.advance(30_000);
+    expect([agent.ports, agent.events]).toMatchObject([[], [{ found: true, direction: "in" }, { end }]]);
+    expect(agent.events[1]).not.toHaveProperty("bytesIn");
+  },
+);
 
 it("a connection that is half-closed when the agent starts has both events (T1)", async () => {
   const agent = new ModelAgent("mapped");

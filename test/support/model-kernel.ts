@@ -86,6 +86,11 @@ export class ModelKernel implements Lookups {
     return this.#entries.has(port);
   }
 
+  hasEndedEntry(port: number): boolean {
+    const state = this.#entries.get(port)?.state;
+    return state === "CLOSE" || state === "TIME_WAIT";
+  }
+
   takeEvents(): ConntrackRecord[] {
     return this.#events.splice(0);
   }

@@ -21,6 +21,7 @@ import {
   judgeLook,
   type KnownFlow,
   type Look,
+  showsHiddenConnection,
   standingAfter,
   unsureMs,
 } from "../../core/flow/verdicts.ts";
@@ -74,6 +75,7 @@ export class FlowComparer {
     const { key } = change;
     const flow = table.known(key);
     const verdict = judgeEvent(flow, record, change.state, this.#contextOf(key));
+    if (flow === undefined) this.#findHidden(change, record);
     if (verdict === "replace") this.endEarlier(key);
     else if (flow !== undefined && verdict === "lose") this.#lose(key, flow, record.isRequested === true);
     // An event that ends a flow says nothing new about the counters of its entry.
@@ -120,11 +122,14 @@ export class FlowComparer {
     // The listing of a floating address has the table of IPVS, whose tracking entries outlive their connections.
     if (flow.witness === "ipvs") return false;
     const { sights, clock } = this.#parts;
-    const { kind } = judgeLook(flow, sights.look(key, flow), clock.nowMs());
-    if (kind === "lose" && !isRegular) return false;
-    if (kind === "lose") this.#lose(key, flow, false);
+    const look = sights.look(key, flow);
+    const verdict = judgeLook(flow, look, clock.nowMs());
+    if (verdict.kind === "lose" && !isRegular) return false;
+    if (verdict.kind === "lose") this.#lose(key, flow, false);
     // The look at a doubted flow knows more about its end.
-    return kind !== "end" || this.#doubts.get(key) !== undefined;
+    if (verdict.kind !== "end" || this.#doubts.get(key) !== undefined) return true;
+    if (look.entry !== undefined && isLeftOver(flow, look, verdict)) sights.removeEntry(look.entry);
+    return false;
   }
 
   /**
@@ -179,6 +184,20 @@ export class FlowComparer {
   [Symbol.dispose](): void {
     this.#round?.timer?.[Symbol.dispose]();
     this.#round = { dueMs: -Infinity };
+  }
+
+  /** A connection with a hidden handshake may end before the look at its socket. It then enters the table just before its end. */
+  #findHidden(change: ObservedChange, record: ConntrackRecord): void {
+    const { table, publish, clock } = this.#parts;
+    const { key, generation } = change;
+    if (showsHiddenConnection(change, record)) {
+      const nowMs = clock.monotonicMs();
+      this.#doubts.add({ key, eventMs: nowMs, hiddenAtMs: record.atMs ?? clock.nowMs() }, nowMs);
+    } else if (record.isPickedUp === true && isEndedConnection(record)) {
+      const hiddenAtMs = this.#doubts.get(key)?.hiddenAtMs;
+      if (hiddenAtMs === undefined) return;
+      publish(key.address, table.applyListed({ key, state: "open", generation, forgotten: false }, hiddenAtMs));
+    }
   }
 
   #contextOf(key: FlowKey): EventContext {
@@ -268,7 +287,7 @@ export class FlowComparer {
     if (verdict.kind === "end") this.#end(key, ending);
     else if (verdict.kind === "lose" && flow !== undefined) this.#lose(key, flow, false);
     else if (verdict.kind === "dismiss") this.#dismissed.add(look.socket?.cookie ?? 0);
-    if (look.entry !== undefined && isLeftOver(look, verdict)) sights.removeEntry(look.entry);
+    if (look.entry !== undefined && isLeftOver(flow, look, verdict)) sights.removeEntry(look.entry);
     return verdict.kind === "wait";
   }
 }

@@ -11,6 +11,8 @@ export interface Doubt {
   readonly eventMs: number | undefined;
   /** The reset that is the flow's end if its socket is gone. */
   ending?: ConntrackRecord | undefined;
+  /** Wall-clock time at which the entry has shown a connection whose handshake it had hidden. */
+  readonly hiddenAtMs?: number | undefined;
 }
 
 /** Times between two looks. */
@@ -43,12 +45,20 @@ export class Doubts {
   }
 
   /** An event replaces the flow's earlier doubt, and a comparison does not. */
-  add({ key, eventMs, ending }: Doubt, nowMs: number): void {
+  add({ key, eventMs, ending, hiddenAtMs }: Doubt, nowMs: number): void {
     const name = flowKeyText(key);
     const earlier = this.#byName.get(name);
     if (earlier === undefined ? this.#byName.size >= doubtsMax : eventMs === undefined) return;
     if (earlier !== undefined) this.#queues[earlier.looks]?.delete(earlier);
-    const waiting = { key, eventMs, ending, name, looks: 0, dueMs: nowMs };
+    const waiting = {
+      key,
+      eventMs,
+      ending,
+      hiddenAtMs: hiddenAtMs ?? earlier?.hiddenAtMs,
+      name,
+      looks: 0,
+      dueMs: nowMs,
+    };
     this.#byName.set(name, waiting);
     this.#queues[0]?.add(waiting);
   }

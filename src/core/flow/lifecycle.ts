@@ -36,7 +36,8 @@ export interface LifecycleListener {
 
 /** For the record of a TCP connection that has left its handshake. False if that was refused or given up. */
 export function wasEstablished(record: ConntrackRecord): boolean {
-  return isAssured(record) || record.tcpState === "FIN_WAIT" || record.tcpState === "TIME_WAIT";
+  const { tcpState } = record;
+  return tcpState === "FIN_WAIT" || tcpState === "TIME_WAIT" || (isAssured(record) && record.lacksLastAck !== true);
 }
 
 /**

@@ -63,6 +63,11 @@ export interface ConntrackRecord {
    * The event of its removal does not tell.
    */
   readonly isPickedUp?: boolean;
+  /**
+   * No valid ACK has completed the handshake, whatever the state says. With net.netfilter.nf_conntrack_tcp_be_liberal, an entry
+   * accepts any ACK, such as that of a peer in TIME_WAIT for the answer to a late copy of its SYN.
+   */
+  readonly lacksLastAck?: boolean;
   /** Present in listings and at the removal, if net.netfilter.nf_conntrack_acct is set. */
   readonly counters?: EntryCounters | undefined;
 }
@@ -371,7 +376,7 @@ export function flowStateOfConntrack(record: ConntrackRecord): FlowState | undef
     case "SYN_SENT2":
       return "half-open";
     case "ESTABLISHED":
-      return "open";
+      return record.lacksLastAck === true ? "half-open" : "open";
     case "FIN_WAIT":
     case "CLOSE_WAIT":
     case "LAST_ACK":

@@ -75,6 +75,14 @@ function completesHandshake({ event, tcpState, isRequested }: ConntrackRecord): 
   return event === "update" && tcpState === "ESTABLISHED" && isRequested !== true;
 }
 
+/**
+ * Whether this event of an unknown flow shows a connection whose handshake the entry has hidden. The host's answer to a late FIN
+ * makes an entry, which takes the peer's next SYN for an invalid packet. It only reports that both ends send.
+ */
+export function showsHiddenConnection({ state, direction }: ObservedChange, record: ConntrackRecord): boolean {
+  return state === "open" && direction === "out" && record.tcpState === undefined && record.isRequested !== true;
+}
+
 /** True for a repeated packet of the flow's own handshake, and for an event that a listing has overtaken. */
 function isEarlierHandshake(flow: KnownFlow, record: ConntrackRecord, context: EventContext): boolean {
   if (flow.cookie <= 0) return flow.standing === "unheard" && (record.atMs ?? Infinity) < flow.openedAtMs;
@@ -132,11 +140,12 @@ export type LookVerdict =
   | { readonly kind: "dismiss" };
 
 /**
- * Whether the entry began in the middle of a connection that has ended since. It can't see that end, and it would hide the
- * handshake of the next connection with these ends. Without a socket, only a flow's end shows that the connection was local.
+ * Whether the entry has outlived its connection, and would hide the handshake of the next one with these ends. It does if it began
+ * in the middle, or reports no events. Without a socket, only a flow's end shows that the connection was local.
  */
-export function isLeftOver({ socket, entry }: Look, verdict: LookVerdict): boolean {
-  if (entry?.isPickedUp !== true || isEndedConnection(entry) || witnessOf(entry) !== "socket") return false;
+export function isLeftOver(flow: KnownFlow | undefined, { socket, entry }: Look, verdict: LookVerdict): boolean {
+  if (entry === undefined || isEndedConnection(entry) || witnessOf(entry) !== "socket") return false;
+  if (entry.isPickedUp !== true && flow?.standing !== "unheard") return false;
   return socket === undefined ? verdict.kind === "end" : socket.state === "closed";
 }
 

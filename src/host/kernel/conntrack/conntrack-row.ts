@@ -47,8 +47,8 @@ export const protocolNumber = { tcp: 6, udp: 17 } as const satisfies Record<Prot
 /** Value of `tcpState` in a row without a TCP state. */
 export const noTcpState = 0xff;
 
-/** IP_CT_TCP_FLAG_BE_LIBERAL and _DATA_UNACKNOWLEDGED */
-const [liberal, dataUnacknowledged] = [0x08, 0x10];
+/** IP_CT_TCP_FLAG_BE_LIBERAL, _DATA_UNACKNOWLEDGED and _MAXACK_SET */
+const [liberal, dataUnacknowledged, hasAcknowledged] = [0x08, 0x10, 0x20];
 /** IPS_OFFLOAD */
 const offloaded = 0x4000;
 const events = ["new", "update", "destroy"] as const satisfies readonly (keyof typeof eventNumber)[];
@@ -141,6 +141,14 @@ class RowRecord implements ConntrackRecord {
   /** The kernel does not check the windows of such an entry. */
   get isPickedUp(): boolean {
     return (this.#view.getUint8(this.#start + rowField.originalFlags) & liberal) !== 0;
+  }
+
+  /** The kernel sets the flag of an end at its first ACK within the window. A message without flags has none for either end. */
+  get lacksLastAck(): boolean {
+    const isAnswered = (this.#view.getUint8(this.#start + rowField.replyFlags) & hasAcknowledged) !== 0;
+    return (
+      isAnswered && (this.#view.getUint8(this.#start + rowField.originalFlags) & (hasAcknowledged | liberal)) === 0
+    );
   }
 
   get status(): number {
