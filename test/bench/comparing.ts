@@ -1,11 +1,14 @@
 /**
  * What it costs an agent to compare its flows with the sockets: its processor time with many quiet connections, and for a short
- * connection beside another version. The labs of both versions run at the same time, and take turns.
+ * connection beside another version. The labs of both versions run at the same time, and take turns. Also how long the agent takes
+ * to notice that a socket has ended without a packet.
  */
 import { join, resolve } from "node:path";
 import { sleep } from "../../src/runtime/retry.ts";
 import { repositoryRoot } from "../check/files.ts";
+import { until } from "../support/until.ts";
 import { Crowd } from "../system/crowd/crowd.ts";
+import { TcpSocket } from "../system/socket-truth/truth/tcp-socket.ts";
 import { type Move, run } from "./busy/move.ts";
 import { openRemap } from "./busy/remap.ts";
 import { type Opened, runIn } from "./busy-lab.ts";
@@ -40,9 +43,12 @@ export interface ComparingResult {
   readonly shortUs: Readonly<Record<"own" | "peer", readonly number[]>>;
   /** Without connections, and with all. */
   readonly quiet: readonly Quiet[];
+  /** From the silent end of a socket until the agent has ended its flow, in each round. */
+  readonly noticeSeconds: readonly number[];
 }
 
 const short = { port: 8_001, perSecond: 3_000, seconds: 5, settleMs: 4_000 } as const;
+const silent = { port: 900, pollMs: 500, withinMs: 3_600_000 } as const;
 
 export async function benchComparing(options: ComparingOptions): Promise<ComparingResult> {
   const { flows, seconds, peer, say, signal } = options;
@@ -56,7 +62,34 @@ export async function benchComparing(options: ComparingOptions): Promise<Compari
   // The first scan learns the sockets' cookies, and compiles the code.
   await sleep((seconds * 1_000) / 4, signal);
   quiet.push(await measureQuiet(lab, seconds, signal));
-  return { bench: "comparing", shortUs, quiet };
+  return { bench: "comparing", shortUs, quiet, noticeSeconds: await measureNotice(lab, options) };
+}
+
+/** Each socket ends just after the scan that has missed the one before, which is the worst moment. */
+async function measureNotice(lab: Move, { rounds, say, signal }: ComparingOptions): Promise<number[]> {
+  const { address, namespaces } = lab;
+  const untilMetric = (name: string, holds: (value: number) => boolean): Promise<unknown> =>
+    until(`a change of the agent's ${name}`, silent.withinMs, async () => {
+      await sleep(silent.pollMs, signal);
+      return holds((await metricsOf(lab))(name));
+    });
+  using sockets = new DisposableStack();
+  const listener = sockets.use(TcpSocket.bound(namespaces.source, "0.0.0.0", silent.port));
+  listener.listen(rounds);
+  for (let round = 0; round < rounds; round++)
+    sockets.use(TcpSocket.bound(namespaces.client, "0.0.0.0", silent.port + round)).connect(address, silent.port);
+  const scans = (await metricsOf(lab))("comparisons_total");
+  await untilMetric("comparisons_total", (now) => now > scans + 1);
+  const flows = (await metricsOf(lab))("flows");
+  const seconds: number[] = [];
+  for (let round = 1; round <= rounds; round++) {
+    say(`silent ends, round ${round} of ${rounds}`);
+    const startMs = performance.now();
+    listener.accept()?.socket.vanish();
+    await untilMetric("flows", (now) => now === flows - round);
+    seconds.push((performance.now() - startMs) / 1_000);
+  }
+  return seconds;
 }
 
 async function measureShort(lab: Move, peer: string, options: ComparingOptions): Promise<ComparingResult["shortUs"]> {
@@ -112,7 +145,7 @@ async function metricsOf({ namespaces }: Move): Promise<(name: string) => number
   return (name) => Number(new RegExp(`^baton_agent_${name} (\\S+)$`, "m").exec(text)?.[1]);
 }
 
-export function comparingTable({ shortUs, quiet }: ComparingResult): string {
+export function comparingTable({ shortUs, quiet, noticeSeconds }: ComparingResult): string {
   const range = (values: readonly number[], digits: number): string =>
     `${percentile(values, 50).toFixed(digits)} (${Math.min(...values).toFixed(digits)} to ${Math.max(...values).toFixed(digits)})`;
   const percent = (share: number): string => `${(share * 100).toFixed(2)} %`;
@@ -123,5 +156,6 @@ export function comparingTable({ shortUs, quiet }: ComparingResult): string {
     ({ flows, agentShare, comparingShare, scans, seconds }) =>
       `${flows} quiet connections: the agent takes ${percent(agentShare)} of a processor, ${percent(comparingShare)} for ${scans} scans in ${seconds} s`,
   );
-  return [...(ratios.length === 0 ? [] : [ofShort()]), ...ofQuiet].join("\n");
+  const ofNotice = `the agent notices a silent end after ${range(noticeSeconds, 1)} s`;
+  return [...(ratios.length === 0 ? [] : [ofShort()]), ...ofQuiet, ofNotice].join("\n");
 }
