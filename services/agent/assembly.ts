@@ -194,7 +194,7 @@ function openAgent(
 function ownConnectionsOf({ kernel }: Surroundings, listings: HostListings): OwnConnections {
   return new OwnConnections({
     kernel,
-    forgetEnded: (address) => listings.forgetEnded(address),
+    sweepEntries: (address) => listings.sweepEntries(address),
     boundPorts: (address) => listings.boundPorts(address),
     sockets: (address) => listings.sockets(address),
   });

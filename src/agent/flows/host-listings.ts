@@ -1,6 +1,13 @@
 /** Lists this host's tracking entries, TCP sockets and listeners on demand, and adds or removes single ones. */
 import type { IpAddress } from "../../core/flow/address.ts";
-import { type ConntrackRecord, createFlowScope, isEndedConnection } from "../../core/flow/observe.ts";
+import {
+  type ConntrackRecord,
+  createFlowScope,
+  isAssured,
+  isEndedConnection,
+  isTranslated,
+  type SocketEnds,
+} from "../../core/flow/observe.ts";
 import { entryOfSocket } from "../../core/flow/socket-entries.ts";
 import type { AgentState } from "../../core/node/state.ts";
 import { SocketResets } from "../../host/connections/socket-reset.ts";
@@ -44,11 +51,17 @@ export class HostListings implements Listings, Disposable {
     return [...dumpConntrack(this.#conntrack, { localAddress: local })];
   }
 
-  /** Deletes the tracking entries of TCP connections that have ended. */
-  forgetEnded(local: IpAddress): void {
-    if (conntrackUsage()?.count === 0) return;
-    for (const record of dumpConntrack(this.#conntrack, { protocol: "tcp", localAddress: local }))
+  /** Deletes the tracking entries of TCP connections that have ended. Returns the clients' open ones that this host translates. */
+  sweepEntries(local: IpAddress): SocketEnds[] {
+    if (conntrackUsage()?.count === 0) return [];
+    const translated: SocketEnds[] = [];
+    for (const record of dumpConntrack(this.#conntrack, { protocol: "tcp", localAddress: local })) {
+      const { source: remote, sourcePort: remotePort, destination, destinationPort: localPort } = record.original;
       if (isEndedConnection(record)) deleteConntrack(this.#conntrack, record);
+      else if (destination === local && isAssured(record) && isTranslated(record))
+        translated.push({ local, localPort, remote, remotePort });
+    }
+    return translated;
   }
 
   /** Deletes the tracking entries of all other TCP connections. A listing that is asked for later runs afterwards. */

@@ -4,7 +4,7 @@
  */
 
 import type { IpAddress } from "../../core/flow/address.ts";
-import type { SocketSighting } from "../../core/flow/observe.ts";
+import type { SocketEnds, SocketSighting } from "../../core/flow/observe.ts";
 import type { AgentAddress, AgentState } from "../../core/node/state.ts";
 import { setBoundPorts } from "../../host/dataplane/agent/elements.ts";
 import { keepSockets } from "../../host/dataplane/agent/flow-sets.ts";
@@ -16,8 +16,8 @@ export interface OwnConnectionsParts {
   boundPorts(address: IpAddress): readonly number[];
   /** Connections of this address, with any peer. */
   sockets(address: IpAddress): readonly SocketSighting[];
-  /** Deletes the tracking entries of this address's TCP connections that have ended. */
-  forgetEnded(address: IpAddress): void;
+  /** Deletes the tracking entries of this address's TCP connections that have ended. Returns the open translated ones. */
+  sweepEntries(address: IpAddress): readonly SocketEnds[];
 }
 
 export class OwnConnections {
@@ -36,9 +36,11 @@ export class OwnConnections {
    * connection's packets (decision rule 6), so it is deleted. A relay needs no deletion: it has seen every SYN.
    */
   keep(address: AgentAddress): void {
-    if (address.follows.length > 0 && address.egress.kind !== "relay") this.#parts.forgetEnded(address.private);
+    const isHolder = address.follows.length > 0 && address.egress.kind !== "relay";
+    const translated = isHolder ? this.#parts.sweepEntries(address.private) : [];
     const sockets = this.#parts.sockets(address.private).filter((socket) => socket.state !== "TIME_WAIT");
-    this.#parts.kernel.changeSets(address.follows.map(({ link }) => keepSockets(link, sockets)));
+    const lists = translated.length === 0 ? [sockets] : [sockets, translated];
+    this.#parts.kernel.changeSets(address.follows.flatMap(({ link }) => lists.map((ends) => keepSockets(link, ends))));
   }
 
   /** Updates the kernel's sets of ports that have a listener. */

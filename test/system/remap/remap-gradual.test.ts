@@ -119,6 +119,10 @@ describe("a remap with a share", { timeout: 180_000 }, () => {
   it("leaves a connection at the target if the SYN proxy of its firewall has answered (D43)", async () => {
     const [source, target] = [(await lab.holder()) as string, await other()];
     const { id } = await lab.fixture.remap(target, "draining", "--share", "0%");
+    // A SYN proxy needs this setting, also without baton.
+    const pickUp = (value: number) =>
+      lab.fixture.exec(target, "sysctl", "-qw", `net.netfilter.nf_conntrack_tcp_loose=${value}`);
+    await pickUp(0);
     await lab.fixture.nft(
       target,
       `table inet proxy {
@@ -129,6 +133,7 @@ describe("a remap with a share", { timeout: 180_000 }, () => {
     const { group, servers } = await lab.open(client, 3);
     await client.close(group);
     await lab.fixture.nft(target, "delete table inet proxy");
+    await pickUp(1);
     await lab.baton("remaps", "share", id, "100%");
     await ended(id);
     await lab.fixture.remap(source, "completed");

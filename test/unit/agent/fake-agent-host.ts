@@ -105,7 +105,7 @@ export class FakeAgentHost {
         kernel: { run: step("write bound ports"), changeSets: step("keep own connections") },
         boundPorts: () => [],
         sockets: () => [],
-        forgetEnded: () => undefined,
+        sweepEntries: () => [],
       }),
       unserved: new AddressFaultReport(abilities, log),
       observer: { tick: () => undefined, onOverflow: step("list flows again") },

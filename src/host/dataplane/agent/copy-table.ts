@@ -3,7 +3,7 @@ import type { AddressFamily } from "../../../core/flow/address.ts";
 import { familyWords } from "../nft/rule-family.ts";
 import type { TableContent } from "../nft/table-update.ts";
 import { masqueradedChains } from "./masqueraded-rules.ts";
-import { copyOpeningChains } from "./opening-rules.ts";
+import { copyOpeningChains, copyUnknownChains } from "./opening-rules.ts";
 import { reentryChains } from "./reentry-rules.ts";
 import type { RuleScope } from "./rule-scope.ts";
 
@@ -14,6 +14,8 @@ export function copyTableName(family: AddressFamily): string {
 
 /** Undefined if the host copies no packets of the family. */
 export function copyTable(scope: RuleScope, family: AddressFamily): TableContent | undefined {
-  const chains = [masqueradedChains, copyOpeningChains, reentryChains].flatMap((render) => render(scope, family));
+  const chains = [masqueradedChains, copyOpeningChains, copyUnknownChains, reentryChains].flatMap((render) =>
+    render(scope, family),
+  );
   return chains.length === 0 ? undefined : { chains, sets: new Map(), counters: [] };
 }

@@ -15,7 +15,16 @@ import { asPeer } from "./on-host-rules.ts";
 import { learnOpened, learnQuestion } from "./own-opens.ts";
 import { freeResetPorts } from "./port-clashes.ts";
 import { fromHolder, relaySegments } from "./relay-rules.ts";
-import { type Chain, isTracked, openSeconds, pureSyn, type RuleScope, synAck } from "./rule-scope.ts";
+import {
+  type Chain,
+  isLasting,
+  isTracked,
+  keepOpen,
+  openSeconds,
+  pureSyn,
+  type RuleScope,
+  synAck,
+} from "./rule-scope.ts";
 import { freeEndedPorts, mayReopen } from "./share-rules.ts";
 import { datagramsFromOwner } from "./udp-rules.ts";
 
@@ -165,20 +174,32 @@ function taken(scope: RuleScope, address: AgentAddress): string[] {
   return address.follows.map(({ link }) => `${inbound} @${setName.ofLink("own_syn", link)} ${scope.keep}`);
 }
 
+/**
+ * Remembers the holder's connections. No rule finds the socket of a container, or tells a connection from a listener at exactly
+ * this address. So after a flush of connection tracking, their packets would go to the owner, which would reset them.
+ */
+function noteTracked({ words }: RuleScope, { follows }: AgentAddress): string[] {
+  const note = (seconds: number): string =>
+    follows.map(({ link }) => keepOpen(`@${setName.ofLink("own_tracked", link)}`, words.inbound, seconds)).join(" ");
+  return [`${isLasting} ${note(openSeconds.lasting)} accept`, `ct status assured ${note(openSeconds.brief)} accept`];
+}
+
 /** Rules 6 and 7, which run after connection tracking. */
 function decideUnknown(scope: RuleScope, address: AgentAddress): string[] {
   const { inbound } = scope.words;
   const holder = holderBehind(address);
   if (holder !== undefined) return relaySegments(scope, address, holder);
   const known = [
+    ...noteTracked(scope, address),
     `meta mark & ${formatMark(scope.host.marks.mask)} != 0 accept`,
-    // An entry without a reply proves nothing: if the kernel starts to track connections midway, this packet has
-    // created the entry.
+    // An entry without a reply proves nothing, because this packet may have created it.
     "ct status seen-reply accept",
     // Rule 4, also if `own_syn` had no room for the handshake.
     `${pureSyn} ${scope.keep}`,
     ...taken(scope, address),
-    ...address.follows.map(({ link }) => `${inbound} @${setName.ofLink("own", link)} ${scope.keep}`),
+    ...address.follows.flatMap(({ link }) =>
+      (["own", "own_tracked"] as const).map((kind) => `${inbound} @${setName.ofLink(kind, link)} ${scope.keep}`),
+    ),
     `tcp dport != @${setName.ofAddress("bound", address.private)} socket wildcard 0 ${scope.keep}`,
   ];
   const ask = `${lookupLimit} log group ${logGroups.unknown} snaplen 128`;

@@ -7,6 +7,7 @@
 import { type AddressFamily, familyOf } from "../../../core/flow/address.ts";
 import { type Link, type LinkId, localEndOf } from "../../../core/node/state.ts";
 import { packetMark } from "../nft/mark.ts";
+import { when, withinConnection } from "../nft/matches.ts";
 import { chainFor, setName } from "../nft/names.ts";
 import { noteMark, restoreMark } from "./hidden-marks.ts";
 import { keepForDeadOwner } from "./holder-rules.ts";
@@ -59,6 +60,20 @@ export function copyOpeningChains(scope: RuleScope, family: AddressFamily): Chai
       rules: [`iifname "lo" accept`, ...restorePort("ct status dnat", "dport"), `dup to ${localEndOf(link)} drop`],
     })),
   ];
+}
+
+/**
+ * The kernel picks up a connection from a segment that it does not know. If the holder passes that segment on, it sends a copy
+ * too, so that scans and the owner's connections leave no entries. A chain for NAT sees only the first packet of an entry.
+ */
+export function copyUnknownChains(scope: RuleScope, family: AddressFamily): readonly Chain[] {
+  const rules = scope.followedLinks
+    .filter(({ localPrivate }) => familyOf(localPrivate) === family)
+    .map((link) => {
+      const isPassedOn = `${withinConnection} ${scope.hasMark(packetMark(scope.host.marks, "followed", link.id))}`;
+      return `${isPassedOn} ${scope.setMark(markOf(scope, link.id))} dup to ${localEndOf(link)} drop`;
+    });
+  return when(rules.length > 0, { name: "picked_up", hook: "type nat hook prerouting priority dstnat - 30", rules });
 }
 
 /**

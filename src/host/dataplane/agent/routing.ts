@@ -255,7 +255,6 @@ const udpTimeouts = [
 ] as const;
 
 /**
- * - `tcp_loose` 0: a packet in the middle of an unknown connection is invalid, not new (decision rule 6).
  * - `tcp_be_liberal` 1: tracking sees only part of a followed connection's packets, so it can't check TCP windows.
  * - `send_redirects` 0: the holder sends packets out of the device on which they arrived, and must not redirect
  *   senders.
@@ -270,8 +269,6 @@ function sysctls(state: AgentState, forwarding: readonly string[]): Sysctl[] {
   const perDevice = (device: string, key: string, value: string) =>
     wanted.push({ path: `net/ipv4/conf/${device}/${key}`, value });
   if (state.links.length > 0) wanted.push({ path: "net/netfilter/nf_conntrack_tcp_be_liberal", value: "1" });
-  if (state.addresses.some((address) => address.follows.length > 0))
-    wanted.push({ path: "net/netfilter/nf_conntrack_tcp_loose", value: "0" });
   if (forwarding.length > 0) perDevice("all", "send_redirects", "0");
   for (const device of forwarding) {
     perDevice(device, "send_redirects", "0");

@@ -17,6 +17,7 @@ import { stateOfForm } from "../agent/on-host-rules.ts";
 import { pureSyn } from "../agent/rule-scope.ts";
 import { translatedFamilies } from "../gateway/gateway-ruleset.ts";
 import { arrivedMark, formatMark, keptMark, type MarkLayout } from "./mark.ts";
+import { when, withinConnection } from "./matches.ts";
 import { type FamilyWords, familyWords } from "./rule-family.ts";
 
 export const guardTableName = "inet baton_guard";
@@ -25,21 +26,33 @@ export const guardTableName = "inet baton_guard";
  * Renders the guard of a holder; undefined if it follows nobody.
  *
  * Without the main table, packets of followed connections would reach this host's TCP, which resets unknown connections.
- * The guard drops packets that neither connection tracking nor the main table has recognised.
+ * The guard drops packets that neither connection tracking nor the main table has recognised. They must leave no tracking entry
+ * either, because an entry that has seen both ends makes a connection the holder's own.
  */
 export function agentGuard(state: AgentState, marks: MarkLayout): string | undefined {
   const known = [keptMark(marks), arrivedMark(marks)].map(formatMark).join(", ");
-  const chains = (["translated", "on-host"] as const).map((form): GuardChain => {
+  const chains = (["translated", "on-host"] as const).flatMap((form): GuardChain[] => {
     const { addresses, fabric } = stateOfForm(state, form);
     const held = addresses.filter(({ follows }) => follows.length > 0).map((address) => address.private);
-    const heldOf = (family: AddressFamily) => held.filter((address) => familyOf(address) === family);
-    return {
+    const heldOf = (family: AddressFamily) => held.filter((address) => familyOf(address) === family).join(", ");
+    const prefixes = fabric.filter(({ address }) => heldOf(familyOf(address)) !== "");
+    const mark = `meta mark & ${formatMark(marks.mask)}`;
+    // A client's packet for a container, and an owner's reply. Later in this hook, hidden-marks.ts removes marks.
+    const forwarded = (own: "saddr" | "daddr", peer: "saddr" | "daddr"): GuardChain => ({
+      chain: "forward { type filter hook forward priority mangle; policy accept; }",
+      prefixes,
+      rule: (inside, words) =>
+        `ct state new ct original ${words[own]} { ${heldOf(words.family)} } ${words[peer]} != ${inside} ` +
+        `${withinConnection} ${mark} == 0 drop`,
+    });
+    const delivered: GuardChain = {
       chain: "input { type filter hook input priority filter + 10; policy accept; }",
-      prefixes: fabric.filter(({ address }) => heldOf(familyOf(address)).length > 0),
+      prefixes,
       rule: (inside, { family, saddr, daddr }) =>
-        `ct state invalid,untracked ${daddr} { ${heldOf(family).join(", ")} } ${saddr} != ${inside} ` +
-        `${pureSyn.replace("==", "!=")} meta mark & ${formatMark(marks.mask)} != { ${known} } drop`,
+        `ct state invalid,new,untracked ${daddr} { ${heldOf(family)} } ${saddr} != ${inside} ` +
+        `${pureSyn.replace("==", "!=")} ${mark} != { ${known} } drop`,
     };
+    return [delivered, forwarded("daddr", "saddr"), ...when(form === "on-host", forwarded("saddr", "daddr"))];
   });
   return render(addressFamilies, chains);
 }

@@ -95,6 +95,8 @@ export const followSets = [
   { name: "asked", key: tuple, options: `size ${askedEntriesMax}; flags dynamic,timeout; timeout ${askedSeconds}s` },
   /** Connections that the holder had when it started to follow. Only the agent changes this set. */
   { name: "own", key: tuple, options: `size ${followEntriesMax}` },
+  /** Connections of the holder that connection tracking has known. They stay here if their entries vanish. */
+  { name: "own_tracked", key: tuple, options: `size ${followEntriesMax}; flags dynamic,timeout` },
   /** UDP flows that the tracker knows. Only the agent changes this set. */
   { name: "udp", key: tuple, options: `size ${followEntriesMax}; flags dynamic` },
   /** UDP flows that the kernel has learnt from the owner's packets. */

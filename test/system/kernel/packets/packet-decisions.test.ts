@@ -4,10 +4,12 @@ import { isDeepStrictEqual } from "node:util";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { Follow, Link } from "../../../../src/core/node/state.ts";
 import { setBoundPorts } from "../../../../src/host/dataplane/agent/elements.ts";
+import { dumpConntrack, openConntrack } from "../../../../src/host/kernel/conntrack/conntrack.ts";
 import { ip, states } from "../../../unit/host/dataplane/agent-states.ts";
 import { ipv6States } from "../../../unit/host/dataplane/ipv6-states.ts";
 import { until } from "../../lab-fixture.ts";
 import { open, PacketNetwork, trafficClass } from "../../packets/network.ts";
+import { inNamespace } from "../../socket-truth/truth/kernel.ts";
 import type { CraftedPacket } from "../craft.script.ts";
 
 /** The hosts that a packet reaches, and its time to live there. It begins with 64. `from` sends it. */
@@ -66,7 +68,8 @@ const settled: readonly Row[] = [
   ["TCP 6",      "flow that was opened anew",         tcp("R"),                   "learnt own_syn", "stays at the holder"],
   ["TCP 6",      "the holder's older flow",           tcp("R"),                   "own",            "stays at the holder"],
   ["TCP 6",      "its fragments",                     tcp("R", fragments),        "own",            "stays at the holder"],
-  ["TCP 6",      "tracked flow with a reply",         tracked,                    "",               "stays at the holder"],
+  ["TCP 6",      "tracked flow with a reply",         tracked,                    "",               "stays at the holder",   "own_tracked"],
+  ["TCP 6",      "the same after a flush (D9)",       tcp("A"),                   "own_tracked",    "stays at the holder"],
   ["TCP 6",      "flow with only a socket (D9)",      untracked,                  "",               "stays at the holder"],
   ["TCP 7",      "unknown flow (D3)",                 tcp("A"),                   "",               "goes to the owner"],
   ["return 1",   "flow that the trackers know",       tcp("A"),                   "follow",         "returns to the client"],
@@ -157,7 +160,8 @@ const stages: readonly Stage[] = [
   { when: "through ssh", follow: {}, rows: tunnelled, tunnel: "ssh" },
 ];
 
-const watchedSets = "adding asked closing follow half learnt opened own own_syn quic_tried udp udp_learnt".split(" ");
+const watchedSets =
+  "adding asked closing follow half learnt opened own own_syn own_tracked quic_tried udp udp_learnt".split(" ");
 
 describe.each(["ipv4", "ipv6"] as const)("a packet over %s", (family) => {
   const { targetDraining, sourceSwitched } = family === "ipv4" ? states : ipv6States;
@@ -273,5 +277,13 @@ describe.each(["ipv4", "ipv6"] as const)("a packet over %s", (family) => {
 
     for (const [index, row] of stage.rows.entries())
       it(`${row[0]}, ${row[1]}: ${row[4]}`, () => expect(outcomes[index]).toEqual(expected(row)));
+
+    const unknown = stage.rows.filter(([rule, , , , way]) => rule === "TCP 7" && way !== "is reset");
+    for (const row of unknown)
+      it(`${row[0]}, ${row[1]}: leaves no tracking entry at the holder`, () => {
+        using netlink = inNamespace(network.hosts.holder.name, openConntrack);
+        const ports = Array.from(dumpConntrack(netlink, { protocol: "tcp" }), ({ original }) => original.sourcePort);
+        expect(ports).not.toContain(portOf(row));
+      });
   });
 });

@@ -139,7 +139,10 @@ describe("the agent's ruleset", () => {
       for (const rule of [...more, ...rulesOf(text, "return_link_5"), ...rulesOf(text, "clash_link_5")])
         expect(rule).not.toMatch(/goto|jump (?!clash_)/);
       // Marked packets have already been decided.
-      expect(rulesOf(text, "unknown_10_77_0_12")[0]).toBe("meta mark & 0x0fff0000 != 0 accept");
+      const decisions = rulesOf(text, "unknown_10_77_0_12").filter(
+        (rule) => !/update @own_tracked.* accept$/.test(rule),
+      );
+      expect(decisions[0]).toBe("meta mark & 0x0fff0000 != 0 accept");
     }
   });
 
