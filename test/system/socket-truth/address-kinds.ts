@@ -10,7 +10,6 @@ function mapped(edge: "gateways" | "lan"): AddressKind {
   return {
     name: edge,
     isOnHost,
-    followsUnknownPackets: true,
     async add({ cluster, address, holder }) {
       const added = await cluster.calls.addAddress(address, holder.instance.name, undefined, { edge });
       return isOnHost ? address : added.private;
@@ -34,6 +33,7 @@ const floatingCommand = (site: Site, instance: SiteInstance, ...args: readonly s
 const floating: AddressKind = {
   name: "floating",
   isOnHost: true,
+  keepsOnlySockets: true,
   async add(site) {
     const peers = site.instances.map(({ own }) => own).join(",");
     for (const instance of site.instances) {
@@ -49,12 +49,10 @@ const floating: AddressKind = {
       const [listed] = JSON.parse(await floatingCommand(site, target, "list", "--json"));
       return listed.peers.every(({ healthy }: { healthy: boolean }) => healthy);
     });
-    const fromMs = Date.now();
     const added = `ip address add ${site.onDevice(address, "eth0", "own")}; cat /sys/class/net/eth0/address`;
     const linkAddress = (await site.sh(target.namespace, added)).trim();
     await site.sh(holder.instance.namespace, `ip address flush dev eth0 to ${address}`);
     await site.sh(peer.namespace, `ip neighbour replace ${address} lladdr ${linkAddress} dev eth0`);
-    site.log.floatingMoves.push({ from: holder.instance.name, period: [fromMs, Date.now()] });
     return address;
   },
 };

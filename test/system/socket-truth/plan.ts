@@ -47,7 +47,7 @@ export function drawPlan(seed: number): Plan {
   const cast = (rows: readonly Life[], act: number): PlannedLife[] =>
     rows.flatMap((life) =>
       life.paths
-        .filter((path) => survives(life, path, traits, order.slice(0, act + 1)))
+        .filter((path) => fits(life, path, traits, order[act]))
         .map((path) => ({
           life,
           path,
@@ -67,12 +67,9 @@ export function drawPlan(seed: number): Plan {
   return { seed, traits, elders, acts };
 }
 
-/** Whether the life's connections would outlast the last of these disturbances. */
-function survives(life: Life, path: Path, { kind, hasContainers }: Traits, soFar: readonly Disturbance[]): boolean {
-  const concerns = soFar.map((disturbance) => disturbance.concerns);
-  if (life.needsHolder && concerns.at(-1) === "holder") return false;
-  const losesEntriesInDrain = concerns.includes("holder") && concerns.at(-1) === "entries";
-  return path !== "container" || (hasContainers && !(kind.followsUnknownPackets && losesEntriesInDrain));
+function fits(life: Life, path: Path, { kind, hasContainers }: Traits, disturbance: Disturbance | undefined): boolean {
+  if (life.waitsForSocket && kind.keepsOnlySockets && disturbance?.concerns === "holder") return false;
+  return path !== "container" || hasContainers;
 }
 
 /**

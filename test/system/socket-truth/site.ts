@@ -14,8 +14,8 @@ export interface AddressKind {
   readonly name: string;
   /** The holder has the address on its device, and the peer is its neighbour. So connections can be older than baton. */
   readonly isOnHost: boolean;
-  /** During a drain, the source resets a connection of the target's container that has lost its tracking entry. */
-  readonly followsUnknownPackets?: true;
+  /** A move keeps no connection that still waits for its socket. */
+  readonly keepsOnlySockets?: true;
   /** Gives baton the address. The holder's agent runs. Returns the address that the holder's sockets have. */
   add(site: Site): Promise<string>;
   /** Returns when new connections go to the target, and likewise returns its sockets' address. */

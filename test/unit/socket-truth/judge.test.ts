@@ -75,16 +75,9 @@ describe("the judge of events", () => {
     expect(kinds(one, events)).toEqual([kind]);
   });
 
-  it("accepts a late copy of a SYN as a connection only if that is reset at once", () => {
-    const log = (isCopy: boolean) => ({
-      ...one,
-      attempts: [{ key, period: period(202), isTranslated: false, isCopy }],
-    });
-    const withCopy = (to: number, end: string) => [opened, closed, ...pair(202, to, { end })];
-    expect(kinds(log(true), withCopy(202, "reset"))).toEqual([]);
-    expect(kinds(log(true), withCopy(203, "reset"))).toEqual(["count"]);
-    expect(kinds(log(true), withCopy(202, "unknown"))).toEqual(["count"]);
-    expect(kinds(log(false), withCopy(202, "reset"))).toEqual(["count"]);
+  it("finds events for a handshake that made no connection", () => {
+    const log = { ...one, attempts: [{ key, period: period(202), isTranslated: false }] };
+    expect(kinds(log, [opened, closed, ...pair(202, 202, { end: "reset" })])).toEqual(["count"]);
   });
 
   it("finds events of the wrong instance", () => {
@@ -104,13 +97,6 @@ describe("the judge of events", () => {
     expect(kinds(flushed, pair(100, 236, { end: "unknown" }))).toEqual(["time"]);
     expect(kinds(flushed, pair(100, 200, { end: "timed-out" }))).toEqual(["end"]);
     expect(kinds(flushed, pair(100, 200, { ...bytes, bytesIn: 500 }))).toEqual(["bytes"]);
-  });
-
-  it("allows the bytes of copies only at an instance that a floating address has left", () => {
-    const events = pair(100, 200, { ...bytes, bytesIn: 2_500 });
-    const moved = (from: string) => ({ ...one, floatingMoves: [{ from, period: period(150) }] });
-    expect(kinds(moved("vm-a"), events)).toEqual([]);
-    expect(kinds(moved("vm-b"), events)).toEqual(["bytes"]);
   });
 
   it("knows that only a silent connection's entry expires", () => {

@@ -1,10 +1,9 @@
 /** Decides which gaps may exist, and what baton can't know about a connection. Pure. */
-import { keyText, type Log, type LoggedConnection, overlaps, type Period } from "../truth/log.ts";
-import { type Closed, type Difference, type Gap, noticedMs, type Opened, periodOf } from "./reports.ts";
+import { type Log, type LoggedConnection, overlaps, type Period } from "../truth/log.ts";
+import { type Difference, type Gap, noticedMs, periodOf } from "./reports.ts";
 
 /** A gap begins at the agent's last checkpoint, and ends when the next agent has listed its connections. */
 const aroundOutageMs = 15_000;
-const handshakeMs = 300;
 
 export class Excuses {
   /** The gaps that have no reason. They excuse nothing. */
@@ -37,28 +36,6 @@ export class Excuses {
       this.#log.entryLosses.some(
         ({ period, silenceMs }) => longestSilenceMs >= silenceMs && overlaps(period, [opening[0], closing[1]]),
       )
-    );
-  }
-
-  /** Whether the connection's instance may have received a packet of the peer twice. */
-  mayHaveGotCopies({ instance, opening, closing }: LoggedConnection): boolean {
-    return this.#log.floatingMoves.some(
-      ({ from, period }) => from === instance && overlaps(period, [opening[0], closing[1]]),
-    );
-  }
-
-  /**
-   * A peer in TIME_WAIT acknowledges the answer to a late copy of its SYN, and the host resets that. The same four packets make a
-   * connection that its server aborts at once, and no socket is left to tell them apart.
-   */
-  isLateHandshake([opened, closed, ...more]: readonly (Opened | Closed)[]): boolean {
-    if (opened?.event !== "opened" || closed?.event !== "closed" || closed.end !== "reset" || more.length > 0)
-      return false;
-    const isWithin = ({ at }: Opened | Closed, [fromMs]: Period): boolean =>
-      Math.abs(Date.parse(at) - fromMs) < handshakeMs;
-    return this.#log.attempts.some(
-      ({ key, period, isCopy }) =>
-        isCopy && keyText(key) === keyText(opened) && isWithin(opened, period) && isWithin(closed, period),
     );
   }
 

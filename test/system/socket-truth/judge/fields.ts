@@ -69,8 +69,6 @@ export function* closedFaults(
     yield ["time", `the duration is ${event.durationMs} ms, and the events are ${betweenMs} ms apart`];
   const hasMetGap = excuses.isInGap(connection, [opening[0], closing[1]]);
   yield* directionFaults(event, connection, opened.direction === undefined || hasMetGap);
-  const { inward } = connection;
-  const withCopies = { ...inward, sentBytes: 2 * inward.sentBytes, sentSegments: 2 * inward.sentSegments };
-  yield* byteFaults(event, "In", excuses.mayHaveGotCopies(connection) ? withCopies : inward);
+  yield* byteFaults(event, "In", connection.inward);
   yield* byteFaults(event, "Out", connection.outward);
 }

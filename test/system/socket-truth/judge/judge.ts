@@ -39,9 +39,7 @@ export function judge(log: Log, { events, listings }: Reports): Difference[] {
 /** The connections with the same ends follow each other. */
 function compare(place: string, logged: readonly LoggedConnection[], events: Reported, excuses: Excuses): Difference[] {
   const beganMs = ([first]: Reported): number => Date.parse(first?.at ?? "");
-  const reported = [...Map.groupBy(events, ({ connection }) => connection).values()].filter(
-    (each) => !excuses.isLateHandshake(each),
-  );
+  const reported = [...Map.groupBy(events, ({ connection }) => connection).values()];
   reported.sort((one, other) => beganMs(one) - beganMs(other));
   const [fewest = [["count", "the events do not pair with the connections"] as const]] = [
     ...pairings(logged, reported, excuses),

@@ -8,8 +8,8 @@ export interface Life {
   readonly paths: readonly Path[];
   /** It lasts into a later act. Only such lives begin before baton has the address. */
   readonly isLong?: true;
-  /** It has no socket at the instance for a while, so a move would break it. */
-  readonly needsHolder?: true;
+  /** Its clients are connected for a while before the instance has their sockets. */
+  readonly waitsForSocket?: true;
   live(scene: Scene): Promise<void>;
 }
 
@@ -143,7 +143,7 @@ export const lives: readonly Life[] = [
       await scene.pause(4_000, 5_500);
       first.peer.setInwardLoss(0);
       await waitFor("the end of the peer's socket", () => first.peer.facts.hasEnded);
-      await scene.pause(0, 1_000);
+      await scene.pause(0, scene.dice.pick([1, 1_000]));
       await scene.finish(await scene.open());
     },
   },
@@ -161,6 +161,17 @@ export const lives: readonly Life[] = [
           kind: scene.dice.pick(["ack", "ack", "fin", "syn"]),
         });
       }
+    },
+  },
+  {
+    name: "a late SYN meets a peer in TIME_WAIT",
+    paths: fromPeer,
+    async live(scene) {
+      const connection = await scene.open();
+      const numbers = connection.peer.sequenceNumbers();
+      await scene.finish(connection, "close", "peer");
+      await scene.pause(500, 2_000);
+      await scene.sendLate(connection.beginning.key, { ...numbers, kind: "syn" });
     },
   },
   {
@@ -206,7 +217,7 @@ export const lives: readonly Life[] = [
   {
     name: "a full accept queue",
     paths: ["incoming"],
-    needsHolder: true,
+    waitsForSocket: true,
     async live(scene) {
       scene.listen(2);
       // The last packets of all handshakes arrive together. The kernel has answered most with SYN cookies.

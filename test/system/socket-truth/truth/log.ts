@@ -44,8 +44,6 @@ export interface Attempt {
   readonly key: Key;
   readonly period: Period;
   readonly isTranslated: boolean;
-  /** Its SYN is a late copy from a connection that has ended. */
-  readonly isCopy?: boolean;
 }
 
 /** In this period, connections that were silent for `silenceMs` may have lost their tracking entries. */
@@ -60,12 +58,6 @@ export interface Outage {
   readonly period: Period;
 }
 
-/** A floating address has left the instance. The next holder tests it with copies of the peer's packets. */
-export interface FloatingMove {
-  readonly from: string;
-  readonly period: Period;
-}
-
 export interface Log {
   /** From this time on, baton has had the address at all instances. */
   startedMs: number;
@@ -75,7 +67,6 @@ export interface Log {
   readonly attempts: Attempt[];
   readonly entryLosses: EntryLoss[];
   readonly outages: Outage[];
-  readonly floatingMoves: FloatingMove[];
 }
 
 export const emptyLog = (): Log => ({
@@ -85,7 +76,6 @@ export const emptyLog = (): Log => ({
   attempts: [],
   entryLosses: [],
   outages: [],
-  floatingMoves: [],
 });
 
 export const keyText = ({ address, port, peer, peerPort }: Key): string => `${peer} ${peerPort} at ${address} ${port}`;

@@ -178,14 +178,14 @@ export class Scene implements Disposable {
     sendFromPeer(this.#network.peer.namespace, key, segment);
     if (segment.kind !== "syn") return;
     await delay(firstRetransmissionMs);
-    this.noteAttempt(key, sentMs, true);
+    this.noteAttempt(key, sentMs);
   }
 
   /** The attempt is over, unless an instance still has its socket. */
-  noteAttempt(key: Key, beganMs: number, isCopy = false): void {
+  noteAttempt(key: Key, beganMs: number): void {
     const waits = this.#network.instances.some(({ namespace }) => hasRequestSocket(namespace, key.port, key.peerPort));
     const period = [beganMs, waits ? beganMs + requestSocketMs : Date.now()] as const;
-    this.#log.attempts.push({ key, period, isTranslated: this.#role.path === "container", isCopy });
+    this.#log.attempts.push({ key, period, isTranslated: this.#role.path === "container" });
   }
 
   [Symbol.dispose](): void {
