@@ -1,6 +1,6 @@
 /** Decides which gaps may exist, and what baton can't know about a connection. Pure. */
-import { type Log, type LoggedConnection, overlaps, type Period } from "../truth/log.ts";
-import { type Difference, type Gap, noticedMs, periodOf } from "./reports.ts";
+import { keyText, type Log, type LoggedConnection, overlaps, type Period } from "../truth/log.ts";
+import { type Difference, deliveryMs, type Gap, noticedMs, periodOf } from "./reports.ts";
 
 /** A gap begins at the agent's last checkpoint, and ends when the next agent has listed its connections. */
 const aroundOutageMs = 15_000;
@@ -36,6 +36,13 @@ export class Excuses {
       this.#log.entryLosses.some(
         ({ period, silenceMs }) => longestSilenceMs >= silenceMs && overlaps(period, [opening[0], closing[1]]),
       )
+    );
+  }
+
+  /** The answer to a late FIN makes an entry that reports no handshake, until the agent has removed it. */
+  mayHaveHiddenHandshake({ key, opening }: LoggedConnection): boolean {
+    return this.#log.lateAnswers.some(
+      (late) => keyText(late.key) === keyText(key) && overlaps(opening, [late.atMs, late.atMs + deliveryMs]),
     );
   }
 

@@ -32,10 +32,11 @@ const isStartUnseen = (connection: LoggedConnection, excuses: Excuses): boolean 
 export function* openedFaults(event: Opened, connection: LoggedConnection, excuses: Excuses): Generator<Fault> {
   const { opening } = connection;
   const isUnseen = isStartUnseen(connection, excuses);
-  if (event.found && !isUnseen) yield ["time", "opened is marked as found, although baton could see the handshake"];
+  const mayBeFound = isUnseen || excuses.mayHaveHiddenHandshake(connection);
+  if (event.found && !mayBeFound) yield ["time", "opened is marked as found, although baton could see the handshake"];
   const readByMs = excuses.noticedBy(connection, opening[1]);
   yield* timeFaults(event, opening, isUnseen ? readByMs : opening[1] + deliveryMs, readByMs);
-  yield* directionFaults(event, connection, isUnseen);
+  yield* directionFaults(event, connection, mayBeFound);
 }
 
 function* byteFaults(event: Closed, way: "In" | "Out", traffic: Traffic): Generator<Fault> {

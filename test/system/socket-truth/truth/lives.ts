@@ -143,6 +143,7 @@ export const lives: readonly Life[] = [
       await scene.pause(4_000, 5_500);
       first.peer.setInwardLoss(0);
       await waitFor("the end of the peer's socket", () => first.peer.facts.hasEnded);
+      scene.noteLateAnswer(first.beginning.key);
       await scene.pause(0, scene.dice.pick([1, 1_000]));
       await scene.finish(await scene.open());
     },

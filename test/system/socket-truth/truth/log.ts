@@ -67,6 +67,8 @@ export interface Log {
   readonly attempts: Attempt[];
   readonly entryLosses: EntryLoss[];
   readonly outages: Outage[];
+  /** The host has answered a repeated FIN by this time. */
+  readonly lateAnswers: { readonly key: Key; readonly atMs: number }[];
 }
 
 export const emptyLog = (): Log => ({
@@ -76,6 +78,7 @@ export const emptyLog = (): Log => ({
   attempts: [],
   entryLosses: [],
   outages: [],
+  lateAnswers: [],
 });
 
 export const keyText = ({ address, port, peer, peerPort }: Key): string => `${peer} ${peerPort} at ${address} ${port}`;

@@ -181,6 +181,10 @@ export class Scene implements Disposable {
     this.noteAttempt(key, sentMs);
   }
 
+  noteLateAnswer(key: Key): void {
+    this.#log.lateAnswers.push({ key, atMs: Date.now() });
+  }
+
   /** The attempt is over, unless an instance still has its socket. */
   noteAttempt(key: Key, beganMs: number): void {
     const waits = this.#network.instances.some(({ namespace }) => hasRequestSocket(namespace, key.port, key.peerPort));
