@@ -52,6 +52,12 @@ export class Conversations {
     return self;
   }
 
+  withoutUdp(): Conversations {
+    const part = new Conversations(this.#client, this.#patience.timeout);
+    for (const key of this.#connections()) part.#servers.set(key, this.#servers.get(key) ?? "");
+    return part;
+  }
+
   say(text: string): Promise<void> {
     return this.#client.call("say", [...this.#servers.keys()], text);
   }

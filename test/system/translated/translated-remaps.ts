@@ -1,5 +1,7 @@
 /** A remap between hosts that pass their connections on (SPEC D33 to D35). Each test continues the one before. */
 import { afterAll, beforeAll, expect, it } from "vitest";
+import { serviceOf } from "../../../services/lab/lab.ts";
+import { pauseService, resumeService } from "../../../services/lab/services.ts";
 import { protocols } from "../../../src/core/flow/flow.ts";
 import { families, soon } from "../dual-lab.ts";
 import { addressesOf } from "../lab-fixture.ts";
@@ -56,6 +58,10 @@ export function translatedRemaps(theme: string, options: readonly string[]): voi
     }
   });
 
+  if (options.length === 0)
+    it("keeps old ones from the target's backends while its rules are missing (D15)", () =>
+      expectAnswersWithoutRules(lab, old.withoutUdp()));
+
   it("gives the source new connections to a port that only it publishes (D22, D34)", async () => {
     const late = await Conversations.open(lab.client, servers("vm-a", [sourceOnly]));
     // A relay learns from the refusal of the first datagram that its holder does not listen.
@@ -73,4 +79,20 @@ export function translatedRemaps(theme: string, options: readonly string[]): voi
       expect(JSON.stringify(report)).not.toContain("could not reset");
     }
   });
+}
+
+/** Meanwhile the target's kernel picks up the connections, and its NAT would translate them. */
+async function expectAnswersWithoutRules({ dual: { fixture } }: PassingLab, connections: Conversations): Promise<void> {
+  const agent = serviceOf(fixture.lab, "agent-vm-b");
+  const count = "type filter hook prerouting priority mangle; ct state new tcp flags & syn == 0 counter";
+  await fixture.nft("vm-b", `table inet seen { chain picked_up { ${count}; }; }`);
+  await pauseService(fixture.lab, agent, AbortSignal.timeout(soon.timeout));
+  try {
+    await fixture.nft("vm-b", "delete table inet baton; add table netdev baton; delete table netdev baton");
+    await connections.say("without rules");
+    await expect.poll(() => fixture.nft("vm-b", "list table inet seen"), soon).toMatch(/packets [1-9]/);
+  } finally {
+    resumeService(fixture.lab, agent);
+  }
+  await connections.expectHeard("without rules");
 }

@@ -37,22 +37,22 @@ export function agentGuard(state: AgentState, marks: MarkLayout): string | undef
     const heldOf = (family: AddressFamily) => held.filter((address) => familyOf(address) === family).join(", ");
     const prefixes = fabric.filter(({ address }) => heldOf(familyOf(address)) !== "");
     const mark = `meta mark & ${formatMark(marks.mask)}`;
-    // A client's packet for a container, and an owner's reply. Later in this hook, hidden-marks.ts removes marks.
-    const forwarded = (own: "saddr" | "daddr", peer: "saddr" | "daddr"): GuardChain => ({
-      chain: "forward { type filter hook forward priority mangle; policy accept; }",
+    // A chain for NAT sees only the first packet of an entry. It runs before the host's NAT can send that elsewhere.
+    const pickedUp = (own: "saddr" | "daddr", peer: "saddr" | "daddr"): GuardChain => ({
+      chain: "picked_up { type nat hook prerouting priority dstnat - 40; policy accept; }",
       prefixes,
       rule: (inside, words) =>
-        `ct state new ct original ${words[own]} { ${heldOf(words.family)} } ${words[peer]} != ${inside} ` +
-        `${withinConnection} ${mark} == 0 drop`,
+        `${withinConnection} ${words[own]} { ${heldOf(words.family)} } ${words[peer]} != ${inside} ${mark} == 0 drop`,
     });
     const delivered: GuardChain = {
       chain: "input { type filter hook input priority filter + 10; policy accept; }",
       prefixes,
       rule: (inside, { family, saddr, daddr }) =>
-        `ct state invalid,new,untracked ${daddr} { ${heldOf(family)} } ${saddr} != ${inside} ` +
+        `ct state invalid,untracked ${daddr} { ${heldOf(family)} } ${saddr} != ${inside} ` +
         `${pureSyn.replace("==", "!=")} ${mark} != { ${known} } drop`,
     };
-    return [delivered, forwarded("daddr", "saddr"), ...when(form === "on-host", forwarded("saddr", "daddr"))];
+    // An owner's replies have the holder's own address if the instances have the public one.
+    return [delivered, pickedUp("daddr", "saddr"), ...when(form === "on-host", pickedUp("saddr", "daddr"))];
   });
   return render(addressFamilies, chains);
 }

@@ -69,7 +69,7 @@ const settled: readonly Row[] = [
   ["TCP 6",      "the holder's older flow",           tcp("R"),                   "own",            "stays at the holder"],
   ["TCP 6",      "its fragments",                     tcp("R", fragments),        "own",            "stays at the holder"],
   ["TCP 6",      "tracked flow with a reply",         tracked,                    "",               "stays at the holder",   "own_tracked"],
-  ["TCP 6",      "the same after a flush (D9)",       tcp("A"),                   "own_tracked",    "stays at the holder"],
+  ["TCP 6",      "the same after a flush (D9)",       tcp("R"),                   "own_tracked",    "stays at the holder"],
   ["TCP 6",      "flow with only a socket (D9)",      untracked,                  "",               "stays at the holder"],
   ["TCP 7",      "unknown flow (D3)",                 tcp("A"),                   "",               "goes to the owner"],
   ["return 1",   "flow that the trackers know",       tcp("A"),                   "follow",         "returns to the client"],
