@@ -80,9 +80,8 @@ import {
   throwInDoubt,
   valid,
 } from "./leader-calls.ts";
-import { OwnerClient, type OwnerOptions } from "./owner-client.ts";
+import type { OwnerClient, OwnerOptions } from "./owner-client.ts";
 import { PersonEndpoints } from "./person-endpoints.ts";
-import { readCounts } from "./shard-client.ts";
 import type { FlowCounts } from "./tracker-queries.ts";
 
 export interface ClientOptions {
@@ -118,9 +117,11 @@ export interface EdgeOptions {
  */
 export class BatonClient implements Disposable {
   readonly #calls: LeaderCalls;
-  readonly #owners: OwnerClient;
   readonly #requestedBy: string;
   readonly #learning: PersonEndpoints | undefined;
+  /** Most commands look up no owner, and start sooner without this code. */
+  #owners: Promise<OwnerClient> | undefined;
+  #isClosed = false;
 
   /**
    * Finds the coordinators and the identity as the command line does: in BATON_ENDPOINT and BATON_IDENTITY, in
@@ -153,13 +154,12 @@ export class BatonClient implements Disposable {
     });
     this.#requestedBy = options.requestedBy ?? defaultRequester();
     this.#calls = new LeaderCalls(failover, options.signal ?? new AbortController().signal);
-    this.#owners = new OwnerClient(this.#calls);
   }
 
   /** Closes all connections. Calls that are in progress fail. */
   close(): void {
     this.#learning?.[Symbol.dispose]();
-    this.#owners[Symbol.dispose]();
+    this.#isClosed = true;
     this.#calls[Symbol.dispose]();
   }
 
@@ -454,8 +454,9 @@ export class BatonClient implements Disposable {
    * Which instance owns this connection now? Fails with `UNKNOWN_ADDRESS` if the cluster does not have the address. For many
    * connections, use `Promise.all`: the client sends them in batches.
    */
-  lookupOwner(connection: ConnectionEnds, options?: OwnerOptions): Promise<Ownership> {
-    return this.#owners.lookUp(connection, options);
+  async lookupOwner(connection: ConnectionEnds, options?: OwnerOptions): Promise<Ownership> {
+    this.#owners ??= import("./owner-client.ts").then((it) => new it.OwnerClient(this.#calls, () => this.#isClosed));
+    return await (await this.#owners).lookUp(connection, options);
   }
 
   /** Yields pages as they arrive. */
@@ -471,6 +472,7 @@ export class BatonClient implements Disposable {
   async countFlows(address = "", options?: CallOptions): Promise<Pick<FlowCounts, "counts" | "complete">> {
     const request = { address, atLeast: [], shards: [], of: undefined, buckets: 0 };
     const answer = await this.#calls.ask(TrackerServiceClient, "countFlows", request, options);
+    const { readCounts } = await import("./shard-client.ts");
     const { counts, complete } = valid(decode(() => readCounts(answer, new Set())));
     return { counts, complete };
   }

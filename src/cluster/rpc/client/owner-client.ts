@@ -19,18 +19,15 @@ export interface OwnerOptions extends CallOptions {
 const keysPerCall = 100;
 const waitingMax = 100_000;
 
-export class OwnerClient implements Disposable {
+export class OwnerClient {
   readonly #calls: LeaderCalls;
   readonly #fresh = new Batches(keysPerCall, (keys: readonly FlowKey[]) => this.#send({ keys, fresh: true }));
   readonly #tracked = new Batches(keysPerCall, (keys: readonly FlowKey[]) => this.#send({ keys, fresh: false }));
-  #isClosed = false;
+  readonly #isClosed: () => boolean;
 
-  constructor(calls: LeaderCalls) {
+  constructor(calls: LeaderCalls, isClosed: () => boolean) {
     this.#calls = calls;
-  }
-
-  [Symbol.dispose](): void {
-    this.#isClosed = true;
+    this.#isClosed = isClosed;
   }
 
   async lookUp(ends: ConnectionEnds, { fresh = true, ...options }: OwnerOptions = {}): Promise<Ownership> {
@@ -48,7 +45,7 @@ export class OwnerClient implements Disposable {
 
   async #send(query: OwnerQuery, isLeaderKnown = false): Promise<readonly OwnerAnswer[]> {
     // A call would open the connections again.
-    if (this.#isClosed) throw new Error("the client is closed");
+    if (this.#isClosed()) throw new Error("the client is closed");
     try {
       const response = await this.#calls.ask(OwnerServiceClient, "lookupOwners", ownerQueryToProto(query), {});
       return valid(decode(() => readOwners(response, query.keys.length)));
