@@ -4,6 +4,7 @@ import { describe, expect, it } from "vitest";
 import type { ConnectionClosed, ConnectionEnd, ConnectionOpened } from "../../src/core/api/connection-events.ts";
 import { type AddressKind, ModelAgent } from "../support/model-agent.ts";
 import { firstTranslatedPort, type Segment, type Sender } from "../support/model-kernel.ts";
+import { ip } from "../unit/host/dataplane/agent-states.ts";
 
 const senders = fc.constantFrom<Sender>("client", "server");
 const pauseMs = fc.constantFrom(0, 0, 3, 120, 700, 6_000, 41_000);
@@ -257,6 +258,29 @@ it("a client that waits for a full queue is one connection, also after a flush (
   kernel.setSocket(7, "ESTABLISHED");
   await clock.advance(30_000);
   expect([agent.ports, agent.events]).toMatchObject([[7], [{ event: "opened" }]]);
+});
+
+it("a client that waits for a full queue is one connection, also after a restart of the agent (T2)", async () => {
+  const agent = new ModelAgent("mapped");
+  const { kernel, clock, observer, log, address } = agent;
+  const [withCookie, withRequest, ended] = [7, 8, 9];
+  const beginning = { openedAtMs: clock.nowMs(), steadyMs: clock.monotonicMs(), direction: "in" } as const;
+  for (const port of [withCookie, withRequest, ended])
+    for (const packet of ["client syn", "server syn-ack", "client ack"])
+      kernel.packet(port, ...(packet.split(" ") as [Sender, Segment]), 40);
+  kernel.setSocket(withRequest, "SYN_RECV");
+  kernel.packet(ended, "server", "ack", 1_000);
+  log.mode = "recovering";
+  agent.start();
+  await clock.advance(3_000);
+  const resumes = (peerPort: number) =>
+    observer.resume({ address, protocol: "tcp", port: 80, peer: ip("198.51.100.2"), peerPort }, beginning);
+  expect([withCookie, withRequest, ended].map(resumes)).toEqual([true, true, false]);
+  log.mode = "on";
+  await clock.advance(10_000);
+  for (const port of [withCookie, withRequest]) kernel.setSocket(port, "ESTABLISHED");
+  await clock.advance(30_000);
+  expect([agent.ports.sort(), agent.events]).toEqual([[withCookie, withRequest], []]);
 });
 
 it.each([

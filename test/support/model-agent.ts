@@ -28,6 +28,7 @@ export class ModelAgent {
   readonly kernel = new ModelKernel(own, this.clock);
   readonly events: ConnectionEvent[] = [];
   readonly observer: FlowObserver;
+  readonly log: ConnectionLog;
   readonly address: IpAddress;
   readonly #kind: AddressKind;
   readonly #queue = new EventQueue("vm-a", 2 ** 26);
@@ -51,6 +52,7 @@ export class ModelAgent {
       onEvent() {},
     });
     log.mode = "on";
+    this.log = log;
     const none = async () => [];
     const sets = { *udpFlows() {}, holds: () => true, keysIn: () => undefined, addressesIn: () => undefined };
     this.observer = new FlowObserver({

@@ -24,6 +24,7 @@ import {
   showsHiddenConnection,
   standingAfter,
   unsureMs,
+  waitsForAccept,
 } from "../../core/flow/verdicts.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
@@ -93,6 +94,17 @@ export class FlowComparer {
     const ending = this.#doubts.get(key)?.ending;
     this.#doubts.settle(key);
     this.#end(key, ending);
+  }
+
+  /** Puts a connection of the agent's last run into the table if it still waits for its socket. The caller publishes it. */
+  restoreWaiting(key: FlowKey, openedAtMs: number): void {
+    const { table, sights, clock } = this.#parts;
+    const flow = table.known(key);
+    if (flow !== undefined && (flow.state !== "half-open" || flow.standing !== "unheard")) return;
+    const generation = sights.generationOf(key);
+    if (generation === undefined || !waitsForAccept(openedAtMs, sights.look(key, undefined), clock.nowMs())) return;
+    table.end(key, clock.nowMs());
+    table.applyListed({ key, state: "open", generation, forgotten: false }, clock.nowMs());
   }
 
   /** Whether a flow waits for a look. */

@@ -216,6 +216,7 @@ export class FlowObserver implements Disposable {
 
   /** Gives a flow the beginning that it had in the agent's last run. Returns false if that connection has ended. */
   resume(key: FlowKey, beginning: Beginning): boolean {
+    if (key.protocol === "tcp") this.#comparer.restoreWaiting(key, beginning.openedAtMs);
     const flow = this.#table.resume(key, beginning);
     if (flow !== undefined) this.#parts.sink.change(flow);
     return flow !== undefined;

@@ -46,6 +46,11 @@ export class FlowSights {
     return { socket, entry, isFromPeer: entry?.original.source === key.peer, listed };
   }
 
+  generationOf(key: FlowKey): bigint | undefined {
+    const place = this.#placeOf(key);
+    return place?.scope.owned.get(place.ends.local)?.generation;
+  }
+
   /** Visits the sockets that are past their handshake and have not ended. The caller may pause between the steps. */
   scan(visit: (socket: ObservedChange) => void): Iterable<void> {
     const scopes = this.#scopes();

@@ -174,6 +174,13 @@ export function judgeLook(flow: KnownFlow | undefined, look: Look, nowMs: number
   return { kind: flow.cookie === 0 && nowMs - flow.openedAtMs < patienceMs(flow, look) ? "wait" : "end" };
 }
 
+/** Whether a connection that no listing shows may be that of a client who waits for a full accept queue, or has just left it. */
+export function waitsForAccept(openedAtMs: number, look: Look, nowMs: number): boolean {
+  if (look.entry?.tcpState !== "ESTABLISHED" || witnessOf(look.entry) !== "socket") return false;
+  const flow: KnownFlow = { state: "open", openedAtMs, direction: "in", witness: "socket", cookie: 0, standing: "own" };
+  return judgeLook(flow, look, nowMs).kind !== "end";
+}
+
 function judgeUnknown({ socket, listed }: Look): LookVerdict {
   if (listed !== undefined && listed.state !== "closed") return { kind: "take", change: listed };
   return { kind: socket === undefined || socket.state === "closed" ? "keep" : "dismiss" };
