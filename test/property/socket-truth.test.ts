@@ -283,6 +283,24 @@ it("a client that waits for a full queue is one connection, also after a restart
   expect([agent.ports.sort(), agent.events]).toEqual([[withCookie, withRequest], []]);
 });
 
+it.each(["mapped", "floating"] as const)(
+  "a client that began to wait in a gap has both events: %s (T1)",
+  async (kind) => {
+    const agent = new ModelAgent(kind);
+    const { kernel, clock } = agent;
+    kernel.isSubscribed = true;
+    for (const packet of ["client syn", "server syn-ack", "client ack", "client ack"])
+      kernel.packet(7, ...(packet.split(" ") as [Sender, Segment]), 40);
+    kernel.takeEvents();
+    agent.start();
+    await clock.advance(8_000);
+    kernel.packet(7, "server", "ack", 1_000);
+    kernel.packet(7, "server", "rst", 40);
+    await clock.advance(30_000);
+    expect([agent.ports, agent.events]).toMatchObject([[], [{ event: "opened" }, { end: "reset" }]]);
+  },
+);
+
 it.each([
   ["closed", ["client fin", "server fin", "client ack"]],
   ["reset", ["server rst"]],

@@ -196,7 +196,8 @@ export class ModelKernel implements Lookups {
     const [original, reply] =
       entry.opener === "client" ? (["client", "server"] as const) : (["server", "client"] as const);
     const counters = { original: { ...entry.counted[original] }, reply: { ...entry.counted[reply] } };
-    return { ...this.#record(port, entry), counters };
+    const isWaiting = counters.reply.packets === 1 && counters.original.packets > 2;
+    return { ...this.#record(port, entry), counters, unacknowledged: isWaiting ? "original" : undefined };
   }
 
   #socketAt(remotePort: number): TcpSocket | undefined {

@@ -10,6 +10,7 @@ import {
   createFlowScope,
   type FlowScope,
   isTranslated,
+  isUnaccepted,
   ListingObserver,
   type ObservedChange,
   observeConntrack,
@@ -102,7 +103,10 @@ export class FloatingFlows implements ListedFlows {
     if (only !== "udp" || planned.size > 0)
       await this.#listings.walk(this.addresses.length === 1 ? this.addresses[0] : undefined, {
         connection(record) {
-          const counts = record.protocol === "tcp" ? isTranslated(record) : planned.has(record.original.destination);
+          const counts =
+            record.protocol === "tcp"
+              ? isTranslated(record) || isUnaccepted(record)
+              : planned.has(record.original.destination);
           if (counts) take(observer.connection(record));
         },
         socket: (socket) => take(observer.socket(socket)),

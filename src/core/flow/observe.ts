@@ -276,6 +276,7 @@ export class ListingObserver {
       return undefined;
     }
     const witness = witnessOf(record);
+    if (witness === "socket" && isUnaccepted(record)) return { ...change, state: "half-open" };
     if (witness === "socket") return record.protocol === "udp" || change.state === "half-open" ? change : undefined;
     if (record.protocol === "udp") return change;
     const isHalfClosed = change.state === "closing" && record.isPickedUp !== true && hasOneFin(record.tcpState);
@@ -341,6 +342,11 @@ function hasOneFin(state: TcpSocketState | ConntrackTcpState | undefined): boole
 export function witnessOf(record: ConntrackRecord): Witness {
   if (!isTranslated(record)) return "socket";
   return isTranslatedByIpvs(record) ? "ipvs" : "entry";
+}
+
+/** The client has sent data, and the server only its SYN-ACK. With a full accept queue, it may get its socket much later. */
+export function isUnaccepted({ tcpState, unacknowledged, isPickedUp, counters }: ConntrackRecord): boolean {
+  return tcpState === "ESTABLISHED" && unacknowledged === "original" && !isPickedUp && counters?.reply.packets === 1;
 }
 
 export const isAssured = ({ status }: ConntrackRecord): boolean => (status & assured) !== 0;

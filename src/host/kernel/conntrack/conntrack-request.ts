@@ -21,7 +21,7 @@ import {
   viewOf,
 } from "../netlink/attributes.ts";
 import { conntrackAttribute, ipAttribute, portAttribute, type RowFilter, tupleAttribute } from "./conntrack-codec.ts";
-import { protocolNumber, rowField, tcpStates, tupleField } from "./conntrack-row.ts";
+import { hasUnacknowledgedRequest, protocolNumber, rowField, tcpStates, tupleField } from "./conntrack-row.ts";
 
 /** Identifies an entry of the kernel's table by the tuple of its first packet. */
 export type ConntrackKey = Pick<ConntrackRecord, "protocol" | "original">;
@@ -148,7 +148,10 @@ const notableRows = {
   translated: isTranslatedRow,
   /** Entries that may say more than the socket of their connection does. */
   "beyond-sockets": (rows, start) =>
-    rows[start + rowField.tcpState] !== establishedState || isMarkedRow(rows, start) || isTranslatedRow(rows, start),
+    rows[start + rowField.tcpState] !== establishedState ||
+    hasUnacknowledgedRequest(rows, start) ||
+    isMarkedRow(rows, start) ||
+    isTranslatedRow(rows, start),
 } as const satisfies Record<string, RowFilter>;
 
 function isMarkedRow(rows: Uint8Array, start: number): boolean {

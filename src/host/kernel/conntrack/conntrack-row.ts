@@ -65,6 +65,10 @@ export const tcpStates: readonly ConntrackTcpState[] = [
   "SYN_SENT2",
 ];
 
+/** Whether data of the end that has opened the connection waits for its acknowledgement. */
+export const hasUnacknowledgedRequest = (rows: Uint8Array, start: number): boolean =>
+  ((rows[start + rowField.originalFlags] ?? 0) & dataUnacknowledged) !== 0;
+
 /** Rows in the form in which threads exchange them. Transfer `bytes.buffer`. */
 export interface PackedConntrackRows {
   readonly bytes: Uint8Array<ArrayBuffer>;
