@@ -59,14 +59,15 @@ interface NatsCaller {
 
 /**
  * Undefined if no server is known. Root on a control host needs no identity of its own, and reads NATS as the host's
- * coordinator does.
+ * coordinator does. If it names one, as a log collector does, it gets that user's rights and positions.
  */
 export async function findNats(env: NodeJS.ProcessEnv, caller: NatsCaller): Promise<NatsRoute | undefined> {
   const { endpoints, person } = caller;
   const named = caller.servers || env["BATON_NATS_SERVERS"] || undefined;
   const own = await ownCoordinator(env["BATON_DIRECTORY"], endpoints);
   const isRemote = endpoints.some((endpoint) => !endpoint.startsWith("unix:"));
-  const identity = isRemote ? (person ?? own?.identity) : (own?.identity ?? (named && person));
+  const replacesHostIdentity = own?.identity !== undefined && env["BATON_IDENTITY"] !== undefined;
+  const identity = isRemote || replacesHostIdentity ? (person ?? own?.identity) : (own?.identity ?? (named && person));
   const servers = named ?? own?.servers;
   return identity === undefined && servers === undefined ? undefined : { servers: servers ?? [], identity };
 }
