@@ -76,8 +76,7 @@ async function readEvents(
   const subscription = events.connections({
     ...{ address: only(options.address), durable, follow, signal, onNotice: shell.terminal.note },
     ...(since && { from: { since } }),
-    // A position within a batch must count all events, because the next run may have other filters.
-    ...(durable === undefined && { containing: searchTexts(options) }),
+    containing: searchTexts(options),
   });
   try {
     for await (const { message } of subscription) {

@@ -69,6 +69,7 @@ export interface ConnectionsOptions extends SubscribeOptions {
   /**
    * Speeds up a search: the subscription may skip an event unless its JSON contains one of these texts, such as
    * `"peer":"198.51.100.7"`. It skips no gap. Check the events that you get, because there may be others.
+   * A durable subscription skips nothing.
    */
   readonly containing?: readonly string[] | undefined;
 }
@@ -152,7 +153,9 @@ export class BatonEvents implements AsyncDisposable {
 
   /** An event for each connection that opens or closes, at one address or at all, and a `gap` where some may be missing. */
   connections(options: ConnectionsOptions = {}): Subscription<ConnectionEvent> {
-    return this.#subscribe(connectionTopic(options.address, options.containing), options);
+    // A position within a batch must count all events, because the next run may have other texts.
+    const containing = options.durable === undefined ? options.containing : undefined;
+    return this.#subscribe(connectionTopic(options.address, containing), options);
   }
 
   /** Changes of remaps, or of the one with this id. */
