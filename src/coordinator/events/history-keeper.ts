@@ -132,16 +132,22 @@ export class HistoryKeeper {
     if (this.#awaitsOthers && wasDue && !(await this.#firstWithRoom(connection, [{ roomBytes }])))
       return await this.#giveWay(connection, info, this.#ownLimitBytes ?? info.config.max_bytes);
     if (!this.#awaitsOthers && (wasDue || hasWaited)) {
+      // The servers of a cluster report their reservations late, so a trial just after a change would find too much room.
+      if (info.config.num_replicas > 1) await this.#options.clock.sleep(roundMs, signal);
       const growth = await this.#firstWithRoom(connection, growthsFrom(info.config.max_bytes));
-      if (growth !== undefined) return await this.#grow(connection, growth.maxBytes);
+      if (growth !== undefined) return await this.#grow(connection, info.config.max_bytes, growth.maxBytes);
     }
     if (this.#ownLimitBytes !== undefined) await this.#lower(connection, info, this.#ownLimitBytes);
   }
 
-  async #grow(connection: NatsConnection, maxBytes: number): Promise<void> {
+  async #grow(connection: NatsConnection, fromBytes: number, maxBytes: number): Promise<void> {
     // Another coordinator may have been faster.
     const config = (await infoOf(connection))?.config;
     if (config === undefined || !isChosenLimit(config) || config.max_bytes >= maxBytes) return;
+    if (config.max_bytes !== fromBytes) {
+      this.#isDue = true;
+      return;
+    }
     await setLimit(connection, maxBytes);
     this.#ownLimitBytes = undefined;
     this.#options.log.info({ stream: name, maxBytes }, "raised the size limit of the history");
