@@ -1,4 +1,4 @@
-/** The variants of test/system/edges/early-answer.test.ts. */
+/** The variants of late-provider.test.ts. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import type { RemapJson } from "../../../services/lab/demo/baton.ts";
 import { defaultKnobs } from "../../../services/lab/provider/cloud.ts";

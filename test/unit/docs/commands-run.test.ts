@@ -91,7 +91,7 @@ const elsewhere: readonly (readonly [command: string, file: string, code: string
 /** Pages whose commands one test reads and runs. */
 const wholePages = {
   "docs/kubernetes.md": "test/soak/kubernetes/nftables.test.ts",
-  "docs/aws-resize.md": "test/system/edges/aws-resize.test.ts",
+  "docs/aws-resize.md": "test/soak/docs/aws-resize.test.ts",
   "docs/fleet.md": "test/soak/packages/fleet.test.ts",
   ...Object.fromEntries(
     ["aws", "hetzner", "openstack", "routed"].map((edge) => [

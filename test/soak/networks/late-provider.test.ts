@@ -3,10 +3,10 @@ import { setTimeout } from "node:timers/promises";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import type { RemapJson } from "../../../services/lab/demo/baton.ts";
 import { defaultKnobs } from "../../../services/lab/provider/cloud.ts";
-import { LabFixture } from "../lab-fixture.ts";
-import { expectWhole } from "../live-remap.ts";
-import { LiveTraffic } from "./live-suite.ts";
-import { provider } from "./provider.ts";
+import { LiveTraffic } from "../../system/edges/live-suite.ts";
+import { provider } from "../../system/edges/provider.ts";
+import { LabFixture } from "../../system/lab-fixture.ts";
+import { expectWhole } from "../../system/live-remap.ts";
 
 const [elastic, floating] = ["203.0.113.10", "203.0.113.11"];
 const waiting = { timeout: 120_000, interval: 1_000 };

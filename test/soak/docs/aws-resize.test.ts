@@ -3,11 +3,11 @@ import { expect, it } from "vitest";
 import { providerEnvironment, providerUrl } from "../../../services/lab/foreign/provider.ts";
 import { configure, untilReady } from "../../../services/lab/lab.ts";
 import { startService } from "../../../services/lab/services.ts";
+import { provider } from "../../system/edges/provider.ts";
+import { type Initialized, TypedCluster, waitMs } from "../../system/secure/typed-cluster.ts";
 import { commandsOf } from "../../unit/docs/documented-commands.ts";
 import { pageAt } from "../../unit/docs/pages.ts";
 import { shellAt } from "../../walkthrough/edge-page.ts";
-import { type Initialized, TypedCluster, waitMs } from "../secure/typed-cluster.ts";
-import { provider } from "./provider.ts";
 
 const address = "203.0.113.10";
 const [primaryA, primaryB] = ["10.77.0.11", "10.77.0.12"];
