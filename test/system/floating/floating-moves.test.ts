@@ -2,4 +2,4 @@
 import { describe } from "vitest";
 import { describeMoves } from "./moves.ts";
 
-describe("a floating IPv4 address (Z1, Z2, Z3)", { timeout: 180_000 }, () => describeMoves(4));
+describe("a floating IPv4 address (Z2, Z3)", { timeout: 180_000 }, () => describeMoves(4));
