@@ -1,4 +1,4 @@
-/** A floating address moves under live connections. test/soak/floating/move-variants.test.ts has IPv6 and the rarer cases. */
+/** A floating address moves under live connections. test/soak/floating/moves.test.ts has IPv6 and the rarer cases. */
 import { describe } from "vitest";
 import { describeMoves } from "./moves.ts";
 
