@@ -1,3 +1,4 @@
+/** A floating address that is moved with `ip`, under live connections. */
 import { expect, it } from "vitest";
 import { Http3 } from "../../../services/lab/traffic/http3.ts";
 import { until } from "../lab-fixture.ts";
