@@ -28,7 +28,11 @@ const steps: readonly Step[] = [
   { name: "proto", about: "buf lint", run: () => tool("buf", ["lint"]) },
   { name: "breaking", about: "proto/ is compatible with the last promised version", run: checkBreaking },
   { name: "generated", about: "src/cluster/gen and the descriptors match proto/", run: checkGenerated },
-  { name: "invariants", about: "CI tests each invariant, and docs/invariants.md is current", run: checkInvariants },
+  {
+    name: "invariants",
+    about: "CI tests each invariant, and docs/internals/invariants.md is current",
+    run: checkInvariants,
+  },
 ];
 
 function tool(name: string, args: readonly string[]): string {
@@ -83,7 +87,8 @@ function checkInvariants(): string {
   const read = (path: string): string => readFileSync(join(repositoryRoot, path), "utf8");
   const { page, unknown, gaps } = reportInvariants(read("SPEC.md"), sourceFiles(repositoryRoot, ["test"]));
   const faults = [...unknown.map((citation) => `${citation} is not in SPEC.md`), ...gaps];
-  if (page !== read("docs/invariants.md")) faults.push("docs/invariants.md is out of date: run  npm run invariants");
+  if (page !== read("docs/internals/invariants.md"))
+    faults.push("docs/internals/invariants.md is out of date: run  npm run invariants");
   return faults.join("\n");
 }
 

@@ -121,7 +121,7 @@ function moveCells(moves: readonly Move[]): string[] {
   return [worst("brokenTcp", "", ""), worst("brokenUdp", "", "unsupported"), worst("pauseMs", " ms", "hang")];
 }
 
-/** In Markdown, as docs/performance.md has it. */
+/** In Markdown, as docs/reference/performance.md has it. */
 export function alternativesTable({ rows }: AlternativesResult): string {
   const head = [
     "",

@@ -30,7 +30,7 @@ export async function benchReadme(
   };
 }
 
-/** The headings are those of docs/performance.md. */
+/** The headings are those of docs/reference/performance.md. */
 export function readmeTable({ machine, bareNodeBytes, alternatives, packets, cluster }: ReadmeResult): string {
   return [
     machine,

@@ -1,5 +1,5 @@
 /**
- * docs/invariants.md: which tests cite which invariant of SPEC.md. Pure: check.ts and write-invariants.ts pass the files.
+ * docs/internals/invariants.md: which tests cite which invariant of SPEC.md. Pure: check.ts and write-invariants.ts pass the files.
  *
  * A test cites an invariant in its name or in a comment: "(R4, D13)", "(SPEC H1 to H6)", "SPEC O1 and O3".
  */
@@ -11,7 +11,7 @@ interface Section {
 }
 
 export interface InvariantReport {
-  /** Text of docs/invariants.md. */
+  /** Text of docs/internals/invariants.md. */
   readonly page: string;
   /** Citations of numbers that SPEC.md does not have: path and number. */
   readonly unknown: readonly string[];
@@ -99,13 +99,13 @@ function pageOf(sections: readonly Section[], tests: ReadonlyMap<string, Readonl
     `[${path
       .replace(/^test\/(\w+\/)(?:.*\/)?(.*)\.test\.ts$/, "$1$2")
       .replace("system/", "")
-      .replace("/", ": ")}](../${path})`;
+      .replace("/", ": ")}](../../${path})`;
   const row = (name: string): string =>
     `| ${name} | ${[...(tests.get(name) ?? [])].toSorted().map(link).join("<br>") || "**none**"} |`;
   return [
     "# Invariants and their tests",
     "",
-    "`npm run invariants` writes this page from [SPEC.md](../SPEC.md) and from the tests that cite its numbers. A name without a kind is a system test.",
+    "`npm run invariants` writes this page from [SPEC.md](../../SPEC.md) and from the tests that cite its numbers. A name without a kind is a system test.",
     "",
     untested.length === 0 ? "Every invariant is cited by a test." : `Not cited by any test: ${untested.join(", ")}.`,
     ...sections.flatMap(({ heading, ids }) => [

@@ -1,4 +1,4 @@
-/** `npm run invariants`: writes docs/invariants.md, and the tables of docs/security.md. */
+/** `npm run invariants`: writes docs/internals/invariants.md, and the tables of docs/security.md. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { withAccessTables } from "./access.ts";
@@ -7,7 +7,7 @@ import { reportInvariants } from "./invariants.ts";
 
 const spec = readFileSync(join(repositoryRoot, "SPEC.md"), "utf8");
 const { page, unknown } = reportInvariants(spec, sourceFiles(repositoryRoot, ["test"]));
-writeFileSync(join(repositoryRoot, "docs/invariants.md"), page);
+writeFileSync(join(repositoryRoot, "docs/internals/invariants.md"), page);
 for (const citation of unknown) process.stderr.write(`${citation} is not in SPEC.md\n`);
 
 const security = join(repositoryRoot, "docs/security.md");

@@ -1,4 +1,4 @@
-/** The metrics that docs/metrics.md lists for a service. */
+/** The metrics that docs/reference/metrics.md lists for a service. */
 import { readFileSync } from "node:fs";
 
 export interface DocumentedMetric {
@@ -23,7 +23,7 @@ export const measuredServices = Object.keys(sections) as MeasuredService[];
 const rowPattern = /^\| `(baton_[a-z_]+)(?:\{([a-z_, ]+)\})?` \| (gauge|counter|histogram) \|/gm;
 
 export function documentedMetrics(service: MeasuredService): DocumentedMetric[] {
-  const page = readFileSync(new URL("../../docs/metrics.md", import.meta.url), "utf8");
+  const page = readFileSync(new URL("../../docs/reference/metrics.md", import.meta.url), "utf8");
   return sections[service].flatMap((heading) => {
     const [, section = ""] = page.split(`\n## ${heading}\n`);
     const [own = ""] = section.split("\n## ");

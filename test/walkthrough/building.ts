@@ -10,9 +10,9 @@ export const building: Readonly<Record<string, readonly Step[]>> = {
   "build the Debian package, and complete commands in three shells": [
     clone,
     run("npm run setup"),
-    run("rm docs/invariants.md"),
+    run("rm docs/internals/invariants.md"),
     run("npm run invariants"),
-    run("test -s docs/invariants.md"),
+    run("test -s docs/internals/invariants.md"),
     run("npm run package -- --only deb"),
     run("apt-get update && apt-get install --no-install-recommends ./release/baton_0.5.0_amd64.deb zsh fish"),
     run("mkdir -p /etc/bash_completion.d ~/.config/fish/completions"),

@@ -70,8 +70,8 @@ export const pairSteps: readonly Step[] = [
   run("ip netns list", empty),
 ];
 
-/** Does what the `nats kv create` of docs/shards.md does, with its arguments, through NATS's library. */
-const createEpoch = blockWith("docs/shards.md", "nats kv create").replace(
+/** Does what the `nats kv create` of docs/internals/shards.md does, with its arguments, through NATS's library. */
+const createEpoch = blockWith("docs/internals/shards.md", "nats kv create").replace(
   "nats kv create",
   `baton lab exec nats1 -- node --input-type=module -e '
 const [, bucket, key, value] = process.argv;

@@ -113,7 +113,7 @@ function header(service: DraftedService): readonly string[] {
   const reference =
     service === "nats"
       ? "The documentation of nats-server explains every setting."
-      : "docs/configuration.md explains every setting.";
+      : "docs/reference/configuration.md explains every setting.";
   return [`# Written by \`baton config ${service}\` from this host's network. ${reference}`];
 }
 

@@ -1,4 +1,4 @@
-/** The control plane in simulated time, with fixed seeds. docs/simulation.md describes it. */
+/** The control plane in simulated time, with fixed seeds. docs/internals/simulation.md describes it. */
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";

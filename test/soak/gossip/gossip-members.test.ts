@@ -24,7 +24,7 @@ interface EventJson {
   readonly members?: readonly MemberJson[];
 }
 
-/** docs/members.md: a crashed member is declared dead within this time, mostly within ten seconds. */
+/** docs/internals/members.md: a crashed member is declared dead within this time, mostly within ten seconds. */
 const deadMaxMs = 30_000;
 const joinedMaxMs = 30_000;
 /** Dead members are contacted again every ten seconds. */

@@ -92,8 +92,8 @@ describe("hosted trackers", () => {
     expect(staying).toHaveLength(count);
   });
 
-  it("appear in their agents' metrics, which docs/metrics.md lists", async () => {
-    const documented = readFileSync(new URL("../../../docs/metrics.md", import.meta.url), "utf8");
+  it("appear in their agents' metrics, which docs/reference/metrics.md lists", async () => {
+    const documented = readFileSync(new URL("../../../docs/reference/metrics.md", import.meta.url), "utf8");
     const named = [...documented.matchAll(/`(baton_agent_hosting_[a-z_]+)`/g)].map(([, metric]) => metric);
     const served = await fixture.exec("vm-b", "timeout", "5", "bash", "--norc", "-c", askMetrics);
     const helped = [...served.matchAll(/^# HELP (baton_agent_hosting_\S+)/gm)].map(([, metric]) => metric);

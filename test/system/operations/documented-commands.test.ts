@@ -8,7 +8,7 @@ it.each(Object.entries(tutorials))("%s moves an address during a download", { ti
   performInSandbox("checkout", steps),
 );
 
-it("the commands of docs/lab.md start a lab, move an address and remove the lab", { timeout: 240_000 }, () =>
+it("the commands of docs/internals/lab.md start a lab, move an address and remove the lab", { timeout: 240_000 }, () =>
   performInSandbox("checkout", firstSteps),
 );
 

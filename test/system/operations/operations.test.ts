@@ -83,7 +83,7 @@ describe("the services of a cluster", () => {
       if (env["BATON_LOG_LEVEL"] === undefined) expect(stderr).toContain(file);
     });
 
-    it("has exactly the metrics that docs/metrics.md lists", async () => {
+    it("has exactly the metrics that docs/reference/metrics.md lists", async () => {
       const kind = kindOf(name) as MeasuredService;
       // An agent can get floating addresses while it runs, so it always has their metrics.
       const services: MeasuredService[] = kind === "agent" ? [kind, "floating agent"] : [kind];

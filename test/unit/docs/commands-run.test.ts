@@ -105,7 +105,7 @@ const notRun = [
   // It starts the walkthroughs, so they can't run it.
   "npm run soak",
   // Neither Debian nor npm has NATS's command line. A walkthrough creates the same record with NATS's library.
-  blockWith("docs/shards.md", "nats kv create").trim(),
+  blockWith("docs/internals/shards.md", "nats kv create").trim(),
   // The walkthroughs' hosts have no ufw.
   "ufw enable",
   // They have no dnf either. test/soak/packages/formats.test.ts uses rpm.

@@ -1,4 +1,4 @@
-/** docs/commands.md lists every command of `baton` with its arguments and options. */
+/** docs/reference/commands.md lists every command of `baton` with its arguments and options. */
 import type { Command, Option } from "commander";
 import { describe, expect, it } from "vitest";
 import { buildProgram } from "../../../services/cli/program.ts";
@@ -9,7 +9,7 @@ import { systemClock } from "../../../src/runtime/clock.ts";
 import { leavesOf } from "./command-tree.ts";
 import { codeIn, pageAt, rowsBelow } from "./pages.ts";
 
-const page = pageAt("docs/commands.md");
+const page = pageAt("docs/reference/commands.md");
 const shell = createShell(processTerminal({}), {}, systemClock, new AbortController().signal);
 const program = await buildProgram({ shell, finish: () => {}, handOver: () => {} });
 const commonFlags = rowsBelow(page, "Common options").map(([flags]) => codeIn(flags));
@@ -44,7 +44,7 @@ function tablesOf(usage: string): string[] {
   return [`\`${usage}\``, ...inherited, ...shared.map(([heading]) => heading)];
 }
 
-describe("docs/commands.md", () => {
+describe("docs/reference/commands.md", () => {
   it.each(Object.entries(helpGroups))("has the help's group %s", (title, rows) => {
     const section = page.text.split(/^## /m).find((text) => text.startsWith(`${title}\n`)) ?? "";
     const names = [...section.matchAll(/^### `baton ([\w-]+)/gm)].map(([, name]) => name);

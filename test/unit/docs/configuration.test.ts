@@ -1,4 +1,4 @@
-/** docs/configuration.md lists the settings that the services accept, with their types and defaults. */
+/** docs/reference/configuration.md lists the settings that the services accept, with their types and defaults. */
 import { describe, expect, it } from "vitest";
 import type { z } from "zod";
 import { trackerConfigSchema } from "../../../services/tracker/config.ts";
@@ -10,7 +10,7 @@ import { kubernetesConfigSchema } from "../../../src/kubernetes/config.ts";
 import { codeIn, pageAt, rowsBelow } from "./pages.ts";
 import { type Setting, settingsOf } from "./settings.ts";
 
-const page = pageAt("docs/configuration.md");
+const page = pageAt("docs/reference/configuration.md");
 
 /** Sections that several services have; an agent has them within `hosting`. */
 const shared = ["gossip", "stream", "rebuild"];
@@ -26,7 +26,7 @@ const services: readonly (readonly [string, z.ZodType, readonly string[]])[] = [
 
 const rowOf = ({ path, type, fallback }: Setting): string => `| \`${path}\` | ${type} | ${fallback} |`;
 
-describe("docs/configuration.md", () => {
+describe("docs/reference/configuration.md", () => {
   it.each(services)("has a row for every setting of the %s, and no other", (service, schema, headings) => {
     const common = rowsBelow(page, "Common settings")
       .filter(([, names = ""]) => names.split(", ").includes(service))

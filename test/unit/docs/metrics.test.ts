@@ -1,4 +1,4 @@
-/** docs/metrics.md lists what the services register, with type and labels. */
+/** docs/reference/metrics.md lists what the services register, with type and labels. */
 import { Registry } from "prom-client";
 import { describe, expect, it } from "vitest";
 import { floatingMetrics } from "../../../services/agent/floating-metrics.ts";
@@ -53,7 +53,7 @@ const registries: Readonly<Record<MeasuredService, (membership: ClusterMembershi
   },
 };
 
-describe("docs/metrics.md", () => {
+describe("docs/reference/metrics.md", () => {
   it.each(measuredServices)("lists what the %s registers, and nothing else", async (service) => {
     await using membership = await ClusterMembership.open({
       name: "member",
@@ -81,7 +81,7 @@ describe("docs/metrics.md", () => {
   });
 
   it("explains every fate of a gateway's packets", () => {
-    const fates = rowsBelow(pageAt("docs/metrics.md"), "Fates of packets").map(([fate]) => codeIn(fate));
+    const fates = rowsBelow(pageAt("docs/reference/metrics.md"), "Fates of packets").map(([fate]) => codeIn(fate));
     expect(fates).toEqual(Object.keys(gatewayCounters));
   });
 });

@@ -4,13 +4,13 @@ import { join } from "node:path";
 import { repositoryRoot } from "../../check/files.ts";
 
 export interface Page {
-  /** From the repository's root: docs/metrics.md. */
+  /** From the repository's root: docs/reference/metrics.md. */
   readonly path: string;
   readonly text: string;
 }
 
 export interface Block {
-  /** Location for messages, such as docs/lab.md:12. */
+  /** Location for messages, such as docs/internals/lab.md:12. */
   readonly at: string;
   /** First word after the fence. */
   readonly language: string;
@@ -19,12 +19,17 @@ export interface Block {
   readonly text: string;
 }
 
-const markdownIn = (folder: string): string[] =>
-  readdirSync(join(repositoryRoot, folder)).filter((name) => name.endsWith(".md"));
+const pagesIn = (folder: string): Page[] =>
+  readdirSync(join(repositoryRoot, folder))
+    .filter((name) => name.endsWith(".md"))
+    .map((name) => ({ path: join(folder, name), text: readFileSync(join(repositoryRoot, folder, name), "utf8") }));
 
-export const pages: readonly Page[] = [...markdownIn("."), ...markdownIn("docs").map((name) => `docs/${name}`)].map(
-  (path) => ({ path, text: readFileSync(join(repositoryRoot, path), "utf8") }),
-);
+const files = [".", "docs", "docs/reference", "docs/internals"].flatMap(pagesIn);
+const isPointer = ({ text }: Page): boolean => text.startsWith("This page has moved to ");
+
+/** One-line files at the paths that pages had in a release. */
+export const pointers: readonly Page[] = files.filter(isPointer);
+export const pages: readonly Page[] = files.filter((file) => !isPointer(file));
 
 export function pageAt(path: string): Page {
   const page = pages.find((candidate) => candidate.path === path);

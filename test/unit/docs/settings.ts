@@ -1,4 +1,4 @@
-/** The settings of a configuration schema, as docs/configuration.md lists them. */
+/** The settings of a configuration schema, as docs/reference/configuration.md lists them. */
 import { z } from "zod";
 import {
   addressField,

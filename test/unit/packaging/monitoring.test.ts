@@ -22,7 +22,7 @@ const read = (name: string): string => readFileSync(join(repositoryRoot, "packag
 const rules = (parse(read("alerts.yaml")) as AlertRules).groups.flatMap((group) => group.rules);
 const { panels } = JSON.parse(read("grafana-dashboard.json")) as { readonly panels: readonly Panel[] };
 
-/** docs/metrics.md lists exactly what the services register: see test/unit/docs/metrics.test.ts. */
+/** docs/reference/metrics.md lists exactly what the services register: see test/unit/docs/metrics.test.ts. */
 const existing = new Map(
   measuredServices.flatMap((service) => documentedMetrics(service)).map((metric) => [metric.name, metric] as const),
 );
@@ -47,8 +47,8 @@ describe("the alerting rules", () => {
     },
   );
 
-  it("are all in docs/metrics.md", () => {
-    const documented = rowsBelow(pageAt("docs/metrics.md"), "Alerts").map(([name]) => codeIn(name));
+  it("are all in docs/reference/metrics.md", () => {
+    const documented = rowsBelow(pageAt("docs/reference/metrics.md"), "Alerts").map(([name]) => codeIn(name));
     expect(documented).toEqual(rules.map(({ alert }) => alert));
   });
 });

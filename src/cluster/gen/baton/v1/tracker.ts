@@ -314,7 +314,7 @@ export interface GetAssignmentRequest {
 
 /**
  * Which tracker holds which shard in one epoch. The record of an epoch never changes. The records are the keys
- * `epoch.<n>` of the JetStream key-value bucket `baton`, in the JSON format that docs/shards.md describes. The
+ * `epoch.<n>` of the JetStream key-value bucket `baton`, in the JSON format that docs/internals/shards.md describes. The
  * highest number is in force.
  */
 export interface Assignment {
