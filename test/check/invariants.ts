@@ -1,5 +1,6 @@
 /**
- * docs/internals/invariants.md: which tests cite which invariant of SPEC.md. Pure: check.ts and write-invariants.ts pass the files.
+ * docs/internals/invariants.md: which tests cite which invariant of SPEC.md.
+ * Pure: check.ts and write-invariants.ts pass the files.
  *
  * A test cites an invariant in its name or in a comment: "(R4, D13)", "(SPEC H1 to H6)", "SPEC O1 and O3".
  */

@@ -1,4 +1,4 @@
-/** Two or three machines on a LAN that are both instances and control hosts. docs/internals/simulation.md describes it. */
+/** Two or three hosts on a LAN, both instances and control hosts. docs/internals/simulation.md describes it. */
 import { ip } from "../../support/fake-cluster.ts";
 import { entryOf } from "../../support/packet-invariants.ts";
 import type { Fail, Scenario, Troubles } from "../control-plane/run.ts";

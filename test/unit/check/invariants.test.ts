@@ -28,7 +28,7 @@ describe("the table of invariants", () => {
     ['exec("ping", "-G1")', []],
   ])("finds the citations in %s", (text, cited) => {
     const { page } = report(text);
-    const rows = page.split("\n").filter((line) => line.includes("](../test/unit/a.test.ts)"));
+    const rows = page.split("\n").filter((line) => line.includes("](../../test/unit/a.test.ts)"));
     expect(rows.map((row) => row.split(" ")[1]).toSorted()).toEqual(cited.toSorted());
   });
 
