@@ -4,6 +4,7 @@ import { randomUUID } from "node:crypto";
 import { createInterface } from "node:readline";
 import { setTimeout as delay } from "node:timers/promises";
 import { repositoryRoot } from "../check/files.ts";
+import { expectShown, isRecording, isShown, transcribe } from "./output.ts";
 import { type Step, write } from "./step.ts";
 
 const repeatForMs = 90_000;
@@ -29,16 +30,21 @@ export class Terminal implements AsyncDisposable {
     this.#shell.stdin.on("error", () => undefined);
   }
 
-  /** Throws if the result is not the expected one. */
-  async perform({ command, host = "", prints, savedAs, exitCode = 0, mode }: Step): Promise<void> {
+  /** Throws if the result is not the expected one. Output that only differs from a page fails the test at its end. */
+  async perform({ command, host = "", prints, shownAt = [], savedAs, exitCode = 0, mode }: Step): Promise<void> {
     const endMs = performance.now() + (mode === "repeated" ? repeatForMs : 0);
     for (;;) {
       const { code, output } = await this.#type(mode === "background" ? `${command} >>/run/output 2>&1 &` : command);
       if (savedAs !== undefined) await this.perform(write(savedAs, `${output}\n`));
-      if (code === exitCode && (prints?.test(output) ?? true)) return;
-      const expected = `${exitCode} and ${prints ?? "any output"}`;
-      if (performance.now() >= endMs)
-        throw new Error(`${host}# ${command}\n${output}\nexit code ${code}; expected ${expected}`);
+      const isExpected = code === exitCode && (prints?.test(output) ?? true);
+      const isSettled = isExpected && (isRecording || shownAt.every((place) => isShown(place, output)));
+      if (isSettled || performance.now() >= endMs) {
+        transcribe(`${host}# ${command}`, output);
+        const expected = `${exitCode} and ${prints ?? "any output"}`;
+        if (!isExpected) throw new Error(`${host}# ${command}\n${output}\nexit code ${code}; expected ${expected}`);
+        for (const place of shownAt) expectShown(place, output);
+        return;
+      }
       await delay(repeatEveryMs);
     }
   }

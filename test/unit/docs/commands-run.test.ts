@@ -12,8 +12,15 @@ import { firstSteps, operating, pairSteps } from "../../walkthrough/operating.ts
 import { packages } from "../../walkthrough/packages.ts";
 import { blockWith } from "../../walkthrough/quotes.ts";
 import { tutorials } from "../../walkthrough/tutorial.ts";
-import { commandsOf, type DocumentedCommand, documentedCommands, isTypedAs } from "./documented-commands.ts";
-import { pageAt } from "./pages.ts";
+import {
+  commandsOf,
+  type DocumentedCommand,
+  documentedCommands,
+  isSamePlace,
+  isTypedAs,
+  outputsOf,
+} from "./documented-commands.ts";
+import { pageAt, pages } from "./pages.ts";
 
 const [twoMachines, drivers] = [
   "test/system/basic/edge-two-machines.test.ts",
@@ -123,6 +130,33 @@ const steps = [
   ...[tutorials, operating, building, installing, measuring].flatMap((all) => Object.values(all)),
 ].flat();
 const exceptions = [...elsewhere.map(([command]) => command), ...notRun];
+
+/** Output that a test outside the walkthroughs passes to `expectShown`: the page, the start of the command, and the file. */
+const comparedElsewhere: readonly (readonly [page: string, command: string, file: string])[] = [];
+
+describe("a block of output", () => {
+  const outputs = pages.flatMap(outputsOf);
+  const places = steps.flatMap(({ shownAt = [] }) => shownAt);
+
+  it("is compared with the real output", () => {
+    const missing = outputs.filter(
+      (output) =>
+        !places.some((place) => isSamePlace(place, output)) &&
+        !comparedElsewhere.some(([page, command]) => page === output.page && output.command.startsWith(command)),
+    );
+    expect(missing, "wrap its step in `shown`").toEqual([]);
+    for (const [, , file] of comparedElsewhere)
+      expect(readFileSync(join(repositoryRoot, file), "utf8"), file).toContain("expectShown(");
+  });
+
+  it("exists for every step that names one", () => {
+    expect(places.filter((place) => !outputs.some((output) => isSamePlace(place, output)))).toEqual([]);
+  });
+
+  it("shows something", () => {
+    expect(outputs.filter(({ text }) => !/\w/.test(text))).toEqual([]);
+  });
+});
 
 describe("a command in the README or in docs", () => {
   it("is run by a test", () => {

@@ -21,6 +21,36 @@ export function commandsOf(page: Page): DocumentedCommand[] {
   ];
 }
 
+/** Names a block of output by the command before it. */
+export interface OutputPlace {
+  readonly page: string;
+  readonly command: string;
+  /** Which one, if the page shows several outputs of this command. Default: 1. */
+  readonly nth?: number;
+}
+
+export interface DocumentedOutput extends OutputPlace {
+  readonly fenceLine: number;
+  readonly text: string;
+}
+
+export const isSamePlace = (a: OutputPlace, b: OutputPlace): boolean =>
+  a.page === b.page && a.command === b.command && (a.nth ?? 1) === (b.nth ?? 1);
+
+/** A block marked `output` shows what the last command of the block before it prints. */
+export function outputsOf(page: Page): DocumentedOutput[] {
+  const seen = new Map<string, number>();
+  return blocksOf(page).flatMap(({ at, info, text }, index, blocks) => {
+    if (!info.includes("output")) return [];
+    const before = blocks[index - 1];
+    const command = before?.language === "sh" ? linesOf(before.text).at(-1) : undefined;
+    if (command === undefined) throw new Error(`${at}: a block of output must follow a block of commands`);
+    const nth = (seen.get(command) ?? 0) + 1;
+    seen.set(command, nth);
+    return { page: page.path, command, nth, fenceLine: Number(at.split(":").at(-1)), text };
+  });
+}
+
 /** Without comments. Quotes and backslashes continue a line. */
 function linesOf(script: string): string[] {
   const parts = script.match(/#.*|(?:\\\n|"[^"]*"|'[^']*'|(?<=\S)#|[^\n#])+/g) ?? [];
