@@ -1,4 +1,4 @@
-# Replace 192.0.2.10 with the address of the control plane's machine, and 10.0.0.11 and 10.0.0.12 with this instance's
+# Replace 192.0.2.10 with the address of the control plane's host, and 10.0.0.11 and 10.0.0.12 with this instance's
 # addresses.
 name: vm-a
 coordinators: ["192.0.2.10:7400"]

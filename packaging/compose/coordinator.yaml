@@ -1,4 +1,4 @@
-# Replace 192.0.2.10 with this machine's address, 10.0.0.0/24 with the fabric's prefix, and 203.0.113.0/24 with the
+# Replace 192.0.2.10 with this host's address, 10.0.0.0/24 with the fabric's prefix, and 203.0.113.0/24 with the
 # prefix of the public addresses.
 name: coordinator1
 listen: ["0.0.0.0:7400"]

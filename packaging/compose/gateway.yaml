@@ -1,4 +1,4 @@
-# Replace 192.0.2.10 with the address of the control plane's machine, and 203.0.113.0/24 with the prefix of the public
+# Replace 192.0.2.10 with the address of the control plane's host, and 203.0.113.0/24 with the prefix of the public
 # addresses.
 name: gw1
 coordinators: ["192.0.2.10:7400"]

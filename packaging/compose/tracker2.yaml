@@ -1,4 +1,4 @@
-# Replace 192.0.2.10 with the address at which agents and coordinators reach this machine.
+# Replace 192.0.2.10 with the address at which agents and coordinators reach this host.
 name: tracker2
 listen: ["0.0.0.0:7412"]
 trackers:

@@ -28,7 +28,7 @@ groups:
         expr: increase(baton_floating_let_go_total[10m]) > 0
         labels: { severity: warning }
         annotations:
-          summary: "baton let go of connections of {{ $labels.address }}: {{ $labels.cause }}"
+          summary: "baton gave up connections of {{ $labels.address }}: {{ $labels.cause }}"
           description: "Their clients had to connect again. Run baton floating on {{ $labels.instance }}, which says where the packets were lost."
       - alert: BatonNoLeader
         expr: sum(baton_leading) == 0 or (absent(baton_leading) unless on () baton_floating_holder)
@@ -70,7 +70,7 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $value }} nodes get no orders"
+          summary: "{{ $value }} nodes get no new configuration"
           description: "The store was lost, or a node belongs to another cluster. See \"The store was lost\" in the runbook."
       - alert: BatonOldConnectionsStalled
         expr: baton_remap_stalled > 0

@@ -109,6 +109,6 @@ function echo(packets: readonly LoggedPacket[], agent: Agent, raw: RawIpSocket, 
     const answer = agent.state === undefined ? undefined : answerProof(packet.payload, agent.state);
     if (answer === undefined) continue;
     const outcome = raw.send(answer.packet, answer.destination);
-    if (!outcome.ok) log.warn({ errno: outcome.errno }, "could not answer a channel proof");
+    if (!outcome.ok) log.warn({ errno: outcome.errno }, "could not answer a path test");
   }
 }

@@ -32,7 +32,7 @@ export function peerMetrics(registry: Registry, read: Record<"up" | "handed" | "
   counter("handed_packets_total", "Packets that this host has handed to its peers", [], read.handed);
   counter(
     "let_go_total",
-    "Connections and UDP flows that this host has let go because they made no progress",
+    "Connections and UDP flows that this host has given up because they made no progress",
     ["address", "cause"],
     read.letGo,
   );

@@ -28,7 +28,7 @@ export const catalogue = {
   join: { summary: "add this host to a secure cluster" },
   hosting: { summary: "let this instance host shards of the flow table, or end that" },
   nodes: { summary: "hosts that have a certificate of the cluster" },
-  users: { summary: "people that have a certificate of the cluster" },
+  users: { summary: "users who have a certificate of the cluster" },
   gossip: { summary: "the key that encrypts the gossip between members" },
   backup: { summary: "save the running cluster in one file" },
   restore: { summary: "make this empty host the control host of the cluster in a backup" },

@@ -83,9 +83,9 @@ function gradualOptions(): Option[] {
     checkOption("must pass at the target before the flip and at the end"),
     new Option(
       "--skip-checks",
-      "leave out the checks that the address has from `baton addresses set`, and the proof that the target is on its LAN",
+      "leave out the checks that the address has from `baton addresses set`, and the test that the target is on its LAN",
     ),
-    new Option("--skip-segment-proof", "leave out only the proof that the target is on its LAN"),
+    new Option("--skip-segment-proof", "leave out only the test that the target is on its LAN"),
     choice(
       "--on-failure <what>",
       "if a check fails or old connections stall after the flip, keep the remap open (wait, the default) or move the address back (return)",

@@ -2,7 +2,7 @@
 import { Command } from "commander";
 import { version } from "../../src/runtime/version.ts";
 
-const description = "Moves an IP address to another machine while its connections keep working.";
+const description = "Moves an IP address to another host while its connections keep working.";
 
 const starts = `Start in one of two ways:
   baton floating init               on each host of a keepalived pair
@@ -28,12 +28,12 @@ export const helpGroups: Readonly<Record<string, Readonly<Record<string, string>
   "Members of a cluster": {
     "init, join": "create a cluster; add this host to one",
     "instances, gateways": "list them, and remove dead ones",
-    "nodes, users": "invite and revoke hosts and people",
+    "nodes, users": "invite and revoke hosts and users",
     "hosting, cluster, gossip": "manage the shards; replace the gossip key",
     "backup, restore, reconnect": "save the cluster, and bring it back",
   },
   "Services and tools": {
-    "demo, lab": "try baton on this machine alone",
+    "demo, lab": "try baton on this host alone",
     "agent, gateway": "run a service that forwards packets",
     "coordinator, tracker": "run a service of a control host",
     "config, completion": "write a configuration; a shell's completion script",

@@ -87,11 +87,11 @@ export async function learnEndpoints(
       learning[Symbol.dispose]();
       if (learning.rotation === "missed")
         terminal?.note(
-          `warning: the cluster's authority is being replaced, and baton may not change ${identity.file}\n` +
+          `warning: the cluster's CA is being replaced, and baton may not change ${identity.file}\n` +
             "next: run the command as the owner of that file, which must be writable and no link",
         );
       else if (learning.rotation === "followed" && identity.serial !== serial)
-        terminal?.note("Your certificate is now of the cluster's new authority. Replace all copies of your identity.");
+        terminal?.note("Your certificate is now of the cluster's new CA. Replace all copies of your identity.");
     },
   };
 }

@@ -24,7 +24,7 @@ interface Named {
 
 function buildProgram(signal: AbortSignal): Command {
   const program = new Command(launcher)
-    .description("Runs a baton cluster and its clients in network namespaces on this machine.")
+    .description("Runs a baton cluster and its clients in network namespaces on this host.")
     .usage("COMMAND [options]")
     .exitOverride()
     .configureHelp({ showGlobalOptions: true });
@@ -54,7 +54,7 @@ function addLifeCommands(program: Command, signal: AbortSignal): void {
       .default(defaultOptions.edge),
   );
   up.addOption(
-    new Option("--hosts <kind>", "real: instances have a second device and strict reverse-path filters").choices(
+    new Option("--hosts <kind>", "real: instances have a second interface and strict reverse-path filters").choices(
       labHosts,
     ),
   );

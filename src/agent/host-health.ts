@@ -65,7 +65,9 @@ function missingAddresses(wanted: readonly IpAddress[], devices: readonly Device
   const own = new Set(devices.flatMap(({ addresses }) => addresses.map(({ address }) => address)));
   const missing = wanted.filter((address) => !own.has(address));
   if (missing.length === 0) return [];
-  return [`no device of this host has ${missing.join(", ")}: correct privateAddresses, or add the address to a device`];
+  return [
+    `no interface of this host has ${missing.join(", ")}: correct privateAddresses, or add the address to an interface`,
+  ];
 }
 
 function outside(own: readonly IpAddress[], fabric: readonly Prefix[]): readonly string[] {

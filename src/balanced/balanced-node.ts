@@ -193,7 +193,7 @@ export class BalancedNode implements Disposable {
     const all = listDevices(this.#routes);
     const outside = outsideDevices(this.#routes, all, this.#settings, ports);
     const uplink = all.find((device) => device.name !== "lo" && isOnLink(device, [local])) ?? outside[0];
-    if (uplink === undefined) throw new Error(`no device has the node's address ${local} or a default route`);
+    if (uplink === undefined) throw new Error(`no interface has the node's address ${local} or a default route`);
     // Only in IPv4 does the kernel send the tunnel's packets in fragments.
     const mtu =
       familyOf(local) === 4

@@ -23,7 +23,7 @@ export function keepUplinks(
   present: ReadonlyMap<IpAddress, string>,
 ): Uplink[] {
   if (uplinks.length > uplinksMax)
-    throw new RangeError(`clients may arrive at ${uplinksMax} devices at most, but this node has ${uplinks.length}`);
+    throw new RangeError(`clients may arrive at ${uplinksMax} interfaces at most, but this node has ${uplinks.length}`);
   const linkAddressAt = (number: number): string | undefined => present.get(uplinkHopOf(4, number));
   const byLink = new Map(uplinks.map((uplink) => [uplinkLinkAddress(uplink.name), uplink]));
   const hopsOf = (number: number): { device: string; address: IpAddress }[] =>

@@ -23,7 +23,7 @@ export function findScreeningWarnings(
   if (peers.length === 0) return [];
   return [
     {
-      found: `packets for ${peers.join(", ")} change their device, so baton keeps only the UDP flows that the new holder's firewall accepts as new`,
+      found: `packets for ${peers.join(", ")} change their interface, so baton keeps only the UDP flows that the new holder's firewall accepts as new`,
       next: "if a server begins UDP flows itself, let each firewall accept the answers by port or source",
     },
   ];

@@ -71,7 +71,7 @@ function troubleOf(
   { isPrepared, isResting }: Readonly<Record<"isPrepared" | "isResting", boolean>>,
 ): Trouble | undefined {
   const ofFirewalld = familyOf(address) === 6 ? " (with firewalld, set IPv6_rpfilter=no in firewalld.conf)" : "";
-  const exemption = `exempt the device ${device} from both firewalls' reverse-path filters${ofFirewalld}`;
+  const exemption = `exempt the interface ${device} from both firewalls' reverse-path filters${ofFirewalld}`;
   if (asking === undefined)
     return { found: `baton has no rules for the peer ${peer}`, next: "start or restart baton's agent" };
   if (!isPrepared && tunnel !== undefined)

@@ -9,7 +9,7 @@ const device = z
   .string()
   .regex(
     /^[A-Za-z0-9_][A-Za-z0-9_.-]{0,14}$/,
-    "a device name of 1 to 15 characters of A-Z, a-z, 0-9, _, . and -, as `ip link` shows it",
+    "an interface name of 1 to 15 characters of A-Z, a-z, 0-9, _, . and -, as `ip link` shows it",
   );
 
 export const gatewayConfigSchema = z
@@ -35,7 +35,7 @@ export const gatewayConfigSchema = z
     log: z.strictObject({ level: z.enum(logLevels).default("info") }).prefault({}),
   })
   .refine((config) => config.publicDevice !== config.fabricDevice, {
-    error: "a device other than publicDevice",
+    error: "an interface other than publicDevice",
     path: ["fabricDevice"],
   });
 

@@ -15,7 +15,7 @@ export const kubernetesConfigSchema = z.strictObject({
     installation: objectName.max(63).default("baton"),
     services: z.enum(["all", "annotated"]).default("all"),
     devices: z
-      .array(z.string().regex(/^[\w.@-]{1,15}$/, { error: "the name of a device" }))
+      .array(z.string().regex(/^[\w.@-]{1,15}$/, { error: "the name of an interface" }))
       .max(64)
       .default([]),
     tunnelPort: z.int().min(1).max(65_535).default(7_431),

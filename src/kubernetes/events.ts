@@ -34,10 +34,10 @@ const attempts = 6;
 const fateTexts: Readonly<Record<Fate, (connections: string) => string>> = {
   kept: (connections) => `kept ${connections} that now arrive at another node`,
   "peer-dead": (connections) =>
-    `let go of ${connections}, because the node that had them stopped answering, or its router drops its replies`,
-  "replies-lost": (connections) => `let go of ${connections}, because no reply of their pod reached the clients`,
+    `gave up ${connections}, because the node that had them stopped answering, or its router drops its replies`,
+  "replies-lost": (connections) => `gave up ${connections}, because no reply of their pod reached the clients`,
   "peer-filter": (connections) =>
-    `let go of ${connections}, because it dropped their packets. Let its firewall accept them from the device ${tunnelDevice}`,
+    `gave up ${connections}, because it dropped their packets. Let its firewall accept them from the interface ${tunnelDevice}`,
 };
 
 /** One event for each Service, address and fate. */

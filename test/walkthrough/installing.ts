@@ -195,7 +195,7 @@ const restoring: readonly Step[] = [
   ...firstAddress("coordinator1"),
   ...on(
     "coordinator1",
-    run("baton backup /var/backups/baton.backup", /key of the cluster's authority/),
+    run("baton backup /var/backups/baton.backup", /key of the cluster's CA/),
     run("rm /var/backups/baton.backup"),
     write("/etc/systemd/system/baton-backup.service", blockWith(backupPage, "ExecStart")),
     write("/etc/systemd/system/baton-backup.timer", blockWith(backupPage, "OnCalendar")),

@@ -268,6 +268,6 @@ export const operating: Readonly<Record<string, readonly Step[]>> = {
     run("baton nodes list", /vm-c.*revoked/),
     run("baton users revoke alice"),
     run("baton users", /alice.*revoked/),
-    run("baton nodes rotate-authority --status", /first authority/),
+    run("baton nodes rotate-authority --status", /first CA/),
   ],
 };

@@ -5,7 +5,7 @@ imagePullSecrets: []
 
 # all: each LoadBalancer Service, unless its annotation baton/keep-connections is "false". annotated: only if it is "true".
 services: all
-# The devices at which outside clients arrive. By default the agent finds them.
+# The interfaces at which outside clients arrive. By default the agent finds them.
 devices: []
 # UDP. The nodes' firewalls must allow it between nodes. A change breaks the connections that nodes pass on at that time.
 tunnelPort: 7431

@@ -75,7 +75,7 @@ interface Plan {
 }
 
 const noGateway =
-  "The saved host was a gateway too. This host has no device towards the clients, so the gateway is not restored.";
+  "The saved host was a gateway too. This host has no interface towards the clients, so the gateway is not restored.";
 
 export async function restoreBackup(options: RestoreOptions): Promise<Restored> {
   const { files, hasNats, signal } = options;

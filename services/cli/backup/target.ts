@@ -80,7 +80,7 @@ export function addressOf(
     throw new CommandFailed(exitCodes.wrongUsage, `this host does not have the address ${wanted} ${where}`, has);
   throw new CommandFailed(
     exitCodes.wrongUsage,
-    `this host has ${first === undefined ? "no address" : "addresses on several devices"} ${where}; ${has}`,
+    `this host has ${first === undefined ? "no address" : "addresses on several interfaces"} ${where}; ${has}`,
     first === undefined ? `give it the address ${lost[0]} of the saved host` : "name one with --address",
   );
 }

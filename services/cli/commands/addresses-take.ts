@@ -9,13 +9,13 @@ export function addTake(group: Command, host: Host): void {
     usage: "take",
     summary: "take a LAN address over on this host, without a coordinator",
     details:
-      "Run it as root on the instance that is to get the address. Its agent first asks the LAN, and refuses if a machine " +
+      "Run it as root on the instance that is to get the address. Its agent first asks the LAN, and refuses if a host " +
       "answers. The next leader adopts the move, or removes an address that the cluster does not have. " +
       "On a holder that has booted without a leader, it also releases a routed address for announcement.",
     examples: [{ command: "baton addresses take 10.0.1.100", what: "its holder and the coordinator are dead" }],
   })
     .argument("<address>", "public address", addressArgument)
-    .option("--force", "take it even if a machine answers for it; a holder with an agent then gives way")
+    .option("--force", "take it even if a host answers for it; a holder with an agent then gives way")
     .option("--json", "print JSON: one object or list per line")
     .addOption(
       new Option("--directory <directory>", "use the configuration below this directory").env("BATON_DIRECTORY"),

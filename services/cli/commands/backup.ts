@@ -25,7 +25,7 @@ export function registerBackup(program: Command, host: Host): void {
     {
       usage: "backup",
       summary: catalogue.backup.summary,
-      details: "Run it as root on a coordinator's host. The file contains the key of the cluster's authority.",
+      details: "Run it as root on a coordinator's host. The file contains the key of the cluster's CA.",
       examples: [{ command: "baton backup /var/backups/baton.backup", what: "replace the earlier backup" }],
     },
     backup,
@@ -62,7 +62,7 @@ async function backup({ terminal, clock, signal }: Shell, file: string, options:
   if (options.json) terminal.json({ ...saved, streams: saved.streams.map((stream) => ({ ...stream })) });
   else {
     terminal.write(`Saved the cluster in ${saved.file} (${Math.ceil(saved.bytes / 1_024)} KiB).\n`);
-    const secret = "The file contains the key of the cluster's authority. Keep it secret, and copy it to another host.";
+    const secret = "The file contains the key of the cluster's CA. Keep it secret, and copy it to another host.";
     terminal.write(`${saved.hasAuthority ? secret : "Copy the file to another host."}\n`);
   }
   return exitCodes.done;
@@ -90,7 +90,7 @@ async function restore({ terminal, clock, signal }: Shell, file: string, options
   terminal.write(
     command === undefined
       ? "Members connect by themselves.\n"
-      : `\nMembers don't know this address. On every other host, and for every person:\n${command}\n`,
+      : `\nMembers don't know this address. On every other host, and for every user:\n${command}\n`,
   );
   return exitCodes.done;
 }

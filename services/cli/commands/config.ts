@@ -21,7 +21,7 @@ export function registerConfig(program: Command, host: Host): void {
   addGroup(program, {
     usage: "config",
     summary: catalogue.config.summary,
-    details: "It detects addresses, devices and the default route, and explains each setting in a comment.",
+    details: "It detects addresses, interfaces and the default route, and explains each setting in a comment.",
     examples: [
       { command: "baton config agent --control 10.77.0.41", what: "print it" },
       {

@@ -11,8 +11,8 @@ export function registerConsole(program: Command, host: Host): void {
     usage: "console",
     summary: catalogue.console.summary,
     details:
-      "It serves the page on this machine until Ctrl-C, and calls the cluster with your identity. " +
-      "On a host without a cluster it shows the floating addresses, and needs root. It prints the ssh command for another machine.",
+      "It serves the page on this host until Ctrl-C, and calls the cluster with your identity. " +
+      "On a host without a cluster it shows the floating addresses, and needs root. It prints the ssh command for another host.",
     examples: [
       { command: "baton console", what: "open the console" },
       { command: "baton console --listen 0.0.0.0:7480 --read-only", what: "serve a wall display" },

@@ -123,7 +123,7 @@ function registerWaitAndHistory(command: (text: CommandText) => Command, host: H
 
   command({
     usage: "history",
-    summary: "list the last moves, with the connections that were kept, cut and let go",
+    summary: "list the last moves, with the connections that were kept, cut and given up",
     examples: [{ command: "baton floating history", what: "the newest move is last" }],
   }).action(
     action(host, async (options: FloatingOptions) => (await import("../floating/history.ts")).history(shell, options)),

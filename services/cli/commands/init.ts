@@ -55,7 +55,7 @@ export function registerInit(program: Command, host: Host): void {
     .option("--directory <path>", directoryText)
     .option("--json", "print JSON");
   withExamples(command, [
-    { command: "baton init --agent --agents vm-b", what: "a cluster of two machines, without gateways" },
+    { command: "baton init --agent --agents vm-b", what: "a cluster of two hosts, without gateways" },
     { command: "baton init --hosting --agents vm-a,vm-b,vm-c", what: "three instances that host the shards" },
     { command: "baton init 203.0.113.0/24 --gateway --agents vm-a,vm-b", what: "a gateway and two instances" },
   ]).action(
@@ -97,7 +97,7 @@ async function init(shell: Shell, prefixes: string, options: InitOptions): Promi
     return exitCodes.done;
   }
   terminal.lines([
-    [`The cluster ${cluster} has an authority, whose key is on this host only.`],
+    [`The cluster ${cluster} has a CA, whose key is on this host only.`],
     ...(fabric === undefined ? [] : [[`Its fabric is ${fabric.join(", ")}.`]]),
     ...(done.instance === undefined ? [] : secondaryLines(done.instance)),
     ...(options.hosting ? [["Its instances host the shards. This host's separate tracker is their reserve."]] : []),

@@ -13,7 +13,7 @@ interface LabProgram {
 export const labPrograms: readonly LabProgram[] = [
   {
     name: "demo",
-    summary: "move an address in a lab on this machine, and show every connection",
+    summary: "move an address in a lab on this host, and show every connection",
     examples: [
       { command: "baton demo", what: "takes about 40 s; needs root" },
       { command: "baton demo floating", what: "keepalived without baton and with it" },
@@ -23,7 +23,7 @@ export const labPrograms: readonly LabProgram[] = [
   },
   {
     name: "lab",
-    summary: "run a baton cluster with clients in network namespaces of this machine",
+    summary: "run a baton cluster with clients in network namespaces of this host",
     examples: [
       { command: "baton lab up", what: "start it; needs root" },
       { command: "baton lab --help", what: "all its commands" },

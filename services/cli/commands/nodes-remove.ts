@@ -18,7 +18,7 @@ export function registerRemove(group: Command, host: Host): void {
     summary: "take an instance or a control host out of the cluster, also a dead one",
     details:
       "The command refuses an instance that has an address or connections. " +
-      "Otherwise it withdraws the instance's standby orders and shards, revokes it, and removes it.",
+      "Otherwise it takes the instance off all lists of standbys, moves its shards away, revokes it, and removes it.",
     examples: [
       { command: "baton nodes remove vm-c", what: "retire an instance" },
       { command: "baton nodes remove c1", what: "the other control hosts take over its work" },

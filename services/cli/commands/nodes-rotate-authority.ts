@@ -24,13 +24,13 @@ export function registerRotateAuthority(group: Command, host: Host): void {
   const { shell } = host;
   addCommand(group, {
     usage: "rotate-authority",
-    summary: "replace the cluster's authority and all certificates while all members run",
+    summary: "replace the cluster's CA and all certificates while all members run",
     examples: [
       { command: "baton nodes rotate-authority", what: "takes about a minute, or names the members that it waits for" },
       { command: "baton nodes rotate-authority --status", what: "how far it is" },
     ],
   })
-    .addOption(new Option("--prepare", "stop while both authorities are valid").conflicts("force"))
+    .addOption(new Option("--prepare", "stop while both CAs are valid").conflicts("force"))
     .option("--force", "revoke the members that don't follow, instead of waiting for them")
     .addOption(
       new Option("--status", "change nothing, and show how far the rotation is").conflicts(["force", "prepare"]),
@@ -53,7 +53,7 @@ async function rotate(shell: Shell, authority: AuthorityClient, options: RotateO
   if (!status)
     throw new CommandFailed(
       exitCodes.failed,
-      `both authorities stay valid, and the rotation goes on by itself. It waits for ${awaitedText(last)}`,
+      `both CAs stay valid, and the rotation goes on by itself. It waits for ${awaitedText(last)}`,
       adviceFor(last),
     );
   if (!json) terminal.write(`It waits for ${awaitedText(last)}.\nnext: ${adviceFor(last)}\n`);

@@ -31,21 +31,21 @@ export function registerUsers(program: Command, host: Host): void {
     usage: "users",
     summary: catalogue.users.summary,
     examples: [
-      { command: "baton users add alice --role operate", what: "print what alice runs on her machine" },
+      { command: "baton users add alice --role operate", what: "print what alice runs on her computer" },
       { command: "baton users revoke alice", what: "revoke the certificates of alice" },
     ],
   });
   listCommand(group, host, "users", userRoles);
   addCommand(group, {
     usage: "add",
-    summary: "print what a person runs on their machine to use this cluster",
+    summary: "print what a user runs on their computer to use this cluster",
     examples: [
       { command: "baton users add bob --role view", what: "bob can read everything and change nothing" },
       { command: "baton users add logs --role collect --export keys", what: "files for a log collector" },
     ],
   })
-    .argument("<name>", "name of the person, as the audit shows it")
-    .addOption(new Option("--role <role>", "what the person may do").choices(userRoles).default("view"))
+    .argument("<name>", "name of the user, as the audit shows it")
+    .addOption(new Option("--role <role>", "what the user may do").choices(userRoles).default("view"))
     .option("--export <directory>", "write the identity and its keys as files, instead of printing it")
     .action(
       action(host, (name: string, options: AddOptions) =>

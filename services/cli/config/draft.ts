@@ -77,9 +77,9 @@ const bodies: Readonly<Record<DraftedService, (parts: Parts) => readonly string[
   gateway: ({ host, facts, fabric, control, options }) => [
     `name: "${host}"`,
     ...controlPlane(control, "coordinators"),
-    "# Device of the default route, towards the clients.",
+    "# Interface of the default route, towards the clients.",
     `publicDevice: ${facts.defaultDevice}`,
-    "# Device towards the instances. Their default route must lead to this host.",
+    "# Interface towards the instances. Their default route must lead to this host.",
     `fabricDevice: ${fabric.device}`,
     "# Public addresses whose packets are dropped until the first state arrives.",
     `publicPrefixes: ${list((options.publicPrefixes ?? []).map(formatPrefix))}`,
@@ -177,8 +177,8 @@ function noFabric(service: DraftedService, facts: HostFacts): Draft {
     };
   return {
     ok: false,
-    message: `a gateway needs a default route towards the clients, and another device towards the instances; found the default route on ${facts.defaultDevice ?? "no device"}, and addresses on ${devices}`,
-    next: "give the second device an address, and try again",
+    message: `a gateway needs a default route towards the clients, and another interface towards the instances; found the default route on ${facts.defaultDevice ?? "no interface"}, and addresses on ${devices}`,
+    next: "give the second interface an address, and try again",
   };
 }
 

@@ -90,5 +90,5 @@ function sshAdvice(host: string, port: number, env: NodeJS.ProcessEnv): string {
   const user = env["SUDO_USER"] || env["USER"];
   const forward = host === "127.0.0.1" ? `${port}:${endpoint}` : `'${endpoint}:${endpoint}'`;
   const command = `ssh -N -L ${forward} ${user ? `${user}@` : ""}${hostname()}`;
-  return `To open the URL on another machine, first run there:  ${command}\n`;
+  return `To open the URL on another host, first run there:  ${command}\n`;
 }

@@ -160,7 +160,7 @@ export async function checkVxlan(): Promise<CheckResult> {
   const name = "vxlan";
   const trial = ["link", "add", "trial", "type", "vxlan", "id", "1", "dstport", "4789"];
   const failure = await inTrialNamespace("ip", trial);
-  if (failure === undefined) return { name, state: "ok", found: "VXLAN devices are supported" };
+  if (failure === undefined) return { name, state: "ok", found: "VXLAN interfaces are supported" };
   return {
     name,
     state: "limited",
@@ -181,7 +181,7 @@ export async function checkSockDestroy(): Promise<CheckResult> {
   try {
     const refusal = await connected(client);
     if (refusal !== undefined)
-      return { name, state: "unknown", found: refusal, next: "bring up the loopback device: ip link set lo up" };
+      return { name, state: "unknown", found: refusal, next: "bring up the loopback interface: ip link set lo up" };
     await run("ss", ["-K", "dst", "127.0.0.1", "dport", "=", String(server.port)], { timeout: runTimeoutMs });
     if (await ended) return { name, state: "ok", found: "the kernel can reset open connections" };
     const next =

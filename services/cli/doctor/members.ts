@@ -47,7 +47,7 @@ export async function checkCertificates(endpoints: readonly string[], signal: Ab
     return {
       name,
       state: "limited",
-      found: "this cluster has no authority: any host that reaches its ports can use it",
+      found: "this cluster has no CA: any host that reaches its ports can use it",
       next: "run  baton init  on a coordinator's host",
     };
   }
@@ -61,7 +61,7 @@ export async function checkHostDates(directory: string, signal: AbortSignal): Pr
 }
 
 function unfinished(rotation: RotationProgress): { readonly found: string; readonly next: string } {
-  const found = "the authority is being replaced, and the old one is still valid";
+  const found = "the CA is being replaced, and the old one is still valid";
   if (rotation.awaited.length > 0)
     return { found: `${found}; that waits for ${awaitedText(rotation)}`, next: adviceFor(rotation) };
   return { found, next: `run  baton nodes rotate-authority${rotation.held ? "" : " --status"}` };

@@ -136,8 +136,8 @@ export function judgeAgent(
       : {
           name: "private addresses",
           state: "failed",
-          found: `no device of this host has ${missing.join(", ")}`,
-          next: `correct privateAddresses in the agent's configuration, or add the address: ip address add ${missing[0]}/24 dev DEVICE`,
+          found: `no interface of this host has ${missing.join(", ")}`,
+          next: `correct privateAddresses in the agent's configuration, or add the address: ip address add ${missing[0]}/24 dev INTERFACE`,
         };
   return [addresses, judgeDefaultRoute(network, served)];
 }
@@ -175,8 +175,8 @@ export function judgeGateway(config: GatewayConfig, network: HostNetwork): reado
   const name = "gateway devices";
   const missing = [publicDevice, fabricDevice].filter((device) => !network.devices.has(device));
   if (missing.length > 0) {
-    const next = "correct the gateway's configuration; this lists the devices: ip link";
-    return [{ name, state: "failed", found: `this host has no device ${missing.join(" and no device ")}`, next }];
+    const next = "correct the gateway's configuration; this lists the interfaces: ip link";
+    return [{ name, state: "failed", found: `this host has no interface ${missing.join(" and no interface ")}`, next }];
   }
   const swapped = swappedDevices(config, network);
   const devices: CheckResult =

@@ -54,7 +54,7 @@ function judge(
   if (own === undefined || entry === undefined)
     return {
       isFit: false,
-      found: `the provider knows no machine with ${own}: assign it to ${name} there, or remove it from privateAddresses of its agent`,
+      found: `the provider knows no host with ${own}: assign it to ${name} there, or remove it from privateAddresses of its agent`,
     };
   const found = `at ${own}; ${firewallText(entry)}`;
   if (isVacant(own)) return { isFit: true, found };

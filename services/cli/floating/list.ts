@@ -76,7 +76,7 @@ export function describeHost(config: HostConfig | undefined, reader?: CountReade
     [...(holdsHere ? ["this host"] : []), ...holders].join(", ") || "not known",
     String(connectionsHere),
     peers.map((peer) => `${peer.address} ${peer.healthy ? "ok" : "FAILED"}`).join(", ") +
-      (letGo.length > 0 ? "; connections were LET GO" : ""),
+      (letGo.length > 0 ? "; connections were GIVEN UP" : ""),
   ]);
   const state = views.some(({ connectionsHere }) => connectionsHere > 0) ? "draining" : "drained";
   const remarks = [

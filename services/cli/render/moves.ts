@@ -43,7 +43,7 @@ export function moveTable(moves: readonly RecordedMove[]): Line[] {
         : ["this host", peer, kept === undefined ? "?" : formatCount(kept), formatCount(cut)];
     return [timeText(atMs).replace(/\.\d+/, ""), address, ...cells, formatCount(letGo), stateTexts[state](move)];
   });
-  const counts = ["KEPT", "CUT", "LET GO"];
+  const counts = ["KEPT", "CUT", "GIVEN UP"];
   return table(["TIME", "ADDRESS", "FROM", "TO", ...counts, "DRAIN"], rows, counts);
 }
 
@@ -52,7 +52,7 @@ export function moveReport(move: RecordedMove): Line {
   const { address, peer, cut, letGo } = move;
   const kept = keptOf(move);
   const ofKept = kept === undefined ? "an unknown number of connections" : counted(kept, "connection");
-  const counts = `${ofKept} kept, ${formatCount(cut)} cut, ${formatCount(letGo)} let go`;
+  const counts = `${ofKept} kept, ${formatCount(cut)} cut, ${formatCount(letGo)} given up`;
   return [
     `${address} ${peer === undefined ? "left this host" : `moved to ${peer}`} and drained in ${took(move)}: ${counts}.`,
   ];

@@ -5,8 +5,8 @@ import type { RotationProgress } from "../../../src/cluster/rpc/client/authority
 const namedMax = 20;
 
 const phases: Readonly<Record<string, string>> = {
-  trusting: "Step 1 of 3: the nodes learn the new authority.",
-  renewing: "Step 2 of 3: nodes and people get new certificates.",
+  trusting: "Step 1 of 3: the nodes learn the new CA.",
+  renewing: "Step 2 of 3: nodes and users get new certificates.",
   switching: "Step 3 of 3: coordinators and NATS servers get new certificates.",
 };
 
@@ -16,8 +16,8 @@ const kinds = {
     advice: "start each node with version 0.3.0 or newer, or run  baton nodes revoke NAME",
   },
   person: {
-    text: (_: string, name: string) => `the person ${name}`,
-    advice: "let each person run  baton users  with version 0.3.0 or newer, or run  baton users revoke NAME",
+    text: (_: string, name: string) => `the user ${name}`,
+    advice: "let each user run  baton users  with version 0.3.0 or newer, or run  baton users revoke NAME",
   },
   token: {
     text: (_: string, name: string) => `the unused token of ${name}`,
@@ -37,10 +37,10 @@ function kindOf({ kind, role }: RotationProgress["awaited"][number]) {
 export function phaseText({ phase, generation, awaited, held }: RotationProgress): string {
   if (phase === "ended")
     return generation === 1
-      ? "The cluster has its first authority."
-      : "The authority is replaced, and the old one has ended. Backups from before have the old one.";
+      ? "The cluster has its first CA."
+      : "The CA is replaced, and the old one has ended. Backups from before have the old one.";
   if (held && phase === "renewing" && awaited.length === 0)
-    return "Both authorities are valid. Let your own programs load the new one, and then run  baton nodes rotate-authority";
+    return "Both CAs are valid. Let your own programs load the new one, and then run  baton nodes rotate-authority";
   return phases[phase] ?? phase;
 }
 

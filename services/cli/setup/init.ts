@@ -85,7 +85,7 @@ export async function initialize(request: InitOptions): Promise<Initialized> {
   if (existsSync(authorityFile))
     throw new CommandFailed(
       exitCodes.refused,
-      `this host has an authority already: ${authorityFile}`,
+      `this host has a CA already: ${authorityFile}`,
       "add hosts with  baton nodes add NAME --role ROLE",
     );
   prepareFiles(files);
@@ -160,7 +160,7 @@ function planNew({ files, publicPrefixes, address, fabric: named, gateway, agent
   if (gateway && publicDevice === undefined)
     throw new CommandFailed(
       exitCodes.wrongUsage,
-      "a gateway needs a device towards the clients besides the one to the fabric",
+      "a gateway needs an interface towards the clients besides the one to the fabric",
       "leave --gateway out, and let another host join with the role gateway",
     );
   const known: HostFacts = { ...facts, addresses: withOtherFamily(facts, own), defaultDevice: publicDevice };

@@ -36,7 +36,7 @@ const clockWaitMs = 300;
 
 const stateTexts: Readonly<Record<HostAddressState, string>> = {
   held: "this host holds it",
-  "not-held": "was mapped here, but no device of this host has it",
+  "not-held": "was mapped here, but no interface of this host has it",
   standby: "this host is a standby",
   draining: "has moved away, and its old connections stay here",
   "in-remap": "this host takes part in its remap",

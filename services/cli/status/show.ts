@@ -60,7 +60,7 @@ export async function showStatus(shell: Shell, options: StatusOptions): Promise<
 /** Coordinators of 0.3.0 refuse the roles of nodes. */
 export function withUpgradeAdvice(error: unknown): unknown {
   if (!hasCause(error, "role")) return error;
-  const message = "the coordinator's version shows the status only to people and control hosts";
+  const message = "the coordinator's version shows the status only to users and control hosts";
   return new CommandFailed(
     exitCodes.refused,
     message,

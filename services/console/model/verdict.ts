@@ -54,7 +54,7 @@ export function verdictOfMove(move: MoveRow): Verdict {
   const [tone, text] = moveVerdicts[move.state](move);
   const harm = [
     move.cut > 0 ? ` A cut has reset ${counted(move.cut, "connection")}.` : "",
-    move.letGo > 0 ? ` baton has let go of ${counted(move.letGo, "connection")}.` : "",
+    move.letGo > 0 ? ` baton has given up ${counted(move.letGo, "connection")}.` : "",
   ].join("");
   return [harm === "" || tone === "bad" ? tone : "warn", text + harm];
 }

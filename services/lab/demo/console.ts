@@ -28,7 +28,7 @@ export async function runConsoleDemo(screen: Screen, signal: AbortSignal): Promi
   await using cleanUp = new AsyncDisposableStack();
   cleanUp.use(await reserveLabs([labName], screen, signal));
   screen.title("baton: move an address by a click, and watch its connections stay open");
-  screen.say("Starting a lab in network namespaces on this machine:");
+  screen.say("Starting a lab in network namespaces on this host:");
   const options = { ...defaultOptions, name: labName, secure: true, trackers: 2, clients: clientHosts.length };
   const lab = await createLab(options, (line) => screen.say(`  ${line}`), signal);
   const inside = (host: string): string[] => ["ip", "netns", "exec", hostOf(lab, host).namespace];

@@ -166,7 +166,7 @@ export async function runRemapDemo(screen: Screen, signal: AbortSignal): Promise
   screen.title(
     `baton: moves an IPv4 and an IPv6 address from ${oldServer} to ${newServer} while their connections stay open`,
   );
-  screen.say("Starting a lab in network namespaces on this machine, with a certificate for every service:");
+  screen.say("Starting a lab in network namespaces on this host, with a certificate for every service:");
   const lab = await createLab(
     { ...defaultOptions, name: labName, secure: true, family: "dual", trackers: 0, hosting: defaultOptions.instances },
     (line) => screen.say(`  ${line}`),

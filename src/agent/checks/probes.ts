@@ -42,7 +42,7 @@ export async function probe(request: CheckRequest, host: ProbeHost, signal: Abor
   if (parts === undefined) return { passing: false, message: "this agent does not know such a check" };
   if (parts.kind === "command") return await runCommand(parts.name, request, host, signal);
   const { address, private: own } = request;
-  if (!host.has(own)) return { passing: false, message: `no device of this host has ${own}` };
+  if (!host.has(own)) return { passing: false, message: `no interface of this host has ${own}` };
   const end = checkEndOf(request, parts.port, host.listeners());
   if (end.isPublic) host.reach(address);
   // baton's rules leave packets from the loopback address alone, so another instance can't answer in this one's place.

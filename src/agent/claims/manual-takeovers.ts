@@ -39,7 +39,7 @@ export class ManualTakeovers {
       const refusal =
         rival === undefined
           ? `this host could not take ${address}: check its cable and the log of its agent`
-          : `the machine ${rival} answers for ${address}: move the address with baton remap, or add --force`;
+          : `the host ${rival} answers for ${address}: move the address with baton remap, or add --force`;
       this.#open.delete(address);
       claims.cancel(address);
       if (has) taken.push(address);

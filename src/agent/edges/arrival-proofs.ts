@@ -96,7 +96,7 @@ export class ArrivalProofs implements Disposable {
       this.#wanted.delete(link);
       this.#parts.log.warn(
         { error, address, device: device.name },
-        "the proof leaves out the clients' device: it needs the modules sch_ingress, cls_u32 and act_mirred",
+        "the path test leaves out the clients' interface: it needs the modules sch_ingress, cls_u32 and act_mirred",
       );
       return { ok: true };
     }

@@ -28,10 +28,10 @@ export function missingHosted(devices: readonly NetworkDevice[], hosted: readonl
   const lacksDevice =
     hosted.some(({ address }) => familyOf(address) === 4) && !devices.some(({ name }) => name === copiesDevice);
   return [
-    ...(lacksDevice ? [`device ${copiesDevice}`] : []),
+    ...(lacksDevice ? [`interface ${copiesDevice}`] : []),
     ...hosted
       .filter(({ address, device }) => device !== undefined && !has(devices, device, address))
-      .map(({ address, device }) => `address ${address} of device ${device}`),
+      .map(({ address, device }) => `address ${address} of interface ${device}`),
   ];
 }
 

@@ -44,7 +44,7 @@ export class Reentries {
     } catch (error) {
       if (!(error instanceof KernelError)) throw error;
       this.#warn(
-        `this host's firewall sees new connections at the channel's device, not at the clients': ${error.message}`,
+        `this host's firewall sees new connections at the channel's interface, not at the clients': ${error.message}`,
       );
     }
   }

@@ -83,14 +83,14 @@ export function missingRouting({ routes: socket, wireguard }: RoutingSockets, ro
           !hasTunnel(socket, device, typeOf(device)) ||
           (device.kind === "wireguard" && !wireguard.isConfigured(peerOf(device))),
       )
-      .map(({ name }) => `device ${name}`),
+      .map(({ name }) => `interface ${name}`),
     ...routing.devices
       .filter(({ name, address }) => !addresses.has(`${name} ${address}`))
-      .map(({ name, address }) => `address ${address} of device ${name}`),
+      .map(({ name, address }) => `address ${address} of interface ${name}`),
     ...missingHosted(devices, routing.hosted),
     ...routing.neighbours
       .filter((neighbour) => !hasNeighbour(socket, neighbour))
-      .map(({ device, address }) => `neighbour ${address} of device ${device}`),
+      .map(({ device, address }) => `neighbour ${address} of interface ${device}`),
     ...routing.routes
       .flatMap((route) => missingRoutes(socket, route.table, [route], route.family))
       .map(({ table, destination }) => `route to ${destination} in table ${table}`),

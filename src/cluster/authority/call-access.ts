@@ -156,7 +156,7 @@ function uncertified(found: string): Explanation {
   return { cause: "certificate", text: `${found}: ${howToJoin}` };
 }
 
-const howToJoin = "on a host use `baton join`, as a person ask an administrator for `baton users add`";
+const howToJoin = "on a host use `baton join`, as a user ask an administrator for `baton users add`";
 
 /**
  * The name that requests and the audit get. Undefined: the one that the caller gives. A local caller is root already, and may

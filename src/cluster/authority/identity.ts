@@ -205,7 +205,7 @@ export function readSecretFile(file: string, what: string): string {
     const cause = error instanceof Error && "code" in error ? String(error.code) : "unknown error";
     const origin =
       what === "identity"
-        ? "`baton users add` creates it for a person, and `baton join` for a host"
+        ? "`baton users add` creates it for a user, and `baton join` for a host"
         : "`baton join` writes it";
     throw new ServiceError(`${what} ${file}: can't be read (${cause}); ${origin}`);
   }

@@ -160,7 +160,10 @@ export class Adoption {
       if (node.session === session) node.noteReceipts(isUsable ? "stored" : "unusable");
     const released = cluster.reconsider();
     if (released.length > 0)
-      log.info({ nodes: released.length }, "the store has everything that these nodes know; they get orders again");
+      log.info(
+        { nodes: released.length },
+        "the store has everything that these nodes know; they get their configuration again",
+      );
     for (const { name, unexplained, awaitsReceipts, awaitsOthers } of answered.keys())
       if (unexplained !== undefined && !awaitsReceipts && !awaitsOthers)
         log.error({ node: name }, `a node is held back and gets no new state: ${unexplained}`);

@@ -67,7 +67,7 @@ export class RollCall {
     for (const { id } of restores) await store.putRestoreEnd(id, audit);
     this.#reason = undefined;
     const absent = [...cluster().nodes.values()].filter(({ hasAnswered }) => !hasAnswered).length;
-    log.info({ absent }, "the roll call after the restore has ended; nodes get orders again");
+    log.info({ absent }, "the roll call after the restore has ended; nodes get their configuration again");
   }
 
   #mayCome({ name, privateAddresses }: NodeRecord, ledMs: number): boolean {

@@ -158,7 +158,7 @@ export class ClusterAuthority implements AuthorityApi {
   async #apply(): Promise<void> {
     const { onRecords, onNatsUsers, onKeys, log } = this.#options;
     await onKeys?.({ ...this.#options.keys, ...this.#keys.current }, this.#trusted("coordinator")).catch(
-      (error: unknown) => log.error({ error }, "could not store the authority, or the certificate of nats-server"),
+      (error: unknown) => log.error({ error }, "could not store the CA, or the certificate of nats-server"),
     );
     try {
       await onNatsUsers(withReloadCheck(this.users, this.#keys.current.key), this.#trust(), this.#plainAtFirst);

@@ -63,7 +63,7 @@ export class Rotation implements RotationApi {
   async run(signal: AbortSignal): Promise<void> {
     const { clock, log } = this.#options;
     while (!signal.aborted) {
-      await this.advance().catch((error: unknown) => log.error({ error }, "could not go on replacing the authority"));
+      await this.advance().catch((error: unknown) => log.error({ error }, "could not go on replacing the CA"));
       await clock.sleep(checkMs, signal).catch(() => undefined);
     }
   }
@@ -146,13 +146,10 @@ export class Rotation implements RotationApi {
       sealedKey: sealKey(next, previous),
     };
     if (records.has(`successor.${generation}`) && keys.rotation?.generation !== generation)
-      return refuse("WRONG_PHASE", `the store has a record successor.${generation} that this authority has not made`);
+      return refuse("WRONG_PHASE", `the store has a record successor.${generation} that this CA has not made`);
     const stored = await this.#store(`successor.${generation}`, { ...record, by });
     if (stored.ok && stored.value === "taken" && keys.rotation?.generation !== generation)
-      return refuse(
-        "WRONG_PHASE",
-        "another coordinator has just begun to replace the authority: run the command again",
-      );
+      return refuse("WRONG_PHASE", "another coordinator has just begun to replace the CA: run the command again");
     if (stored.ok && stored.value === "created") audit("authority-rotation-begun", { by });
     return stored;
   }
@@ -163,7 +160,7 @@ export class Rotation implements RotationApi {
     const ended = step === "ended" && { retired: records.get("successor", String(generation))?.previous };
     const stored = await this.#store(stepKey(generation, step), { by, ...ended });
     if (!stored.ok || stored.value === "taken") return stored;
-    log.info({ generation, step }, "went on replacing the authority");
+    log.info({ generation, step }, "went on replacing the CA");
     if (step === "ended") audit("authority-rotated", { by });
     return stored;
   }

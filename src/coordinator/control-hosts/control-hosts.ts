@@ -50,8 +50,7 @@ export class ControlHosts implements ControlApi {
     if (!one.ok || !other.ok) return other;
     const coordinator = parseToken(one.value.token);
     const tracker = parseToken(other.value.token);
-    if (coordinator === undefined || tracker === undefined)
-      throw new Error("the authority has created an invalid token");
+    if (coordinator === undefined || tracker === undefined) throw new Error("the CA has created an invalid token");
     return accept({ ...one.value, token: formatControlToken({ name, coordinator, tracker }) });
   }
 

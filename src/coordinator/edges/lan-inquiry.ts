@@ -45,8 +45,8 @@ async function refusalOf(
     const { unanswered = 0, rival } = claimAt(instance, address, cluster.world) ?? {};
     if (unanswered >= questionsMin) return undefined;
     if (rival !== undefined && unanswered === 0 && waitedMs >= patienceMs) {
-      const found = `${address} is in use: the machine ${rival} answers for it on the LAN of ${instance}`;
-      return { code: "ADDRESS_BUSY", message: `${found}. Choose an unused address, or remove it from that machine` };
+      const found = `${address} is in use: the host ${rival} answers for it on the LAN of ${instance}`;
+      return { code: "ADDRESS_BUSY", message: `${found}. Choose an unused address, or remove it from that host` };
     }
     await clock.sleep(lookMs, signal);
   }

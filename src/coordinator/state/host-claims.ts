@@ -32,7 +32,7 @@ export class HostClaims {
     const own = addressesOf(this.#world.agents.get(instance)?.hello);
     if (own.length > 0 && !own.includes(address)) {
       const found = `the host of ${instance} does not have the address ${address}`;
-      const remedy = "correct privateAddresses in its agent's configuration, or add the address to a device";
+      const remedy = "correct privateAddresses in its agent's configuration, or add the address to an interface";
       return { code: "UNKNOWN_PRIVATE", message: `${found}: ${remedy}` };
     }
     const other = this.#holdersOf(address).find((name) => name !== instance);

@@ -79,7 +79,7 @@ export const policyOptions = {
   /** The address's own checks are not added to `checks`. The target needs no BGP session, and no proof of its segment. */
   skipChecks: { ...optional(flag, "skipChecks", "the address's own checks don't apply"), ignorable: true },
   skipSegmentProof: {
-    ...optional(flag, "skipSegmentProof", "the target need not prove that it is on the clients' segment"),
+    ...optional(flag, "skipSegmentProof", "baton does not test that the target is on the clients' segment"),
     ignorable: true,
   },
 } as const satisfies Record<string, Option>;

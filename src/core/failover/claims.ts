@@ -211,7 +211,7 @@ export class Claims {
   troubles(): readonly string[] {
     if (this.isRevoked) return ["it takes no address, because it is revoked"];
     const ofLan = [...this.#claims.values()].flatMap(({ wants, report: { address, holds, rival, cutOff } }) => {
-      const remedy = "remove the address from that machine, or run baton addresses take there";
+      const remedy = "remove the address from that host, or run baton addresses take there";
       if (!wants) return [];
       if (holds) return rival ? `${address} has two holders, because ${rival} answers for it too: ${remedy}` : [];
       if (rival !== undefined) return `it does not announce ${address}, because ${rival} answers for it: ${remedy}`;

@@ -88,7 +88,9 @@ export function chooseChannel(
   const ownerDevice = deviceOf(owner);
   const targetDevice = deviceOf(target);
   if (ownerDevice === undefined)
-    return unavailable(`${noDevice(owner)}: add it to a device, or give up its connections with policy.follow=false`);
+    return unavailable(
+      `${noDevice(owner)}: add it to an interface, or give up its connections with policy.follow=false`,
+    );
   if (targetDevice === undefined) return unavailable(noDevice(target));
   const packetSize = Math.min(ownerDevice.mtu, limits.clientMtu);
   const room = Math.min(ownerDevice.mtu, targetDevice.mtu);
@@ -207,7 +209,7 @@ function directObstacle(owner: End, ownerDevice: Device, target: End, targetDevi
   if (!sees(ownerDevice, owner.private, target.private) || !sees(targetDevice, target.private, owner.private))
     return `${owner.private} and ${target.private} are not neighbours on one link`;
   const nameless = ownerDevice.linkAddress === "" ? owner : targetDevice.linkAddress === "" ? target : undefined;
-  return nameless && `the device of ${nameless.private} at ${nameless.hello.name} has no link-layer address`;
+  return nameless && `the interface of ${nameless.private} at ${nameless.hello.name} has no link-layer address`;
 }
 
 function sees(device: Device, own: IpAddress, other: IpAddress): boolean {
@@ -223,7 +225,7 @@ function networkOf(address: IpAddress, length: number): Prefix {
 }
 
 function noDevice(end: End): string {
-  return `${end.hello.name} reports no device with the address ${end.private}`;
+  return `${end.hello.name} reports no interface with the address ${end.private}`;
 }
 
 function unavailable(message: string): ChannelChoice {
@@ -248,7 +250,7 @@ function tooSmall(kind: ChannelKind, mtu: number, packetSize: number, owner: End
   const fragments = `A wireguard channel needs no larger MTU${lacking ? `, but ${unsupported(lacking, "wireguard")}` : ""}`;
   const remedy =
     kind === "direct"
-      ? `raise the MTU of their devices to ${packetSize}`
+      ? `raise the MTU of their interfaces to ${packetSize}`
       : `raise the MTU of the fabric to ${packetSize + overheadBytes[kind][familyOf(owner.private)]}, or connect both instances to the same link. ${fragments}`;
   const message = `existing connections send packets of up to ${packetSize} bytes, but a ${kind} channel between ${ends} carries ${mtu} bytes at most: ${remedy}`;
   return { ok: false, error: { code: "MTU_TOO_SMALL", message } };

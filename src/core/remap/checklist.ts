@@ -234,7 +234,7 @@ function proofWaits(state: RemapState, view: View): Wait[] {
       const channel = `${instance} → ${owner.owner}${back}`;
       const path = sender === instance ? channel : `${sender} → ${channel} → a gateway`;
       const seen = size === 0 ? "none came back" : `the largest that came back has ${size} bytes`;
-      const what = `to get back a proof packet of ${owner.packetSize} bytes through channel ${owner.link} (${owner.kind}), ${path}; ${seen}`;
+      const what = `to get back a test packet of ${owner.packetSize} bytes through channel ${owner.link} (${owner.kind}), ${path}; ${seen}`;
       return [{ node: sender, what, kind: size === 0 ? "proof" : "size" }];
     }),
   );

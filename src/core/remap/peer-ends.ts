@@ -13,7 +13,7 @@ export function helloOfOwner(owner: InstanceAddress, follower: string, { agents 
   const peer = peers.find(({ name, address }) => name === owner.instance && address === owner.private);
   if (peer === undefined) return undefined;
   const { address, prefixLength, linkAddress, mtu, ...rest } = peer;
-  const devices = [{ name: `the device of ${address}`, linkAddress, mtu, addresses: [{ address, prefixLength }] }];
+  const devices = [{ name: `the interface of ${address}`, linkAddress, mtu, addresses: [{ address, prefixLength }] }];
   return { ...rest, kind: "agent", boot: "", version: "", devices, privateAddresses: [address], publicMtu: 0 };
 }
 

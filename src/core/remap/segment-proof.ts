@@ -98,7 +98,7 @@ export function judgeSegment(state: RemapState, view: View): SegmentVerdict {
   if (evidence === undefined)
     return { waits: [], remark: `${silent}, and may be cut off itself: nothing proves that clients reach ${target}` };
   const remedy =
-    "Check the cable, the VLAN and the subnet of that device. To move the address anyway, add --skip-segment-proof";
+    "Check the cable, the VLAN and the subnet of that interface. To move the address anyway, add --skip-segment-proof";
   const message = `${target} is not on the clients' segment: ${silent}, and ${evidence}. ${remedy}`;
   return { waits: [], failure: { code: "NODE_FAILED", message } };
 }

@@ -122,7 +122,11 @@ export function heldBack({ instances, gateways }: Pick<NodeFacts, "instances" | 
   const rollCall = nodes.find(({ heldBackCause }) => heldBackCause === "roll-call")?.heldBack;
   if (rollCall !== undefined) {
     const [reason, next = ""] = rollCall.split(": ");
-    return { text: `No node gets orders, because ${reason}. The nodes keep their last rules.`, next, causes };
+    return {
+      text: `No node gets a new configuration, because ${reason}. The nodes keep their last rules.`,
+      next,
+      causes,
+    };
   }
   return {
     text: `${subject(names, "is", "are")} held back, because the store lacks what the nodes have. The store may be lost or outdated. The nodes keep their last rules, and remaps are refused.`,
@@ -404,7 +408,7 @@ function authorityExpires(facts: Facts): Observation | undefined {
   const atMs = facts.control.authorityExpiresAtMs;
   if (atMs === 0 || atMs - facts.nowMs >= authorityExpiryMs) return undefined;
   return {
-    text: `The cluster's authority expires within ${daysUntil(facts, atMs)}.`,
+    text: `The cluster's CA expires within ${daysUntil(facts, atMs)}.`,
     next: "baton nodes rotate-authority",
   };
 }

@@ -33,7 +33,7 @@ export function findInVrf(floating: readonly IpAddress[], devices: readonly Netw
     if (found.length === 0 || !found.every(({ isInVrf }) => isInVrf)) return [];
     return {
       found: `${address} belongs to ${found[0]?.name}, which is in a VRF, where baton can't keep connections`,
-      next: `take the device out of the VRF, or run  baton floating rm ${address}`,
+      next: `take the interface out of the VRF, or run  baton floating rm ${address}`,
       refuses: true,
     };
   });

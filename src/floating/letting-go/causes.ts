@@ -31,7 +31,7 @@ const table = {
   }),
   "peer-filter": ({ peer }) => ({
     found: `their packets reached ${peer}, whose firewall or reverse-path filter dropped them`,
-    next: `let ${peer} accept clients' packets for the address on its device towards this host`,
+    next: `let ${peer} accept clients' packets for the address on its interface towards this host`,
   }),
   "peer-dead": ({ peer }) => ({
     found: `${peer}, which had them, stopped answering`,
@@ -51,7 +51,7 @@ export type Loss = LossDetails & {
 
 export function describeLoss(loss: Loss): Trouble {
   const { found, next } = table[loss.cause](loss);
-  return { found: `baton let go of ${counted(loss.count, "connection")} of ${loss.address}: ${found}`, next };
+  return { found: `baton gave up ${counted(loss.count, "connection")} of ${loss.address}: ${found}`, next };
 }
 
 export function describeStallWarning(doubt: Loss): Trouble {

@@ -141,7 +141,7 @@ export class LossLog {
       this.#isSaved = true;
     } catch (error) {
       if (this.#isSaved)
-        this.#log.warn({ error }, `could not write ${this.#file}, so commands don't show what was let go`);
+        this.#log.warn({ error }, `could not write ${this.#file}, so commands don't show what was given up`);
       this.#isSaved = false;
     }
   }

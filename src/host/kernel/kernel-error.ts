@@ -29,7 +29,7 @@ const nextSteps: Readonly<Record<string, string>> = {
   EMFILE: "raise the limit of open files (ulimit -n)",
   ENFILE: "raise the limit of open files of this host (fs.file-max)",
   ENOBUFS: "the receive buffer was full and messages were lost; read the state again, and raise net.core.rmem_max",
-  ENODEV: "check the device's name with `ip link`",
+  ENODEV: "check the interface's name with `ip link`",
   EBUSY: "another process uses it; stop that process",
 };
 

@@ -145,11 +145,11 @@ export class Prover {
 }
 
 function sendFault(request: ProofRequest, errno: string): NodeFault {
-  const what = `proof ${request.id} of ${request.mtu} bytes to ${request.targetPrivate} can't be sent`;
+  const what = `path test ${request.id} of ${request.mtu} bytes to ${request.targetPrivate} can't be sent`;
   if (errno === "EMSGSIZE")
     return {
       code: "MTU_TOO_SMALL",
-      message: `${what}: the MTU of the gateway's fabric device is too small; raise it to at least ${request.mtu}`,
+      message: `${what}: the MTU of the gateway's fabric interface is too small; raise it to at least ${request.mtu}`,
     };
   return { code: "CHANNEL_UNPROVEN", message: `${what}: ${errno}; check the gateway's route to that address` };
 }

@@ -74,7 +74,7 @@ export class RunningCluster implements StartedBatonCluster {
   }
 
   getMachine(name: string): Machine {
-    return named(name, "machine", this.#parts.machines);
+    return named(name, "host", this.#parts.machines);
   }
 
   getMachines(): readonly Machine[] {
@@ -130,11 +130,11 @@ export class RunningCluster implements StartedBatonCluster {
 
   async partition(names: readonly string[], others?: readonly string[]): Promise<Partition> {
     const { machines } = this.#parts;
-    const one = [...new Set(names)].map((name) => named(name, "machine", machines));
+    const one = [...new Set(names)].map((name) => named(name, "host", machines));
     const rest = machines.filter((machine) => !one.includes(machine));
-    const other = others === undefined ? rest : [...new Set(others)].map((name) => named(name, "machine", machines));
+    const other = others === undefined ? rest : [...new Set(others)].map((name) => named(name, "host", machines));
     if (one.length === 0 || other.length === 0 || other.some((machine) => one.includes(machine)))
-      throw new RangeError("a partition needs two groups that are not empty and have no machine in common");
+      throw new RangeError("a partition needs two groups that are not empty and have no host in common");
     const cut = await cutBetween(one, other);
     const heal = async (): Promise<void> => {
       if (!this.#resources.disposed) await cut.heal();

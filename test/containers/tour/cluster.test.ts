@@ -127,7 +127,7 @@ describe("a cluster in containers", () => {
   it("refuses a remap that is not possible, and names that it does not have", async () => {
     await expect(cluster.remap(address, "vm-c")).rejects.toMatchObject({ code: "UNKNOWN_INSTANCE" });
     expect(() => cluster.getInstance("tracker-1")).toThrow("the cluster has no instance tracker-1, but vm-a, vm-b");
-    await expect(cluster.partition(["vm-a"], ["vm-a"])).rejects.toThrow("no machine in common");
+    await expect(cluster.partition(["vm-a"], ["vm-a"])).rejects.toThrow("no host in common");
   });
 
   it("cuts two machines off from each other, and from nobody else, until the partition heals", async () => {

@@ -145,7 +145,7 @@ describe("an edge with a driver", { timeout: 900_000 }, () => {
 
     await provider(fixture, { move: elastic });
     const troubles = async () => JSON.stringify((await fixture.baton("instances")).json);
-    await expect.poll(troubles, waiting).toContain(`edge aws has ${elastic} at no machine instead of vm-c`);
+    await expect.poll(troubles, waiting).toContain(`edge aws has ${elastic} at no host instead of vm-c`);
     expect((await provider(fixture)).requests.length).toBe(before);
   });
 });

@@ -92,7 +92,7 @@ describe("a running cluster", { timeout: 600_000 }, () => {
   }
 
   it("is told by doctor and by its services that it is open", async () => {
-    expect(await doctor()).toContain("this cluster has no authority");
+    expect(await doctor()).toContain("this cluster has no CA");
     for (const service of ["coordinator1", "tracker1"])
       expect(readFileSync(fixture.lab.directory.log(service), "utf8")).toContain("without authentication");
   });

@@ -119,7 +119,7 @@ describe("the authority of a cluster that version 0.2.0 has created", { timeout:
     await expect.poll(awaited, patiently).toEqual(["alice"]);
     expect((await alice?.baton("addresses"))?.code).toBe(0);
     expect((await alice?.baton("users", "export", alice.keys))?.code).toBe(0);
-    expect(await rotate("--prepare")).toMatchObject({ code: 0, stdout: expect.stringContaining("Both authorities") });
+    expect(await rotate("--prepare")).toMatchObject({ code: 0, stdout: expect.stringContaining("Both CAs") });
     await cluster.connect("during", address);
     await cluster.add("c2", "vm-c", "agent");
     const { id } = await remap("vm-c");
@@ -134,7 +134,7 @@ describe("the authority of a cluster that version 0.2.0 has created", { timeout:
     }
     for (const host of ["c1", "c2"]) expect(generationOf(identityOf(host, "authority").certificate)).toBe(2);
     await expectStandardClients(alice, id);
-    expect((await stale.baton("users")).stderr).toContain("has missed a rotation of the authority");
+    expect((await stale.baton("users")).stderr).toContain("has missed a rotation of the CA");
     await expect.poll(() => connections().every((count, index) => count > (before[index] ?? 0)), patiently).toBe(true);
     caller.stdin.end();
     await once(caller, "exit");
@@ -185,7 +185,7 @@ describe("the authority of a cluster that version 0.2.0 has created", { timeout:
     await cluster.replace("c2");
     const [, ...words] = command.split(" ");
     const late = await cluster.run("c2", [...words, "--directory", cluster.at("c2")]);
-    expect(late.stderr).toContain("its authority was replaced");
+    expect(late.stderr).toContain("its CA was replaced");
     await cluster.add("c1", "c2", "coordinator");
     expect(await progress()).toMatchObject({ generation: 3, phase: "ended" });
     await cluster.expectAlive("first", "vm-a");

@@ -175,7 +175,7 @@ describe("an agent whose host has lost all kernel state", () => {
     hosts.exec("a", "nft", "flush ruleset");
     hosts.exec("a", "ip", "addr", "del", "10.77.0.11/24", "dev", "eth0");
     await startAgent();
-    await agent.says("no device of this host has the address 10.77.0.11");
+    await agent.says("no interface of this host has the address 10.77.0.11");
     expect(hosts.exec("a", "nft", "list", "tables")).not.toContain("baton_fence");
     hosts.exec("a", "ip", "addr", "add", "10.77.0.11/24", "dev", "eth0");
     await agent.says("state applied");

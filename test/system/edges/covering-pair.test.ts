@@ -15,7 +15,7 @@ afterAll(() => cluster?.[Symbol.asyncDispose]());
 
 describe("two machines on a LAN", { timeout: 300_000 }, () => {
   it.each([
-    ["10.77.0.102", /is in use: the machine [\da-f:]{17} answers/],
+    ["10.77.0.102", /is in use: the host [\da-f:]{17} answers/],
     ["10.77.0.1", /is the router of vm-a/],
   ])("refuse to add %s, which another machine has (X8)", async (used, cause) => {
     await pair.exec("vm-b", "ip", "address", "replace", "10.77.0.102/32", "dev", "eth0");

@@ -31,7 +31,7 @@ async function expectFree(lan: Lan, cause: string): Promise<void> {
   const { stdout, stderr } = await lan.floating("lb1", "wait", "--json");
   const last: unknown = JSON.parse(stdout.trim().split("\n").at(-1) ?? "");
   expect(last).toMatchObject({ free: true, cut: 0, letGo: [{ cause, count }], moves: [{ letGo: count }] });
-  expect(stderr).toContain(`warning: baton let go of ${count} connections`);
+  expect(stderr).toContain(`warning: baton gave up ${count} connections`);
 }
 
 /** By the holder's cause. */

@@ -156,7 +156,7 @@ describe("when BGP moves an address", { timeout: 180_000 }, () => {
     const filter = "meta l4proto icmpv6 accept; fib saddr . mark . iif oif missing drop";
     site.sh("lb2", `nft 'table inet t { chain c { type filter hook prerouting priority filter + 10; ${filter}; }; }'`);
     const advice = async () => (await site.listed("lb1")).peers[0]?.next;
-    await expect.poll(advice, { timeout: withinMs }).toMatch(/exempt the device baton-f-.* reverse-path/);
+    await expect.poll(advice, { timeout: withinMs }).toMatch(/exempt the interface baton-f-.* reverse-path/);
     site.sh("lb2", `nft insert rule inet t c iifname ${(await advice())?.match(/baton-f-\S+/)} accept`);
     for (const host of site.hosts) await site.untilHealthy(host);
     site.hold("lb2", true);

@@ -33,7 +33,7 @@ describe("a backup of a secure cluster", { timeout: stepMs }, () => {
     await cluster.connect("second", publicAddress);
     file = join(cluster.directory, "baton.backup");
     const { code, stdout } = await cluster.run("c1", ["backup", file, "--directory", cluster.at("c1")]);
-    expect({ code, stdout }).toEqual({ code: 0, stdout: expect.stringContaining("key of the cluster's authority") });
+    expect({ code, stdout }).toEqual({ code: 0, stdout: expect.stringContaining("key of the cluster's CA") });
     expect(statSync(file).mode & 0o777).toBe(0o600);
     expect(readdirSync(cluster.directory).filter((name) => name.includes("backup"))).toEqual(["baton.backup"]);
   });

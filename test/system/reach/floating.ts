@@ -220,7 +220,7 @@ class Pair implements Network {
     );
     for (const host of lan.hosts) await lan.untilHealthy(host);
     const doctor = await lan.baton("lb1", "doctor", "--config", lan.directory("lb1"));
-    expect(doctor.stdout.includes("change their device"), doctor.stdout + doctor.stderr).toBe(link !== "one device");
+    expect(doctor.stdout.includes("change their interface"), doctor.stdout + doctor.stderr).toBe(link !== "one device");
     lan.point("near", "lb2");
     await until("the backup to hand on", withinMs, () => askOnce(this.#target("near", ports.open)).then(Boolean));
   }

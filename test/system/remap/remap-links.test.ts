@@ -100,7 +100,7 @@ describe.each([
       await client.open({ group: family, kind: "echo", to: addressesOf[family].publicAddress, count: 3 });
     const open = (await move(address, target, "--wait=draining")).json.at(-1) as RemapJson;
     await at(source, `ip address del ${own}${prefix} dev br0`);
-    await expect.poll(troubles, soon).toContain(`${address}: no device of this host has the address ${own}`);
+    await expect.poll(troubles, soon).toContain(`${address}: no interface of this host has the address ${own}`);
     expect((await fixture.show(open.id)).error).toMatchObject({ code: "UNKNOWN_PRIVATE" });
     expect(JSON.stringify((await move(address, source, "--dry-run")).json)).toContain("UNKNOWN_PRIVATE");
 

@@ -35,7 +35,7 @@ describe("an agent's health", () => {
   test("names private addresses that no device has, as in a copied configuration", () => {
     const watched = health({ trouble: undefined }, "10.77.0.12");
     watched.check({ fabric: [], addresses: [] });
-    expect(watched.report.troubles).toEqual([expect.stringContaining("no device of this host has 10.77.0.12")]);
+    expect(watched.report.troubles).toEqual([expect.stringContaining("no interface of this host has 10.77.0.12")]);
   });
 
   test("names a fabric that does not contain its private addresses", () => {

@@ -6,7 +6,7 @@ import type { NetlinkSocket } from "../../../src/host/kernel/netlink/netlink.ts"
 
 /** A kernel without devices, which refuses to create one. */
 function refusing(errno: ErrnoName): NetlinkSocket {
-  const missing = { ok: false, error: new KernelError("find device", "ENODEV") };
+  const missing = { ok: false, error: new KernelError("find interface", "ENODEV") };
   const socket = {
     tryRequest: () => missing,
     tryDump: () => ({ ok: true, messages: [] }),

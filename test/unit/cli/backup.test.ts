@@ -197,7 +197,7 @@ describe("the host of a restore", () => {
     expect(choose(undefined, "a 10.77.0.9", "b 10.77.0.4")).toBe("10.77.0.4");
     expect(choose(undefined, "a 192.0.2.1", "b 10.77.0.9")).toBe("10.77.0.9");
     expect(choose("10.77.0.9", "a 10.77.0.4", "a 10.77.0.9")).toBe("10.77.0.9");
-    expect(() => choose(undefined, "a 10.77.0.8", "b 10.77.0.9")).toThrow("several devices");
+    expect(() => choose(undefined, "a 10.77.0.8", "b 10.77.0.9")).toThrow("several interfaces");
     expect(() => choose(undefined, "a 192.0.2.1")).toThrow("no address within the fabric");
     expect(() => choose("10.77.0.7", "a 10.77.0.9")).toThrow("does not have the address 10.77.0.7");
   });

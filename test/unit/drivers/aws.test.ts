@@ -139,7 +139,7 @@ describe("the answer about private addresses", () => {
     expect(check([primary])).toMatchObject([{ ok: false, found: unlisted }]);
     expect(check([primary, secondary], ["10.0.1.99" as IpAddress])).toMatchObject([
       { ok: true, found: `at ${secondary}; its firewall does not track TCP 443` },
-      { ok: true, warning: true, found: expect.stringContaining("the provider knows no machine with 10.0.1.99") },
+      { ok: true, warning: true, found: expect.stringContaining("the provider knows no host with 10.0.1.99") },
     ]);
   });
 });

@@ -52,5 +52,5 @@ test("a device name that nftables rules can't contain is refused", () => {
 test("the public and the fabric device must differ", () => {
   const text = lines.join("\n").replace("eth1", "eth0");
   const loaded = parseConfig(gatewayConfigSchema, { file: "gw.yaml", text, env: {} });
-  expect(loaded.ok ? [] : loaded.errors).toEqual([expect.stringContaining("a device other than publicDevice")]);
+  expect(loaded.ok ? [] : loaded.errors).toEqual([expect.stringContaining("an interface other than publicDevice")]);
 });

@@ -134,7 +134,7 @@ describe("a gateway that is asked for a proof", () => {
         code: "MTU_TOO_SMALL",
         link: request.link,
         message:
-          "proof r1/5 of 1500 bytes to 10.77.0.12 can't be sent: the MTU of the gateway's fabric device is too small; raise it to at least 1500",
+          "path test r1/5 of 1500 bytes to 10.77.0.12 can't be sent: the MTU of the gateway's fabric interface is too small; raise it to at least 1500",
       },
     ]);
     outcome = { ok: true };

@@ -21,7 +21,7 @@ export function MoveBadge({ move }: { readonly move: MoveRow }): JSX.Element {
 }
 
 function oldConnections({ state, connections, remaining, kept, cut, letGo, lost }: MoveRow): ComponentChildren {
-  const broken = Object.entries({ cut, "let go": letGo, lost })
+  const broken = Object.entries({ cut, "given up": letGo, lost })
     .flatMap(([word, count]) => (count > 0 ? `, ${formatCount(count)} ${word}` : []))
     .join("");
   if (state === "draining")

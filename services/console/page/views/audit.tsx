@@ -20,7 +20,7 @@ export function AuditView(): JSX.Element {
       No entry matches. <a href="/audit">Show all entries</a>.
     </>
   ) : (
-    "Changes that people make, and calls that the cluster refuses, appear here."
+    "Changes that users make, and calls that the cluster refuses, appear here."
   );
   return (
     <>
@@ -29,7 +29,7 @@ export function AuditView(): JSX.Element {
         <Notice tone="warn">
           The console reads the audit from NATS, and can't now: {notes.eventsFault}.
           <p>
-            Run it with the identity of a person, or name a server: <Command text="baton console --nats HOST:4222" />
+            Run it with the identity of a user, or name a server: <Command text="baton console --nats HOST:4222" />
           </p>
         </Notice>
       )}

@@ -44,7 +44,7 @@ export function HistoryView(): JSX.Element {
   return (
     <>
       <Heading title="History" about="The newest 1,000 remaps. Choose one to see its curve and its report." />
-      <Card title="Remaps" aside={<Search name="q" label="Search by address, instance or person" />}>
+      <Card title="Remaps" aside={<Search name="q" label="Search by address, instance or user" />}>
         <Answered answer={useHistory("")} what="the history">
           {(remaps) => <RemapTable remaps={remaps.filter(matches)} empty={empty} />}
         </Answered>

@@ -112,7 +112,7 @@ function Figures({ move }: Props): JSX.Element {
     Lost: move.lost > 0 && formatCount(move.lost),
   };
   const facts = {
-    "Let go": formatCount(move.letGo),
+    "Given up": formatCount(move.letGo),
     Started: <Absolute atMs={atMs} />,
     Duration: endedAtMs !== undefined && formatDuration(Math.max(0, endedAtMs - atMs)),
   };

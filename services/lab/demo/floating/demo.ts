@@ -97,7 +97,7 @@ async function upgrade(
 export async function runFloatingDemo(screen: Screen, signal: AbortSignal): Promise<number> {
   await using _labs = await reserveLabs(Object.values(names), screen, signal);
   screen.title(`keepalived moves ${address} between ${pairHosts.join(" and ")}, without baton and with it`);
-  screen.say("  Two equal pairs start in network namespaces on this machine. One of them gets baton:");
+  screen.say("  Two equal pairs start in network namespaces on this host. One of them gets baton:");
   const create = (name: string, edge: LabEdge): Promise<OpenLab> =>
     createLab({ ...defaultOptions, name, edge }, () => undefined, signal);
   const labs = [create(names.alone, "keepalived-alone"), create(names.withBaton, "keepalived")] as const;

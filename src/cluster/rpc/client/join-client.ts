@@ -74,7 +74,7 @@ async function meetCoordinator(endpoint: string, token: Token): Promise<{ cluste
     const issuer = leaf.issuerCertificate;
     if (issuer?.raw === undefined || authorityHash(issuer.raw) !== token.authority)
       throw new ServiceError(
-        `${endpoint} belongs to another cluster than the token, or its authority was replaced: check the address, or ask for a new token`,
+        `${endpoint} belongs to another cluster than the token, or its CA was replaced: check the address, or ask for a new token`,
       );
     const cluster = /URI:baton:\/\/([a-z0-9-]+)\//.exec(leaf.subjectaltname ?? "")?.[1] ?? "";
     if (readSubject(cluster, leaf.subjectaltname)?.role !== "coordinator")

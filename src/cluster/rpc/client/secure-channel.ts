@@ -138,7 +138,7 @@ function explained(error: unknown, cause: string): string {
   // The caller finds the cause by the code in the text.
   if (isDateCode(code)) return `the server's certificate is not valid now (${code}): check the clocks of both hosts`;
   if (code.includes("SELF_SIGNED") || code.includes("VERIFY") || code.includes("ISSUER"))
-    return `the server's certificate was issued by another cluster's authority (${code}), or this identity has missed a rotation of the authority`;
+    return `the server's certificate was issued by another cluster's CA (${code}), or this identity has missed a rotation of the CA`;
   return cause;
 }
 

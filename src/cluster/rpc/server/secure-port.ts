@@ -155,7 +155,7 @@ export class SecurePort implements AsyncDisposable {
 
 function whyUnauthorized(code: string): Explanation {
   if (isDateCode(code)) return dateRefusal(code);
-  const text = `the certificate was issued by another cluster's authority, or by one that was replaced (${code}): join this cluster with a token of its own`;
+  const text = `the certificate was issued by another cluster's CA, or by one that was replaced (${code}): join this cluster with a token of its own`;
   return { cause: "certificate", text };
 }
 

@@ -26,7 +26,7 @@ export function planEdge(
   const agent = world.agents.get(instance);
   const device = agent?.hello?.devices.find(({ addresses }) => addresses.some((each) => each.address === own));
   if (agent?.connected !== true) return refuse("INSTANCE_DOWN", `the agent of ${instance} is not connected: start it`);
-  if (device === undefined) return refuse("UNKNOWN_PRIVATE", `no device of ${instance} has the address ${own}`);
+  if (device === undefined) return refuse("UNKNOWN_PRIVATE", `no interface of ${instance} has the address ${own}`);
   const [tooOld] = lackOf("edges", [instance], world);
   if (tooOld !== undefined) return reject(tooOld);
   if (location?.keepsFlows === true) return refuse("UNSUPPORTED", keptFlowsText(name, address));

@@ -77,7 +77,7 @@ export type DriverOutcome<Verb extends DriverVerb> =
 
 /** As in "it is at 10.0.0.11 (i-0abc)". */
 export function placeText({ at, place }: Location): string {
-  if (at.length === 0 && place === undefined) return "at no machine";
+  if (at.length === 0 && place === undefined) return "at no host";
   return `at ${at[0] ?? place}${at.length > 0 && place !== undefined ? ` (${place})` : ""}`;
 }
 
@@ -87,5 +87,5 @@ export function troubleText(outcome: Exclude<DriverOutcome<DriverVerb>, Location
 }
 
 export function keptFlowsText(edge: string, of: IpAddress): string {
-  return `edge ${edge} keeps open connections of ${of} at their machine by itself, and a remap would break them: move it with the provider's tools, or use an address that the instances have themselves, with --edge lan`;
+  return `edge ${edge} keeps open connections of ${of} at their host by itself, and a remap would break them: move it with the provider's tools, or use an address that the instances have themselves, with --edge lan`;
 }

@@ -41,8 +41,8 @@ export function occupiedText(instance: string, own: IpAddress, survey: Survey): 
   const [vacant] = vacantBeside(own, survey);
   const remedy =
     vacant === undefined
-      ? `assign ${instance} a secondary private address, add it to the device, and list it in privateAddresses of its agent`
-      : `the secondary address ${vacant} has none, and baton uses it if it is on the device of ${instance} and in privateAddresses of its agent`;
+      ? `assign ${instance} a secondary private address, add it to the interface, and list it in privateAddresses of its agent`
+      : `the secondary address ${vacant} has none, and baton uses it if it is on the interface of ${instance} and in privateAddresses of its agent`;
   const setting = survey.get(own)?.replaceableWith;
   const consent =
     setting === undefined ? "" : `. To give that public address up, add ${setting} to the edge's environment`;

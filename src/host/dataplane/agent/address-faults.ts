@@ -55,7 +55,7 @@ function privateFault(own: IpAddress, state: AgentState, { deviceOf }: AgentAbil
     return { code: "INVALID_ARGUMENT", message };
   }
   if (deviceOf.has(own)) return undefined;
-  const message = `no device of this host has the address ${own}, or its device is down: add the address to a device that is up`;
+  const message = `no interface of this host has the address ${own}, or its interface is down: add the address to an interface that is up`;
   return { code: "UNKNOWN_PRIVATE", message };
 }
 

@@ -40,8 +40,8 @@ export interface EgressRoute {
 }
 
 const noEgressRouteTexts = {
-  "no gateway": "the target has no default route through gateways on one device",
-  "small MTU": "the target's default route has a smaller MTU than its device",
+  "no gateway": "the target has no default route through gateways on one interface",
+  "small MTU": "the target's default route has a smaller MTU than its interface",
   "own rules": "the target has routing rules of its own",
   "many routes": `the target has more than ${exceptionsMax} routes beside its default route`,
 } as const;

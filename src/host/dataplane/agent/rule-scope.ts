@@ -261,7 +261,7 @@ export class RuleScope {
 
   deviceOf(address: IpAddress): string {
     const device = this.host.deviceOf.get(this.#hostAddresses.get(address) ?? address);
-    if (device === undefined) throw new RangeError(`no device of this host has the address ${address}`);
+    if (device === undefined) throw new RangeError(`no interface of this host has the address ${address}`);
     return device;
   }
 }

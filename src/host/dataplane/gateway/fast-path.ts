@@ -21,7 +21,7 @@ export const obstacleTexts = {
   unreadable: "the host's network settings can't be read",
   firewall: "another program filters forwarded packets",
   ipsec: "the host has IPsec policies",
-  device: "a device is missing or is no Ethernet device",
+  device: "an interface is missing or is no Ethernet interface",
   routing_rules: "the host has routing rules of its own",
   many_routes: `the host has more than ${routesMax} routes`,
   no_route: "no plain route leads to clients through publicDevice, or to the fabric through fabricDevice",

@@ -115,7 +115,7 @@ function overLimit(state: GatewayState): BatonError | undefined {
   const bounds = [
     ["mappings and accepts", state.mappings.length + state.accepts.length, mappingsMax],
     ["retiring accepts", state.accepts.filter(({ retiring }) => retiring).length, retiringMax],
-    ["proofs", state.proofs.length, proofsMax],
+    ["path tests", state.proofs.length, proofsMax],
     ["prefixes", state.fabric.length + state.publicPrefixes.length, prefixesMax],
   ] as const;
   const over = bounds.find(([, count, max]) => count > max);
@@ -166,7 +166,7 @@ function faultsOf(state: GatewayState): readonly NodeFault[] {
         ? "probeSource of the coordinators must be an IPv4 address, which serves both families"
         : checkProofRequest(request);
     if (fault !== undefined)
-      faults.push({ code: "UNSUPPORTED", message: `proof ${request.id}: ${fault}`, link: request.link });
+      faults.push({ code: "UNSUPPORTED", message: `path test ${request.id}: ${fault}`, link: request.link });
   }
   return faults;
 }

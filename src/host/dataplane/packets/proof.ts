@@ -68,10 +68,11 @@ export function checkProofRequest(request: ProofRequest): string | undefined {
  */
 export function encodeProof(proof: Proof, family: AddressFamily): Uint8Array {
   if (!isName(proof.id, proofIdMax) || !isName(proof.sender, proofSenderMax))
-    throw new RangeError(`a proof can't contain the id and sender ${JSON.stringify([proof.id, proof.sender])}`);
+    throw new RangeError(`a path test can't contain the id and sender ${JSON.stringify([proof.id, proof.sender])}`);
   const payload = Uint8Array.from({ length: proof.mtu - tcpPacketHeaderBytes(family) }, (_, index) => index & 0xff);
   const names = new TextEncoder().encode(proof.id + proof.sender);
-  if (fixedBytes + names.length > payload.length) throw new RangeError(`a proof does not fit into ${proof.mtu} bytes`);
+  if (fixedBytes + names.length > payload.length)
+    throw new RangeError(`a path test does not fit into ${proof.mtu} bytes`);
   payload.set([...magic, version, proof.kind === "request" ? 1 : 2]);
   const view = new DataView(payload.buffer);
   view.setUint16(10, proof.link);

@@ -64,7 +64,7 @@ export function findDevice(socket: NetlinkSocket, name: string): Device | undefi
 /** @throws KernelError ENODEV */
 export function requireDevice(socket: NetlinkSocket, name: string): Device {
   const link = findDevice(socket, name);
-  if (link === undefined) throw new KernelError(`find device ${name}`, "ENODEV");
+  if (link === undefined) throw new KernelError(`find interface ${name}`, "ENODEV");
   return link;
 }
 
@@ -86,13 +86,13 @@ export function listDevices(socket: NetlinkSocket): readonly NetworkDevice[] {
 
 /** False also if the device is down or gone. */
 export function hasCarrier(socket: NetlinkSocket, index: number): boolean {
-  const outcome = socket.tryRequest(deviceMessage.get, 0, deviceHeader(index), `find device ${index}`);
+  const outcome = socket.tryRequest(deviceMessage.get, 0, deviceHeader(index), `find interface ${index}`);
   return outcome.ok && outcome.messages.some(({ payload }) => (viewOf(payload).getUint32(8, true) & carrierFlag) !== 0);
 }
 
 export function setDeviceUp(socket: NetlinkSocket, name: string, up: boolean): void {
   const { index } = requireDevice(socket, name);
-  socket.request(deviceMessage.set, 0, deviceHeader(index, up), `set device ${name} ${up ? "up" : "down"}`);
+  socket.request(deviceMessage.set, 0, deviceHeader(index, up), `set interface ${name} ${up ? "up" : "down"}`);
 }
 
 /** Sets the device's `rp_filter` to 2. That works also in a container, where /proc/sys is read-only. */
@@ -106,7 +106,7 @@ export function loosenReversePathFilter(socket: NetlinkSocket, { index, name }: 
 export function deleteDevice(socket: NetlinkSocket, name: string): boolean {
   const link = findDevice(socket, name);
   if (link === undefined) return false;
-  const outcome = socket.tryRequest(deviceMessage.remove, 0, deviceHeader(link.index), `delete device ${name}`);
+  const outcome = socket.tryRequest(deviceMessage.remove, 0, deviceHeader(link.index), `delete interface ${name}`);
   if (outcome.ok) return true;
   if (outcome.error.errno === "ENODEV") return false;
   throw outcome.error;
@@ -121,7 +121,7 @@ export interface InspectedDevice {
 export function inspectDevice(socket: NetlinkSocket, name: string): InspectedDevice | undefined {
   assertDeviceName(name);
   const payload = concatBytes([deviceHeader(0), textAttribute(deviceField.name, name)]);
-  const outcome = socket.tryRequest(deviceMessage.get, 0, payload, `find device ${name}`);
+  const outcome = socket.tryRequest(deviceMessage.get, 0, payload, `find interface ${name}`);
   if (outcome.ok) return outcome.messages.map(({ payload }) => decodeLink(payload))[0];
   if (outcome.error.errno === "ENODEV") return undefined;
   throw outcome.error;
@@ -130,7 +130,7 @@ export function inspectDevice(socket: NetlinkSocket, name: string): InspectedDev
 export function assertDeviceName(name: string): void {
   if (name === "" || name.length > maxNameBytes || !/^[!-.0-~]+$/.test(name) || name === "." || name === "..")
     throw new RangeError(
-      `a device name has 1 to ${maxNameBytes} printable characters without "/": ${JSON.stringify(name)}`,
+      `an interface name has 1 to ${maxNameBytes} printable characters without "/": ${JSON.stringify(name)}`,
     );
 }
 

@@ -60,7 +60,7 @@ export function ensureTunnel(socket: NetlinkSocket, wanted: Tunnel, type: Tunnel
     throw new KernelError(
       `create ${type.kind} ${wanted.name}`,
       "EEXIST",
-      `a device of kind "${found.link.kind}" has the name`,
+      `an interface of kind "${found.link.kind}" has the name`,
     );
   const same = found !== undefined && type.matches(found.data ?? noData);
   if (found !== undefined && !same) deleteDevice(socket, wanted.name);

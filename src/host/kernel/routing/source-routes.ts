@@ -118,7 +118,7 @@ function ensureDevice(socket: NetlinkSocket, name: string): Device {
     deleteDevice(socket, replacedName(name));
     setDeviceUp(socket, name, false);
     const renamed = concatBytes([deviceHeader(found.index), textAttribute(deviceField.name, replacedName(name))]);
-    socket.request(deviceMessage.set, 0, renamed, `rename device ${name}`);
+    socket.request(deviceMessage.set, 0, renamed, `rename interface ${name}`);
   }
   const payload = concatBytes([
     deviceHeader(0),

@@ -35,7 +35,7 @@ describe("the network of an instance", () => {
       readNetwork(addresses, [], () => true),
       [{ address: ip("203.0.113.10") }],
     );
-    expect(missing).toMatchObject({ state: "failed", found: "no device of this host has 10.77.0.12" });
+    expect(missing).toMatchObject({ state: "failed", found: "no interface of this host has 10.77.0.12" });
     expect(missing?.next).toContain("ip address add 10.77.0.12/24");
     expect(none).toMatchObject({ state: "failed", next: expect.stringContaining("ip route add default via") });
   });

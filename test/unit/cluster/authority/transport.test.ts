@@ -111,15 +111,13 @@ describe("a connection", () => {
 
   it("between two clusters is refused by the client", async () => {
     const stranger = await testIdentity(await testAuthority("other"), { role: "administer", name: "eve" });
-    expect(await refusal(await serve(await coordinator()), stranger)).toContain("another cluster's authority");
+    expect(await refusal(await serve(await coordinator()), stranger)).toContain("another cluster's CA");
   });
 
   it("with another cluster's certificate is refused by the server", async () => {
     const stranger = await testIdentity(await testAuthority("test"), { role: "administer", name: "eve" });
     stranger.replace({ authority: authority.certificate });
-    expect(await refusal(await serve(await coordinator()), stranger)).toContain(
-      "issued by another cluster's authority",
-    );
+    expect(await refusal(await serve(await coordinator()), stranger)).toContain("issued by another cluster's CA");
   });
 
   it.each([

@@ -112,10 +112,10 @@ describe("the channel", () => {
       "kernel of a does not support wireguard: run modprobe wireguard",
     ],
     [
-      "an address that no device has",
+      "an address that no interface has",
       chooseChannel("auto", { ...owner(), private: ip("10.77.0.99") }, near(), clientMtu()),
       "CHANNEL_UNAVAILABLE",
-      "no device",
+      "no interface",
     ],
   ])("refuses %s", (_what, choice, code, word) => {
     expect(refusal(choice).code).toBe(code);

@@ -279,7 +279,7 @@ describe("the agent's ruleset", () => {
   test("rejects a private address that no device has", () => {
     const state = agentState([], [{ ...targetLink, localPrivate: ip("10.77.0.99") }]);
     expect(() => renderAgentRuleset(state, host, noObjects)).toThrow(
-      /no device of this host has the address 10.77.0.99/,
+      /no interface of this host has the address 10.77.0.99/,
     );
   });
 });

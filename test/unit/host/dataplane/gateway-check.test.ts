@@ -89,7 +89,7 @@ describe("checkGatewayState", () => {
     const proofs = Array.from({ length: proofsMax + 1 }, (_, index) => ({ ...proof, id: `r${index}` }));
     expect(checkGatewayState({ ...before, proofs }).refusal).toEqual({
       code: "LIMIT_EXCEEDED",
-      message: "the state has 257 proofs, but a gateway supports 256 at most",
+      message: "the state has 257 path tests, but a gateway supports 256 at most",
     });
   });
 
@@ -105,7 +105,11 @@ describe("checkGatewayState", () => {
         message: "2001:db8:f::10: publicPrefixes of the coordinators has no IPv6 prefix",
         address: "2001:db8:f::10",
       },
-      { code: "UNSUPPORTED", message: "proof small: its size must be 263 to 65535 bytes, not 200", link: proof.link },
+      {
+        code: "UNSUPPORTED",
+        message: "path test small: its size must be 263 to 65535 bytes, not 200",
+        link: proof.link,
+      },
     ]);
   });
 });
