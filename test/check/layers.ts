@@ -1,5 +1,5 @@
 /**
- * Rules for imports: which folders may import which, as in ARCHITECTURE.md, and no import cycles. Also which folders may
+ * Rules for imports: which folders may import which, as the code map says, and no import cycles. Also which folders may
  * read the time themselves. Pure: check.ts passes the files.
  */
 

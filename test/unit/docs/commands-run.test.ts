@@ -111,6 +111,10 @@ const wholePages = {
 const notRun = [
   // It starts the walkthroughs, so they can't run it.
   "npm run soak",
+  // Commands for contributors, as in CONTRIBUTING.md. `npm test` runs the checks, and compares what the other two write.
+  "npm run check",
+  "npm run generate",
+  "npx vitest run --project unit -u test/unit/cluster/bus",
   // Neither Debian nor npm has NATS's command line. A walkthrough creates the same record with NATS's library.
   blockWith("docs/internals/shards.md", "nats kv create").trim(),
   // The walkthroughs' hosts have no ufw.

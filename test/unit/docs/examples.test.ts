@@ -21,7 +21,7 @@ import { parseConfig } from "../../../src/runtime/config.ts";
 import { repositoryRoot } from "../../check/files.ts";
 import { folderOrder } from "../../check/layers.ts";
 import { leavesOf } from "./command-tree.ts";
-import { type Block, blocksOf, pageAt, pages, proseOf, rowsBelow } from "./pages.ts";
+import { type Block, blocksOf, codeIn, pageAt, pages, proseOf, rowsBelow } from "./pages.ts";
 import { commandsIn } from "./shell.ts";
 
 const run = promisify(execFile);
@@ -199,10 +199,15 @@ describe("a path in the documents", () => {
     expect(paths.filter(({ path }) => !existsSync(join(repositoryRoot, path)))).toEqual([]);
   });
 
-  it("is in ARCHITECTURE.md for every folder, in the order in which they may import", () => {
-    const rows = rowsBelow(pageAt("ARCHITECTURE.md"), "Folders");
+  it("is in the map of the code for every folder, in the order in which they may import", () => {
+    const rows = rowsBelow(pageAt("docs/internals/code-map.md"), "Folders");
     const folders = rows.flatMap(([names = ""]) => [...names.matchAll(/`([^`]+)`/g)].map(([, name]) => name));
     expect(folders).toEqual([...folderOrder]);
+  });
+
+  it("is in ARCHITECTURE.md for every folder at the top of src", () => {
+    const folders = rowsBelow(pageAt("ARCHITECTURE.md"), "Folders").map(([name]) => codeIn(name));
+    expect(folders).toEqual([...new Set(folderOrder.map((folder) => folder.split("/", 2).join("/")))]);
   });
 });
 
