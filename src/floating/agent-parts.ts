@@ -107,8 +107,8 @@ export function openAgentParts(config: FloatingSettings, { sysctls, log, clock }
     clock,
     host: hostOf(kernelReader, roles, clock),
     handover: {
-      keep: () => keepHandover(config, kernelReader.netfilter),
-      endFailedDrain: () => endFailedDrain(config, log),
+      keep: () => keepHandover(config, kernelReader),
+      endFailedDrain: () => endFailedDrain(config, kernelReader, log),
     },
     events,
     list,

@@ -48,8 +48,7 @@ export function surveyPeers(
       if (!peers.includes(peer)) continue;
       const isResting = resting.includes(entry);
       const trouble = path.ok
-        ? (troubleOf(address, path.value, sets, { isPrepared, isResting }) ??
-          keepTroubleOf(entry, peer, sets, isResting))
+        ? (troubleOf(entry, path.value, sets, { isPrepared, isResting }) ?? keepTroubleOf(entry, peer, sets, isResting))
         : path.error;
       const role = sets.holding?.has(address) ? "holder" : sets.idle?.has(address) ? "idle" : "busy";
       views
@@ -65,11 +64,13 @@ function silenceOf(address: IpAddress, { answering }: PeerSets): Pick<PeerView, 
 }
 
 function troubleOf(
-  address: IpAddress,
+  { address, keep }: FloatingAddress,
   { address: peer, local, device, tunnel, mtu }: PeerPath,
   { asking, answering, full_size: fullSize, sample_4: lostSamples, passesAnyPort }: PeerSets,
   { isPrepared, isResting }: Readonly<Record<"isPrepared" | "isResting", boolean>>,
 ): Trouble | undefined {
+  // The peer must be set up like this host. `add` would make it follow every move at every port.
+  const setUp = keep === "planned" ? "init" : "add";
   const ofFirewalld = familyOf(address) === 6 ? " (with firewalld, set IPv6_rpfilter=no in firewalld.conf)" : "";
   const exemption = `exempt the interface ${device} from both firewalls' reverse-path filters${ofFirewalld}`;
   if (asking === undefined)
@@ -82,7 +83,7 @@ function troubleOf(
   if (!isPrepared)
     return {
       found: `no host answers at ${peer}`,
-      next: "start the peer, or correct its address with baton floating add",
+      next: `start the peer, or correct its address with baton floating ${setUp}`,
     };
   // At rest no rule sees the test packets leave.
   if (!asking.has(address) && !isResting)
@@ -94,7 +95,7 @@ function troubleOf(
     const options = tunnel === undefined ? "" : ` --channel ${tunnel.kind} --local ${peer}`;
     const steps = [
       ...(isResting ? ["check that baton's agent runs here, and may send TCP packets to port 9 of the address"] : []),
-      `run  baton floating ${isResting ? "init" : "add"} ${address} --peer ${local}${options}  there${isResting ? ", with the same ports" : ""}`,
+      `run  baton floating ${setUp} ${address} --peer ${local}${options}  there${keep === "planned" ? ", with the same ports" : ""}`,
       `both hosts need the same --channel${tunnel?.kind === "wireguard" ? " and key file" : ""}`,
       ...(tunnel === undefined
         ? []

@@ -1,6 +1,6 @@
 /** The parts of `baton floating` with which this host gives up its addresses. */
 import type { Command } from "commander";
-import { action, type CommandText, type Host } from "../command.ts";
+import { action, type CommandText, durationArgument, type Host } from "../command.ts";
 import { type DrainOptions, drainOptions } from "../floating/drain-options.ts";
 import type { FloatingOptions } from "../floating/host-config.ts";
 import { ignorePortsOption } from "../floating/port-options.ts";
@@ -16,7 +16,7 @@ export function registerHandover(command: (text: CommandText) => Command, host: 
     ],
   }).action(
     action(host, async (options: DrainOptions & FloatingOptions) =>
-      (await import("../floating/drain.ts")).drain(host.shell, options),
+      (await import("../floating/drain.ts")).drain(host.shell, { ...options, endsAtReboot: true }),
     ),
   );
   drain.option("--dry-run", "only say what the drain would keep and break");
@@ -29,9 +29,15 @@ export function registerHandover(command: (text: CommandText) => Command, host: 
     usage: "resume",
     summary: "let this host hold its floating addresses again after a drain",
     examples: [{ command: "baton floating resume", what: "they return if keepalived preempts" }],
-  }).action(
-    action(host, async (options: FloatingOptions) =>
-      (await import("../floating/drain.ts")).resume(host.shell, options),
-    ),
-  );
+  })
+    .option(
+      "--wait-for-servers <duration>",
+      "wait this long for a stopped server, and then stay drained (default: only warn)",
+      durationArgument,
+    )
+    .action(
+      action(host, async (options: FloatingOptions & { readonly waitForServers?: number }) =>
+        (await import("../floating/resume.ts")).resume(host.shell, { ...options, waitMs: options.waitForServers }),
+      ),
+    );
 }

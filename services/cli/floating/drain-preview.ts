@@ -9,8 +9,16 @@ import type { DrainOptions } from "./drain-options.ts";
 /** Each outgoing connection has a port of its own, so there may be thousands. */
 const portsMax = { text: 6, json: 64 } as const;
 
-export function previewLines(forecasts: readonly Forecast[], options: DrainOptions): string[] {
-  return [...forecasts.flatMap(addressLines), ...endLines(options)];
+export function previewLines(
+  forecasts: readonly Forecast[],
+  notifyScripts: readonly string[],
+  options: DrainOptions,
+): string[] {
+  const scripts = notifyScripts.map(
+    (script) =>
+      `keepalived runs the notify script "${script}". If it stops or restarts a server, that server's connections break.`,
+  );
+  return [...forecasts.flatMap(addressLines), ...scripts, ...endLines(options)];
 }
 
 export function previewJson(forecasts: readonly Forecast[]): JsonObject[] {
@@ -33,16 +41,20 @@ export function notKeptLines(counts: PortCounts): Line[] {
   return [[`${counted(total, "connection")} not kept, at ports that are left out: ${portsText(counts)}.`]];
 }
 
-function addressLines(forecast: Forecast): string[] {
-  const { entry, moves, kept, broken } = forecast;
-  const keeps = `  keeps    ${countsText(kept)}`;
-  if (!moves) return [`This host does not hold ${entry.address}.`, ...(kept.size > 0 ? [keeps] : [])];
-  return [
-    `The drain hands ${entry.address} to ${entry.peers.join(" or ")}.`,
+function addressLines({ entry, moves, kept, broken, udpToLearn, udpLeftOut }: Forecast): string[] {
+  const keeps = kept.size > 0 && `This host continues to serve ${countsText(kept)}.`;
+  const details = [
     keeps,
-    `  breaks   ${countsText(broken)}`,
-    ...unknownOf(forecast).map((text) => `  unknown  ${text}`),
+    broken.size > 0 && `The move breaks ${countsText(broken)}. baton is not set up to keep these ports.`,
+    moves && kept.size + broken.size === 0 && "No connection is open now.",
+    udpToLearn.length > 0 &&
+      `A client of ${shortList(udpToLearn)} stays here only if the server sends to it just before the move.`,
+    udpLeftOut.length > 0 && `The clients of ${shortList(udpLeftOut)} change to the peer's server at once.`,
   ];
+  const title = moves
+    ? `The drain hands ${entry.address} to ${entry.peers.join(" or ")}, if that host listens at the same ports. New connections then go there.`
+    : `This host does not hold ${entry.address}.`;
+  return [title, ...details.flatMap((text) => (text === false ? [] : `  ${text}`))];
 }
 
 function unknownOf({ moves, udpToLearn, udpLeftOut }: Forecast): string[] {
@@ -59,14 +71,14 @@ function unknownOf({ moves, udpToLearn, udpLeftOut }: Forecast): string[] {
 function endLines({ deadline, onDeadline, closeIdle }: DrainOptions): string[] {
   const idle =
     closeIdle === undefined ? [] : [`The drain resets connections that are idle for ${formatDuration(closeIdle)}.`];
-  if (deadline === undefined) return [...idle, "The drain has no deadline."];
+  if (deadline === undefined)
+    return [...idle, "The drain waits until the last connection has ended, however long that takes."];
   const action = onDeadline === "cut" ? "resets the remaining connections" : "stops waiting, and resets nothing";
   return [...idle, `After ${formatDuration(deadline)} the drain ${action}.`];
 }
 
 function countsText(counts: PortCounts): string {
-  const total = counted(totalOf(counts), "connection");
-  return counts.size === 0 ? total : `${total}: ${portsText(counts)}`;
+  return `${counted(totalOf(counts), "connection")}: ${portsText(counts)}`;
 }
 
 function portsText(counts: PortCounts): string {

@@ -1,28 +1,38 @@
-/** `baton floating drain` and `baton floating resume` */
+/** Drains this host's floating addresses. */
 
 import { spawn } from "node:child_process";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
+import type { SocketEnds } from "../../../src/core/flow/observe.ts";
 import { findDatabaseWarnings } from "../../../src/floating/databases.ts";
+import { entryOf } from "../../../src/floating/draining.ts";
 import { Handover, type Overrides } from "../../../src/floating/handover/handover.ts";
 import { findKnownObjection } from "../../../src/floating/handover/known-objection.ts";
 import { findObstacles } from "../../../src/floating/handover/obstacles.ts";
 import { type DrainCaller, drainHost } from "../../../src/floating/handover/steps.ts";
+import { backupScriptsOf } from "../../../src/floating/keepalived/instances.ts";
 import { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
 import type { Trouble } from "../../../src/floating/peer-paths.ts";
 import { countNotKept, forecastDrain } from "../../../src/floating/ports/forecast.ts";
 import { findScreeningWarnings } from "../../../src/floating/screening.ts";
 import { findTrackingShortage } from "../../../src/host/connections/tracking-room.ts";
+import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
+import { isFollowed } from "../../../src/host/dataplane/floating/ports.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
+import { type LoginFate, prepareForOwnLogin } from "../own-login.ts";
 import type { Shell } from "../shell.ts";
 import { checkDrainOptions, type DrainOptions } from "./drain-options.ts";
 import { previewJson, previewLines } from "./drain-preview.ts";
 import { followDrain } from "./follow-drain.ts";
-import { addHint, type FloatingOptions, type HostConfig, readFloating } from "./host-config.ts";
+import { type FloatingOptions, requireConfig } from "./host-config.ts";
 
-type Options = DrainOptions &
-  Overrides &
-  FloatingOptions & { readonly dryRun?: true; readonly atShutdown?: true; readonly leftOut?: readonly IpAddress[] };
+interface Options extends DrainOptions, Overrides, FloatingOptions {
+  readonly dryRun?: true;
+  readonly atShutdown?: true;
+  /** Otherwise the host stays drained until it is resumed. */
+  readonly endsAtReboot?: true;
+  readonly leftOut?: readonly IpAddress[];
+}
 
 export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
   const { terminal, clock } = shell;
@@ -33,6 +43,7 @@ export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
   const settings = {
     ...config,
     atShutdown: options.atShutdown,
+    outlastsBoot: !options.atShutdown && !options.endsAtReboot,
     ignorePorts: options.ignorePorts,
     ignoreChecks: options.ignoreChecks,
   };
@@ -48,8 +59,10 @@ export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
   // At shutdown the addresses move first, because counting takes time on a busy host.
   if (!options.atShutdown) {
     const forecasts = forecastDrain(kernelReader, served, held);
-    if (options.json && options.dryRun) terminal.json({ dryRun: true, addresses: previewJson(forecasts) });
-    else for (const line of previewLines(forecasts, options)) say(line);
+    const notifyScripts = held.length > 0 ? backupScriptsOf(handover.mover.instances()) : [];
+    if (options.json && options.dryRun)
+      terminal.json({ dryRun: true, addresses: previewJson(forecasts), notifyScripts });
+    else for (const line of previewLines(forecasts, notifyScripts, options)) say(line);
     const shortage = findTrackingShortage("floating");
     if (shortage !== undefined) warn([shortage]);
   }
@@ -61,6 +74,7 @@ export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
   // At shutdown the time is short, and nobody can act on these warnings.
   if (!options.atShutdown)
     warn([...findDatabaseWarnings(kernelReader, config.served), ...findScreeningWarnings(kernelReader, served)]);
+  const endsOwnLogin = prepareForOwnLogin(shell, (login) => fateOfLogin(login, served, options));
   if (options.dryRun) {
     if (!options.json) say("This dry run has changed nothing.");
     return exitCodes.done;
@@ -69,6 +83,7 @@ export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
     say,
     note: (text) => terminal.note(text),
     errorOf,
+    endsOwnLogin,
     guard: () => resumeIfKilled(options),
     untilFree(watch) {
       // The time for this count must not delay the deadline.
@@ -81,25 +96,27 @@ export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
   return exitCodes.done;
 }
 
-export async function resume(shell: Shell, options: FloatingOptions): Promise<ExitCode> {
-  using handover = new Handover(await requireConfig(options), shell);
-  const resumed = handover.file.read() !== undefined;
-  await handover.undo();
-  if (options.json) shell.terminal.json({ resumed });
-  else shell.terminal.lines([[resumed ? "This host may hold its addresses again." : "This host is not drained."]]);
-  return exitCodes.done;
+function fateOfLogin(
+  { local, localPort }: SocketEnds,
+  served: readonly FloatingAddress[],
+  { onDeadline, closeIdle }: DrainOptions,
+): LoginFate | undefined {
+  const entry = entryOf(local, served);
+  if (entry === undefined) return undefined;
+  if (!isFollowed(entry, "tcp", localPort)) return "broken";
+  return onDeadline === "cut" || closeIdle !== undefined ? "cut" : "awaited";
 }
 
-async function requireConfig(options: FloatingOptions): Promise<HostConfig> {
-  const config = await readFloating(options);
-  if (config !== undefined && config.served.length > 0) return config;
-  throw new CommandFailed(exitCodes.refused, "this host has no floating addresses", addHint);
-}
-
-/** Starts a process that runs `baton floating resume` if this one ends before it has disposed the result. */
+/** Starts a process that resumes if this one ends before it has disposed the result. A host with a stopped server stays drained. */
 function resumeIfKilled({ directory }: FloatingOptions): Disposable {
   const baton = [process.execPath, ...process.argv.slice(1, 2)];
-  const command = [...baton, "floating", "resume", ...(directory === undefined ? [] : ["--directory", directory])];
+  const command = [
+    ...baton,
+    "floating",
+    "resume",
+    "--wait-for-servers=1s",
+    ...(directory === undefined ? [] : ["--directory", directory]),
+  ];
   const guard = spawn("/bin/sh", ["-c", 'read -r _; exec "$@"', "baton-guard", ...command], {
     detached: true,
     stdio: ["pipe", "ignore", "ignore"],

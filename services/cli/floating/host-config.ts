@@ -59,6 +59,12 @@ export async function readFloating(options: FloatingOptions): Promise<HostConfig
   };
 }
 
+export async function requireConfig(options: FloatingOptions): Promise<HostConfig> {
+  const config = await readFloating(options);
+  if (config !== undefined && config.served.length > 0) return config;
+  throw new CommandFailed(exitCodes.refused, "this host has no floating addresses", addHint);
+}
+
 export function requireFloating(config: HostConfig | undefined, address: IpAddress): FloatingAddress {
   const found = config?.served.find((each) => each.address === address);
   if (found !== undefined) return found;

@@ -80,10 +80,11 @@ export function describeHost(config: HostConfig | undefined, reader?: CountReade
   ]);
   const state = views.some(({ connectionsHere }) => connectionsHere > 0) ? "draining" : "drained";
   const remarks = [
-    ...(isDrained ? [`This host is ${state}. To undo the drain: baton floating resume`] : []),
+    ...(isDrained ? [`This host is ${state}. To undo the drain: baton resume`] : []),
     ...describeDrains(wanted, addresses),
     ...resting.map(
-      (address) => `No drain is planned, so a move of ${address} breaks its connections, as without baton.`,
+      (address) =>
+        `To move ${address} with its connections, run  baton drain  on its holder. A failover works as without baton.`,
     ),
   ];
   const lines = [
@@ -106,5 +107,5 @@ export function describeHost(config: HostConfig | undefined, reader?: CountReade
 function unheld(views: readonly { readonly address: string }[], isDrained: boolean): Trouble[] {
   if (views.length === 0) return [];
   const found = `no host is known to hold ${listed(views.map(({ address }) => address))}`;
-  return [{ found, next: isDrained ? "if no peer can take over:  baton floating resume" : moverAdvice }];
+  return [{ found, next: isDrained ? "if no peer can take over:  baton resume" : moverAdvice }];
 }

@@ -35,11 +35,7 @@ export async function remove(shell: Shell, address: IpAddress, options: RemoveOp
   if (!options.force) for (const each of agentStays ? [entry] : config.served) expectNoDrain(each);
   const isDrained = new HandoverFile(config).read() !== undefined;
   if (!options.force && isDrained)
-    throw new CommandFailed(
-      exitCodes.refused,
-      "this host is drained",
-      "run  baton floating resume  first, or give --force",
-    );
+    throw new CommandFailed(exitCodes.refused, "this host is drained", "run  baton resume  first, or give --force");
   if (isDrained && config.floating.every((other) => other.address === address)) {
     using handover = new Handover(config, shell);
     shell.terminal.note(await takeBack(handover, config.mover?.resume));

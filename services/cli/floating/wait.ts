@@ -6,19 +6,16 @@ import { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
 import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
-import { CommandFailed } from "../failure.ts";
 import type { Shell } from "../shell.ts";
 import { checkDrainOptions, type DrainOptions } from "./drain-options.ts";
 import { followDrain } from "./follow-drain.ts";
-import { addHint, type FloatingOptions, readFloating, requireFloating } from "./host-config.ts";
+import { type FloatingOptions, requireConfig, requireFloating } from "./host-config.ts";
 
 export type WaitOptions = FloatingOptions & DrainOptions;
 
 export async function wait(shell: Shell, named: readonly IpAddress[], options: WaitOptions): Promise<ExitCode> {
   const { terminal } = shell;
-  const config = await readFloating(options);
-  if (config === undefined || config.served.length === 0)
-    throw new CommandFailed(exitCodes.refused, "this host has no floating addresses", addHint);
+  const config = await requireConfig(options);
   checkDrainOptions(options);
   const addresses = named.length === 0 ? config.served : named.map((address) => requireFloating(config, address));
   using kernelReader = new FloatingKernelReader();
@@ -36,9 +33,7 @@ function warnOfPeers(
   addresses: readonly FloatingAddress[],
 ): void {
   for (const { address } of addresses.filter((entry) => kernelReader.isResting(entry)))
-    terminal.note(
-      `warning: no drain is planned, so baton keeps no connection of ${address}\nnext: use baton floating drain`,
-    );
+    terminal.note(`warning: no drain is planned, so baton keeps no connection of ${address}\nnext: use baton drain`);
   const surveyed = surveyPeers(kernelReader, addresses);
   const troubles = troublesOf(surveyed);
   for (const { found, next } of troubles) terminal.note(`warning: ${found}\nnext: ${next}`);

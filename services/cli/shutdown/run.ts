@@ -10,8 +10,9 @@ import { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
 import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed, explainFailure } from "../failure.ts";
-import { drain, resume } from "../floating/drain.ts";
+import { drain } from "../floating/drain.ts";
 import { type FloatingOptions, type HostConfig, readFloating } from "../floating/host-config.ts";
+import { resume } from "../floating/resume.ts";
 import type { Shell } from "../shell.ts";
 
 /** A failure of the floating addresses' drain does not end the evacuation, nor the other way round. */
@@ -32,10 +33,11 @@ export async function drainForShutdown(shell: Shell, limitMs: number, options: F
   return failures[0]?.exitCode ?? exitCodes.done;
 }
 
-/** A drain by hand since the boot stays. */
+/** A drain by hand since the boot stays, and so does one that `baton drain` has begun. */
 export async function resumeAfterBoot(shell: Shell, options: FloatingOptions): Promise<ExitCode> {
   const config = await readFloating(options);
   const record = config && new HandoverFile(config).read();
+  if (record?.outlastsBoot) return exitCodes.done;
   // `systemctl soft-reboot` keeps the kernel.
   return record && (record.atShutdown || !isOfThisBoot(record)) ? await resume(shell, options) : exitCodes.done;
 }

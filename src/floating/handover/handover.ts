@@ -17,9 +17,18 @@ import { DrainRequestFile, prioritiesPort, type Service, servicesMax } from "../
 import { floorsOf } from "../planned/priorities.ts";
 import { answerOf } from "../planned/questions.ts";
 import { type PeerReadiness, readReadiness } from "../planned/readiness.ts";
+import { findStopped, floorsInForce, withoutIgnored } from "./own-servers.ts";
 import { HandoverFile } from "./record.ts";
-import { findServices, withConnections } from "./services.ts";
-import { hasHealthyPeers, lacksAll, objectionTo, unboundTrouble, unconfirmedText, warningsOf } from "./verdict.ts";
+import { distinctServices, findServices, withConnections } from "./services.ts";
+import {
+  hasHealthyPeers,
+  lacksAll,
+  objectionTo,
+  portOf,
+  unboundTrouble,
+  unconfirmedText,
+  warningsOf,
+} from "./verdict.ts";
 
 /** What the operator accepts of a peer. */
 export interface Overrides {
@@ -34,6 +43,8 @@ export interface HandoverSettings extends Overrides {
   readonly served: readonly FloatingAddress[];
   readonly mover?: MoverCommands | undefined;
   readonly atShutdown?: boolean | undefined;
+  /** The host stays drained after a reboot. */
+  readonly outlastsBoot?: boolean | undefined;
 }
 
 export const moverOf = ({ mover, stateDirectory }: HandoverSettings): Mover =>
@@ -57,7 +68,7 @@ const doubtMs = 1_500;
  * treat that move as a failover, not as a planned return.
  */
 const failoverMs = 0.6 * justFailedMs;
-const resumed: Trouble = { found: "another command has ended the drain", next: "run  baton floating drain  again" };
+const resumed: Trouble = { found: "another command has ended the drain", next: "run  baton drain  again" };
 
 /** A step that fails returns why, and leaves it to the caller to {@link Handover.undo} the earlier ones. */
 export class Handover implements Disposable {
@@ -68,6 +79,7 @@ export class Handover implements Disposable {
   readonly #addresses: readonly FloatingAddress[];
   readonly #context: Context;
   readonly #atShutdown: boolean;
+  readonly #outlastsBoot: boolean;
   readonly #overrides: Overrides;
   /** The services that a peer has promised to bind when it has the address. */
   #late: readonly Service[] = [];
@@ -76,6 +88,7 @@ export class Handover implements Disposable {
     this.file = new HandoverFile(settings);
     this.mover = moverOf(settings);
     this.#atShutdown = settings.atShutdown === true;
+    this.#outlastsBoot = settings.outlastsBoot === true;
     this.#drainRequests = new DrainRequestFile(settings);
     this.#addresses = settings.served;
     this.#context = context;
@@ -99,6 +112,11 @@ export class Handover implements Disposable {
     return peers.filter((peer) => this.#kernelReader.ofPeer("holding", peer)?.has(address));
   }
 
+  /** The ports at which a server listened before the drain, and none listens now. */
+  stoppedPorts(): string[] {
+    return [...new Set(findStopped(this.#kernelReader, this.#recordedServers()).map(portOf))];
+  }
+
   /** Tells the peers that this host wants to drain. */
   announce(warn: (text: string) => void): void {
     const held = this.held();
@@ -107,7 +125,7 @@ export class Handover implements Disposable {
       ...Array.from(asked, (address): Service => ({ address, protocol: "tcp", port: prioritiesPort })),
       ...findServices(this.#kernelReader, held, {
         ignored: this.#overrides.ignorePorts ?? [],
-        isUrgent: this.#atShutdown,
+        onlyServers: this.#atShutdown,
       }),
     ];
     if (services.length > servicesMax)
@@ -157,9 +175,10 @@ export class Handover implements Disposable {
     let unproven = this.#needingProof(warn);
     const floors = this.#floors(warn);
     this.#drainRequests.endQuestions(this.#late);
-    this.file.update({ mover: this.mover.kind, floors });
-    if (this.mover.kind === "commands") this.#drainRequests.keepAcrossBoots();
-    await this.mover.drain(this.#context.signal, floors);
+    const outlastsBoot = this.#outlastsBoot || this.file.read()?.outlastsBoot === true;
+    this.file.update({ mover: this.mover.kind, floors, outlastsBoot, servers: this.#serversToRecord() });
+    if (outlastsBoot || this.mover.kind === "commands") this.#drainRequests.keepAcrossBoots();
+    await this.mover.drain(this.#context.signal, floorsInForce(this.#kernelReader, this.file.read()));
     return await this.#untilNone(
       () => {
         unproven = unproven.filter(
@@ -240,6 +259,19 @@ export class Handover implements Disposable {
     this.#kernelReader[Symbol.dispose]();
   }
 
+  #recordedServers(): Service[] {
+    const servers = withoutIgnored(this.file.read()?.servers ?? [], this.#overrides.ignorePorts);
+    return servers.filter((server) => this.#addresses.some(({ address }) => address === server.address));
+  }
+
+  /** A repeated drain keeps the servers that have stopped since the first one. */
+  #serversToRecord(): readonly Service[] | undefined {
+    if (this.#atShutdown) return this.file.read()?.servers;
+    const search = { ignored: this.#overrides.ignorePorts ?? [], onlyServers: true };
+    const listening = findServices(this.#kernelReader, this.#addresses, search);
+    return distinctServices([...this.#recordedServers(), ...listening]).slice(0, servicesMax);
+  }
+
   /**
    * Waits while both this host and a peer have the addresses. The neighbours already send to the peer. If the peer has died, this
    * host's mover has never given the addresses up and does not announce them, so this method does.
@@ -308,7 +340,7 @@ export class Handover implements Disposable {
     const beganMs = clock.monotonicMs();
     while (this.#drainRequests.read()?.phase === "leaving") {
       const failure = this.mover.failure();
-      if (failure !== undefined) return failure;
+      if (failure !== undefined && this.stoppedPorts().length === 0) return failure;
       const found = find();
       if (found === undefined) return undefined;
       if (clock.monotonicMs() - beganMs >= limitMs()) return troubleOf(found.address);

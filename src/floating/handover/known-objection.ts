@@ -14,7 +14,7 @@ export function findKnownObjection(
     if (healthy.every((peer) => (kernelReader.ofPeer("leaves", peer)?.size ?? 0) > 0))
       return {
         found: `${healthy.join(", ")} is drained, or has begun to drain`,
-        next: "run  baton floating resume  there when it is ready",
+        next: "run  baton resume  there when it is ready",
       };
   }
   return undefined;

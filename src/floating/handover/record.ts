@@ -1,4 +1,5 @@
-/** The file that says that this host is drained, from the start of `baton floating drain` until it is undone. */
+/** The file that says that this host is drained, from the start of a drain until it is undone. */
+
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
@@ -7,6 +8,7 @@ import { networkIdentity, systemBootId } from "../../host/kernel/network-identit
 import { readBootFile, removeBootFile, writeBootFile } from "../../runtime/boot-file.ts";
 import { addressField } from "../../runtime/config-fields.ts";
 import { moverKinds } from "../movers/mover.ts";
+import { serviceSchema } from "../planned/drain-request.ts";
 
 const floorSchema = z.object({
   routerId: z.int(),
@@ -20,6 +22,10 @@ const recordSchema = z.object({
   mover: z.enum(moverKinds).optional(),
   floors: z.array(floorSchema).readonly().optional(),
   atShutdown: z.boolean().optional(),
+  /** The host stays drained after a reboot. */
+  outlastsBoot: z.boolean().optional(),
+  /** Where this host's servers listened before the drain. */
+  servers: z.array(serviceSchema).readonly().optional(),
 });
 
 export type HandoverRecord = z.infer<typeof recordSchema>;

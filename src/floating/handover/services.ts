@@ -54,8 +54,8 @@ export function mayHaveConnections(kernelReader: FloatingKernelReader, addresses
 
 interface Search {
   readonly ignored: readonly PortRange[];
-  /** There is no time to list the connections. */
-  readonly isUrgent: boolean;
+  /** Leaves out the other listeners, and so needs no listing of the connections. */
+  readonly onlyServers: boolean;
 }
 
 /**
@@ -65,7 +65,7 @@ interface Search {
 export function findServices(
   kernelReader: FloatingKernelReader,
   addresses: readonly FloatingAddress[],
-  { ignored, isUrgent }: Search,
+  { ignored, onlyServers }: Search,
 ): Service[] {
   const listeners = listListeners(kernelReader).filter(
     ({ protocol, port }) => port !== everyPort && !includesPort(ignored, protocol, port),
@@ -82,13 +82,18 @@ export function findServices(
         })),
     );
   const servers = new Set(serversOf(listeners));
-  const others = isUrgent ? [] : listeners.filter((listener) => listener.protocol === "tcp" && !servers.has(listener));
+  const others = onlyServers
+    ? []
+    : listeners.filter((listener) => listener.protocol === "tcp" && !servers.has(listener));
   const all = [...servicesOf([...servers]), ...withConnections(kernelReader, servicesOf(others))];
-  const unique = new Map(all.map((service) => [`${service.address} ${service.protocol} ${service.port}`, service]));
-  return [...Map.groupBy(unique.values(), ({ protocol, port }) => `${protocol} ${port}`).values()]
+  return [...Map.groupBy(distinctServices(all), ({ protocol, port }) => `${protocol} ${port}`).values()]
     .flatMap((ofPort) => ofPort.map((service, rank) => ({ service, rank })))
     .sort((one, other) => one.rank - other.rank || one.service.port - other.service.port)
     .map(({ service }) => service);
+}
+
+export function distinctServices(all: readonly Service[]): Service[] {
+  return [...new Map(all.map((each) => [`${each.address} ${each.protocol} ${each.port}`, each])).values()];
 }
 
 /** Returns the services that have a connection. This takes a listing of all connections of their addresses. */

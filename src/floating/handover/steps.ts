@@ -12,6 +12,8 @@ export interface DrainCaller {
   errorOf(outcome: "refused" | "failed", trouble: Trouble): Error;
   /** Undoes the drain if this process ends before it has disposed the result. */
   guard(): Disposable;
+  /** The drain may end the operator's login, and sudo or systemd may then kill this process. */
+  readonly endsOwnLogin: boolean;
   /** Returns when this host is free. It calls `watch` regularly, and passes its errors on. */
   untilFree(watch: () => Promise<void>): Promise<void>;
 }
@@ -26,7 +28,7 @@ export async function drainHost(handover: Handover, caller: DrainCaller): Promis
     staysDrained = trouble === undefined;
     if (trouble !== undefined) throw caller.errorOf("failed", trouble);
   };
-  using _guard = staysDrained ? undefined : caller.guard();
+  using guard = staysDrained ? undefined : caller.guard();
   try {
     handover.announce(warn);
     caller.say("Asking the peers whether they are ready.");
@@ -36,8 +38,11 @@ export async function drainHost(handover: Handover, caller: DrainCaller): Promis
     expectPeers(await handover.giveUp(warn));
     for (const entry of held) caller.say(`${handover.holdersOf(entry).join(", ")} has taken ${entry.address} over.`);
     expectPeers(await handover.confirm(warn));
+    if (caller.endsOwnLogin) guard?.[Symbol.dispose]();
     await caller.untilFree(async () => expectPeers(await handover.check()));
   } catch (error) {
+    // Such a mover leaves no address without a holder, so undoing the drain would only bring clients to the stopped server.
+    staysDrained ||= handover.mover.fallsBack && handover.stoppedPorts().length > 0;
     caller.note(staysDrained ? drainedText(handover) : await takeBack(handover));
     throw error;
   }
@@ -48,11 +53,11 @@ function drainedText({ mover }: Handover): string {
     ? "takes an address only if no peer has it"
     : "takes no address, even if the peers fail";
   return `This host stays drained: it serves its open connections, and ${takes}.
-To wait again: baton floating drain. To undo it: baton floating resume`;
+To wait again: baton drain. To undo it: baton resume`;
 }
 
 /** Returns a sentence about the host's state afterwards. */
-export async function takeBack(handover: Handover, retry = "baton floating resume"): Promise<string> {
+export async function takeBack(handover: Handover, retry = "baton resume"): Promise<string> {
   const hasGivenUp = handover.file.read()?.mover !== undefined;
   try {
     await handover.undo();

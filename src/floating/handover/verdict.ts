@@ -33,7 +33,7 @@ export function objectionTo(
     if (staying.length === 0)
       return {
         found: `${alive.map(({ peer }) => peer).join(", ")} is drained, or has begun to drain`,
-        next: "run  baton floating resume  there when it is ready, and try again",
+        next: "run  baton resume  there when it is ready, and try again",
         patienceMs: alive.every(({ goesFirst }) => goesFirst) ? settledMs : 3 * settledMs,
       };
     const late =

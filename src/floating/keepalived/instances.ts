@@ -18,6 +18,8 @@ export interface Instance {
   /** As a backup, the instance replaces a master of a lower priority without a delay. */
   readonly preempts: boolean;
   readonly hasHmac: boolean;
+  /** The commands that keepalived runs or informs when the instance becomes a backup. */
+  readonly backupScripts: readonly string[];
 }
 
 /** For each list of checks, the blocks that give a check its default weight. */
@@ -44,6 +46,10 @@ export function instancesOf(root: readonly Statement[]): Instance[] {
     const gains = hasWeights && priority < ownerPriority ? gainsOf([...(group?.block ?? []), ...block], root) : [];
     const total = gains.reduce((sum, gain) => sum + gain, priority);
     const waits = named(block, "nopreempt").length > 0 || Number(settingOf(block, "preempt_delay") ?? 0) !== 0;
+    const scripts = [
+      ...named([...block, ...(group?.block ?? [])], "notify", "notify_backup"),
+      ...named(linesOf(root, "global_defs"), "notify_fifo_script", "vrrp_notify_fifo_script"),
+    ];
     return {
       name,
       place,
@@ -53,8 +59,13 @@ export function instancesOf(root: readonly Statement[]): Instance[] {
       healthyPriority: gains.length > 0 ? Math.min(ownerPriority - 1, Math.max(1, total)) : undefined,
       preempts: !waits,
       hasHmac: named(block, "auth_hmac").length > 0,
+      backupScripts: scripts.flatMap(({ words }) => words[1] ?? []),
     };
   });
+}
+
+export function backupScriptsOf(instances: readonly Instance[]): string[] {
+  return [...new Set(instances.flatMap(({ backupScripts }) => backupScripts))];
 }
 
 /** What each check with a weight adds to the priority while it succeeds. */

@@ -14,7 +14,7 @@ export const servicesMax = 1_024;
 /** A question about this TCP port asks for keepalived's priorities. Version 0.4.0 answers that it does not listen there. */
 export const prioritiesPort = 0;
 
-const serviceSchema = z.object({
+export const serviceSchema = z.object({
   address: addressField,
   protocol: z.enum(["tcp", "udp"]),
   port: z.int(),
@@ -88,7 +88,7 @@ export class DrainRequestFile {
     });
   }
 
-  /** Makes the drain request outlast a reboot, for a mover that may still avoid this host afterwards. */
+  /** Makes the drain request outlast a reboot, for a host that stays drained. */
   keepAcrossBoots(): void {
     const drainRequest = this.read();
     if (drainRequest?.phase === "leaving") this.#write({ ...drainRequest, outlastsBoot: true });

@@ -1,4 +1,4 @@
-/** What /proc tells about other processes. Any of them may end meanwhile. Only {@link socketInodesOf} needs privileges. */
+/** What /proc tells about other processes. Any of them may end meanwhile. Only their files and variables need privileges. */
 import { opendirSync, readdirSync, readFileSync, readlinkSync, statSync } from "node:fs";
 import { type IpAddress, ipAddressFromBytes, parseIpAddress } from "../../core/flow/address.ts";
 import type { Protocol } from "../../core/flow/flow.ts";
@@ -25,6 +25,22 @@ export function listProcesses(): Process[] {
     const [, program, parent] = /\((.*)\) [^Z] (\d+)/s.exec(read(pid, "stat")) ?? [];
     return program === undefined ? [] : [{ pid, parent: Number(parent), program }];
   });
+}
+
+/** The process and its ancestors, the nearest first. */
+export function lineageOf(pid: number): number[] {
+  const lineage: number[] = [];
+  for (let next = pid; next > 0 && !lineage.includes(next); ) {
+    lineage.push(next);
+    next = Number(/^PPid:\t(\d+)$/m.exec(read(next, "status"))?.[1]);
+  }
+  return lineage;
+}
+
+/** A variable of the environment with which the process has started. */
+export function variableOf(pid: number, name: string): string | undefined {
+  const entries = read(pid, "environ").split("\0");
+  return entries.find((entry) => entry.startsWith(`${name}=`))?.slice(name.length + 1);
 }
 
 export function commandLineOf(pid: number): string {

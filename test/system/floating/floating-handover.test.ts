@@ -60,7 +60,7 @@ it("hands the address over, stays drained through Ctrl-C and a firewall's restar
   await traffic.open("at the peer", "lb2");
   await traffic.endVisits();
   await drain.kill("SIGINT");
-  await drain.prints(/This host stays drained.*baton floating resume/s);
+  await drain.prints(/This host stays drained.*baton resume/s);
   lan.sh("lb1", "nft flush ruleset");
   await expect.poll(tables, { timeout: withinMs }).toContain("baton_vrrp");
   await traffic.close("old");

@@ -71,7 +71,7 @@ it("a drain says what it will keep and break, does that, and counts both", async
 
   const drain = await handOver(lan, "lb1");
   await drain.prints(
-    /keeps +3 connections: tcp\/7000.*breaks +2 connections: tcp\/7001.*unknown .*udp\/7003.*Asking.*by port/s,
+    /continues to serve 3 connections: tcp\/7000.*breaks 2 connections: tcp\/7001.*clients of udp\/7003.*Asking.*by port/s,
   );
   expect(await lan.floating("lb2", "drain", "--dry-run")).toMatchObject(failure(3, /10.0.1.11 is drained/));
   for (const kind of await client.close("proxied")) expectWhole(kind, "closed", "lb1");

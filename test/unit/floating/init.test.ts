@@ -107,5 +107,5 @@ it("a drain's preview names only the busiest ports", () => {
   const broken = new Map(Array.from({ length: 1_000 }, (_, index): [Port, number] => [`tcp/${40_000 + index}`, 1]));
   broken.set("tcp/1883", 5);
   const forecast = { entry: fresh, moves: true, kept: new Map(), broken, udpToLearn: [], udpLeftOut: [] };
-  expect(previewLines([forecast], {})[2]).toMatch(/1,005 connections: tcp\/1883 \(5\), .* and 995 other ports$/);
+  expect(previewLines([forecast], [], {})[1]).toMatch(/1,005 connections: tcp\/1883 \(5\), .* and 995 other ports\./);
 });

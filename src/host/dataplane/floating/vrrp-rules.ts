@@ -3,7 +3,9 @@
  * priority 0, at which a backup takes over even without preemption. Those of other hosts arrive with 255, so this host becomes a
  * backup and stays one while they arrive. A {@link PriorityFloor} makes an exception for a peer with a failed check.
  */
+
 import { familyOf, type IpAddress, ipAddressToBytes } from "../../../core/flow/address.ts";
+import { when } from "../nft/matches.ts";
 import { bypassOf, finalChainName, padded } from "../nft/saved-copies.ts";
 
 export const vrrpTable = "inet baton_vrrp";
@@ -58,6 +60,9 @@ const changesPerBit = 17;
 
 /** Whether these chains of the table change advertisements. The chains of a copy that a firewall has saved and loaded don't. */
 export const areInForce = (chains: readonly string[]): boolean => chains.map(finalChainName).includes(padded("output"));
+
+/** Whether these chains of the table were written with a {@link PriorityFloor}. */
+export const haveFloors = (chains: readonly string[]): boolean => chains.includes("below_floor");
 
 /** If the bits `mask` of {@link field} are `value`, the bits `flip` change. */
 export interface BitChange {
@@ -143,12 +148,15 @@ export function vrrpRules(floors: readonly PriorityFloor[]): string {
       set(name, "type nf_proto . ifname . inet_service", name === "just_failed" ? expiring : undefined),
     ),
     ...priorityChains([0, 1, 254, 255, ...preempting.map((floor) => floor.priority - 1)]),
-    chain(
-      "below_floor",
-      `${incoming} != @failed add @just_failed { ${incoming} } add @failed { ${incoming} }`,
-      // This host has not given way yet. It stays the master, whatever its own priority is.
-      `${incoming} @mastered ${incoming} != @heard add @overlap { ${incoming} } goto priority_1`,
-      `delete @overlap { ${incoming} }`,
+    ...when(
+      floors.length > 0,
+      chain(
+        "below_floor",
+        `${incoming} != @failed add @just_failed { ${incoming} } add @failed { ${incoming} }`,
+        // This host has not given way yet. It stays the master, whatever its own priority is.
+        `${incoming} @mastered ${incoming} != @heard add @overlap { ${incoming} } goto priority_1`,
+        `delete @overlap { ${incoming} }`,
+      ),
     ),
     atHook(
       "output",
