@@ -48,8 +48,9 @@ export function isOpen(socket: SocketView, flowScope: FlowScope): boolean {
   const { local, remote, state } = socket;
   const owner = flowScope.owned.get(local);
   if (owner === undefined) return false;
-  // No flow, but it ends when the host gives up an address that it has itself.
-  if (remote === local && owner.address === local) return state === "ESTABLISHED";
+  // No flow, but it ends when the host gives up an address that it has itself. Both of its sockets are here, and one counts.
+  if (remote === local && owner.address === local)
+    return state === "ESTABLISHED" && socket.localPort <= socket.remotePort;
   if (hasEnded(socket) || state === "SYN_SENT" || state === "LISTEN") return false;
   return isExternal(remote, owner, flowScope) && isSelected(owner.ports, "tcp", socket.localPort);
 }

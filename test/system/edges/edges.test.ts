@@ -7,6 +7,7 @@ import { kernelState } from "../kernel-state.ts";
 import { LabFixture, until } from "../lab-fixture.ts";
 import { expectHidden } from "./hidden-address.ts";
 import { LiveTraffic, moveOnce } from "./live-suite.ts";
+import { expectOwnClientsCounted } from "./own-clients.ts";
 import { rehearsed } from "./rehearsed.ts";
 
 describe("edge lan", () => {
@@ -37,7 +38,7 @@ describe("edge lan", () => {
       .not.toMatch(/10\.77\.0\.10\d|baton-(copies|routed)|baton\d|proto|suppress/);
   });
 
-  it("serves a neighbour that misses the announcement, and drains until it has noticed (X3)", async () => {
+  it("serves a neighbour that misses the announcement, drains until it has noticed, and counts clients on the instances (X3)", async () => {
     await using fixture = await LabFixture.start("edge-lan", { edge: "lan" });
     const { publicAddress } = fixture;
     const entry = ["10.77.0.100", "dev", "eth0"];
@@ -57,6 +58,12 @@ describe("edge lan", () => {
     const visits = await client.rest();
     expect(visits.filter(({ failure }) => failure !== undefined)).toEqual([]);
     expect(visits.at(-1)?.server).toBe("vm-b");
+    await expectOwnClientsCounted(fixture, "vm-b", "vm-a");
+    const counted = async () => (await fixture.baton("flows", publicAddress, "--port", "tcp")).json.flat();
+    await expect.poll(counted, { timeout: 60_000 }).toHaveLength(5);
+    expect((await fixture.baton("addresses", "rm", publicAddress)).json).toEqual([
+      { removed: publicAddress, connections: 5 },
+    ]);
   });
 
   it("proves and takes the clients' way on a second device, and is judged by baton rehearse (X11)", async () => {

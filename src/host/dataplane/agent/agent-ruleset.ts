@@ -55,7 +55,7 @@ import { routeCopies } from "./masqueraded-rules.ts";
 import { newFlowRules, offerChains } from "./new-flow-rules.ts";
 import { candidatesOf, isDrainingRelay, shareOf } from "./new-flows.ts";
 import { catchRefusals, offerSetName } from "./offer-rules.ts";
-import { onHostChains, stateOfForm, withoutHostRules } from "./on-host-rules.ts";
+import { acceptOwnClients, onHostChains, stateOfForm, withoutHostRules } from "./on-host-rules.ts";
 import { markOpeningAgain, openingChain, routeOpeningCopies } from "./opening-rules.ts";
 import { decidesOthers, noteHolderProtocols, otherProtocolChains, toOtherProtocols } from "./other-protocols.ts";
 import { learnTranslated, resendChains, tagOpened, translateKnown } from "./own-opens.ts";
@@ -448,6 +448,7 @@ function outputRoute(scope: RuleScope): string[] {
     ...routeSegments(scope),
     ...routeCopies(scope),
     ...routeOpeningCopies(scope),
+    ...acceptOwnClients(scope, "output"),
     ...state.addresses.flatMap((address) => returnReply(scope, address)),
     // Nearly all other packets of old connections. None of the next rules concerns them.
     ...state.addresses

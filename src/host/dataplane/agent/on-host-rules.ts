@@ -5,7 +5,7 @@
  * would not forward a packet to or from an address of its own. So the packet has the owner's address while it is routed.
  */
 import { familyOf, parsePrefix } from "../../../core/flow/address.ts";
-import type { AgentAddress, AgentState, Link } from "../../../core/node/state.ts";
+import { type AgentAddress, type AgentState, hasSwitched, type Link } from "../../../core/node/state.ts";
 import { formatMark, keptMark, packetMark } from "../nft/mark.ts";
 import { chainFor, setName } from "../nft/names.ts";
 import type { AgentHost, Chain, RuleScope } from "./rule-scope.ts";
@@ -70,6 +70,22 @@ function deliver(scope: RuleScope, { address, onHost }: AgentAddress): string[] 
 function deliverOwn(scope: RuleScope, { address, onHost }: AgentAddress): string[] {
   const { saddr, daddr } = scope.words;
   return onHost?.announce === undefined ? [`${saddr} ${address} ${daddr} ${address} ${scope.keep}`] : [];
+}
+
+/**
+ * Owner: its own programs may be clients of the address. The answers to them never enter the channel, so they would look lost
+ * if they counted as return traffic. `output` has the answers of this host, and `prerouting` those of the holder.
+ */
+export function acceptOwnClients({ words, state }: RuleScope, hook: "output" | "prerouting"): string[] {
+  return state.addresses
+    .filter(({ onHost, egress }) => onHost !== undefined && hasSwitched(egress))
+    .map(({ address }) => {
+      const isOwn =
+        hook === "output"
+          ? `${words.daddr} ${address} ct state established`
+          : "ct direction reply fib daddr type local";
+      return `${words.saddr} ${address} ${isOwn} accept`;
+    });
 }
 
 /** Holder: follows the connections that it has opened to the owner as a client. */

@@ -36,13 +36,15 @@ export function passedChains(scope: RuleScope, noted: readonly IpAddress[]): Cha
     const verdict = noted.includes(link.localPrivate) ? `goto ${chainFor.sent(link.localPrivate)}` : "accept";
     return count(`${saddr} ${link.localPrivate} ${isClient(scope, daddr)}`, "back", link, verdict);
   });
+  // Programs on a holder may be old clients of an address that it has itself.
+  const toOwnClients = held.filter(({ hostAddress }) => hostAddress !== undefined).map((link) => returned(scope, link));
   const chain = (hook: string, counts: readonly Count[]): Chain => ({
     name: `${hook}_passed`,
     hook: `type filter hook ${hook} priority ${lastPriority}`,
     rules: rulesOf(counts),
   });
   return [
-    chain("input", [...local, ...translated]),
+    chain("input", [...toOwnClients, ...local, ...translated]),
     chain("postrouting", [...held.flatMap((link) => forwarded(scope, link)), ...translated, ...sent]),
   ];
 }
@@ -81,11 +83,12 @@ function rulesOf(counts: readonly Count[]): string[] {
 
 function forwarded(scope: RuleScope, link: Link): Count[] {
   const { saddr, daddr } = scope.words;
+  return [count(`${daddr} ${servedAtPeer(link)} ${isClient(scope, saddr)}`, "on", link), returned(scope, link)];
+}
+
+function returned(scope: RuleScope, link: Link): Count {
   const isReturned = scope.hasMark(packetMark(scope.host.marks, "returned", link.id));
-  return [
-    count(`${daddr} ${servedAtPeer(link)} ${isClient(scope, saddr)}`, "on", link),
-    count(`${isReturned} ${isNoProbe(scope, daddr)}`, "back", link),
-  ];
+  return count(`${isReturned} ${isNoProbe(scope, scope.words.daddr)}`, "back", link);
 }
 
 /** If some ports stay at this host, their packets have the same address. */

@@ -8,6 +8,7 @@ import { cutMark, packetMark, segmentMark } from "../nft/mark.ts";
 import { chainFor, counterName, logGroups } from "../nft/names.ts";
 import { oneOf } from "../nft/one-of.ts";
 import { newFlowRules } from "./new-flow-rules.ts";
+import { acceptOwnClients } from "./on-host-rules.ts";
 import { translatedOpens } from "./own-opens.ts";
 import { mayTranslate, throughGateway } from "./passing-host.ts";
 import { type Chain, isTracked, type RuleScope } from "./rule-scope.ts";
@@ -20,6 +21,7 @@ export function afterTranslation(scope: RuleScope): Chain[] {
   const followed = (link: Link): string => scope.hasMark(packetMark(scope.host.marks, "followed", link.id));
   const prerouting = [
     ...addresses.flatMap((address) => noteAdoptedDatagrams(scope, address)),
+    ...(mayTranslate(scope) ? acceptOwnClients(scope, "prerouting") : []),
     ...addresses.flatMap((address) => translatedEgress(scope, address)),
     ...addresses.flatMap((address) => protocols.flatMap((name) => newFlowRules(scope, address, `${name}AfterNat`))),
     ...held.map((link) => `${followed(link)} ${isTracked} goto ${chainFor.handOver(link.id)}`),
