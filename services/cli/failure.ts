@@ -36,9 +36,15 @@ function explainCall({ received, unreachable }: CallFailed): Failure {
     return failure(exitCodes.failed, `the coordinator returned an unexpected error: ${received.message}`);
   const exitCode = exitCodeOf[received.code];
   const verb = exitCode === exitCodes.refused ? "refused" : "failed";
-  return failure(exitCode, `${verb} (${received.code}): ${received.message}`);
+  return failure(
+    exitCode,
+    `${verb} (${received.code}): ${received.message}`,
+    received.cause === "revoked" ? revoked : undefined,
+  );
 }
 
+const revoked =
+  "this host or user was removed from the cluster. To admit it again, run  baton nodes add NAME  or  baton users add NAME  on a control host";
 const noAnswer = "check that a coordinator runs there, or set other endpoints with --endpoint or BATON_ENDPOINT";
 const leaderless = "check that the coordinators can reach NATS (see /readyz of each), then try again";
 

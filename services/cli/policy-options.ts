@@ -2,14 +2,15 @@
 
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { type Check, checkForms, parseCheck } from "../../src/core/api/check.ts";
-import type { ChannelKind, OnDeadline, RemapPolicy, ReturnPath, UnknownPolicy } from "../../src/core/api/policy.ts";
+import type { ChannelKind, RemapPolicy, ReturnPath, UnknownPolicy } from "../../src/core/api/policy.ts";
 import { defaultUdpPolicy, parseUdpChoice } from "../../src/core/api/udp-policy.ts";
-import { type Port, parsePort, sortedPorts } from "../../src/core/flow/port.ts";
+import type { Port } from "../../src/core/flow/port.ts";
 import { durationArgument } from "./command.ts";
+import { type DeadlineAction, onDeadlineOption, singlePortsOption } from "./shared-options.ts";
 
 export interface PolicyOptions {
   readonly deadline?: number;
-  readonly onDeadline?: OnDeadline;
+  readonly onDeadline?: DeadlineAction;
   readonly linger?: number;
   readonly unknown?: UnknownPolicy;
   readonly return?: ReturnPath;
@@ -39,13 +40,7 @@ export function addPolicyOptions(command: Command): Command {
   for (const option of gradualOptions()) command.addOption(option);
   return command
     .option("--deadline <duration>", "maximum duration of the drain (default: no limit)", durationArgument)
-    .addOption(
-      choice(
-        "--on-deadline <what>",
-        "at the deadline, reset the remaining connections (cut), continue to drain (wait, the default), or drain until `baton remaps release` (keep)",
-        ["cut", "wait", "keep"],
-      ),
-    )
+    .addOption(onDeadlineOption("wait"))
     .option("--linger <duration>", "end the drain after this time without connections (default: 10s)", durationArgument)
     .addOption(
       choice(
@@ -130,19 +125,8 @@ export function steerOption(): Option {
   return choice("--steer <where>", what, ["gateway", "source"]);
 }
 
-export function portOption(what = "move only these ports of the address"): Option {
-  return new Option("--port <ports>", `${what}: tcp/443,udp/443`).argParser(portsArgument);
-}
-
-function portsArgument(text: string, earlier: readonly Port[] = []): readonly Port[] {
-  const ports = text.split(",").map((part) => {
-    const port = parsePort(part);
-    if (port !== undefined) return port;
-    throw new InvalidArgumentError(
-      "Expected tcp or udp with a port from 1 to 65535, separated by commas: tcp/443,udp/443.",
-    );
-  });
-  return sortedPorts([...earlier, ...ports]);
+export function portOption(): Option {
+  return singlePortsOption("move only these ports of the address");
 }
 
 function affinityOption(): Option {
@@ -184,7 +168,10 @@ export function choice(flags: string, description: string, choices: readonly str
 export function policyOf(options: PolicyOptions): Partial<RemapPolicy> {
   return {
     ...(options.deadline !== undefined && { deadlineMs: options.deadline }),
-    ...(options.onDeadline !== undefined && { onDeadline: options.onDeadline }),
+    // With `fail` only the command ends at the deadline.
+    ...(options.onDeadline !== undefined && {
+      onDeadline: options.onDeadline === "fail" ? "wait" : options.onDeadline,
+    }),
     ...(options.linger !== undefined && { lingerMs: options.linger }),
     ...(options.unknown !== undefined && { unknown: options.unknown }),
     ...(options.return !== undefined && { returnPath: options.return }),

@@ -5,6 +5,8 @@ import { type ProgramOf, runProgram } from "./run-program.ts";
 import { createShell } from "./shell.ts";
 import { processTerminal } from "./terminal.ts";
 
+const keepAliveMs = 3_600_000;
+
 export async function runProcess(programOf: ProgramOf, args: readonly string[]): Promise<never> {
   const controller = new AbortController();
   const interrupt = (): void => {
@@ -14,9 +16,15 @@ export async function runProcess(programOf: ProgramOf, args: readonly string[]):
   process.on("SIGINT", interrupt);
 
   const shell = createShell(processTerminal(process.env), process.env, systemClock, controller.signal);
-  const handOver = (): void => void process.off("SIGINT", interrupt);
+  // Time limits don't keep Node.js running. Without this timer, it would exit with 13 while a command waits for only one of them.
+  const running = setInterval(() => undefined, keepAliveMs);
+  const handOver = (): void => {
+    process.off("SIGINT", interrupt);
+    clearInterval(running);
+  };
   // The arguments contain a token. Setting the title replaces them in the list of processes.
   if (args[0] === "join") process.title = "baton join";
   const code = await runProgram(programOf, shell, args, handOver);
+  clearInterval(running);
   return await exitAfterOutput(code);
 }

@@ -3,6 +3,7 @@ import { type Command, CommanderError } from "commander";
 import type { Host } from "./command.ts";
 import { type ExitCode, exitCodes } from "./exit-code.ts";
 import { explainFailure } from "./failure.ts";
+import { explainGuess } from "./guesses.ts";
 import { warnOfReplacedValues } from "./repeated-options.ts";
 import type { Shell } from "./shell.ts";
 
@@ -22,6 +23,7 @@ export async function runProgram(
   try {
     const program = await programOf({ shell, finish, handOver }, args[0]);
     warnOfReplacedValues(program, shell.terminal.note);
+    explainGuess(program, args);
     await program.parseAsync(args, { from: "user" });
     return code;
   } catch (error) {

@@ -99,12 +99,12 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
   const parts = { config, bus, store, renewal, trackers, processId, endpoint, publishing, metrics, clock, log };
   const coordinator: Coordinator = assemble(parts, () => authority);
   const onBug = (error: unknown): void => log.error({ error }, "a call failed");
-  const offer = { roles: ["coordinator"] as const, services: { grpc: endpoint } };
-  await using membership = await ClusterMembership.open({ ...offer, name: config.name, section: config.gossip, log });
+  await using membership = await openMembership(config, endpoint, log);
   membership.register(metrics.registry);
   const audit: Audit = (action, entry) => publishing.feed.audit({ action, entry, atMs: clock.nowMs() });
   const trackerEndpoints = presentEndpoints("trackers", config.trackers);
-  const calls = new ClusterCalls({ coordinator, epochs, peers, trackerEndpoints, bus, membership, audit, clock });
+  const members = { membership, revoked: (): ReadonlySet<string> | undefined => authority?.revokedNodes };
+  const calls = new ClusterCalls({ ...parts, ...members, coordinator, epochs, peers, trackerEndpoints, audit });
   const hasLeader = (): boolean => coordinator.settled;
   const clocks = new ClockReadings(clock);
   const { authority, control } =
@@ -149,10 +149,18 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
     control?.keeper?.run(signal),
     keepIdentity({ log, known: () => [endpoint], places, isCutOff: () => !bus.connected }, signal),
   ];
-  const placing = place({ ...sources, peers, revoked: () => authority?.revokedNodes }, signal);
+  const placing = place({ ...sources, ...members, peers }, signal);
   await coordinator.run(signal);
   await publishing.end();
   await Promise.all([published, ...following, placing]);
+}
+
+function openMembership(
+  { name, gossip }: CoordinatorConfig,
+  endpoint: string,
+  log: Logger,
+): Promise<ClusterMembership> {
+  return ClusterMembership.open({ name, roles: ["coordinator"], services: { grpc: endpoint }, section: gossip, log });
 }
 
 function epochLog(config: CoordinatorConfig, bus: NatsBus, log: Logger): KvEpochLog {

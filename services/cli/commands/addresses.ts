@@ -4,11 +4,12 @@ import type { Command } from "commander";
 import type { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { catalogue } from "../catalogue.ts";
-import { action, addCommand, addGroup, addressArgument, type Host, removeAliases } from "../command.ts";
+import { action, addCommand, addGroup, addressArgument, type Host } from "../command.ts";
 import { printListing } from "../empty-listing.ts";
 import { exitCodes } from "../exit-code.ts";
 import { addressJson, addressTable, floatingJson, floatingTable } from "../render/inventory.ts";
 import { type CommonOptions, type Shell, withCoordinators } from "../shell.ts";
+import { addRemove } from "./addresses-rm.ts";
 import { addSet } from "./addresses-set.ts";
 import { addTake } from "./addresses-take.ts";
 
@@ -94,25 +95,7 @@ export function registerAddresses(program: Command, host: Host): void {
 
   addSet(group, host);
   addTake(group, host);
-
-  addCommand(group, {
-    usage: "rm",
-    summary: "remove a public address, which breaks its open connections",
-    details: "The coordinator refuses this while a remap of the address is in progress.",
-    examples: [{ command: "baton addresses rm 203.0.113.10", what: "stop forwarding packets for this address" }],
-  })
-    .aliases(removeAliases)
-    .argument("<address>", "public address", addressArgument)
-    .action(
-      action(host, (address: IpAddress, options: CommonOptions) =>
-        withCoordinators(shell, options, async (coordinators) => {
-          await coordinators.removeAddress(address);
-          if (options.json) terminal.json({ removed: address });
-          else terminal.lines([[`${address} is no longer mapped`]]);
-          return exitCodes.done;
-        }),
-      ),
-    );
+  addRemove(group, host);
 }
 
 /** Programs expect a mapping in each entry of the JSON, so it never mixes the two kinds. */

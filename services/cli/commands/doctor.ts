@@ -11,6 +11,7 @@ import { applyFixes, fixesOf } from "../doctor/fix.ts";
 import { exitCodes } from "../exit-code.ts";
 import { checkJson, checkTable } from "../render/doctor.ts";
 import { commaList } from "../repeated-options.ts";
+import { yesOption } from "../shared-options.ts";
 import { adoptOwnIdentity, type CommonOptions, endpointTexts, type Shell } from "../shell.ts";
 
 interface DoctorOptions extends CommonOptions {
@@ -46,7 +47,7 @@ export function registerDoctor(program: Command, host: Host): void {
         .env("BATON_DIRECTORY"),
     )
     .option("--fix", "show the commands that mend ufw, firewalld, Docker's rules or the agent's unit, and run them")
-    .option("--yes", "with --fix: do not ask")
+    .addOption(yesOption())
     .action(
       action(host, async (options: DoctorOptions) => {
         let results = await runChecks(shell, options);

@@ -6,6 +6,7 @@ import { parallelDefault, parallelMax } from "../../../src/core/api/evacuation.t
 import type { RemapGoal } from "../../../src/core/api/goal.ts";
 import { catalogue } from "../catalogue.ts";
 import { action, addCommand, type Host, integerArgument } from "../command.ts";
+import { CommandDeadline } from "../command-deadline.ts";
 import { withEvacuations } from "../evacuation/calls.ts";
 import { previewMoves } from "../evacuation/preview.ts";
 import { awaitShards, hostedShards, shardsText } from "../evacuation/shards.ts";
@@ -13,6 +14,7 @@ import { watchEvacuation } from "../evacuation/watch.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { addPolicyOptions, choice, type PolicyOptions, policyOf } from "../policy-options.ts";
 import { planJson, planLines } from "../render/evacuation.ts";
+import { yesOption } from "../shared-options.ts";
 import type { CommonOptions, Shell } from "../shell.ts";
 
 interface EvacuateOptions extends CommonOptions, PolicyOptions {
@@ -59,11 +61,14 @@ export function registerEvacuate(program: Command, host: Host): void {
     )
     .option("--dry-run", "only show the plan")
     .addOption(choice("--wait <phase>", "phase to wait for (default: draining)", ["draining", "completed"]))
-    .option("--yes", "do not ask for confirmation")
+    .addOption(yesOption())
     .action(
-      action(host, (instance: string, options: EvacuateOptions) =>
-        withEvacuations(host.shell, options, (coordinators) => run(host.shell, coordinators, instance, options)),
-      ),
+      action(host, async (instance: string, options: EvacuateOptions) => {
+        using deadline = new CommandDeadline(host.shell, options);
+        return await withEvacuations(deadline.shell, options, (coordinators) =>
+          run(host.shell, coordinators, instance, options, deadline),
+        );
+      }),
     );
 }
 
@@ -72,6 +77,7 @@ async function run(
   coordinators: BatonClient,
   source: string,
   options: EvacuateOptions,
+  deadline: CommandDeadline,
 ): Promise<ExitCode> {
   const { terminal, signal } = shell;
   const request = { source, to: options.to ?? [], policy: policyOf(options), ...(options.undo && { undo: true }) };
@@ -90,14 +96,18 @@ async function run(
       return exitCodes.failed;
     }
   }
-  const watch = { source, goal: options.wait ?? "draining", json: options.json === true, undo: plan.undo === true };
-  if (!hasWork) return await watchEvacuation(shell, coordinators, { ...watch, underWay: plan.underWay });
+  const watch = { source, goal: deadline.goal ?? "draining", json: options.json === true, undo: plan.undo === true };
+  if (!hasWork) {
+    deadline.start();
+    return await watchEvacuation(shell, coordinators, { ...watch, underWay: plan.underWay });
+  }
   const { id } = await coordinators.evacuate({
     ...request,
     parallel: Math.max(1, options.parallel ?? parallelDefault),
     confirmed: isAsked ? moves : [],
     idempotencyKey: shell.idempotencyKey,
   });
+  deadline.start();
   const code = await watchEvacuation(shell, coordinators, { ...watch, id });
   if (code === exitCodes.done && shards !== undefined && watch.goal === "completed" && !watch.undo)
     await awaitShards(shell, options, source, shards);

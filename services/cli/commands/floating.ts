@@ -13,6 +13,7 @@ import { includeOption, type PortDefaults, portOptions } from "../floating/port-
 import type { RemoveOptions } from "../floating/remove.ts";
 import type { WaitOptions } from "../floating/wait.ts";
 import { choice } from "../policy-options.ts";
+import { yesOption } from "../shared-options.ts";
 import { limitArgument } from "../shutdown/limit.ts";
 import { withShutdownLimit } from "../shutdown/option.ts";
 import { registerHandover } from "./floating-drain.ts";
@@ -75,7 +76,7 @@ function registerSetUp(command: (text: CommandText) => Command, host: Host): voi
     ],
   })
     .argument("[address]", "only this address; required without keepalived", floatingArgument)
-    .option("-y, --yes", "do not ask")
+    .addOption(yesOption())
     .addOption(includeOption());
   withAddOptions(init, { ports: "those of safe programs", keep: "planned" }).action(
     action(host, async (address: IpAddress | undefined, options: InitOptions) =>

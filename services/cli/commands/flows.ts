@@ -12,14 +12,13 @@ import {
   groupingArgument,
   natsOption,
   ownerArgument,
-  peerArgument,
-  portArgument,
   sinceArgument,
   timeArgument,
 } from "../flows/arguments.ts";
 import { listFlows } from "../flows/list.ts";
 import { contradiction, type FlowsOptions, groupings } from "../flows/selection.ts";
 import { listOf } from "../repeated-options.ts";
+import { clientOption, portFlags, portRangesOption } from "../shared-options.ts";
 import { hasOnlyFloating, type Shell } from "../shell.ts";
 
 const limitMax = 10_000_000;
@@ -41,14 +40,14 @@ export function registerFlows(program: Command, host: Host): void {
       { command: "baton flows 203.0.113.10 --json", what: "print all connections as JSON" },
       { command: "baton flows --follow --port 443", what: "watch connections open and close" },
       { command: "baton flows --follow --json --durable logs", what: "feed a log collector" },
-      { command: "baton flows --since 1h --peer 198.51.100.7", what: "see what happened to a client" },
-      { command: "baton flows --since 2h --until 1h --end reset --by peer", what: "count the resets of each client" },
+      { command: "baton flows --since 1h --client 198.51.100.7", what: "see what happened to a client" },
+      { command: "baton flows --since 2h --until 1h --end reset --by client", what: "count the resets of each client" },
     ],
   })
     .argument("[addresses...]", "public or floating addresses (default: all)", listOf(addressArgument))
     .option("--owner <instances>", "only connections that these instances own", listOf(ownerArgument))
-    .option("--peer <addresses>", "only connections of these clients or networks", listOf(peerArgument))
-    .option("--port <ports>", "only these ports of the address: 443, tcp/443, 8000-8099, udp", listOf(portArgument))
+    .addOption(clientOption())
+    .addOption(portRangesOption(portFlags.port, "only these ports of the address: 443, tcp/443, 8000-8099, udp"))
     .addOption(
       new Option("--end <ways>", "only the events of connections that end so")
         .choices(connectionEnds)
@@ -61,7 +60,7 @@ export function registerFlows(program: Command, host: Host): void {
     .option("--until <time>", "with --since: leave out later events", (text) => timeArgument(text, shell.clock.nowMs()))
     .addOption(
       new Option("--by <what>", "with --since: print counts and bytes instead of events")
-        .choices(groupings)
+        .choices(["client", ...groupings])
         .argParser(groupingArgument),
     )
     .option("--durable <name>", "print the events that no earlier run with this name has printed", durableArgument)
@@ -72,8 +71,12 @@ export function registerFlows(program: Command, host: Host): void {
       integerArgument(limitMax),
     )
     .action(
-      action(host, (address: readonly IpAddress[], options: FlowsOptions) =>
-        showFlows(shell, { ...options, ...(address.length > 0 && { address }) }),
+      action(
+        host,
+        (
+          address: readonly IpAddress[],
+          { client, ...options }: FlowsOptions & { readonly client?: FlowsOptions["peer"] },
+        ) => showFlows(shell, { ...options, ...(client && { peer: client }), ...(address.length > 0 && { address }) }),
       ),
     );
 }

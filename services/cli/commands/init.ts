@@ -100,7 +100,9 @@ async function init(shell: Shell, prefixes: string, options: InitOptions): Promi
     [`The cluster ${cluster} has a CA, whose key is on this host only.`],
     ...(fabric === undefined ? [] : [[`Its fabric is ${fabric.join(", ")}.`]]),
     ...(done.instance === undefined ? [] : secondaryLines(done.instance)),
-    ...(options.hosting ? [["Its instances host the shards. This host's separate tracker is their reserve."]] : []),
+    ...(options.hosting
+      ? [["The instances store the table of open connections. This host helps while fewer than two of them can."]]
+      : []),
     ...startedLines(started),
   ]);
   for (const { name, command } of joins) terminal.write(`\nOn ${name}, within 24 hours:\n${command}\n`);

@@ -1,12 +1,13 @@
 /** `baton nodes remove`: retires an instance, a control host, or a host that is both. */
 import type { Command } from "commander";
 import type { ControlClient } from "../../../src/cluster/rpc/client/control-client.ts";
+import { hostNameOf } from "../../../src/core/api/control-host.ts";
 import { action, addCommand, type Host } from "../command.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
-import { isRefusal } from "../failure.ts";
+import { CommandFailed, isRefusal } from "../failure.ts";
 import { type Removal, removeControlHost, withControl } from "../members/control-hosts.ts";
 import { decommissionInstance } from "../members/decommission.ts";
-import type { CommonOptions, Shell } from "../shell.ts";
+import { type CommonOptions, type Shell, withAuthority } from "../shell.ts";
 
 interface RemoveOptions extends CommonOptions {
   readonly withAgent?: true;
@@ -53,8 +54,23 @@ async function removeParts(
     const removed = await removeControlHost(shell, control, name);
     return [removed, ...(options.withAgent ? await decommissionInstance(shell, options, name) : [])];
   } catch (error) {
-    const removals = isRefusal(error, "UNKNOWN_MEMBER") ? await decommissionInstance(shell, options, name) : [];
-    if (removals.length === 0) throw error;
+    if (!isRefusal(error, "UNKNOWN_MEMBER")) throw error;
+    const removals = await decommissionInstance(shell, options, name);
+    if (removals.length === 0) await refuseOther(shell, options, name);
     return removals;
   }
+}
+
+/** Throws the reason why a name is neither that of an instance nor that of a control host. */
+async function refuseOther(shell: Shell, options: RemoveOptions, name: string): Promise<void> {
+  await withAuthority(shell, options, async (authority) => {
+    const own = (await authority.credentials()).credentials.filter(
+      (one) => hostNameOf(one.name) === name || one.name === name,
+    );
+    const refusal = (reason: string, next?: string): CommandFailed =>
+      new CommandFailed(exitCodes.refused, `refused (UNKNOWN_MEMBER): ${name} ${reason}`, next);
+    if (own.length === 0) throw refusal("has not joined this cluster", "baton nodes  lists the hosts that have");
+    if (own.every(({ revoked }) => revoked)) throw refusal("has been removed already, so nothing is left to do");
+    throw refusal("is neither an instance nor a control host", `other nodes leave with  baton nodes revoke ${name}`);
+  });
 }

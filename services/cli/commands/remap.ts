@@ -13,13 +13,14 @@ import { keyInGroup } from "../../../src/core/api/requests.ts";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { catalogue } from "../catalogue.ts";
 import { action, addCommand, addressArgument, type Host } from "../command.ts";
+import { CommandDeadline } from "../command-deadline.ts";
 import type { Example } from "../examples.ts";
 import { type ExitCode, exitCodeOf, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import { addPolicyOptions, choice, type PolicyOptions, policyOf, portOption, steerOption } from "../policy-options.ts";
 import { movedText, previewDetails, previewJson } from "../render/remap.ts";
+import { yesOption } from "../shared-options.ts";
 import { type CommonOptions, type Shell, withCoordinators } from "../shell.ts";
-import { watchRemaps } from "../watch.ts";
 
 interface RemapOptions extends CommonOptions, PolicyOptions {
   readonly to: string;
@@ -84,10 +85,11 @@ export function registerRemap(program: Command, host: Host): void {
         "completed",
       ]),
     )
-    .option("--yes", "do not ask for confirmation")
+    .addOption(yesOption())
     .action(
-      action(host, (addresses: readonly IpAddress[], options: RemapOptions) =>
-        withCoordinators(host.shell, options, (coordinators) => {
+      action(host, async (addresses: readonly IpAddress[], options: RemapOptions) => {
+        using deadline = new CommandDeadline(host.shell, options);
+        return await withCoordinators(deadline.shell, options, (coordinators) => {
           const requests = [...new Set(addresses)].map((address) => ({
             address,
             target: options.to,
@@ -95,9 +97,9 @@ export function registerRemap(program: Command, host: Host): void {
           }));
           return options.dryRun
             ? preview(host.shell, coordinators, requests, options)
-            : start(host.shell, coordinators, requests, options);
-        }),
-      ),
+            : start(host.shell, coordinators, requests, options, deadline);
+        });
+      }),
     );
 }
 
@@ -119,6 +121,7 @@ async function start(
   coordinators: BatonClient,
   requests: readonly RemapRequest[],
   options: RemapOptions,
+  deadline: CommandDeadline,
 ): Promise<ExitCode> {
   const { terminal, signal } = shell;
   const asks = terminal.interactive && !options.yes && !options.json;
@@ -131,10 +134,13 @@ async function start(
     }
   }
   // Nobody else would show the warnings. The start does not wait for them.
-  const warnings = asks || options.json || options.wait ? [] : warningsOf(coordinators, requests);
+  const warnings = asks || options.json || deadline.goal ? [] : warningsOf(coordinators, requests);
+  // A command that does not wait starts sooner without this code.
+  const watch = deadline.goal && { goal: deadline.goal, ...(await import("../watch.ts")) };
   const remaps = await withCompanions(coordinators, await createAll(shell, coordinators, requests));
-  if (options.wait !== undefined)
-    return await watchRemaps(shell, coordinators, remaps, { goal: options.wait, json: options.json === true });
+  deadline.start();
+  if (watch !== undefined)
+    return await watch.watchRemaps(shell, coordinators, remaps, { goal: watch.goal, json: options.json === true });
   for (const remap of remaps)
     if (options.json) terminal.json(remapToJson(remap));
     else

@@ -4,7 +4,7 @@ import { type Command, InvalidArgumentError, Option } from "commander";
 import type { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
 import type { Remap } from "../../../src/core/api/remap.ts";
 import { remapToJson } from "../../../src/core/api/remap-json.ts";
-import { formatPrefix, type IpAddress, parsePrefix } from "../../../src/core/flow/address.ts";
+import { formatPrefix, type IpAddress, type Prefix } from "../../../src/core/flow/address.ts";
 import type { Port } from "../../../src/core/flow/port.ts";
 import { catalogue } from "../catalogue.ts";
 import {
@@ -18,10 +18,10 @@ import {
 } from "../command.ts";
 import { printListing } from "../empty-listing.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
-import { percentArgument, portOption } from "../policy-options.ts";
+import { percentArgument } from "../policy-options.ts";
 import { findRemap, type Purpose, remapLabel } from "../remap-name.ts";
 import { remapDetails, remapTable } from "../render/remap.ts";
-import { listOf } from "../repeated-options.ts";
+import { clientOption, singlePortsOption, yesOption } from "../shared-options.ts";
 import { type CommonOptions, type Shell, withCoordinators } from "../shell.ts";
 import { watchRemap } from "../watch.ts";
 
@@ -34,7 +34,7 @@ interface ListOptions extends CommonOptions {
 interface OrderOptions extends CommonOptions {
   readonly yes?: true;
   readonly cut?: true;
-  readonly client?: readonly string[];
+  readonly client?: readonly Prefix[];
   readonly port?: readonly Port[];
 }
 
@@ -76,12 +76,7 @@ const orders: readonly Order[] = [
     what: "reset the remaining connections",
     question: ({ client, port }) =>
       (client ?? port) ? "Reset the matching connections?" : "Reset all remaining connections?",
-    options: () => [
-      new Option("--client <prefixes>", "only connections of these addresses or networks").argParser(
-        listOf(prefixArgument),
-      ),
-      portOption("only connections to these ports"),
-    ],
+    options: () => [clientOption(), singlePortsOption("only connections to these ports")],
     give: cut,
   },
   {
@@ -96,9 +91,10 @@ const orders: readonly Order[] = [
 
 /** The coordinator takes one network in a call. */
 async function cut(coordinators: BatonClient, id: string, { client = [], port: ports }: OrderOptions): Promise<Remap> {
-  const last = client.at(-1);
+  const networks = [...new Set(client.map(formatPrefix))];
+  const last = networks.at(-1);
   if ((last ?? ports) === undefined) return await coordinators.cutRemap(id);
-  for (const each of client.slice(0, -1))
+  for (const each of networks.slice(0, -1))
     await coordinators.cutConnections(id, { client: each, ...(ports && { ports }) });
   return await coordinators.cutConnections(id, { ...(last && { client: last }), ...(ports && { ports }) });
 }
@@ -213,7 +209,7 @@ function addOrder(group: Command, host: Host, order: Order): void {
   for (const option of order.options?.() ?? []) command.addOption(option);
   command
     .argument("<id>", remapNames)
-    .option("--yes", "do not ask for confirmation")
+    .addOption(yesOption())
     .action(
       action(host, (name: string, options: OrderOptions) =>
         withRemap(host.shell, options, name, order.name === "abort" ? "abort" : "change", async (coordinators, id) => {
@@ -284,12 +280,6 @@ function withRemap(
     if (found !== undefined && purpose !== "read" && !options.json) shell.terminal.note(`Remap ${remapLabel(found)}`);
     return await body(coordinators, found?.id ?? name);
   });
-}
-
-function prefixArgument(text: string): string {
-  const prefix = parsePrefix(text.trim());
-  if (prefix === undefined) throw new InvalidArgumentError("Expected an address, or a network like 198.51.100.0/24.");
-  return formatPrefix(prefix);
 }
 
 function deadlineArgument(text: string): number | "none" {

@@ -4,12 +4,13 @@ import { policyRefusals } from "../../../src/core/api/policy.ts";
 import { durationArgument } from "../command.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
-import { choice, cutOptions } from "../policy-options.ts";
+import { cutOptions } from "../policy-options.ts";
+import { type DeadlineAction, onDeadlineOption } from "../shared-options.ts";
 
 /** Durations in milliseconds. */
 export interface DrainOptions {
   readonly deadline?: number;
-  readonly onDeadline?: "fail" | "cut";
+  readonly onDeadline?: DeadlineAction;
   /** The time over which the resets are spread. It begins at the deadline. */
   readonly cutOver?: number;
   readonly closeIdle?: number;
@@ -18,9 +19,14 @@ export interface DrainOptions {
 export function drainOptions(): Option[] {
   return [
     new Option("--deadline <duration>", "stop waiting after this time (default: no limit)").argParser(durationArgument),
-    choice("--on-deadline <what>", "exit with 1 (fail, the default), or reset the connections (cut)", ["fail", "cut"]),
+    onDeadlineOption("fail"),
     ...cutOptions(),
   ];
+}
+
+/** The command only warns at the deadline. */
+export function waitsPastDeadline({ onDeadline }: DrainOptions): boolean {
+  return onDeadline === "wait" || onDeadline === "keep";
 }
 
 export function checkDrainOptions({ deadline, onDeadline, cutOver, closeIdle }: DrainOptions): void {

@@ -73,7 +73,14 @@ function endLines({ deadline, onDeadline, closeIdle }: DrainOptions): string[] {
     closeIdle === undefined ? [] : [`The drain resets connections that are idle for ${formatDuration(closeIdle)}.`];
   if (deadline === undefined)
     return [...idle, "The drain waits until the last connection has ended, however long that takes."];
-  const action = onDeadline === "cut" ? "resets the remaining connections" : "stops waiting, and resets nothing";
+  const waits = "warns, and goes on waiting";
+  const actions = {
+    cut: "resets the remaining connections",
+    fail: "stops waiting, and resets nothing",
+    wait: waits,
+    keep: waits,
+  };
+  const action = actions[onDeadline ?? "fail"];
   return [...idle, `After ${formatDuration(deadline)} the drain ${action}.`];
 }
 

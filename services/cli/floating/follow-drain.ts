@@ -13,7 +13,7 @@ import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import { moveJson, moveReport } from "../render/moves.ts";
 import type { Shell } from "../shell.ts";
-import type { DrainOptions } from "./drain-options.ts";
+import { type DrainOptions, waitsPastDeadline } from "./drain-options.ts";
 import { notKeptLines } from "./drain-preview.ts";
 import { openDrainView } from "./drain-view.ts";
 import type { FloatingOptions, HostConfig } from "./host-config.ts";
@@ -21,6 +21,11 @@ import type { FloatingOptions, HostConfig } from "./host-config.ts";
 const pollMs = { waiting: 500, cutting: 100 } as const;
 /** The report includes a drain that has ended this long before the wait began. */
 const reportedMs = 60_000;
+
+const overdue: Trouble = {
+  found: "the deadline has passed, and the command goes on waiting",
+  next: "to reset the remaining connections, run it with --on-deadline cut",
+};
 
 type Watch = () => void | Promise<void>;
 
@@ -87,13 +92,16 @@ async function untilFree(
   const told = new Set<string>();
   for (;;) {
     await watch?.();
-    for (const { found, next } of stallWarnings().filter((doubt) => !told.has(doubt.found))) {
+    const isOverdue = waitsPastDeadline(options) && clock.monotonicMs() >= deadlineMs;
+    for (const { found, next } of [...stallWarnings(), ...(isOverdue ? [overdue] : [])].filter(
+      (doubt) => !told.has(doubt.found),
+    )) {
       told.add(found);
       view.clear();
       shell.terminal.note(`warning: ${found}\nnext: ${next}`);
     }
     const progress = drain.look();
-    const leftMs = deadlineMs - clock.monotonicMs();
+    const leftMs = waitsPastDeadline(options) ? Number.POSITIVE_INFINITY : deadlineMs - clock.monotonicMs();
     if (progress.busy.length === 0) return view.clear();
     view.show(progress, leftMs);
     // A shutdown ends the connections anyway, so they get their resets even if that does not free the host.

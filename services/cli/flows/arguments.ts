@@ -4,8 +4,6 @@ import { connectionEnds } from "../../../src/core/api/connection-ends.ts";
 import type { ConnectionEnd } from "../../../src/core/api/connection-events.ts";
 import { durationForms, parseDuration } from "../../../src/core/api/duration.ts";
 import { durableNameForms, isDurableName } from "../../../src/core/api/name.ts";
-import { type Prefix, parsePrefix } from "../../../src/core/flow/address.ts";
-import { allPorts, type PortRange, parsePortRange, portRangeForms } from "../../../src/core/flow/port-range.ts";
 import { commaList } from "../repeated-options.ts";
 import { type Grouping, groupings } from "./selection.ts";
 
@@ -24,24 +22,12 @@ export function ownerArgument(text: string): string {
   return text;
 }
 
-export function peerArgument(text: string): Prefix {
-  const prefix = parsePrefix(text.replace(/^\[(.*)\]$/, "$1"));
-  if (prefix !== undefined) return prefix;
-  throw new InvalidArgumentError("Expected an IP address without a port, or a network like 198.51.100.0/24.");
-}
-
-export function portArgument(text: string): PortRange {
-  const range = parsePortRange(/^(?:tcp|udp)$/i.test(text) ? `${text}/${allPorts}` : text);
-  if (range === undefined) throw new InvalidArgumentError(`Expected tcp, udp, or ${portRangeForms}.`);
-  return range;
-}
-
 export function endArgument(text: string): ConnectionEnd {
   return oneOf(connectionEnds, text);
 }
 
 export function groupingArgument(text: string): Grouping {
-  return oneOf(groupings, text);
+  return text.trim().toLowerCase() === "client" ? "peer" : oneOf(groupings, text);
 }
 
 function oneOf<T extends string>(choices: readonly T[], text: string): T {

@@ -138,6 +138,6 @@ export function unmatchable({ address, owner = [], peer = [] }: Selection, known
     ...peer
       .filter((network) => families?.includes(familyOf(network.address)) === false)
       .map((network) => (isOneAddress(network) ? network.address : formatPrefix(network)))
-      .map((text) => `--peer ${text} can't match, because ${address?.join(", ")} is of the other IP version`),
+      .map((text) => `the client ${text} can't match, because ${address?.join(", ")} is of the other IP version`),
   ].map((text) => `warning: ${text}`);
 }

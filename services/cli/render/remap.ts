@@ -19,6 +19,7 @@ import { firstClientText, phaseText, startMsOf, switchMsOf } from "../../../src/
 import { udpText } from "../../../src/core/api/udp-policy.ts";
 import { counted, formatBytes, formatCount } from "../../../src/core/api/units.ts";
 import { busyRows, steeringRows } from "./drain.ts";
+import { planSentences } from "./remap-plan.ts";
 import { table } from "./table.ts";
 import { type Line, type Paint, type Piece, paint, type Span } from "./text.ts";
 
@@ -277,17 +278,24 @@ export function previewDetails(preview: RemapPreview): Line[] {
   const ofChecks = preview.policy.checks === undefined ? "" : "; its checks run only then";
   return [
     [paint(movedText(preview), "bold"), `  ${preview.source} → ${preview.target}`],
-    ...(preview.targetPrivate === undefined ? [] : [labelled("private", preview.targetPrivate)]),
+    ...((preview.targetPrivate ?? preview.address) === preview.address
+      ? []
+      : [labelled("private", `${preview.target} gets the packets at ${preview.targetPrivate}`)]),
     labelled("connections", [openText(preview), ...ages].join(", ")),
-    ...(channel === undefined ? [] : [labelled("channel", channelText(channel))]),
+    ...planSentences(preview).map((sentence, index) => labelled(index === 0 ? "plan" : "", sentence)),
+    ...(channel === undefined || !preview.policy.follow ? [] : [labelled("channel", forwardingText(preview, channel))]),
     ...(mtu === undefined ? [] : [labelled("packet size", mtuText(mtu))]),
-    labelled("policy", policyText(preview.policy)),
     ...(preview.companions === undefined ? [] : [labelled("group", `${preview.companions.join(", ")} would move too`)]),
     ...remarkLines(preview.remarks),
     ...warningLines(preview.warnings),
     ...refusalLines(preview.refusals),
     ...(preview.refusals.length === 0 ? [labelled("result", [paint("the remap can start", "green"), ofChecks])] : []),
   ];
+}
+
+function forwardingText({ source, target }: RemapPreview, { kind, reason }: RemapChannel): string {
+  const way = kind === "direct" ? "directly" : `through a tunnel of the kind ${kind}`;
+  return `${target} forwards old connections to ${source} ${way}${reason === undefined ? "" : ` (${reason})`}`;
 }
 
 function openText({ flows, flowsUnknown, untrackedPorts }: RemapPreview): string {

@@ -5,6 +5,7 @@ import type { Finding, Severity } from "../../../src/core/status/findings.ts";
 import { historyText } from "../../../src/core/status/history.ts";
 import type { Health, Judgement, Part } from "../../../src/core/status/judge.ts";
 import { effectText, type SingleFailure } from "../../../src/core/status/single-failures.ts";
+import { startingNotes } from "../../../src/core/status/starting.ts";
 import { count, listed } from "../../../src/core/status/words.ts";
 import { table } from "./table.ts";
 import { type Line, type Paint, paint } from "./text.ts";
@@ -18,9 +19,9 @@ const healthPaint: Readonly<Record<Health, Paint>> = { healthy: "green", degrade
 const severityPaint: Readonly<Record<Severity, Paint>> = { failure: "red", warning: "yellow", note: "cyan" };
 
 export function statusJson(judgement: Judgement, facts: Facts): Json {
-  const { health, leader, parts, findings, singleFailures, isComplete } = judgement;
+  const { health, starting, leader, parts, findings, singleFailures, isComplete } = judgement;
   const { natsServers, streams } = facts.control;
-  const status = { health, leader, findings, singleFailures, singleFailuresComplete: isComplete, parts };
+  const status = { health, starting, leader, findings, singleFailures, singleFailuresComplete: isComplete, parts };
   const { sinceMs, ...sizes } = judgement.history ?? {};
   const history = sinceMs === undefined ? undefined : { since: timeText(sinceMs), ...sizes };
   // Removes what is undefined.
@@ -36,7 +37,8 @@ function totalsOf({ nodes }: Facts): { readonly addresses: number; readonly open
 /** `columns`: of the terminal; 0 if there is none. */
 export function statusLines(judgement: Judgement, facts: Facts, columns: number): Line[] {
   const width = Math.min(columns || widthMax, widthMax);
-  const { findings, singleFailures } = judgement;
+  const { singleFailures } = judgement;
+  const findings = judgement.starting ? startingNotes(judgement.findings) : judgement.findings;
   const parts = judgement.parts.filter(({ part, total }) => part !== "gateways" || total > 0);
   // The line of the history takes the place of an empty one, so that it displaces no finding.
   const history = judgement.history === undefined ? [] : [historyText(judgement.history, facts.nowMs)];
@@ -63,7 +65,8 @@ export function statusLines(judgement: Judgement, facts: Facts, columns: number)
   ];
 }
 
-function headline({ health, leader, findings }: Judgement, facts: Facts): Line {
+function headline({ health, starting, leader, findings }: Judgement, facts: Facts): Line {
+  if (starting) return ["The cluster is ", paint("starting", "cyan"), ". Ask again in a few seconds."];
   const isDoubtful = findings.some(({ id }) => ["held-back", "store-empty", "no-nodes"].includes(id));
   const totals = isDoubtful ? undefined : totalsOf(facts);
   const sentences = [

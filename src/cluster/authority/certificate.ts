@@ -20,13 +20,11 @@ import { createKeyPair } from "./key-pair.ts";
 import type { Subject } from "./role.ts";
 import { subjectUri } from "./subject.ts";
 import { authorityName, certificateOfKey } from "./trusted-authorities.ts";
-import { lastingValidity, type Validity } from "./validity.ts";
+import { authorityLifetimeMs, lastingValidity, type Validity } from "./validity.ts";
 
 const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
 const serverUse = "1.3.6.1.5.5.7.3.1";
 const clientUse = "1.3.6.1.5.5.7.3.2";
-const dayMs = 86_400_000;
-const authorityLifetimeMs = 3_650 * dayMs;
 /** Clocks of hosts may differ by this much. */
 const clockDifferenceMs = 3_600_000;
 const serialBytes = 16;

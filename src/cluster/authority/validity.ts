@@ -7,6 +7,9 @@ export interface Validity {
   readonly expiresAtMs: number;
 }
 
+/** Ten years. */
+export const authorityLifetimeMs = 3_650 * 86_400_000;
+
 /** A clock that shows an earlier date is wrong. */
 const earliestDateMs = Date.UTC(2026, 0, 1);
 

@@ -46,12 +46,15 @@ async function surveyServer(endpoint: string, signal: AbortSignal): Promise<Nats
   };
 }
 
+/** A new cluster has this long to start all its services. */
+const newStoreMs = 120_000;
+
 /** Empty if JetStream does not list its streams. `replicas`: the setting `store.replicas`. */
 export async function surveyStreams(
   bus: NatsBus,
   replicas: number,
   signal: AbortSignal,
-): Promise<Pick<ControlStatus, "streams" | "history">> {
+): Promise<Pick<ControlStatus, "streams" | "history" | "isNew">> {
   if (!bus.connected) return { streams: [] };
   try {
     const connection = await bus.connection(signal);
@@ -59,7 +62,12 @@ export async function surveyStreams(
     const names = (await abortable(streams.names().next(), signal)).filter((name) => ownStream.test(name));
     const infos = await abortable(Promise.all(names.toSorted().map((name) => streams.info(name))), signal);
     const events = infos.find(({ config }) => config.name === connectionStreamName);
-    return { streams: infos.map((info) => copiesOf(info, connection, replicas)), history: events && historyOf(events) };
+    const isNew = infos.every((info) => Math.abs(Date.now() - beganAtMs(info)) < newStoreMs);
+    return {
+      streams: infos.map((info) => copiesOf(info, connection, replicas)),
+      history: events && historyOf(events),
+      ...(isNew && { isNew }),
+    };
   } catch {
     return { streams: [] };
   }

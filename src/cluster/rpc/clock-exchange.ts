@@ -36,8 +36,11 @@ export async function exchangeTime(socket: TLSSocket, identity: Identity): Promi
     if (subject === undefined || issuerIn(authority, raw) === undefined || trust.revoked.includes(serial))
       return undefined;
     socket.write(`${Date.now()}\n`);
+    // A coordinator closes the connection of a revoked member without an answer.
+    const closed = new AbortController();
+    socket.once("close", () => closed.abort());
     // So few bytes are one record of TLS, and arrive together.
-    const [line] = await once(socket, "data", { signal: systemClock.timeout(exchangeTimeoutMs) });
+    const [line] = await once(socket, "data", { signal: systemClock.timeout(exchangeTimeoutMs, closed.signal) });
     if (!/^\d{1,15}\n$/.test(String(line))) return undefined;
     return { ...subject, serial, nowMs: Number(String(line)), validity: validityOf(raw) };
   } catch {

@@ -33,6 +33,7 @@ export interface ClusterCallsOptions {
   readonly trackerEndpoints: EndpointList;
   readonly bus: NatsBus;
   readonly membership: Membership;
+  readonly revoked?: () => ReadonlySet<string> | undefined;
   readonly clock: Clock;
   /** Publishes an operator's action to the audit. */
   readonly audit: (action: string, entry: Readonly<Record<string, string>>) => void;
@@ -138,10 +139,10 @@ export class ClusterCalls {
   }
 
   #members(): Result<readonly MemberView[]> {
-    const { coordinator, membership, epochs } = this.#options;
+    const { coordinator, membership, epochs, revoked } = this.#options;
     const leader = coordinator.leader;
     if (leader === undefined) return { ok: false, error: coordinator.notLeader() };
-    return { ok: true, value: membersOf(membership.members(), leader, epochs.current) };
+    return { ok: true, value: membersOf(membership.members(), leader, epochs.current, revoked?.()) };
   }
 
   async #shards(signal: AbortSignal): Promise<Result<ShardsView>> {

@@ -16,6 +16,7 @@ export function membersOf(
   gossiping: readonly ClusterMember[],
   leader: Leader,
   assignment: Assignment | undefined,
+  revoked?: ReadonlySet<string>,
 ): readonly MemberView[] {
   const { nodes } = leader.cluster;
   // An agent that no longer hosts a tracker has left the gossip, which remembers it for a day, but it is still
@@ -24,8 +25,11 @@ export function membersOf(
     (state === "left" || state === "dead") && nodes.get(name)?.connected === true;
   const shown = gossiping.filter((member) => !isPlain(member));
   const members = shown.map((member) => {
-    const { name, roles, state, load, hosting } = member;
-    const hosts = roles.includes("tracker") && { hosting, ...heldBy(name, assignment) };
+    const { name, roles, load, hosting } = member;
+    // The gossip still has the last word of a retired host.
+    const isRetired = revoked?.has(name) === true && !nodes.has(name);
+    const state = isRetired ? "left" : member.state;
+    const hosts = roles.includes("tracker") && { ...(!isRetired && { hosting }), ...heldBy(name, assignment) };
     return { name, roles, address: addressOf(member), state, load, ...hosts };
   });
   const gossips = new Set(shown.filter(({ roles }) => roles.includes("agent")).map(({ name }) => name));

@@ -3,6 +3,7 @@
 import { X509Certificate } from "node:crypto";
 import { ownIdentity } from "../../cluster/authority/own-identity.ts";
 import { parseAuthorities } from "../../cluster/authority/trusted-authorities.ts";
+import { authorityLifetimeMs } from "../../cluster/authority/validity.ts";
 import type { NatsBus } from "../../cluster/bus/nats.ts";
 import { surveyServers, surveyStreams } from "../../cluster/bus/nats-survey.ts";
 import type { ClusterMember, Membership } from "../../cluster/membership/membership.ts";
@@ -44,6 +45,9 @@ export interface StatusSources {
   readonly clock: Clock;
 }
 
+/** The longest expected time between `baton init` and the start of its services. */
+const setUpMs = 3_600_000;
+
 /** How long other servers may take to answer. Without a leader some are probably dead, and an operator is waiting. */
 function limitsOf({ coordinator, store }: StatusSources): { readonly serviceMs: number; readonly natsMs: number } {
   const hasLeader = store.trouble === undefined && (coordinator.leader ?? coordinator.otherLeader()) !== undefined;
@@ -73,6 +77,10 @@ export async function controlStatus(sources: StatusSources, signal: AbortSignal)
   // A loopback address means this coordinator's host.
   const placed = <T extends { readonly address: string }>(one: T): T =>
     isLoopback(one.address) ? { ...one, address: addressOf(self) } : one;
+  const authorityExpiresAtMs = identity === undefined ? 0 : authorityExpiry(identity.content.authority);
+  // A new store with an old CA means that the cluster has lost its store.
+  const hasOldAuthority =
+    identity !== undefined && authorityExpiresAtMs - authorityLifetimeMs < clock.nowMs() - setUpMs;
   return {
     coordinator: self.name,
     leader: coordinator.leader === undefined ? (leader ?? "") : self.name,
@@ -81,10 +89,11 @@ export async function controlStatus(sources: StatusSources, signal: AbortSignal)
     shards: shardCopies(epochs.current, reports),
     natsServers: servers.map((one) => placed({ ...one, name: one.name || planned(one.endpoint) })),
     ...stored,
+    ...(hasOldAuthority && { isNew: undefined }),
     controlChange: sources.control?.hosts.change,
     time: { nowMs: clock.nowMs(), differences: sources.clocks.differences() },
     lastAdoption: coordinator.lastAdoption,
-    authorityExpiresAtMs: identity === undefined ? 0 : authorityExpiry(identity.content.authority),
+    authorityExpiresAtMs,
   };
 }
 

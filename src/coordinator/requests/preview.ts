@@ -57,7 +57,11 @@ export async function previewRemap(
   const policy = withOwnChecks(request.policy, address, cluster.inventory);
   const snapshot = await snapshots.take(address);
   if (!snapshot.ok) return snapshot;
-  const { ports = [], ...ages } = await countFlows(address, plan.source, signal, plan.moving);
+  const { ports = [], ...ages } = await countFlows(address, plan.source, signal, plan.moving).catch((): FlowAges => {
+    signal.throwIfAborted();
+    // The caller would take a tracker's error for that of the coordinator.
+    return { flows: 0, flowsUnknown: true };
+  });
   const { source, sourcePrivate, targetPrivate, channel, mtu, untrackedPorts } = plan;
   const route = sourcePrivate && targetPrivate && { ...plan, address, sourcePrivate, target, targetPrivate, policy };
   const failing = resultsAt(cluster.world.agents.get(target), address, policy.checks ?? [])

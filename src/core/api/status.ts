@@ -64,6 +64,7 @@ export interface ControlStatus {
   readonly natsServers: readonly NatsServerStatus[];
   readonly streams: readonly StreamCopies[];
   readonly history?: EventHistory | undefined;
+  readonly isNew?: boolean | undefined;
   readonly authorityExpiresAtMs: number;
   /** The coordinator's clock, and those that differ from it. */
   readonly time?: { readonly nowMs: number; readonly differences: readonly ClockDifference[] } | undefined;

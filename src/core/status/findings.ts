@@ -298,7 +298,7 @@ function agentsDown(facts: Facts): Observation | undefined {
   const held = addresses === 0 ? "" : `, with ${count(addresses, "public address", "public addresses")}`;
   const gone =
     addresses === 0
-      ? `baton instances rm ${names[0]}`
+      ? `baton ${facts.access === undefined ? "instances rm" : "nodes remove"} ${names[0]}`
       : `baton addresses list --instance ${names[0]}  shows what to move`;
   const text = `${subject(names, "is", "are")} not connected${held}.`;
   if (names.every((name) => hasDateFault(facts, name))) return { text };

@@ -4,6 +4,7 @@ import type { Facts } from "./facts.ts";
 import { type Finding, findingsOf } from "./findings.ts";
 import { isRunning, type Layout, layoutOf } from "./layout.ts";
 import { type SingleFailure, singleFailuresOf } from "./single-failures.ts";
+import { isStarting } from "./starting.ts";
 
 export type Health = "healthy" | "degraded" | "failing";
 
@@ -17,6 +18,8 @@ export interface Part {
 
 export interface Judgement {
   readonly health: Health;
+  /** The cluster is new, and is not healthy only because its services are still starting. */
+  readonly starting?: true;
   /** Undefined if no leader has answered. Empty if its name is not known. */
   readonly leader: string | undefined;
   /** Without those about which nothing is known. */
@@ -35,6 +38,7 @@ export function judge(facts: Facts): Judgement {
   const { nodes, control } = facts;
   return {
     health: has("failure") ? "failing" : has("warning") ? "degraded" : "healthy",
+    ...(isStarting(facts, findings) && { starting: true }),
     leader: nodes && control.leader,
     parts: partsOf(facts, layout),
     findings,

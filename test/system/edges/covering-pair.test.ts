@@ -90,6 +90,14 @@ describe("two machines on a LAN", { timeout: 300_000 }, () => {
     });
     expect(await cluster.done("vm-a", ["instances"])).toMatchObject([{ name: "vm-a" }]);
     await expect.poll(() => pair.status(), patiently).toContain("is healthy");
+    expect(await cluster.run("vm-a", ["nodes", "remove", "vm-b"])).toMatchObject({
+      code: 3,
+      stderr: expect.stringContaining("vm-b has been removed already"),
+    });
+    const atRetired = () => cluster.run("vm-b", ["status"], { env: { BATON_DIRECTORY: cluster.at("vm-b") } });
+    await expect
+      .poll(atRetired, patiently)
+      .toMatchObject({ code: 3, stderr: expect.stringMatching(/is revoked.*baton nodes add/s) });
     const take = async () =>
       (await cluster.run("vm-b", ["addresses", "take", address, "--directory", cluster.at("vm-b")])).stderr;
     await expect.poll(take, { ...patiently, interval: 2_000 }).toContain("this host is revoked");

@@ -67,7 +67,7 @@ describe("the filters", () => {
     expect(out).toContain("198.51.100.7:1 ");
     expect(err.split("\n")).toEqual([
       "warning: the cluster has no instance VM-A now",
-      `warning: --peer 2001:db8::/32 can't match, because ${storedAddress} is of the other IP version`,
+      `warning: the client 2001:db8::/32 can't match, because ${storedAddress} is of the other IP version`,
       "",
     ]);
   });

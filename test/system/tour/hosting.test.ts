@@ -176,9 +176,12 @@ it("one command turns hosting off, and returns when others have the shards", asy
 it("an instance hands its shards over before it is retired (W14)", async () => {
   const { code, stderr } = await cluster.run("vm-a", ["nodes", "remove", "vm-c"]);
   expect(code, stderr).toBe(0);
-  expect(await member("vm-c")).toMatchObject({
+  const retired = await member("vm-c");
+  expect(retired).toMatchObject({
+    state: "left",
     shards: empty,
     lastMove: { text: expect.stringContaining("vm-c is draining") },
   });
+  expect(retired).not.toHaveProperty("hosting");
   await expect.poll(() => cluster.eventually("vm-a", ["status"]), patience).toMatchObject({ health: "healthy" });
 });

@@ -178,7 +178,19 @@ function trackerMethods(fake: FakeCluster, asked: Asked[], bugs: unknown[]) {
     listFlows,
     watchFlows: listFlows,
     lookupFlows: missing,
-    countFlows: missing,
+    countFlows: unaryHandler(
+      async () => {
+        const counts = (fake.flows ?? []).map(({ key, owner, generation }) => ({
+          address: key.address,
+          owner,
+          generation,
+          flows: 1n,
+          halfOpen: 0n,
+        }));
+        return { ok: true, value: { counts, positions: [], complete: fake.flows !== undefined } } as const;
+      },
+      (error) => bugs.push(error),
+    ),
     barrier: missing,
     getAssignment: missing,
   };

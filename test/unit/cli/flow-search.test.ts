@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
-import { peerArgument, portArgument } from "../../../services/cli/flows/arguments.ts";
 import { eventSelector, type Selection, searchTexts } from "../../../services/cli/flows/selection.ts";
 import { Summariser } from "../../../services/cli/flows/summary.ts";
+import { clientArgument, portArgument } from "../../../services/cli/shared-options.ts";
 import { type ConnectionEvent, connectionBatch } from "../../../src/core/api/connection-events.ts";
 import { batchText, gapText } from "../../../src/core/connections/event-text.ts";
 import { BatchExcerpt } from "../../../src/sdk/events/batch-excerpt.ts";
@@ -31,7 +31,9 @@ const gap = gapText("vm-a", storedAddress, { cause: "agent-down", fromMs: 1, toM
 describe("a search that decodes only a part of each batch", () => {
   const selections: Selection[] = [
     ...peers.flatMap((peer) =>
-      Array.from({ length: peer.includes(":") ? 129 : 33 }, (_, bits) => ({ peer: [peerArgument(`${peer}/${bits}`)] })),
+      Array.from({ length: peer.includes(":") ? 129 : 33 }, (_, bits) => ({
+        peer: [clientArgument(`${peer}/${bits}`)],
+      })),
     ),
     ...["44", "tcp/443", "40-50"].map((port) => ({ port: [portArgument(port)] })),
     { end: ["reset"] },
@@ -57,7 +59,7 @@ describe("a search that decodes only a part of each batch", () => {
   });
 
   it("decodes only the events of one client", () => {
-    const excerpt = excerptOf(searchTexts({ peer: [peerArgument("10.0.1.7")] }) ?? []);
+    const excerpt = excerptOf(searchTexts({ peer: [clientArgument("10.0.1.7")] }) ?? []);
     expect(eventsIn(excerpt(Buffer.from(batchText(texts))))).toHaveLength(4);
   });
 

@@ -194,7 +194,10 @@ describe("the parser", () => {
     ["init --address 10.0.1.0/24", /not a network/],
     ["flows --peer 10.0.1.7/24", /^runs flows.*"10.0.1.0","length":24/],
     ["init --agents a --agents b,c", /^runs init.*"a,b,c"/],
-    ["remaps cut r1 --client 10.0.1.7 --client 10.0.2.0/24", /^runs remaps cut.*"10.0.1.7\/32","10.0.2.0\/24"/],
+    [
+      "remaps cut r1 --client 10.0.1.7 --client 10.0.2.0/24",
+      /^runs remaps cut.*"10.0.1.7","length":32.*"10.0.2.0","length":24/,
+    ],
     ["addresses rm 10.0.1.0/31", /^runs/],
     ["remap 2001:DB8::10/64 --to vm-b", /^runs remap.*"2001:db8::10"/],
   ])("answers baton %s with %s", async (line, answer) => {
@@ -227,7 +230,7 @@ describe("completion", () => {
     };
     expect(complete("rem")).toEqual(["remap", "remaps"]);
     expect(complete("remaps", "")).toEqual(expect.arrayContaining(["list", "watch", "deadline"]));
-    expect(complete("remap", "203.0.113.10", "--on-deadline", "")).toEqual(["cut", "wait", "keep"]);
+    expect(complete("remap", "203.0.113.10", "--on-deadline", "")).toEqual(["cut", "wait", "keep", "fail"]);
     expect(complete("remap", "203.0.113.10", "--dr")).toEqual(["--dry-run"]);
     expect(complete("remap", "203.0.113.10", "--to", "")).toEqual([]);
     expect(complete("completion", "")).toEqual(expect.arrayContaining([...shellNames]));

@@ -227,15 +227,29 @@ describe("the preview of a remap", () => {
     expect(text(previewDetails(preview))).toMatchInlineSnapshot(`
       "
       203.0.113.10  vm-a → vm-b
-      private       10.77.0.12
+      private       vm-b gets the packets at 10.77.0.12
       connections   1,200 open now, median age 3.0 s, oldest 2h
-      channel       vxlan, packets of up to 1500 bytes
+      plan          New connections go to vm-b.
+                    All open connections at vm-a break.
+                    At the end, vm-a runs its offlineHook.
       packet size   connections send packets of up to 1500 bytes, and the channel carries up to 1500
-      policy        deadline 30m, then cut, linger 10.0 s, unknown follow, return channel, channel auto, no follow, source is taken offline
       note          vm-a holds 203.0.113.12 too
       result        the remap can start
       "
     `);
+  });
+
+  it("explains each option in a sentence", () => {
+    const policy = { ...preview.policy, follow: true, rampMs: 600_000, checks: ["tcp:80"] };
+    const shown = text(previewDetails({ ...preview, policy }));
+    for (const sentence of [
+      "First, tcp:80 must pass at vm-b.",
+      "At first, 0% of the new connections go to vm-b.",
+      "That share rises to 100% within 10m.",
+      "After 30m, baton resets the connections that are left.",
+      "vm-b forwards old connections to vm-a through a tunnel of the kind vxlan",
+    ])
+      expect(shown).toContain(sentence);
   });
 
   it("shows every reason for a refusal", () => {
@@ -254,7 +268,10 @@ describe("the preview of a remap", () => {
       "
       203.0.113.10  vm-a → vm-c
       connections   0 open now
-      policy        no deadline, linger 10.0 s, unknown follow, return channel, channel auto
+      plan          New connections go to vm-c.
+                    Open connections keep working at vm-a until they end.
+                    The remap ends 10.0 s after the last old connection.
+                    There is no deadline.
       refused       INSTANCE_DOWN: the agent of vm-c is not connected: start it
       refused       NO_FREE_PRIVATE: vm-c has none left
       "

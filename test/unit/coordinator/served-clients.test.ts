@@ -94,6 +94,10 @@ describe("the report of a remap (R30)", () => {
       previewRemap(cluster.request(publicA, "vm-b"), parts, async () => count, new AbortController().signal);
     expect(await preview({ flows: 0 })).not.toHaveProperty("value.flowsUnknown");
     expect(await preview({ flows: 0, flowsUnknown: true })).toHaveProperty("value.flowsUnknown", true);
+    const unanswered = () => Promise.reject(new Error("connect ECONNREFUSED 10.0.1.12:7411"));
+    expect(
+      await previewRemap(cluster.request(publicA, "vm-b"), parts, unanswered, new AbortController().signal),
+    ).toHaveProperty("value.flowsUnknown", true);
     cluster.cutOff(cluster.node("vm-a"));
     expect(await preview({ flows: 0 })).toHaveProperty("value.flowsUnknown", true);
   });

@@ -4,7 +4,7 @@
  */
 
 import { randomUUID } from "node:crypto";
-import { hostname } from "node:os";
+import { hostname, userInfo } from "node:os";
 import type { ClusterChange } from "../../../core/api/cluster-change.ts";
 import { gatewaysEdge } from "../../../core/api/edge.ts";
 import type {
@@ -559,6 +559,15 @@ export class BatonClient implements Disposable {
 }
 
 export function defaultRequester(): string {
-  const user = process.env["SUDO_USER"] ?? process.env["USER"] ?? `uid ${process.getuid?.() ?? "unknown"}`;
+  const user = process.env["SUDO_USER"] ?? process.env["USER"] ?? accountName();
   return `${user}@${hostname()}`;
+}
+
+function accountName(): string {
+  try {
+    return userInfo().username;
+  } catch {
+    // A container may run with a user id that has no entry in /etc/passwd.
+    return `uid ${process.getuid?.() ?? "unknown"}`;
+  }
 }

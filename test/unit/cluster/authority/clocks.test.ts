@@ -1,5 +1,5 @@
 /** How members learn and report that clocks differ. */
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { type DatedEvent, StreamClock } from "../../../../src/cluster/bus/stream-clock.ts";
 import { compareClock } from "../../../../src/cluster/rpc/clock-exchange.ts";
 import { ClockReadings } from "../../../../src/cluster/rpc/server/clock-readings.ts";
@@ -25,6 +25,9 @@ describe("the exchange of clocks (A13)", () => {
     let errorMs = dayMs;
     const clocks = new ClockReadings({ ...systemClock, nowMs: () => Date.now() + errorMs });
     await using server = await serveGrpc({ endpoints: ["127.0.0.1:0"], services: [], identity, clocks, signal });
+    // The exchange with a revoked member must end with its connection. A time limit does not keep a command running.
+    const limit = vi.spyOn(systemClock, "timeout").mockImplementation((_ms, other) => other ?? signal);
+    onTestFinished(() => limit.mockRestore());
     const members = [early, await agent("expired", -9), revoked, foreign];
     const answers = await Promise.all(members.map((one) => compareClock(server.endpoints[0] ?? "", one, signal)));
     expect(answers.map((answer) => answer?.coordinator)).toEqual(["c1", "c1", undefined, undefined]);

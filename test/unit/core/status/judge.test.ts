@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { statusLines } from "../../../../services/cli/render/status.ts";
+import { statusJson, statusLines } from "../../../../services/cli/render/status.ts";
 import { renderLines } from "../../../../services/cli/render/text.ts";
 import type { ControlStatus, ServiceStatus } from "../../../../src/core/api/status.ts";
 import type { GatewayView, InstanceView } from "../../../../src/core/api/views.ts";
@@ -243,4 +243,30 @@ it.each([
 it("does not mention gateways in a cluster that has none", () => {
   const nodes = { gateways: [], instances: [instance("vm-a", { troubles: ["its link is down"] })] };
   expect(screen(cluster({ nodes })).join()).not.toContain("gateway");
+});
+
+describe("a new cluster", () => {
+  const control = { isNew: true, shards: [] };
+
+  it("is starting while its trackers have no shards, and keeps the health that programs know", () => {
+    const facts = cluster({ hosts: 1, control });
+    expect(statusJson(judge(facts), facts)).toMatchObject({ health: "failing", starting: true });
+    expect(screen(facts)[0]).toMatch(/^The cluster is starting/);
+    expect(screen(facts).join("\n")).not.toMatch(/failing|failure:/);
+  });
+
+  it.each<[string, Shape]>([
+    ["its time is over", { control: { shards: [] } }],
+    ["it is healthy", { control: { isNew: true } }],
+    ["a service has died", { hosts: 2, dead: "c2", control }],
+    ["a node is held back", { control, nodes: { instances: [instance("vm-a", { heldBack: "why" })] } }],
+  ])("is not starting if %s", (_when, shape) => {
+    expect(judge(cluster(shape))).not.toHaveProperty("starting");
+  });
+});
+
+it("advises the command that also revokes a lost host", () => {
+  const facts = cluster({ nodes: { instances: [instance("vm-a", { connected: false })] } });
+  expect(judge(facts).findings[0]?.next).toContain("baton nodes remove vm-a");
+  expect(judge({ ...facts, access: undefined }).findings[0]?.next).toContain("baton instances rm vm-a");
 });

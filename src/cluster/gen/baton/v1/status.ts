@@ -52,7 +52,11 @@ export interface GetStatusResponse {
     | CoordinatorTime
     | undefined;
   /** Absent if connection events are off or NATS does not answer, and up to 0.5.0. */
-  history?: EventHistory | undefined;
+  history?:
+    | EventHistory
+    | undefined;
+  /** The cluster has run for less than two minutes in all, so services may still be starting. Absent up to 0.5.0. */
+  isNew?: boolean | undefined;
 }
 
 /** The stored connection events. */
@@ -188,6 +192,7 @@ function createBaseGetStatusResponse(): GetStatusResponse {
     lastAdoption: undefined,
     time: undefined,
     history: undefined,
+    isNew: undefined,
   };
 }
 
@@ -231,6 +236,9 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
     }
     if (message.history !== undefined) {
       EventHistory.encode(message.history, writer.uint32(490).fork()).join();
+    }
+    if (message.isNew !== undefined) {
+      writer.uint32(632).bool(message.isNew);
     }
     return writer;
   },
@@ -344,6 +352,14 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
             message.history = EventHistory.decode(reader, reader.uint32());
             continue;
           }
+          case 79: {
+            if (tag !== 632) {
+              break;
+            }
+
+            message.isNew = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -381,6 +397,7 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
     message.history = (object.history !== undefined && object.history !== null)
       ? EventHistory.fromPartial(object.history)
       : undefined;
+    message.isNew = object.isNew ?? undefined;
     return message;
   },
 };
