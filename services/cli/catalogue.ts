@@ -6,6 +6,10 @@ interface Listed {
 }
 
 export const catalogue = {
+  drain: {
+    summary: "take a host out of service without breaking its connections, and return when you can switch it off",
+  },
+  resume: { summary: "bring a drained host back into service" },
   status: {
     summary: "show whether the cluster is healthy, which single failure it would not survive, and which versions run",
   },

@@ -9,6 +9,7 @@ type DeadlineOptions = Pick<PolicyOptions, "deadline" | "onDeadline"> & { readon
 
 /** One timer can't wait for the longest deadline. */
 const lookMs = 100;
+const listAndCut = "baton remaps --open  lists what is left, and  baton remaps cut ADDRESS  resets its connections";
 
 export class CommandDeadline implements Disposable {
   /** For the client, whose calls then throw CommandFailed at the deadline. */
@@ -36,15 +37,11 @@ export class CommandDeadline implements Disposable {
   }
 
   /** Call it when the coordinator has accepted the request. */
-  start(): void {
+  start(next: string = listAndCut): void {
     if (this.#afterMs === undefined) return;
     const { clock } = this.shell;
     const endMs = clock.monotonicMs() + this.#afterMs;
-    const late = new CommandFailed(
-      exitCodes.failed,
-      "the deadline has passed, and the drain continues",
-      "baton remaps --open  lists what is left, and  baton remaps cut ADDRESS  resets its connections",
-    );
+    const late = new CommandFailed(exitCodes.failed, "the deadline has passed, and the drain continues", next);
     this.#timer = clock.every(lookMs, () => {
       if (clock.monotonicMs() >= endMs) this.#passed.abort(late);
     });

@@ -7,8 +7,12 @@ import { CommandFailed } from "./failure.ts";
 import type { Shell } from "./shell.ts";
 
 /** The instance has no part in any address. */
-export async function expectFree(coordinators: BatonClient, instance: string): Promise<void> {
-  expectNone(await readUses(coordinators, instance));
+export async function expectFree(
+  coordinators: BatonClient,
+  instance: string,
+  { withFloating }: { readonly withFloating: boolean } = { withFloating: true },
+): Promise<void> {
+  expectNone(withFloating ? await readUses(coordinators, instance) : usesOf(instance, await readFacts(coordinators)));
 }
 
 export async function readUses(coordinators: BatonClient, instance: string): Promise<readonly Use[]> {

@@ -10,10 +10,13 @@ import { services } from "./services.ts";
 
 type Load = () => Promise<(program: Command, host: Host) => void>;
 
+const drain: Load = async () => (await import("./commands/drain.ts")).registerDrain;
 const backup: Load = async () => (await import("./commands/backup.ts")).registerBackup;
 
 /** In the order of the catalogue. */
 const loaders: Readonly<Record<CommandName, Load>> = {
+  drain,
+  resume: drain,
   status: async () => (await import("./commands/status.ts")).registerStatus,
   console: async () => (await import("./commands/console.ts")).registerConsole,
   addresses: async () => (await import("./commands/addresses.ts")).registerAddresses,

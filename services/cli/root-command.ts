@@ -1,4 +1,4 @@
-/** The command `baton`, before any subcommand is registered. Its help has at most 36 lines of 80 columns. */
+/** The command `baton`, before any subcommand is registered. Its help has at most 35 lines of 80 columns. */
 import { Command } from "commander";
 import { version } from "../../src/runtime/version.ts";
 
@@ -10,14 +10,13 @@ const starts = `Start in one of two ways:
 
 /** Every command, by group. Related commands share a line. */
 export const helpGroups: Readonly<Record<string, Readonly<Record<string, string>>>> = {
-  "Floating addresses": {
-    floating: "keep connections when keepalived moves an address",
-  },
   "Pairs and clusters": {
+    "drain, resume": "take a host out of service; bring it back",
     "status, console": "show what is wrong, here or in a browser",
     doctor: "check this host",
     "flows, subscriptions": "list connections; list who reads their events",
     "drain-at-shutdown": "move this host's addresses before each shutdown",
+    floating: "set up and inspect the addresses of keepalived",
   },
   "Addresses of a cluster": {
     addresses: "list, add, change and remove addresses",
@@ -40,7 +39,7 @@ export const helpGroups: Readonly<Record<string, Readonly<Record<string, string>
   },
 };
 
-const ending = `For options and examples: baton remap --help. For the version: baton --version.
+const ending = `For options and examples: baton drain --help. For the version: baton --version.
 Exit codes: 0 success, 1 failure, 2 wrong usage, 3 refused because of the
 cluster's state, 4 no leading coordinator reachable, 130 stopped by Ctrl-C.`;
 

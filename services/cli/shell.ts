@@ -28,6 +28,8 @@ export function createShell(terminal: Terminal, env: NodeJS.ProcessEnv, clock: C
 export interface CommonOptions {
   readonly json?: true;
   readonly endpoint?: string;
+  /** The command has adopted the agent's identity, whose file only the agent may update. */
+  readonly asAgent?: true;
 }
 
 /** Loads gRPC on demand, because `--help` and completion do not need it. */
@@ -38,7 +40,7 @@ export async function withCoordinators<T = ExitCode>(
 ): Promise<T> {
   const { BatonClient } = await import("../../src/cluster/rpc/client/baton-client.ts");
   const endpoints = await usableEndpoints(shell, options);
-  await using _learning = await learnEndpoints(endpoints, shell.terminal);
+  await using _learning = options.asAgent ? undefined : await learnEndpoints(endpoints, shell.terminal);
   using coordinators = new BatonClient(endpoints, {
     signal: shell.signal,
     onWaiting: (reasons) => shell.terminal.note(`Waiting for a leading coordinator: ${reasons.join("; ")}`),

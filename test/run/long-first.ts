@@ -14,6 +14,7 @@ const smallAndLong = [
   "test/system/floating/comparison.test.ts",
   "test/system/floating/floating-moves.test.ts",
   "test/system/history/stream-room.test.ts",
+  "test/system/maintenance/reboots.test.ts",
   "test/system/operations/backup.test.ts",
   "test/system/operations/upgrade.test.ts",
   "test/system/reach/reach.test.ts",

@@ -31,6 +31,7 @@ export function registerEvacuate(program: Command, host: Host): void {
     usage: "evacuate",
     summary: catalogue.evacuate.summary,
     details:
+      "To take a host out of service, use `baton drain`. " +
       "Each address goes to a target that listens at its ports, and among those to the one with the fewest addresses. Groups stay together, and so do an instance's only IPv4 and only IPv6 address. " +
       "Cordoned instances get none. Without --to, instances that remaps have emptied come last. " +
       "On a terminal, baton first shows the plan and asks. " +
@@ -97,19 +98,18 @@ async function run(
     }
   }
   const watch = { source, goal: deadline.goal ?? "draining", json: options.json === true, undo: plan.undo === true };
-  if (!hasWork) {
-    deadline.start();
-    return await watchEvacuation(shell, coordinators, { ...watch, underWay: plan.underWay });
-  }
-  const { id } = await coordinators.evacuate({
+  const order = {
     ...request,
     parallel: Math.max(1, options.parallel ?? parallelDefault),
     confirmed: isAsked ? moves : [],
     idempotencyKey: shell.idempotencyKey,
-  });
+  };
+  const followed = hasWork ? { id: (await coordinators.evacuate(order)).id } : { underWay: plan.underWay };
   deadline.start();
-  const code = await watchEvacuation(shell, coordinators, { ...watch, id });
-  if (code === exitCodes.done && shards !== undefined && watch.goal === "completed" && !watch.undo)
-    await awaitShards(shell, options, source, shards);
+  const code = await watchEvacuation(shell, coordinators, { ...watch, ...followed });
+  if (code !== exitCodes.done || watch.goal !== "completed" || watch.undo) return code;
+  if (shards !== undefined) await awaitShards(shell, options, source, shards);
+  // Programs may read the last line of standard output.
+  if (!options.json) terminal.note(`${source} is free.`);
   return code;
 }

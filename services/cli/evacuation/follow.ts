@@ -27,9 +27,10 @@ export async function follow(
   followed: Followed,
   goal: RemapGoal,
   onProgress: (progress: Progress) => void,
+  signal: AbortSignal,
 ): Promise<string | undefined> {
   const failure = new AbortController();
-  const bounds = { signal: failure.signal };
+  const bounds = { signal: AbortSignal.any([failure.signal, signal]) };
   const watches: Promise<void>[] = [];
   const followRemap = async (move: PlannedMove, id: string): Promise<void> => {
     for await (const remap of coordinators.watchRemap(id, bounds)) {

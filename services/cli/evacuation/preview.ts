@@ -9,6 +9,8 @@ import type { RemapPolicy } from "../../../src/core/api/policy.ts";
 export interface PlanFindings {
   readonly warnings: readonly string[];
   readonly refusals: readonly BatonError[];
+  /** By address, if the trackers know the number. */
+  readonly connections?: ReadonlyMap<string, number>;
 }
 
 /** Each finding appears once. A plan needs no trackers, so a preview that fails is only a warning. */
@@ -19,11 +21,13 @@ export async function previewMoves(
 ): Promise<PlanFindings> {
   const warnings = new Set<string>();
   const refusals = new Map<string, BatonError>();
+  const connections = new Map<string, number>();
   try {
     for (let start = 0; start < moves.length; start += parallelDefault) {
       const batch = moves.slice(start, start + parallelDefault);
       const previews = await Promise.all(batch.map((move) => coordinators.previewRemap({ ...move, policy })));
       for (const preview of previews.map(previewWithOptionNames)) {
+        if (!preview.flowsUnknown) connections.set(preview.address, preview.flows);
         for (const warning of preview.warnings ?? []) warnings.add(warning);
         for (const refusal of preview.refusals) refusals.set(refusal.message, refusal);
       }
@@ -32,5 +36,5 @@ export async function previewMoves(
     if (!(error instanceof CallFailed)) throw error;
     warnings.add(`baton could not preview the remaps: ${error.message}`);
   }
-  return { warnings: [...warnings], refusals: [...refusals.values()] };
+  return { warnings: [...warnings], refusals: [...refusals.values()], connections };
 }

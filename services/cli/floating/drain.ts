@@ -21,6 +21,7 @@ import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import { type LoginFate, prepareForOwnLogin } from "../own-login.ts";
 import type { Shell } from "../shell.ts";
+import type { Alongside } from "./alongside.ts";
 import { checkDrainOptions, type DrainOptions } from "./drain-options.ts";
 import { previewJson, previewLines } from "./drain-preview.ts";
 import { followDrain } from "./follow-drain.ts";
@@ -31,6 +32,7 @@ interface Options extends DrainOptions, Overrides, FloatingOptions {
   readonly atShutdown?: true;
   /** Otherwise the host stays drained until it is resumed. */
   readonly endsAtReboot?: true;
+  readonly alongside?: Alongside | undefined;
   readonly leftOut?: readonly IpAddress[];
 }
 
@@ -85,6 +87,7 @@ export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
     errorOf,
     endsOwnLogin,
     guard: () => resumeIfKilled(options),
+    onReady: () => options.alongside?.move(),
     untilFree(watch) {
       // The time for this count must not delay the deadline.
       const notKept = countNotKept(kernelReader, held);

@@ -13,6 +13,7 @@ import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import { moveJson, moveReport } from "../render/moves.ts";
 import type { Shell } from "../shell.ts";
+import type { Alongside } from "./alongside.ts";
 import { type DrainOptions, waitsPastDeadline } from "./drain-options.ts";
 import { notKeptLines } from "./drain-preview.ts";
 import { openDrainView } from "./drain-view.ts";
@@ -37,7 +38,8 @@ export async function followDrain(
   shell: Shell,
   config: HostConfig,
   addresses: readonly FloatingAddress[],
-  options: DrainOptions & FloatingOptions & { readonly notKept?: PortCounts },
+  options: DrainOptions &
+    FloatingOptions & { readonly notKept?: PortCounts; readonly alongside?: Alongside | undefined },
   watch?: Watch,
 ): Promise<void> {
   const { terminal, clock, signal } = shell;
@@ -48,6 +50,8 @@ export async function followDrain(
   using drain = new Drain(shell, addresses, history, new CountReader(config, clock));
   try {
     await untilFree(shell, drain, options, () => recentStallWarnings(config, addresses), watch);
+    // An address may come back meanwhile.
+    await options.alongside?.untilFree().then(watch);
   } finally {
     for (const { found, next } of recentLosses(config, addresses)) terminal.note(`warning: ${found}\nnext: ${next}`);
   }

@@ -1,12 +1,12 @@
 /** Renders evacuations, their plans and their progress. */
 
 import { type Evacuation, type EvacuationPlan, moveStates, movesIn } from "../../../src/core/api/evacuation.ts";
-import type { Json } from "../../../src/core/api/json.ts";
+import type { JsonObject } from "../../../src/core/api/json.ts";
 import { timeText } from "../../../src/core/api/json.ts";
 import { withOptionNames } from "../../../src/core/api/option-names.ts";
-import type { RemapPhase } from "../../../src/core/api/remap.ts";
+import type { Remap, RemapPhase } from "../../../src/core/api/remap.ts";
 import { endNote } from "../../../src/core/api/report.ts";
-import { formatCount } from "../../../src/core/api/units.ts";
+import { counted, formatCount } from "../../../src/core/api/units.ts";
 import type { Progress } from "../evacuation/follow.ts";
 import type { PlanFindings } from "../evacuation/preview.ts";
 import { errorJson, labelled, phasePiece, refusalLines, warningLines } from "./remap.ts";
@@ -19,7 +19,7 @@ const shownMax = 10;
 export function planJson(
   { source, moves, underWay, emptied }: EvacuationPlan,
   { warnings, refusals }: PlanFindings,
-): Json {
+): JsonObject {
   return {
     source,
     moves: moves.map(({ address, target }) => ({ address, target })),
@@ -53,6 +53,32 @@ export function planLines(
   ];
 }
 
+/** The plan of a drain or a resume. */
+export function moveSentences(
+  { source, moves, underWay, undo }: EvacuationPlan,
+  connections?: PlanFindings["connections"],
+): string[] {
+  const sentences = Array.from(
+    Map.groupBy(moves, ({ target }) => target),
+    ([target, own]) => {
+      const verb = `${own.length === 1 ? "moves" : "move"}${undo ? " back" : ""}`;
+      const open = own.reduce((sum, { address }) => sum + (connections?.get(address) ?? Number.NaN), 0);
+      const kept = open > 0 ? ` ${counted(open, "open connection")} will finish at ${source}.` : "";
+      return `${listed(own.map(({ address }) => address))} ${verb} to ${target}.${kept}`;
+    },
+  );
+  const earlier = listed(underWay.map(({ address }) => address));
+  if (earlier !== "") sentences.push(`${source} still serves connections from before the last move of ${earlier}.`);
+  return sentences.length > 0
+    ? sentences
+    : [`${source} has no address of the cluster to ${undo ? "get back" : "move"}.`];
+}
+
+/** Empty unless the remap drains. */
+export function connectionsLeftText({ phase, flows, flowsUnknown }: Remap): string {
+  return phase !== "draining" || flowsUnknown ? "" : `${counted(flows.remaining, "connection")} left`;
+}
+
 function listed(addresses: readonly string[]): string {
   const more = addresses.length > shownMax ? ` and ${addresses.length - shownMax} more` : "";
   return `${addresses.slice(0, shownMax).join(" ")}${more}`;
@@ -79,6 +105,10 @@ export function progressLines(source: string, all: readonly Progress[]): Line[] 
     ...active
       .slice(0, shownMax)
       .map(({ move, remap }) => labelled(move.address, [`→ ${move.target}  `, phasePiece(remap)])),
+    ...remaps
+      .filter((remap) => connectionsLeftText(remap) !== "")
+      .slice(0, shownMax)
+      .map((remap) => labelled(remap.address, `→ ${remap.target}  ${connectionsLeftText(remap)}`)),
     ...failed.slice(0, shownMax).map((one) => labelled(one.move.address, paint(whyFailed(one), "red"))),
     ...remaps
       .filter((remap) => endNote(remap) !== "")

@@ -33,6 +33,7 @@ export class ServiceWatch {
   #sides: readonly SideReport[] = [];
   #listenersDueMs = 0;
   /** The addresses of the state that this host has announced on a LAN. Their remaps need no BGP session. */
+  #linkIds: ReadonlySet<number> = new Set();
   #onLan: ReadonlySet<string> = new Set();
 
   constructor(parts: ServiceWatchParts) {
@@ -43,9 +44,12 @@ export class ServiceWatch {
     this.#ofRemaps = state.checks ?? [];
     this.#syncChecks();
     this.#parts.summaries.count(state);
+    const hasNewLink = state.links.some(({ id }) => !this.#linkIds.has(id));
+    this.#linkIds = new Set(state.links.map(({ id }) => id));
     if (state.links.length === 0) return;
     this.#listenersDueMs = 0;
     // A remap could flip before the next tick.
+    if (hasNewLink) this.#parts.listeners.check();
     const isOnHost = state.links.some(({ hostAddress }) => hostAddress !== undefined);
     if (isOnHost && this.#parts.daemons.report.bgpSessions === undefined)
       this.#checkDaemons(state, this.#parts.clock.monotonicMs());

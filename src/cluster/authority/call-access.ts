@@ -19,15 +19,17 @@ const holders: readonly CallerRole[] = ["coordinator", "tracker", "agent", "admi
 const members: readonly CallerRole[] = [...nodeRoles, ...userRoles];
 /** `baton status` uses the certificate of its host. Its calls change nothing. */
 const statusReaders: readonly CallerRole[] = [...nodeRoles, ...personRoles];
+/** `baton drain` and `baton resume` use the certificate of their host's agent. These calls change nothing. */
+const drainReaders: readonly CallerRole[] = ["coordinator", "agent", ...personRoles];
 
 export const callAccess: Readonly<Record<string, readonly CallerRole[]>> = {
   "baton.v1.NodeService/Connect": ["agent", "gateway"],
   "baton.v1.RemapService/CreateRemap": operators,
   "baton.v1.RemapService/CreateRemaps": operators,
-  "baton.v1.RemapService/PreviewRemap": people,
+  "baton.v1.RemapService/PreviewRemap": drainReaders,
   "baton.v1.RemapService/GetRemap": people,
   "baton.v1.RemapService/ListRemaps": statusReaders,
-  "baton.v1.RemapService/WatchRemap": people,
+  "baton.v1.RemapService/WatchRemap": drainReaders,
   "baton.v1.RemapService/AbortRemap": operators,
   "baton.v1.RemapService/CutRemap": operators,
   "baton.v1.RemapService/ReleaseRemap": operators,
@@ -38,11 +40,13 @@ export const callAccess: Readonly<Record<string, readonly CallerRole[]>> = {
   "baton.v1.EvacuationService/PlanEvacuation": people,
   "baton.v1.EvacuationService/Evacuate": operators,
   "baton.v1.EvacuationService/EvacuateSelf": ["agent"],
+  "baton.v1.EvacuationService/PlanDrain": drainReaders,
+  "baton.v1.EvacuationService/Drain": ["coordinator", "agent", "operate", "administer"],
   "baton.v1.EvacuationService/GetEvacuation": people,
   "baton.v1.EvacuationService/ListEvacuations": people,
-  "baton.v1.EvacuationService/WatchEvacuation": people,
+  "baton.v1.EvacuationService/WatchEvacuation": drainReaders,
   "baton.v1.EvacuationService/StopEvacuation": operators,
-  "baton.v1.InventoryService/ListAddresses": people,
+  "baton.v1.InventoryService/ListAddresses": drainReaders,
   "baton.v1.InventoryService/AddAddress": operators,
   "baton.v1.InventoryService/RemoveAddress": operators,
   "baton.v1.InventoryService/UpdateAddress": operators,
@@ -53,7 +57,7 @@ export const callAccess: Readonly<Record<string, readonly CallerRole[]>> = {
   "baton.v1.InventoryService/ListGateways": statusReaders,
   "baton.v1.InventoryService/RemoveGateway": operators,
   "baton.v1.InventoryService/BeginAnew": proxiedAdministrators,
-  "baton.v1.ClusterService/ListMembers": people,
+  "baton.v1.ClusterService/ListMembers": drainReaders,
   "baton.v1.ClusterService/ListShards": people,
   "baton.v1.ClusterService/MoveShard": operators,
   "baton.v1.ClusterService/SetBuckets": operators,

@@ -32,7 +32,7 @@ export class EvacuatedHosts {
     const { source } = record;
     const boot = this.#cluster.nodes.get(source)?.hello?.boot;
     const [held] = this.#cluster.heldBy(source);
-    const isEvacuated = keepsShardsAway(record, boot, held !== undefined);
+    const isEvacuated = keepsShardsAway(record, boot, held !== undefined, this.#cluster.inventory.cordoned.has(source));
     if (isEvacuated) this.#records.set(source, record);
     else this.#records.delete(source);
     this.#cluster.setEvacuated(source, isEvacuated);

@@ -24,7 +24,13 @@ const noNodes: AwaitedNodes = { names: () => [] };
 export function evacuationCalls(access: LeaderAccess): EvacuationApi {
   return {
     plan: (query) => access.ledWith(nodesOfEvacuation(query), async ({ evacuations }) => evacuations.plan(query)),
-    start: (order) => access.ledWith(nodesOfEvacuation(order), ({ evacuations }) => evacuations.start(order)),
+    start: (order) =>
+      access.ledWith(nodesOfEvacuation(order), async (leader) => {
+        const started = await leader.evacuations.start(order);
+        // A cordon ends the instance's turns as a standby.
+        if (order.drain !== undefined && access.leader() === leader) leader.failovers.refresh();
+        return started;
+      }),
     get: (id) => access.ledWith(noNodes, async ({ evacuations }) => evacuations.get(id)),
     list: (openOnly) => access.ledWith(noNodes, async ({ evacuations }) => accept(evacuations.list(openOnly))),
     stop: (id, by) => access.ledWith(noNodes, ({ evacuations }) => evacuations.stop(id, by)),

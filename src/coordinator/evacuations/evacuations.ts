@@ -37,7 +37,7 @@ import {
   withMoves,
   withoutRemap,
 } from "../../core/evacuation/progress.ts";
-import { planUndo } from "../../core/evacuation/undo.ts";
+import { notUndone, planUndo } from "../../core/evacuation/undo.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { Audit, Dependencies, EvacuationStore } from "../dependencies.ts";
 import { nodesOfRemap, reasonToWait } from "../nodes/arrivals.ts";
@@ -45,6 +45,7 @@ import type { Reconciler } from "../reconciler.ts";
 import type { RemapRequests } from "../requests/remap-requests.ts";
 import { SerialQueue } from "../requests/serial-queue.ts";
 import { endedEvacuationsMax } from "../store/stored-steps.ts";
+import { Drains } from "./drains.ts";
 import { EvacuatedHosts } from "./evacuated-hosts.ts";
 import { type FactSources, planFacts, progressFacts, warningsOf } from "./facts.ts";
 
@@ -64,6 +65,7 @@ export class Evacuations {
   readonly #options: EvacuationsOptions;
   readonly #facts: ProgressFacts;
   readonly #hosts: EvacuatedHosts;
+  readonly #drains: Drains;
   readonly #turns = new SerialQueue();
   /** Oldest first. */
   readonly #records = new Map<string, EvacuationRecord>();
@@ -82,6 +84,7 @@ export class Evacuations {
     this.#options = options;
     this.#facts = progressFacts(options);
     this.#hosts = new EvacuatedHosts(options.cluster);
+    this.#drains = new Drains(options);
     for (const record of stored) this.#keep(record);
     for (const record of this.#open()) {
       const reason = reasonNotToResume(observe(record, this.#facts), stored, options.clock.nowMs());
@@ -94,11 +97,15 @@ export class Evacuations {
     if (rollCall !== undefined)
       return refuse("NODE_HELD_BACK", `the addresses of ${query.source} are not known yet: ${rollCall}`, "roll-call");
     const open = this.#open().map((record) => observe(record, this.#facts));
-    const facts = planFacts(this.#options, query.source, open, query.policy);
-    if (query.undo !== true) return planEvacuation(query, facts);
-    const all = [...this.#records.values()].filter(({ source }) => source === query.source);
-    const observed = all.map((record) => observe(record, this.#facts));
-    return planUndo(query, observed, facts, this.#facts.address);
+    const facts = planFacts(this.#options, query.source, open, query.policy, query.drain?.ignorePorts);
+    const bySource = Map.groupBy(this.#records.values(), ({ source }) => source);
+    const evacuated = new Set([...bySource].flatMap(([source, all]) => (notUndone(all).length > 0 ? source : [])));
+    const own = (bySource.get(query.source) ?? []).map((record) => observe(record, this.#facts));
+    const plan = query.undo
+      ? planUndo(query, own, facts, this.#facts.address)
+      : planEvacuation(query, { ...facts, evacuated });
+    if (!plan.ok || query.drain === undefined) return plan;
+    return this.#drains.refusalOf(plan.value, query.drain, notUndone(own)) ?? plan;
   }
 
   start(order: EvacuationOrder): Promise<Result<Evacuation>> {
@@ -115,7 +122,14 @@ export class Evacuations {
       const record = beginEvacuation(order, plan.value, newId().replace(/^r?/, "e"), clock.nowMs());
       if (record.moves.length > movesMax || this.#open().length >= openMax) return beyondLimits;
       const entry = { by, evacuation: record.id, instance: source, addresses: record.moves.length };
-      const first = { ...record, ...this.#hosts.fieldsOf(source), ...(running && { replaces: running.id }) };
+      const ofDrain = await this.#drains.begin(order, plan.value);
+      if (!ofDrain.ok) return ofDrain;
+      const first = {
+        ...record,
+        ...ofDrain.value,
+        ...this.#hosts.fieldsOf(source),
+        ...(running && { replaces: running.id }),
+      };
       const begun = await this.#store(first, { action: order.undo ? "evacuation-undo" : "evacuation-start", entry });
       if (!begun.ok) return begun;
       if (running !== undefined) await this.#stop(running, replacedBy(record), by);
@@ -202,6 +216,7 @@ export class Evacuations {
       const moves = record.moves.map((move) => after.get(move) ?? move);
       record = withMoves(record, moves);
     }
+    record = await this.#drains.review(record);
     const nowMs = clock.monotonicMs();
     if (record !== before && !this.#storeAtMs.has(record.id)) this.#storeAtMs.set(record.id, nowMs + checkpointMs);
     const isCheckpointDue = (this.#storeAtMs.get(record.id) ?? Number.POSITIVE_INFINITY) <= nowMs;
@@ -222,7 +237,8 @@ export class Evacuations {
     const settled = withoutRemap(source, move, this.#facts);
     if (settled !== undefined) return settled;
     const { address, target } = move;
-    const request = { address, target, policy, requestedBy, idempotencyKey: keyOfMove(record, move) };
+    const strict = record.drain && !record.undo && { needsServersExcept: record.drain.ignorePorts };
+    const request = { address, target, policy, ...strict, requestedBy, idempotencyKey: keyOfMove(record, move) };
     const created = await this.#options.remaps.create(request, record.undo ? undefined : source);
     if (created.ok) return moveOf(created.value);
     return withoutRemap(source, move, this.#facts) ?? failed(move, created.error);

@@ -7,6 +7,7 @@ import { usesOf } from "../../core/api/use.ts";
 import type { PlanFacts } from "../../core/evacuation/plan.ts";
 import type { ProgressFacts } from "../../core/evacuation/progress.ts";
 import { type IpAddress, sortedIpAddresses } from "../../core/flow/address.ts";
+import { type PortRange, portsOutside } from "../../core/flow/port-range.ts";
 import { choosePrivate } from "../../core/inventory/inventory.ts";
 import { holderOf } from "../../core/remap/address-remaps.ts";
 import { withOwnChecks } from "../../core/remap/checks.ts";
@@ -29,6 +30,7 @@ export function planFacts(
   source: string,
   evacuations: readonly Evacuation[],
   policy: RemapPolicy = defaultPolicy,
+  ignorePorts: readonly PortRange[] = [],
 ): PlanFacts {
   const own = new Set([...cluster.heldBy(source), ...cluster.reservedAt(source).map(({ address }) => address)]);
   const movedAway = [...cluster.remaps.values()].filter(
@@ -42,7 +44,7 @@ export function planFacts(
     evacuations,
     reservedAt: (instance) => cluster.reservedAt(instance),
     isOnHost: (address) => cluster.inventory.addresses.get(address)?.edge?.onHost === true,
-    shortfallAt: shortfallsOf(cluster, source, policy),
+    shortfallAt: shortfallsOf(cluster, source, policy, ignorePorts),
   };
 }
 
@@ -50,12 +52,13 @@ function shortfallsOf(
   cluster: ClusterState,
   source: string,
   policy: RemapPolicy,
+  ignorePorts: readonly PortRange[],
 ): (instance: string, address: IpAddress) => number {
   const { world, inventory } = cluster;
   const held = new Map(
     cluster.heldBy(source).map((address) => {
       const remaps = cluster.addressRemaps(address);
-      return [address, remaps && { remaps, ports: portsServedByHolder(remaps, world) }];
+      return [address, remaps && { remaps, ports: portsOutside(ignorePorts, portsServedByHolder(remaps, world)) }];
     }),
   );
   return (instance, address) => {

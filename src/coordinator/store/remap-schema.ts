@@ -1,4 +1,5 @@
 /** The stored fields of a remap: those in its record, and those that are stored beside the record. */
+
 import { z } from "zod";
 import { storedPort } from "../../core/api/option.ts";
 import { channelKindWords, storedPolicy } from "../../core/api/policy.ts";
@@ -13,6 +14,7 @@ import {
   edge,
   error,
   place,
+  portRange,
   text,
   trueOrAbsent,
 } from "./schema.ts";
@@ -33,6 +35,7 @@ const besideRecord = {
   takenOverAtMs: { schema: count, inReceipts: true },
   drainedMs: { schema: count, inReceipts: true },
   servedPorts: { schema: z.array(storedPort), inReceipts: false },
+  needsServersExcept: { schema: z.array(portRange), inReceipts: false },
   clients: {
     schema: z.object({
       reached: z.boolean(),

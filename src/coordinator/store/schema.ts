@@ -1,7 +1,9 @@
 /** The schemas that several stored records use, and the compiler's check that a schema has every field of its type. */
+
 import { z } from "zod";
 import { errorCodes } from "../../core/api/error.ts";
 import { type IpAddress, parseIpAddress } from "../../core/flow/address.ts";
+import { type PortRange, parsePortRange } from "../../core/flow/port-range.ts";
 
 /** T without optional fields, at any depth. */
 type AllFields<T> = T extends string | number | bigint | boolean
@@ -39,4 +41,8 @@ export const error = z.strictObject({ code: z.enum(errorCodes), message: text })
 export const trueOrAbsent = z.exactOptional(z.literal(true));
 export const edge = z.exactOptional(
   z.strictObject({ name: text, onHost: z.boolean(), tunnel: trueOrAbsent, packetSize: z.exactOptional(count) }),
+);
+
+export const portRange: z.ZodType<PortRange, PortRange> = z.custom<PortRange>(
+  (value) => typeof value === "string" && parsePortRange(value) === value,
 );

@@ -38,6 +38,7 @@ import {
   edge,
   error,
   place,
+  portRange,
   text,
   trueOrAbsent,
 } from "./schema.ts";
@@ -53,6 +54,7 @@ const evacuationRecord: CompleteSchema<EvacuationRecord> = complete(
     idempotencyKey: text,
     replaces: z.exactOptional(text),
     hostingBoot: z.exactOptional(text),
+    drain: z.exactOptional(z.object({ ignorePorts: z.array(portRange), cordons: trueOrAbsent })),
     source: text,
     phase: z.enum(evacuationPhases),
     requestedBy: text,

@@ -11,6 +11,7 @@ export const causes = {
   clock: "A certificate is not valid at the time that the other host's clock shows.",
   role: "The caller's role may not make the call.",
   certificate: "The caller has no certificate of this cluster.",
+  "no-server": "The target of a drain or a resume does not listen at a port of the address.",
 
   // Why a node is held back. A refusal with NODE_HELD_BACK has them too.
   "roll-call": "The store was restored, and the leader waits to hear from the members.",

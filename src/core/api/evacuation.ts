@@ -1,6 +1,7 @@
 /** An evacuation moves every address of an instance to other instances: its requests, its plan and its public form. */
 
 import type { IpAddress } from "../flow/address.ts";
+import type { PortRange } from "../flow/port-range.ts";
 import type { Cause } from "./cause.ts";
 import type { BatonError } from "./error.ts";
 import { type JsonObject, timeText } from "./json.ts";
@@ -32,6 +33,24 @@ export interface EvacuateRequest extends EvacuationRequest {
   readonly idempotencyKey?: string;
 }
 
+export const drainPolicyOptions = ["deadlineMs", "onDeadline", "cutOverMs", "closeIdleMs"] as const;
+
+/** Takes an instance out of service, as `baton drain` does. */
+export interface DrainRequest extends Pick<EvacuateRequest, "source" | "to" | "idempotencyKey"> {
+  /** Brings the instance back instead, as `baton resume` does. */
+  readonly resume?: boolean;
+  /** Ports at which a target need not listen. */
+  readonly ignorePorts?: readonly PortRange[];
+  /** Not with `resume`. It also applies to remaps from the instance that drain already. */
+  readonly policy?: Partial<Pick<RemapPolicy, (typeof drainPolicyOptions)[number]>>;
+}
+
+export interface DrainTerms {
+  readonly ignorePorts: readonly PortRange[];
+  /** The instance asks for itself, with its agent's certificate. */
+  readonly isOwn: boolean;
+}
+
 export interface EvacuationFilter {
   /** Omit evacuations that have ended. */
   readonly openOnly?: boolean;
@@ -43,6 +62,8 @@ export interface EvacuationQuery {
   readonly to: readonly string[];
   readonly policy: RemapPolicy;
   readonly undo?: true;
+  /** It is a drain, or with `undo` a resume. */
+  readonly drain?: DrainTerms;
 }
 
 /** An {@link EvacuateRequest} that was validated. */
@@ -108,6 +129,11 @@ export interface Evacuation {
   readonly warnings?: readonly string[];
   /** The moves bring addresses back to `source`. */
   readonly undo?: true;
+}
+
+/** The stored idempotency keys of an instance's requests for itself begin like this. */
+export function ownKeyPrefix(instance: string): string {
+  return `self.${instance}.`;
 }
 
 export function isOpen({ phase }: Pick<Evacuation, "phase">): boolean {

@@ -94,8 +94,12 @@ export type RemapOrder =
   | { readonly kind: "abort"; readonly cut?: true }
   | ({ readonly kind: "cut-some" } & FlowSelection)
   | { readonly kind: "share"; readonly percent: number; readonly rampMs?: number }
-  /** Milliseconds from now; absent: no deadline. */
-  | { readonly kind: "deadline"; readonly deadlineMs?: number };
+  /** Milliseconds from now; absent: no deadline. `cuts` replaces these options of the policy. */
+  | {
+      readonly kind: "deadline";
+      readonly deadlineMs?: number;
+      readonly cuts?: Pick<RemapPolicy, "onDeadline" | "cutOverMs" | "closeIdleMs">;
+    };
 
 export interface AddressRequest {
   readonly address: IpAddress;

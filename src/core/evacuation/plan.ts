@@ -23,6 +23,8 @@ export interface PlanFacts {
   readonly open: readonly Remap[];
   /** Instances from which a completed remap has moved an address. They tell an emptied instance from a new one. */
   readonly left: ReadonlySet<string>;
+  /** Instances with an evacuation that is not undone. */
+  readonly evacuated?: ReadonlySet<string>;
   /** All open evacuations. */
   readonly evacuations: readonly Evacuation[];
   /** Private addresses of the instance that are taken. */
@@ -61,9 +63,10 @@ export function planEvacuation(query: EvacuationQuery, facts: PlanFacts): Result
   );
   const isChosenHere = to.length === 0;
   // An instance that drains may be under evacuation itself, and would be chosen first because it is empty.
-  const draining = new Set(
-    isChosenHere ? [...leaving, ...others.filter(({ undo }) => !undo)].map((other) => other.source) : [],
-  );
+  // A drain expects hosts that leave service to be cordoned, so only an evacuation tells it something about a target.
+  const away = query.drain ? [] : [...leaving, ...others.filter(({ undo }) => !undo)];
+  const draining = new Set(isChosenHere ? away.map((other) => other.source) : []);
+  const left = query.drain ? facts.evacuated : facts.left;
   const targets = facts.instances.filter((instance) => isTarget(instance, query));
   const coming = Map.groupBy(
     [
@@ -76,7 +79,7 @@ export function planEvacuation(query: EvacuationQuery, facts: PlanFacts): Result
     .filter(({ name }) => !draining.has(name))
     .map((instance) => ({
       ...roomOf(instance, facts, coming.get(instance.name) ?? [], held),
-      emptied: isChosenHere && instance.addresses.length === 0 && facts.left.has(instance.name),
+      emptied: isChosenHere && instance.addresses.length === 0 && left?.has(instance.name) === true,
     }));
   const leftOut = targets.map(({ name }) => name).filter((name) => draining.has(name));
   const moves = spread(source, unitsOf(held, facts.addresses), candidates, leftOut, facts);
@@ -133,7 +136,7 @@ export function queryRefusal({ source, to, policy }: EvacuationQuery, { instance
     return impossible(
       "INSTANCE_DOWN",
       `${cordoned.join(", ")} is cordoned`,
-      "name others, or run baton instances uncordon",
+      "name others, or run  baton resume INSTANCE",
     );
   if (policy.steer !== undefined || policy.ports !== undefined)
     return refuse("INVALID_ARGUMENT", "an evacuation moves whole addresses, so its policy has neither steer nor ports");
@@ -190,7 +193,7 @@ function spread(
     const hint = leftOut.length === 0 ? "" : `; left out because addresses are moving away from them: ${names}`;
     const getTarget =
       leftOut.length === 0
-        ? "start the agent of another instance, or uncordon one"
+        ? "start the agent of another instance, or bring a drained one back with  baton resume INSTANCE"
         : "wait until a drain ends, or name a target with --to";
     const ofFamily = held.filter((address) => familyOf(address) === family);
     const next = candidates.length === 0 ? getTarget : roomAdvice(ofFamily, facts);

@@ -20,6 +20,7 @@ import type { Remap, RemapPhase } from "../api/remap.ts";
 import { type Use, useText } from "../api/use.ts";
 import type { AddressView } from "../api/views.ts";
 import type { IpAddress } from "../flow/address.ts";
+import type { PortRange } from "../flow/port-range.ts";
 import { isBeforeFlip, isLeaving, obstacleAt } from "./plan.ts";
 
 export interface EvacuationRecord extends Omit<Evacuation, "warnings" | "inUseCause"> {
@@ -32,6 +33,8 @@ export interface EvacuationRecord extends Omit<Evacuation, "warnings" | "inUseCa
   readonly replaces?: string;
   /** Boot id of the source's agent, if that hosted a tracker when the evacuation began. */
   readonly hostingBoot?: string;
+  /** It is a drain or a resume. `cordons`: the instance is cordoned because of it. */
+  readonly drain?: { readonly ignorePorts: readonly PortRange[]; readonly cordons?: true };
 }
 
 /** What the leader knows. */
@@ -82,6 +85,7 @@ export function evacuationOf(record: EvacuationRecord): Evacuation {
     idempotencyKey: _key,
     replaces: _replaces,
     hostingBoot: _boot,
+    drain: _drain,
     ...evacuation
   } = record;
   return evacuation;
@@ -89,10 +93,17 @@ export function evacuationOf(record: EvacuationRecord): Evacuation {
 
 /**
  * Whether an instance hosts no shards because of its newest evacuation. After the evacuation that lasts until the instance
- * has an address again, or its agent restarts. `boot` is undefined while the leader has not heard from the agent.
+ * has an address again, or its agent restarts. After a drain it lasts as long as the cordon.
+ * `boot` is undefined while the leader has not heard from the agent.
  */
-export function keepsShardsAway(record: EvacuationRecord, boot: string | undefined, hasAddresses: boolean): boolean {
+export function keepsShardsAway(
+  record: EvacuationRecord,
+  boot: string | undefined,
+  hasAddresses: boolean,
+  isCordoned: boolean,
+): boolean {
   if (record.hostingBoot === undefined || record.undo || record.phase === "stopped") return false;
+  if (record.drain !== undefined) return isCordoned;
   return isOpen(record) || (!hasAddresses && (boot === undefined || boot === record.hostingBoot));
 }
 
@@ -106,6 +117,7 @@ export function covers(running: Evacuation, order: EvacuationOrder, plan: Evacua
   const targets = new Map(movesIn("waiting", running).map(({ address, target }) => [address, target]));
   const followed = new Set(running.moves.map(({ remap }) => remap));
   return (
+    order.drain === undefined &&
     running.parallel === order.parallel &&
     JSON.stringify(policyToJson(running.policy)) === JSON.stringify(policyToJson(order.policy)) &&
     plan.moves.every(({ address, target }) => targets.get(address) === target) &&

@@ -35,7 +35,7 @@ export function planUndo(
 }
 
 /** Those of one instance's evacuations, oldest first, that an undo would take back. */
-export function notUndone(own: readonly Evacuation[]): readonly Evacuation[] {
+export function notUndone<E extends Evacuation>(own: readonly E[]): readonly E[] {
   const isDone = ({ undo, phase }: Evacuation): boolean =>
     undo === true && (phase === "completed" || phase === "draining");
   return own.slice(own.findLastIndex(isDone) + 1).filter(({ undo }) => undo !== true);

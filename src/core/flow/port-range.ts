@@ -1,6 +1,6 @@
 /** Ranges of ports, in one protocol or in both. */
 import type { Protocol } from "./flow.ts";
-import { parsePort, partsOfPort } from "./port.ts";
+import { type Port, parsePort, partsOfPort } from "./port.ts";
 
 /** "tcp/443" or "udp/5000-5100". Without a protocol it means TCP and UDP. */
 export type PortRange = `${`${Protocol}/` | ""}${number}${`-${number}` | ""}`;
@@ -44,6 +44,13 @@ export function intervalsOf(ranges: readonly PortRange[], protocol: Protocol): I
 
 export function includesPort(ranges: readonly PortRange[], protocol: Protocol, port: number): boolean {
   return intervalsOf(ranges, protocol).some(({ from, to }) => from <= port && port <= to);
+}
+
+export function portsOutside(ranges: readonly PortRange[], ports: readonly Port[]): Port[] {
+  return ports.filter((port) => {
+    const { protocol, number } = partsOfPort(port);
+    return !includesPort(ranges, protocol, number);
+  });
 }
 
 /** All other port numbers, in sorted intervals that don't touch each other. */

@@ -22,7 +22,7 @@ import { noteClientPorts } from "./clients.ts";
 import { companionError, companionWaits } from "./companions.ts";
 import { type RemapState, snapshotBarrierId, type Wait } from "./record.ts";
 import { judgeSegment, noteSegment } from "./segment-proof.ts";
-import { noteServing } from "./serving.ts";
+import { missingServerError, noteServing } from "./serving.ts";
 import { kernelOfSource } from "./source-loss.ts";
 import {
   amend,
@@ -128,7 +128,11 @@ function giveUp(state: RemapState, why: BatonError, context: Context): Step {
 }
 
 function failureOf(state: RemapState, context: Context, boundMs: number): BatonError | undefined {
-  const fault = overtakenError(state, context) ?? companionError(context.view) ?? faultOf(state, context.view);
+  const fault =
+    overtakenError(state, context) ??
+    companionError(context.view) ??
+    missingServerError(state.record, context.view.world) ??
+    faultOf(state, context.view);
   if (fault !== undefined) return fault;
   const { waits } = state.live;
   if (waits.length === 0 || waitedMs(state, context) < boundMs) return undefined;

@@ -11,6 +11,7 @@ import type { RemapPolicy } from "../api/policy.ts";
 import type { MtuVerdict } from "../api/remap.ts";
 import type { IpAddress, Prefix } from "../flow/address.ts";
 import type { Port, PortSelection } from "../flow/port.ts";
+import type { PortRange } from "../flow/port-range.ts";
 import { choosePrivate, type Inventory, type NodeRecord } from "../inventory/inventory.ts";
 import type { LinkId } from "../node/state.ts";
 import { holderOf, movingAt, remapsOfPart } from "./address-remaps.ts";
@@ -37,6 +38,7 @@ export interface RemapRequest {
   readonly adopted?: IpAddress;
   readonly failover?: Failover;
   readonly takenOverAtMs?: number;
+  readonly needsServersExcept?: readonly PortRange[];
 }
 
 export interface PlanInput {

@@ -15,6 +15,7 @@ import type { ChannelKind, RemapPolicy } from "../api/policy.ts";
 import type { OfflineReport, RemapClients, RemapFlows, RemapOutcome, RemapPhase, RemapStall } from "../api/remap.ts";
 import type { IpAddress } from "../flow/address.ts";
 import type { Port } from "../flow/port.ts";
+import type { PortRange } from "../flow/port-range.ts";
 import type { Holder } from "../inventory/inventory.ts";
 import type { CutOrder, LinkId, ShardPosition } from "../node/state.ts";
 import type { StallState } from "./stall.ts";
@@ -133,6 +134,8 @@ export interface RemapRecord {
   readonly takenOverAtMs?: number;
   /** The moving ports that the source served when the remap was requested. Absent: none, or not known. */
   readonly servedPorts?: readonly Port[];
+  /** The remap aborts before the flip if the target lacks a served port outside these ranges. Absent: it only warns. */
+  readonly needsServersExcept?: readonly PortRange[];
   /** The warnings that still held at the end. */
   readonly warnings?: readonly string[];
   /** Why the address had gone back to the source at the end. */

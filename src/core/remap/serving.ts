@@ -1,7 +1,9 @@
 /** What the judge (src/core/serving) says of a remap's target: the warnings, and the wait for servers that bind the address late. */
 
 import { portOfCheck } from "../api/check.ts";
+import type { BatonError } from "../api/error.ts";
 import { type Port, partsOfPort } from "../flow/port.ts";
+import { portsOutside } from "../flow/port-range.ts";
 import type { InstanceAddress } from "../inventory/inventory.ts";
 import { type Destination, destinationOf, type Fitness, judge, servedPorts, verdictAt } from "../serving/judge.ts";
 import { firstEphemeralPort } from "../serving/server-ports.ts";
@@ -48,6 +50,18 @@ export function fitnessAt(
 /** The target's present fitness for the ports that were served before the move. */
 export function targetFitness(route: Route, { agents }: World): Fitness {
   return judge(agents.get(route.target)?.status, atTarget(route), route.servedPorts ?? []);
+}
+
+/** A plan may rest on a report from before the server has stopped. The target lists its servers anew for each remap. */
+export function missingServerError(record: RemapRecord, world: World): BatonError | undefined {
+  if (record.needsServersExcept === undefined) return undefined;
+  const lacking = portsOutside(record.needsServersExcept, targetFitness(record, world).lacking);
+  if (lacking.length === 0) return undefined;
+  return { code: "NODE_FAILED", message: noServerText(record, lacking) };
+}
+
+export function noServerText({ address, target }: Pick<Route, "address" | "target">, ports: readonly Port[]): string {
+  return `${target} would not serve the clients of ${address}: nothing listens there at ${listed(ports)}`;
 }
 
 /** For a preview. `clientPorts`: the source's own ports of its flows. */

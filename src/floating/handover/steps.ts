@@ -14,6 +14,8 @@ export interface DrainCaller {
   guard(): Disposable;
   /** The drain may end the operator's login, and sudo or systemd may then kill this process. */
   readonly endsOwnLogin: boolean;
+  /** Runs when the peers are ready, before this host gives up its addresses. */
+  onReady?(): Promise<void> | undefined;
   /** Returns when this host is free. It calls `watch` regularly, and passes its errors on. */
   untilFree(watch: () => Promise<void>): Promise<void>;
 }
@@ -35,6 +37,7 @@ export async function drainHost(handover: Handover, caller: DrainCaller): Promis
     const objection = await handover.untilReady(warn);
     if (objection !== undefined) throw caller.errorOf("refused", objection);
     caller.say("The peers are ready. This host gives up its addresses.");
+    await caller.onReady?.();
     expectPeers(await handover.giveUp(warn));
     for (const entry of held) caller.say(`${handover.holdersOf(entry).join(", ")} has taken ${entry.address} over.`);
     expectPeers(await handover.confirm(warn));

@@ -21,6 +21,7 @@ export type {
 } from "../../core/api/drain.ts";
 export type { BatonError, ErrorCode } from "../../core/api/error.ts";
 export type {
+  DrainRequest,
   EvacuateRequest,
   Evacuation,
   EvacuationFilter,

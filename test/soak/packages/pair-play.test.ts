@@ -78,7 +78,7 @@ it("installs baton on a pair of slow hosts, and upgrades both while no connectio
     "--inventory",
     "hosts",
     "--extra-vars",
-    JSON.stringify({ deb, upgrade, service_port: 7000, init_options: "--peer lb1,lb2 --include 7000-7002,8080" }),
+    JSON.stringify({ deb, upgrade, init_options: "--peer lb1,lb2 --include 7000-7002,8080" }),
     "play.yaml",
   ];
   const play = execute("env", [...lan.inside("near"), ...command], { env, cwd: share });
@@ -91,11 +91,11 @@ it("installs baton on a pair of slow hosts, and upgrades both while no connectio
     await traffic.open("second", "lb2");
     await traffic.close("first");
     await untilHeldBy("lb1");
-    await terminals[1]?.perform(retry("grep -sa 'floating.[d]rain' /proc/*/cmdline", /drain/));
+    await terminals[1]?.perform(retry("grep -sa '[d]rain.--deadline' /proc/*/cmdline", /drain/));
     await traffic.close("second");
   };
   const [{ stdout }] = await Promise.all([play, clients()]);
   await traffic.endVisits();
   expect(stdout.match(/6\d connections kept, 0 cut, 0 given up/g)).toHaveLength(2);
-  for (const terminal of terminals) await terminal.perform(run("rm /upgraded && baton floating resume", /not drained/));
+  for (const terminal of terminals) await terminal.perform(run("rm /upgraded && baton resume", /not drained/));
 });

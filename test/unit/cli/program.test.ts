@@ -52,6 +52,8 @@ function helpOf(command: Command): string {
 describe("the command tree", () => {
   it("has the commands that scripts use", () => {
     expect(commands.map(([name]) => name)).toEqual([
+      "baton drain",
+      "baton resume",
       "baton status",
       "baton console",
       "baton addresses list",

@@ -8,6 +8,7 @@ import { hostname, userInfo } from "node:os";
 import type { ClusterChange } from "../../../core/api/cluster-change.ts";
 import { gatewaysEdge } from "../../../core/api/edge.ts";
 import type {
+  DrainRequest,
   EvacuateRequest,
   Evacuation,
   EvacuationFilter,
@@ -48,7 +49,7 @@ import { InventoryServiceClient } from "../../gen/baton/v1/inventory.ts";
 import { RemapServiceClient } from "../../gen/baton/v1/remap.ts";
 import { TrackerServiceClient } from "../../gen/baton/v1/tracker.ts";
 import { addressShardsFromProto, memberFromProto, shardFromProto } from "../codec/cluster-codec.ts";
-import { evacuationFromProto, planFromProto, queryToProto } from "../codec/evacuation-codec.ts";
+import { drainToProto, evacuationFromProto, planFromProto, queryToProto } from "../codec/evacuation-codec.ts";
 import { decode, readList, readName, readPresent, writeDuration } from "../codec/fields.ts";
 import { readFlow } from "../codec/flow-codec.ts";
 import {
@@ -300,6 +301,18 @@ export class BatonClient implements Disposable {
     return valid(
       evacuationFromProto(await this.#calls.change(EvacuationServiceClient, "evacuateSelf", message, options)),
     );
+  }
+
+  /** Returns the moves of {@link drain}, or throws its refusal, and changes nothing. */
+  async planDrain(request: DrainRequest, options?: CallOptions): Promise<EvacuationPlan> {
+    const query = checked(() => drainToProto(request));
+    return valid(planFromProto(await this.#calls.ask(EvacuationServiceClient, "planDrain", query, options)));
+  }
+
+  /** Cordons and evacuates the instance, unless a target lacks a server. Resolves once the evacuation is stored. */
+  async drain(request: DrainRequest, options?: CallOptions): Promise<Evacuation> {
+    const message = { ...checked(() => drainToProto(request)), ...this.#originOf(request) };
+    return valid(evacuationFromProto(await this.#calls.change(EvacuationServiceClient, "drain", message, options)));
   }
 
   async getEvacuation(id: string, options?: CallOptions): Promise<Evacuation> {

@@ -1,6 +1,9 @@
 /** Converts evacuations, their plans and their requests to and from protobuf messages. */
 
+import { isDeepStrictEqual } from "node:util";
 import {
+  type DrainRequest,
+  drainPolicyOptions,
   type Evacuation,
   type EvacuationMove,
   type EvacuationOrder,
@@ -10,6 +13,7 @@ import {
   type EvacuationRequest,
   type MoveState,
   movesMax,
+  ownKeyPrefix,
   type PlannedMove,
   parallelDefault,
   parallelMax,
@@ -18,10 +22,21 @@ import { defaultPolicy } from "../../../core/api/policy.ts";
 import { receivedCause } from "../../../core/api/released-phrases.ts";
 import type { Result } from "../../../core/api/result.ts";
 import { cutWithin } from "../../../core/evacuation/time-limit.ts";
+import { type PortRange, parsePortRange, portRangeForms } from "../../../core/flow/port-range.ts";
 import * as proto from "../../gen/baton/v1/evacuation.ts";
 import { nodesMax } from "../limits.ts";
 import { readEnum } from "./enums.ts";
-import { decode, readAddress, readCount, readId, readInteger, readList, readName, readText } from "./fields.ts";
+import {
+  decode,
+  FieldFault,
+  readAddress,
+  readCount,
+  readId,
+  readInteger,
+  readList,
+  readName,
+  readText,
+} from "./fields.ts";
 import { policyRequestToProto, policyToProto, readPolicy } from "./policy-codec.ts";
 import { errorToProto, readError, readIdempotencyKey, readRemap, readRemarks, remapToProto } from "./remap-codec.ts";
 
@@ -79,9 +94,46 @@ export function readOwnEvacuation(request: proto.EvacuateSelfRequest): Evacuatio
     policy: { ...defaultPolicy, ...cut, onDeadline: "cut", lingerMs: ownEvacuation.lingerMs },
     parallel: parallelMax,
     confirmed: [],
-    idempotencyKey: `self.${source}.${readIdempotencyKey(request.idempotencyKey)}`,
+    idempotencyKey: ownKeyPrefix(source) + readIdempotencyKey(request.idempotencyKey),
     requestedBy: readText("requested_by", request.requestedBy),
   };
+}
+
+export function drainToProto(request: DrainRequest): proto.DrainRequest {
+  const { undo: _undo, ...query } = queryToProto(request);
+  const { resume = false, ignorePorts = [] } = request;
+  return { ...query, resume, ignorePorts: [...ignorePorts], idempotencyKey: "", requestedBy: "" };
+}
+
+const ignoredRangesMax = 256;
+
+/** Throws a FieldFault. `isOwn`: an agent asks. */
+export function readDrainQuery(request: proto.DrainRequest, isOwn: boolean): EvacuationQuery {
+  const query = readEvacuationQuery({ ...request, undo: request.resume });
+  const allowed: readonly string[] = request.resume ? [] : drainPolicyOptions;
+  const defaults = new Map(Object.entries(defaultPolicy));
+  for (const [name, value] of Object.entries(query.policy))
+    if (!allowed.includes(name) && !isDeepStrictEqual(value, defaults.get(name)))
+      throw new FieldFault("policy", request.resume ? "empty in a resume" : "only about deadlines and cuts", name);
+  const ignorePorts = readList("ignore_ports", request.ignorePorts, ignoredRangesMax, readPortRange);
+  return { ...query, drain: { isOwn, ignorePorts } };
+}
+
+/** Throws a FieldFault. */
+export function readDrainOrder(request: proto.DrainRequest, isOwn: boolean): EvacuationOrder {
+  return {
+    ...readDrainQuery(request, isOwn),
+    parallel: parallelDefault,
+    confirmed: [],
+    idempotencyKey: (isOwn ? ownKeyPrefix(request.source) : "") + readIdempotencyKey(request.idempotencyKey),
+    requestedBy: readText("requested_by", request.requestedBy),
+  };
+}
+
+function readPortRange(text: string, field: string): PortRange {
+  const range = parsePortRange(text);
+  if (range === undefined) throw new FieldFault(field, portRangeForms, JSON.stringify(text));
+  return range;
 }
 
 export function planToProto(plan: EvacuationPlan): proto.EvacuationPlan {

@@ -10,7 +10,7 @@ import type { Logger } from "../../../runtime/log.ts";
 import { type Caller, provenName, refusalOf } from "../../authority/call-access.ts";
 import type { Identity } from "../../authority/identity.ts";
 import type { Subject } from "../../authority/role.ts";
-import type { EvacuateSelfRequest } from "../../gen/baton/v1/evacuation.ts";
+import type { DrainRequest } from "../../gen/baton/v1/evacuation.ts";
 import { NodeKind, type NodeReport } from "../../gen/baton/v1/node.ts";
 import { toServiceError } from "../codec/errors.ts";
 import { callerKey } from "./handler.ts";
@@ -76,10 +76,13 @@ function claimedNode(message: unknown, { role, name }: Subject): string | undefi
   return isOwnKind ? undefined : `the certificate of ${name} is for the role ${role}, and the node claims another one`;
 }
 
-/** Why an agent's evacuation is refused: it names another instance than the certificate. */
-function claimedSource(call: string, message: unknown, { name }: Subject): string | undefined {
-  if (call !== "baton.v1.EvacuationService/EvacuateSelf") return undefined;
-  return (message as EvacuateSelfRequest).source === name ? undefined : `${name} may evacuate only itself`;
+/** Why an agent's evacuation is refused: it would decide for another instance. */
+function claimedSource(call: string, message: unknown, { role, name }: Subject): string | undefined {
+  if (role !== "agent" || !/^baton\.v1\.EvacuationService\/(?:EvacuateSelf|PlanDrain|Drain)$/.test(call))
+    return undefined;
+  const { source, to = [] } = message as Partial<DrainRequest>;
+  if (source !== name) return `${name} may evacuate only itself`;
+  return to.length === 0 ? undefined : `${name} may not choose its targets: run the command on a control host`;
 }
 
 function withProvenName(message: unknown, name: string | undefined): unknown {

@@ -2,6 +2,7 @@
 import type { Evacuation, EvacuationOrder, EvacuationPlan, EvacuationQuery } from "../../../core/api/evacuation.ts";
 import type { Result } from "../../../core/api/result.ts";
 import {
+  type DrainRequest,
   EvacuationServiceService,
   type GetEvacuationRequest,
   type ListEvacuationsRequest,
@@ -11,6 +12,8 @@ import {
 import {
   evacuationToProto,
   planToProto,
+  readDrainOrder,
+  readDrainQuery,
   readEvacuationOrder,
   readEvacuationQuery,
   readOwnEvacuation,
@@ -38,6 +41,16 @@ export function evacuationService(api: EvacuationApi, onBug: OnBug): Service {
       planEvacuation: answer(readEvacuationQuery, (query) => api.plan(query), planToProto),
       evacuate: answer(readEvacuationOrder, (order) => api.start(order), evacuationToProto),
       evacuateSelf: answer(readOwnEvacuation, (order) => api.start(order), evacuationToProto),
+      planDrain: answer(
+        (request: DrainRequest, caller) => readDrainQuery(request, caller?.role === "agent"),
+        (query) => api.plan(query),
+        planToProto,
+      ),
+      drain: answer(
+        (request: DrainRequest, caller) => readDrainOrder(request, caller?.role === "agent"),
+        (order) => api.start(order),
+        evacuationToProto,
+      ),
       getEvacuation: answer(
         ({ id }: GetEvacuationRequest) => readId("id", id),
         (id) => api.get(id),

@@ -61,12 +61,12 @@ export function unaryHandler<Request, Response>(
  */
 export function handlers(onBug: OnBug) {
   return <Request, Asked, Value, Response>(
-    read: (request: Request) => Asked,
+    read: (request: Request, caller: Subject | undefined) => Asked,
     answer: (asked: Asked, signal: AbortSignal) => Promise<Result<Value>>,
     write: (value: Value) => Response,
   ) =>
-    unaryHandler(async (request: Request, { signal }): Promise<Result<Response>> => {
-      const asked: Result<Asked, string> = decode(() => read(request));
+    unaryHandler(async (request: Request, { signal, caller }): Promise<Result<Response>> => {
+      const asked: Result<Asked, string> = decode(() => read(request, caller));
       if (!asked.ok) return { ok: false, error: { code: "INVALID_ARGUMENT", message: asked.error } };
       const reply = await answer(asked.value, signal);
       return reply.ok ? { ok: true, value: write(reply.value) } : reply;

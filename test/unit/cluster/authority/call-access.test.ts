@@ -19,6 +19,7 @@ import { WatchServiceService } from "../../../../src/cluster/gen/baton/v1/watch.
 import { HealthClient, HealthService } from "../../../../src/cluster/gen/grpc/health/v1/health.ts";
 import { dial } from "../../../../src/cluster/rpc/client/client.ts";
 import { fromServiceError } from "../../../../src/cluster/rpc/codec/errors.ts";
+import { drainToProto } from "../../../../src/cluster/rpc/codec/evacuation-codec.ts";
 import type { RefusedCall } from "../../../../src/cluster/rpc/server/access.ts";
 import { type GrpcServer, type Service, serveGrpc } from "../../../../src/cluster/rpc/server/server.ts";
 import { testAuthority, testIdentity } from "../../../support/identities.ts";
@@ -49,7 +50,7 @@ function reached(definition: ServiceDefinition): Service {
 const answer = Object.assign(new Error("reached"), { code: 12, details: "reached" });
 
 const methods = [...definitions, HealthService as ServiceDefinition].flatMap((definition) => Object.values(definition));
-const { evacuateSelf } = EvacuationServiceService;
+const { evacuateSelf, planDrain, drain } = EvacuationServiceService;
 const reflection = Object.keys(callAccess).filter((call) => call.startsWith("grpc.reflection."));
 
 describe("the table of gRPC calls", () => {
@@ -83,14 +84,16 @@ describe("the table of gRPC calls", () => {
     return dial(HealthClient, server.endpoints[0] ?? "", {}, identity);
   }
 
-  async function call(role: CallerRole, path: string, name = `the-${role}`): Promise<string> {
+  async function call(role: CallerRole, path: string, name = `the-${role}`, more = {}): Promise<string> {
     const client = clients.get(role);
     if (client === undefined) throw new Error(`no client for ${role}`);
     return await new Promise((resolve) => {
       const request = (): Buffer =>
         path === evacuateSelf.path
           ? evacuateSelf.requestSerialize({ source: name, withinMs: 0, idempotencyKey: "", requestedBy: "" })
-          : Buffer.alloc(0);
+          : path.endsWith("Drain")
+            ? drain.requestSerialize(drainToProto({ source: name, ...more }))
+            : Buffer.alloc(0);
       const stream = client.makeBidiStreamRequest(path, request, (bytes) => bytes, new Metadata());
       stream.once("error", (error) => resolve(fromServiceError(error).code));
       stream.once("data", () => {
@@ -111,20 +114,27 @@ describe("the table of gRPC calls", () => {
   });
 
   it("lets agents, gateways and trackers change only what concerns themselves", () => {
-    const reads = /^grpc\.|TrackerService|\/(?:Get|List|Watch)/;
+    const reads = /^grpc\.|TrackerService|\/(?:Get|List|Watch|Plan|Preview)/;
     const changes = Object.entries(callAccess).filter(
       ([name, roles]) => !reads.test(name) && roles.some((role) => ["agent", "gateway", "tracker"].includes(role)),
     );
     expect(changes.map(([name]) => name.split("/")[1])).toEqual([
       "Connect",
       "EvacuateSelf",
+      "Drain",
       "Renew",
       "ReportAuthority",
     ]);
   });
 
   it("refuses an agent that evacuates another instance", async () => {
-    expect(await call("agent", evacuateSelf.path, "another")).toBe("ACCESS_DENIED");
+    for (const { path } of [evacuateSelf, planDrain, drain])
+      expect(await call("agent", path, "another")).toBe("ACCESS_DENIED");
+    expect(await call("operate", drain.path, "another")).not.toBe("ACCESS_DENIED");
+  });
+
+  it("refuses an agent that chooses the targets of its drain", async () => {
+    expect(await call("agent", drain.path, "the-agent", { to: ["another"] })).toBe("ACCESS_DENIED");
   });
 
   const cells = Object.entries(callAccess).flatMap(([name, roles]) =>

@@ -10,5 +10,15 @@ test.each([
   ["when it is stopped", { phase: "stopped" }, "first", false, false],
   ["if it is an undo", { phase: "moving", undo: true }, "first", false, false],
 ])("an evacuation decides on the shards %s (P17)", (_when, fields, boot, hasAddresses, isAway) => {
-  expect(keepsShardsAway({ hostingBoot: "first", ...fields } as EvacuationRecord, boot, hasAddresses)).toBe(isAway);
+  expect(keepsShardsAway({ hostingBoot: "first", ...fields } as EvacuationRecord, boot, hasAddresses, false)).toBe(
+    isAway,
+  );
 });
+
+test.each([true, false])(
+  "after a drain and a reboot, the cordon (%s) decides whether the shards stay away (P17)",
+  (isCordoned) => {
+    const record = { hostingBoot: "first", phase: "completed", drain: {} } as EvacuationRecord;
+    expect(keepsShardsAway(record, "second", false, isCordoned)).toBe(isCordoned);
+  },
+);

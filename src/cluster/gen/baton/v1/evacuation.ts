@@ -134,6 +134,25 @@ export interface EvacuateSelfRequest {
   requestedBy: string;
 }
 
+export interface DrainRequest {
+  source: string;
+  resume: boolean;
+  /** As in PlanEvacuationRequest. */
+  to: string[];
+  /** Ports at which a target need not listen: "9100", "tcp/9100" or "udp/5000-5100". */
+  ignorePorts: string[];
+  /**
+   * Only `deadline_ms`, `on_deadline`, `cut_over_ms` and `close_idle_ms`, and none of them with `resume`. They also
+   * apply to remaps from the instance that drain already.
+   */
+  policy:
+    | RemapPolicyRequest
+    | undefined;
+  /** As in EvacuateRequest. PlanDrain ignores both. */
+  idempotencyKey: string;
+  requestedBy: string;
+}
+
 export interface EvacuationMove {
   address: string;
   target: string;
@@ -708,6 +727,135 @@ export const EvacuateSelfRequest: MessageFns<EvacuateSelfRequest> = {
     const message = createBaseEvacuateSelfRequest();
     message.source = object.source ?? "";
     message.withinMs = object.withinMs ?? 0;
+    message.idempotencyKey = object.idempotencyKey ?? "";
+    message.requestedBy = object.requestedBy ?? "";
+    return message;
+  },
+};
+
+function createBaseDrainRequest(): DrainRequest {
+  return { source: "", resume: false, to: [], ignorePorts: [], policy: undefined, idempotencyKey: "", requestedBy: "" };
+}
+
+export const DrainRequest: MessageFns<DrainRequest> = {
+  encode(message: DrainRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.source !== "") {
+      writer.uint32(10).string(message.source);
+    }
+    if (message.resume !== false) {
+      writer.uint32(16).bool(message.resume);
+    }
+    for (const v of message.to) {
+      writer.uint32(26).string(v!);
+    }
+    for (const v of message.ignorePorts) {
+      writer.uint32(34).string(v!);
+    }
+    if (message.policy !== undefined) {
+      RemapPolicyRequest.encode(message.policy, writer.uint32(42).fork()).join();
+    }
+    if (message.idempotencyKey !== "") {
+      writer.uint32(50).string(message.idempotencyKey);
+    }
+    if (message.requestedBy !== "") {
+      writer.uint32(58).string(message.requestedBy);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DrainRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDrainRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.source = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.resume = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.to.push(reader.string());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.ignorePorts.push(reader.string());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.policy = RemapPolicyRequest.decode(reader, reader.uint32());
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.idempotencyKey = reader.string();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.requestedBy = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<DrainRequest>, I>>(base?: I): DrainRequest {
+    return DrainRequest.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<DrainRequest>, I>>(object: I): DrainRequest {
+    const message = createBaseDrainRequest();
+    message.source = object.source ?? "";
+    message.resume = object.resume ?? false;
+    message.to = object.to?.map((e) => e) || [];
+    message.ignorePorts = object.ignorePorts?.map((e) => e) || [];
+    message.policy = (object.policy !== undefined && object.policy !== null)
+      ? RemapPolicyRequest.fromPartial(object.policy)
+      : undefined;
     message.idempotencyKey = object.idempotencyKey ?? "";
     message.requestedBy = object.requestedBy ?? "";
     return message;
@@ -1381,6 +1529,31 @@ export const EvacuationServiceService = {
     responseSerialize: (value: Evacuation): Buffer => Buffer.from(Evacuation.encode(value).finish()),
     responseDeserialize: (value: Buffer): Evacuation => Evacuation.decode(value),
   },
+  /** Returns the moves of Drain, or its refusal, and changes nothing. */
+  planDrain: {
+    path: "/baton.v1.EvacuationService/PlanDrain" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: DrainRequest): Buffer => Buffer.from(DrainRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): DrainRequest => DrainRequest.decode(value),
+    responseSerialize: (value: EvacuationPlan): Buffer => Buffer.from(EvacuationPlan.encode(value).finish()),
+    responseDeserialize: (value: Buffer): EvacuationPlan => EvacuationPlan.decode(value),
+  },
+  /**
+   * Cordons the instance and evacuates it. With `resume`, it uncordons the instance and brings its addresses back.
+   * The refusal has the cause `no-server` if a target lacks a port that clients use. If no address could leave, the
+   * leader removes its cordon again. An agent may name only its own instance, chooses no targets, and resumes only
+   * what it has drained itself.
+   */
+  drain: {
+    path: "/baton.v1.EvacuationService/Drain" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: DrainRequest): Buffer => Buffer.from(DrainRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): DrainRequest => DrainRequest.decode(value),
+    responseSerialize: (value: Evacuation): Buffer => Buffer.from(Evacuation.encode(value).finish()),
+    responseDeserialize: (value: Buffer): Evacuation => Evacuation.decode(value),
+  },
   getEvacuation: {
     path: "/baton.v1.EvacuationService/GetEvacuation" as const,
     requestStream: false as const,
@@ -1438,6 +1611,15 @@ export interface EvacuationServiceServer extends UntypedServiceImplementation {
    * targets nor a policy. It follows the evacuation by repeating the call.
    */
   evacuateSelf: handleUnaryCall<EvacuateSelfRequest, Evacuation>;
+  /** Returns the moves of Drain, or its refusal, and changes nothing. */
+  planDrain: handleUnaryCall<DrainRequest, EvacuationPlan>;
+  /**
+   * Cordons the instance and evacuates it. With `resume`, it uncordons the instance and brings its addresses back.
+   * The refusal has the cause `no-server` if a target lacks a port that clients use. If no address could leave, the
+   * leader removes its cordon again. An agent may name only its own instance, chooses no targets, and resumes only
+   * what it has drained itself.
+   */
+  drain: handleUnaryCall<DrainRequest, Evacuation>;
   getEvacuation: handleUnaryCall<GetEvacuationRequest, Evacuation>;
   listEvacuations: handleUnaryCall<ListEvacuationsRequest, ListEvacuationsResponse>;
   /** Sends the evacuation now, then again after changes, until it has ended. */
@@ -1497,6 +1679,40 @@ export interface EvacuationServiceClient extends Client {
   ): ClientUnaryCall;
   evacuateSelf(
     request: EvacuateSelfRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: Evacuation) => void,
+  ): ClientUnaryCall;
+  /** Returns the moves of Drain, or its refusal, and changes nothing. */
+  planDrain(
+    request: DrainRequest,
+    callback: (error: ServiceError | null, response: EvacuationPlan) => void,
+  ): ClientUnaryCall;
+  planDrain(
+    request: DrainRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: EvacuationPlan) => void,
+  ): ClientUnaryCall;
+  planDrain(
+    request: DrainRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: EvacuationPlan) => void,
+  ): ClientUnaryCall;
+  /**
+   * Cordons the instance and evacuates it. With `resume`, it uncordons the instance and brings its addresses back.
+   * The refusal has the cause `no-server` if a target lacks a port that clients use. If no address could leave, the
+   * leader removes its cordon again. An agent may name only its own instance, chooses no targets, and resumes only
+   * what it has drained itself.
+   */
+  drain(request: DrainRequest, callback: (error: ServiceError | null, response: Evacuation) => void): ClientUnaryCall;
+  drain(
+    request: DrainRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: Evacuation) => void,
+  ): ClientUnaryCall;
+  drain(
+    request: DrainRequest,
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: Evacuation) => void,

@@ -1,0 +1,55 @@
+/** `baton drain` and `baton resume`: take a host of a pair or a cluster out of service, and bring it back. */
+import { type Command, Option } from "commander";
+import { catalogue } from "../catalogue.ts";
+import { action, addCommand, durationArgument, type Host } from "../command.ts";
+import type { HostOptions } from "../drain/options.ts";
+import { drainOptions } from "../floating/drain-options.ts";
+import { ignorePortsOption } from "../floating/port-options.ts";
+
+export function registerDrain(program: Command, host: Host): void {
+  const drain = addCommand(program, {
+    usage: "drain",
+    summary: catalogue.drain.summary,
+    details:
+      "New connections go to another host at once, and open ones finish here. The host gets no new addresses, and hands over its shards. " +
+      "The command refuses if no other host would serve the clients. After Ctrl-C the host stays drained, and you can repeat the command.",
+    exitCodes: "0 you can switch the host off now, 1 the host is still in use, 3 refused, and no address has moved",
+    examples: [
+      { command: "baton drain", what: "before you reboot this host" },
+      { command: "baton drain --deadline 10m --on-deadline cut", what: "reset what is left after ten minutes" },
+      { command: "baton drain vm-a --dry-run", what: "show the plan for an instance of the cluster" },
+    ],
+  });
+  for (const option of drainOptions()) drain.addOption(option);
+  drain
+    .option("--to <instance...>", "in a cluster, the possible targets (default: all other instances)")
+    .option("--ignore-checks", "in a pair, drain although a check of keepalived has lowered the peer's priority");
+  addShared(drain, host, "drainHost");
+
+  const resume = addCommand(program, {
+    usage: "resume",
+    summary: catalogue.resume.summary,
+    details:
+      "The command waits until the servers that listened before the drain listen again. " +
+      "Then a cluster moves the host's addresses back. In a pair, they return if keepalived prefers this host.",
+    exitCodes: "0 the host is in service, 1 an address did not come back, 3 refused, and the host stays drained",
+    examples: [
+      { command: "baton resume", what: "after the reboot" },
+      { command: "baton resume vm-a --deadline 15m", what: "for an instance whose servers start slowly" },
+    ],
+  }).option("--deadline <duration>", "stop waiting for the servers after this time (default: 5m)", durationArgument);
+  addShared(resume, host, "resumeHost");
+}
+
+function addShared(command: Command, host: Host, run: "drainHost" | "resumeHost"): void {
+  command
+    .argument("[instance]", "an instance of the cluster (default: this host)")
+    .addOption(ignorePortsOption())
+    .option("--dry-run", "only show the plan")
+    .addOption(new Option("--directory <directory>", "where this host's configuration is").env("BATON_DIRECTORY"))
+    .action(
+      action(host, async (instance: string | undefined, options: HostOptions) =>
+        (await import("../drain/host.ts"))[run](host.shell, instance, options),
+      ),
+    );
+}

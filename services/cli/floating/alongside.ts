@@ -1,0 +1,9 @@
+/** The rest of a host's drain, which the drain of its floating addresses takes along. Each step may throw. */
+export interface Alongside {
+  /** Moves the other addresses. The peers have agreed to take the floating ones by then. */
+  move(): Promise<void>;
+  /** Returns when nothing but floating addresses needs the host. */
+  untilFree(): Promise<void>;
+  /** What has changed, for the message of a failure. Undefined: nothing. */
+  stateText(): string | undefined;
+}

@@ -1,0 +1,70 @@
+/** What the leader does for a drain or a resume besides its evacuation. See src/core/evacuation/drain.ts. */
+import type { DrainTerms, EvacuationOrder, EvacuationPlan, PlannedMove } from "../../core/api/evacuation.ts";
+import { accept, type Failure, type Result } from "../../core/api/result.ts";
+import { cutOrderOf, drainRefusal, isCordonedInVain, type MoveOutlook } from "../../core/evacuation/drain.ts";
+import type { EvacuationRecord } from "../../core/evacuation/progress.ts";
+import { destinationOf, judge } from "../../core/serving/judge.ts";
+import type { RemapRequests } from "../requests/remap-requests.ts";
+import type { FactSources } from "./facts.ts";
+
+interface Parts extends FactSources {
+  readonly remaps: RemapRequests;
+}
+
+export class Drains {
+  readonly #parts: Parts;
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+  }
+
+  /** `earlier`: the instance's evacuations that are not undone, oldest first. */
+  refusalOf(plan: EvacuationPlan, terms: DrainTerms, earlier: readonly EvacuationRecord[]): Failure | undefined {
+    const { cluster, inventory } = this.#parts;
+    const moves = plan.undo ? earlier.flatMap((one) => one.moves) : [];
+    const waysOut = new Map(moves.flatMap(({ address, remap }) => (remap === undefined ? [] : [[address, remap]])));
+    return drainRefusal(plan, terms, {
+      earlier,
+      instance: {
+        connected: cluster.nodes.get(plan.source)?.connected === true,
+        cordoned: cluster.inventory.cordoned.has(plan.source),
+      },
+      holderOf: (address) => inventory.address(address)?.instance,
+      outlookOf: (move) => this.#outlookOf(move, plan, waysOut.get(move.address)),
+    });
+  }
+
+  /** Cordons or uncordons the instance. Returns what the first record of the evacuation stores about that. */
+  async begin(order: EvacuationOrder, plan: EvacuationPlan): Promise<Result<Pick<EvacuationRecord, "drain">>> {
+    const { source, drain, undo, policy, requestedBy } = order;
+    if (drain === undefined) return accept({});
+    const { cluster, inventory, remaps } = this.#parts;
+    const cordons = !undo && !cluster.inventory.cordoned.has(source);
+    const changed = await inventory.cordonInstance(source, !undo, requestedBy);
+    if (!changed.ok) return changed;
+    const cutOrder = cutOrderOf(policy);
+    // A remap refuses the order only if it is ending already.
+    if (cutOrder !== undefined)
+      await Promise.all(plan.underWay.map(({ id }) => remaps.command(id, cutOrder, requestedBy)));
+    return accept({ drain: { ignorePorts: drain.ignorePorts, ...(cordons && { cordons }) } });
+  }
+
+  /** Uncordons an instance that has kept all its addresses. Returns the same object if it changes nothing. */
+  async review(record: EvacuationRecord): Promise<EvacuationRecord> {
+    if (record.drain === undefined || !isCordonedInVain(record)) return record;
+    const changed = await this.#parts.inventory.cordonInstance(record.source, false, "coordinator");
+    return changed.ok ? { ...record, drain: { ignorePorts: record.drain.ignorePorts } } : record;
+  }
+
+  /** `wayOut`: the remap with which the address has left the target. The target must listen where it did then. */
+  #outlookOf(move: PlannedMove, { policy }: EvacuationPlan, wayOut: string | undefined): MoveOutlook {
+    const { cluster, remaps } = this.#parts;
+    const plan = remaps.plan({ ...move, policy, requestedBy: "", idempotencyKey: "" });
+    const [refusal] = plan.refusals;
+    if (plan.targetPrivate === undefined) return { refusal, lacking: [] };
+    const before = wayOut === undefined ? undefined : cluster.remaps.get(wayOut)?.record.servedPorts;
+    const destination = destinationOf(move.address, plan.targetPrivate, plan.edge);
+    const target = cluster.world.agents.get(move.target)?.status;
+    return { refusal, lacking: judge(target, destination, before ?? plan.servedPorts ?? []).lacking };
+  }
+}

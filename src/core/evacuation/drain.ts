@@ -1,0 +1,104 @@
+/**
+ * A drain is an evacuation that also cordons its instance, and a resume is its undo. Both move an address only to a host that
+ * serves its clients. This file has their further refusals.
+ */
+import type { DetailedError } from "../api/error.ts";
+import { type DrainTerms, type EvacuationPlan, ownKeyPrefix, type PlannedMove } from "../api/evacuation.ts";
+import type { RemapPolicy } from "../api/policy.ts";
+import type { RemapOrder } from "../api/requests.ts";
+import { type Failure, reject } from "../api/result.ts";
+import type { InstanceView } from "../api/views.ts";
+import type { IpAddress } from "../flow/address.ts";
+import type { Port } from "../flow/port.ts";
+import { portsOutside } from "../flow/port-range.ts";
+import { noServerText } from "../remap/serving.ts";
+import { impossible } from "./plan.ts";
+import type { EvacuationRecord } from "./progress.ts";
+
+export interface MoveOutlook {
+  /** Why its remap would be refused. */
+  readonly refusal: DetailedError | undefined;
+  /** The ports of the address at which nothing listens at the target. */
+  readonly lacking: readonly Port[];
+}
+
+/** What the leader knows. */
+export interface DrainFacts {
+  readonly instance: Pick<InstanceView, "connected" | "cordoned">;
+  /** The instance's evacuations that a resume would take back, oldest first. */
+  readonly earlier: readonly EvacuationRecord[];
+  holderOf(address: IpAddress): string | undefined;
+  outlookOf(move: PlannedMove): MoveOutlook;
+}
+
+export function drainRefusal(plan: EvacuationPlan, terms: DrainTerms, facts: DrainFacts): Failure | undefined {
+  const refusal = plan.undo ? resumeRefusal(plan, terms, facts) : deadlineRefusal(plan);
+  if (refusal !== undefined) return refusal;
+  for (const move of plan.moves) {
+    const outlook = facts.outlookOf(move);
+    const lacking = portsOutside(terms.ignorePorts, outlook.lacking);
+    if (lacking.length > 0) return withoutServer(move, lacking);
+    if (outlook.refusal !== undefined) return reject(outlook.refusal);
+  }
+  return undefined;
+}
+
+type DeadlineOrder = Extract<RemapOrder, { readonly kind: "deadline" }>;
+
+/** Gives a remap that began before the drain the drain's cuts. Undefined if the drain cuts nothing. */
+export function cutOrderOf({ deadlineMs, onDeadline, cutOverMs, closeIdleMs }: RemapPolicy): DeadlineOrder | undefined {
+  if (deadlineMs === undefined && closeIdleMs === undefined) return undefined;
+  const cuts = {
+    onDeadline,
+    ...(cutOverMs !== undefined && { cutOverMs }),
+    ...(closeIdleMs !== undefined && { closeIdleMs }),
+  };
+  return { kind: "deadline", ...(deadlineMs !== undefined && { deadlineMs }), cuts };
+}
+
+/** Whether the drain has cordoned its instance, and then failed to move any address. */
+export function isCordonedInVain({ drain, moves }: EvacuationRecord): boolean {
+  const own = moves.filter(({ adopted }) => !adopted);
+  return drain?.cordons === true && own.length > 0 && own.every(({ state }) => state === "failed");
+}
+
+function withoutServer({ address, target }: PlannedMove, ports: readonly Port[]): Failure {
+  return reject({
+    code: "INSTANCE_DOWN",
+    cause: "no-server",
+    message: noServerText({ address, target }, ports),
+    details: { next: `start the server on ${target}. If no client needs these ports: --ignore-ports ${ports.join()}` },
+  });
+}
+
+/** A remap takes a new deadline only while it drains. */
+function deadlineRefusal({ policy, underWay }: EvacuationPlan): Failure | undefined {
+  const early = underWay.find(({ phase }) => phase !== "draining" && phase !== "finalizing");
+  if (early === undefined || cutOrderOf(policy) === undefined) return undefined;
+  return impossible("REMAP_IN_PROGRESS", `remap ${early.id} is moving ${early.address}`, "try again when it drains");
+}
+
+function resumeRefusal(plan: EvacuationPlan, { isOwn }: DrainTerms, facts: DrainFacts): Failure | undefined {
+  const { source } = plan;
+  const decision = isOwn ? decisionOfOthers(plan, facts) : undefined;
+  if (decision !== undefined)
+    return impossible(
+      "ACCESS_DENIED",
+      `${source} may not resume itself, because ${decision}`,
+      `run  baton resume ${source}  on a control host, or as a user with the role operate`,
+    );
+  if (facts.instance.connected) return undefined;
+  return impossible("INSTANCE_DOWN", `the agent of ${source} is not connected`, "start it, and try again");
+}
+
+/** An instance may take back only what it has done itself. */
+function decisionOfOthers({ source, moves }: EvacuationPlan, facts: DrainFacts): string | undefined {
+  const { earlier, instance } = facts;
+  const foreign = earlier.find(({ idempotencyKey }) => !idempotencyKey.startsWith(ownKeyPrefix(source)));
+  if (foreign !== undefined) return `${foreign.requestedBy} has drained it`;
+  if (instance.cordoned && !earlier.some(({ drain }) => drain?.cordons)) return "a user has cordoned it";
+  const given = earlier.flatMap((one) => one.moves).filter(({ state, adopted }) => state !== "failed" && !adopted);
+  const targets = new Map(given.map(({ address, target }) => [address, target]));
+  const moved = moves.find(({ address }) => facts.holderOf(address) !== targets.get(address));
+  return moved && `${moved.address} has moved on to ${facts.holderOf(moved.address)}`;
+}

@@ -1,0 +1,69 @@
+/** An operator reboots each of two hosts with `baton drain` and `baton resume`. Only the clients' logs judge the result. */
+import { expect, vi } from "vitest";
+import { Client } from "../../../services/lab/traffic/driver.ts";
+import { none } from "../../support/none.ts";
+import { type Host, type Kind, patiently, Site } from "./site.ts";
+
+export async function rebootEachHost(kind: Kind): Promise<void> {
+  await using site = await Site.create(kind);
+  await using stack = new AsyncDisposableStack();
+  const { lab, addresses } = site;
+  const visitors = addresses.map(() => stack.use(new Client(lab.inside("client1"))));
+  for (const [index, visitor] of visitors.entries()) await visitor.visit(addresses[index] ?? "", 100);
+  const newClientsReach = (host: Host) =>
+    vi.waitFor(async () => {
+      for (const visitor of visitors) expect((await visitor.report()).visits.at(-1)?.server, lab.logEnds()).toBe(host);
+    }, patiently);
+  const connectTo = async (host: Host) => {
+    await newClientsReach(host);
+    for (const to of addresses) await lab.client.open({ group: host, kind: "echo", to, count: 5, intervalMs: 200 });
+  };
+  const typed = async (host: Host, line: string, code: number) => {
+    const result = await site.baton(host, line);
+    const output = `${result.stdout}${result.stderr}`;
+    expect(result.code, `baton ${line} on ${host}\n${output}\n${lab.logEnds()}`).toBe(code);
+    if (process.env["SHOW"]) console.log(`${kind} ${host}$ baton ${line}\n${output}`);
+    return output;
+  };
+
+  await connectTo("vm-a");
+  await site.stopServer("vm-b");
+  expect(await typed("vm-a", "drain", 3)).toMatch(/listen.* at tcp\/\d+/);
+  expect(await site.held("vm-a")).toEqual(addresses);
+  expect(await typed("vm-a", "resume", 0)).toMatch(/is not drained\.\n$/);
+  await site.startServer("vm-b");
+
+  for (const [host, other] of [
+    ["vm-a", "vm-b"],
+    ["vm-b", "vm-a"],
+  ] as const) {
+    if (host === "vm-b") expect(await typed(host, "drain --deadline 5s", 1)).toContain("stays drained");
+    let hasEnded = false;
+    const draining = typed(host, "drain", 0).finally(() => {
+      hasEnded = true;
+    });
+    await Promise.race([draining, connectTo(other)]);
+    await lab.expectAlive(host, host);
+    expect(hasEnded).toBe(false);
+    for (const { failures } of await lab.client.close(host)) expect(failures).toEqual(none);
+    await lab.client.forget(host);
+    const output = await draining;
+    expect(output).toContain("You can switch it off now.");
+    expect(output.includes("the only control host")).toBe(host === "vm-a" && kind !== "pair");
+
+    await site.stopServer(host);
+    await site.reboot(host);
+    // vm-b had no address, so it has nothing to wait for.
+    if (host === "vm-a") {
+      await vi.waitFor(
+        async () => expect(await typed(host, "resume --deadline 4s", 3)).toMatch(/listen.* at tcp/),
+        patiently,
+      );
+      expect(await site.held(host)).toEqual([]);
+    }
+    await Promise.all([typed(host, "resume", 0), site.startServer(host)]);
+    await newClientsReach("vm-a");
+    await lab.expectAlive(other, other);
+  }
+  for (const visitor of visitors) expect((await visitor.rest()).filter(({ failure }) => failure)).toEqual([]);
+}

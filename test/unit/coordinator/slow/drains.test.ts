@@ -1,0 +1,117 @@
+/** Drains and resumes at real coordinators in simulated time. */
+import { expect, test } from "vitest";
+import { drainToProto, readDrainOrder } from "../../../../src/cluster/rpc/codec/evacuation-codec.ts";
+import type { DrainRequest } from "../../../../src/core/api/evacuation.ts";
+import type { Port } from "../../../../src/core/flow/port.ts";
+import { ip, publicA } from "../../../support/fake-cluster.ts";
+import type { SimulatedCluster } from "../../../support/simulated-cluster.ts";
+import {
+  allRemaps,
+  answerTo,
+  holders,
+  remapRequest,
+  storedKeys,
+  twoAddresses,
+} from "../../../support/simulated-requests.ts";
+
+let keys = 0;
+
+async function drain(cluster: SimulatedCluster, request: Partial<DrainRequest> = {}, isOwn = false) {
+  const message = { ...drainToProto({ source: "vm-a", ...request }), idempotencyKey: `${keys++}`, requestedBy: "ops" };
+  const answer = await answerTo(cluster, (leader) => leader.evacuations.start(readDrainOrder(message, isOwn)));
+  await cluster.clock.advance(15_000);
+  return answer.ok ? "started" : answer.error.message;
+}
+
+function listen(cluster: SimulatedCluster, name: string, ...ports: Port[]) {
+  return Object.assign(cluster.node(name), { listeners: ports.map((port) => ({ port, address: ip("0.0.0.0") })) });
+}
+
+/** vm-a has two addresses. */
+async function serving(ports: Record<string, Port[]> = {}) {
+  const cluster = await twoAddresses();
+  for (const name of ["vm-a", "vm-b", "vm-c"]) listen(cluster, name, ...(ports[name] ?? ["tcp/443"])).report();
+  await cluster.clock.advance(100);
+  return cluster;
+}
+
+const cordoned = async (cluster: SimulatedCluster) => [
+  ...((await cluster.leader()).coordinator.leader?.cluster.inventory.cordoned ?? ["no leader"]),
+];
+
+test("a drain stores nothing if no target has a server, unless the port is ignored (V9)", async () => {
+  const cluster = await serving({ "vm-a": ["tcp/443", "tcp/9100"] });
+  expect(await drain(cluster)).toMatch(/nothing listens there at tcp\/9100$/);
+  expect([storedKeys(cluster, "evacuation."), await cordoned(cluster)]).toEqual([[], []]);
+  await drain(cluster, { ignorePorts: ["9000-9200"] });
+  expect([await holders(cluster), await cordoned(cluster)]).toEqual([["vm-b", "vm-c"], ["vm-a"]]);
+});
+
+test("a server that has stopped since its host's last report aborts the remaps, and the cordon ends (V9)", async () => {
+  const cluster = await serving();
+  for (const name of ["vm-b", "vm-c"]) listen(cluster, name);
+  expect(await drain(cluster)).toBe("started");
+  expect([await holders(cluster), await cordoned(cluster)]).toEqual([["vm-a", "vm-a"], []]);
+});
+
+test("a drain's deadline also cuts a remap that has begun before it", async () => {
+  const cluster = await serving();
+  cluster.node("vm-a").open(publicA, 1);
+  await drain(cluster);
+  await drain(cluster, { policy: { deadlineMs: 20_000, onDeadline: "cut" } });
+  const remap = async () => (await allRemaps(cluster)).find(({ address }) => address === publicA);
+  expect(await remap()).toMatchObject({ phase: "draining" });
+  await cluster.clock.advance(20_000);
+  expect(await remap()).toMatchObject({ outcome: "cut" });
+});
+
+test("a drain takes a target that a remap has emptied, but no drained one", async () => {
+  const cluster = await serving({ "vm-c": [] });
+  cluster.node("vm-a").open(publicA, 1);
+  await cluster.ask((leader) => leader.createRemap(remapRequest(publicA, "vm-b")));
+  await cluster.clock.advance(2_000);
+  await drain(cluster, { source: "vm-b" });
+  expect(await holders(cluster)).toEqual(["vm-a", "vm-a"]);
+  expect(await drain(cluster)).toMatch(/^vm-c would not serve/);
+});
+
+test("an instance resumes itself when it listens where it did before (V10)", async () => {
+  const cluster = await serving();
+  await drain(cluster, {}, true);
+  listen(cluster, "vm-a").report();
+  listen(cluster, "vm-b", "tcp/443", "tcp/9100").report();
+  await cluster.clock.advance(100);
+  expect(await drain(cluster, { resume: true }, true)).toMatch(/^vm-a would not serve.* tcp\/443$/);
+  expect(await cordoned(cluster)).toEqual(["vm-a"]);
+  listen(cluster, "vm-a", "tcp/443").report();
+  await cluster.clock.advance(100);
+  await drain(cluster, { resume: true }, true);
+  expect([await holders(cluster), await cordoned(cluster)]).toEqual([["vm-a", "vm-a"], []]);
+});
+
+test.each<[string, (cluster: SimulatedCluster) => Promise<unknown>]>([
+  ["ops has drained it", (cluster) => drain(cluster)],
+  ["a user has cordoned it", (cluster) => cluster.ask((leader) => leader.cordonInstance("vm-a", true, "ops"))],
+  [
+    `${publicA} has moved on to vm-c`,
+    async (cluster) => {
+      await drain(cluster, {}, true);
+      await cluster.ask((leader) => leader.createRemap(remapRequest(publicA, "vm-c")));
+    },
+  ],
+])("only a user can resume an instance if %s (V10)", async (reason, decide) => {
+  const cluster = await serving();
+  await decide(cluster);
+  await drain(cluster, {}, true);
+  expect(await drain(cluster, { resume: true }, true)).toBe(`vm-a may not resume itself, because ${reason}`);
+  await drain(cluster, { resume: true });
+  expect([await holders(cluster), await cordoned(cluster)]).toEqual([["vm-a", "vm-a"], []]);
+});
+
+test.each([
+  ["a resume that cuts the connections of others", { resume: true, policy: { deadlineMs: 1_000 } }],
+  ["a drain that runs a check at its target", { policy: { checks: ["tcp:22"] } }],
+])("%s is invalid", (_what, request) => {
+  const message = { ...drainToProto({ source: "vm-a", ...request } as DrainRequest), idempotencyKey: "key" };
+  expect(() => readDrainOrder(message, true)).toThrow("policy");
+});
