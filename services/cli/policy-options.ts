@@ -75,7 +75,7 @@ const duration = (flags: string, what: string): Option => new Option(flags, what
 
 function gradualOptions(): Option[] {
   return [
-    checkOption("must pass at the target before the flip and at the end"),
+    checkOption("a check that must pass at the target before the address moves, and at the end"),
     new Option(
       "--skip-checks",
       "leave out the checks that the address has from `baton addresses set`, and the test that the target is on its LAN",
@@ -83,10 +83,10 @@ function gradualOptions(): Option[] {
     new Option("--skip-segment-proof", "leave out only the test that the target is on its LAN"),
     choice(
       "--on-failure <what>",
-      "if a check fails or old connections stall after the flip, keep the remap open (wait, the default) or move the address back (return)",
+      "if a check fails or old connections stall after the address has moved, keep the remap open (wait, the default) or move the address back (return)",
       ["wait", "return"],
     ),
-    new Option("--share <percent>", "the target's share of new connections: 10% (default: all)").argParser(
+    new Option("--share <percent>", "the target's share of new connections, such as 10% (default: all)").argParser(
       percentArgument,
     ),
     duration("--ramp <duration>", "raise the share to 100% over this time, while the checks pass"),
@@ -142,7 +142,7 @@ function affinityGraceOption(): Option {
 
 function udpOption(): Option {
   const what =
-    "UDP flows stay with the source (follow, the default) or move to the target at once (move); with a port for this port only: move:123. DNS moves by default";
+    "UDP flows stay with the source (follow, the default) or move to the target at once (move). Add a port to choose for that port only, as in move:123. DNS moves by default";
   return new Option("--udp <what>", what).argParser(udpArgument);
 }
 

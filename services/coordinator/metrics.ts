@@ -35,7 +35,7 @@ export function coordinatorMetrics(present: CoordinatorGauges): CoordinatorMetri
   });
   const switches = new Histogram({
     name: "baton_switch_ms",
-    help: "Duration of a switch, from the first order to a gateway until the source's acknowledgement, milliseconds",
+    help: "Duration of a switch, from the first request to a gateway until the source's acknowledgement, milliseconds",
     buckets: switchBucketsMs,
     registers,
   });

@@ -21,7 +21,7 @@ export function gatewayMetrics(sources: MetricSources): Registry {
   const registers = [registry];
   new Counter({
     name: "baton_gateway_packets_total",
-    help: `Packets by fate: ${names.map((name) => `${name}: ${gatewayCounters[name]}`).join("; ")}.`,
+    help: "Packets, by what the gateway did with them.",
     labelNames: ["fate"],
     registers,
     collect() {

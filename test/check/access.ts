@@ -2,10 +2,9 @@
 import { callAccess, callerRoles } from "../../src/cluster/authority/call-access.ts";
 import { natsAccess } from "../../src/cluster/authority/nats-permissions.ts";
 import { gossipRoles, nodeRoles, type Role, userRoles } from "../../src/cluster/authority/role.ts";
+import { code, header, row, withBlocks } from "./generated-blocks.ts";
 
-const begin = (name: string): string => `<!-- generated: ${name} -->`;
 const roles: readonly Role[] = [...nodeRoles, ...userRoles];
-const end = "<!-- end -->";
 
 const tables: Readonly<Record<string, () => readonly string[]>> = {
   calls: callTable,
@@ -15,14 +14,7 @@ const tables: Readonly<Record<string, () => readonly string[]>> = {
 
 /** Replaces the generated parts of the page. */
 export function withAccessTables(page: string): string {
-  let text = page;
-  for (const [name, table] of Object.entries(tables)) {
-    const start = text.indexOf(begin(name));
-    const stop = text.indexOf(end, start);
-    if (start < 0 || stop < 0) throw new Error(`docs/security.md has no place for the table ${name}`);
-    text = `${text.slice(0, start)}${[begin(name), "", ...table(), "", end].join("\n")}${text.slice(stop + end.length)}`;
-  }
-  return text;
+  return withBlocks(page, tables);
 }
 
 /** Calls share a row if they belong to the same service, and the same roles may make them. */
@@ -76,11 +68,4 @@ function natsTable(): readonly string[] {
 
 function gossipTable(): readonly string[] {
   return [`These roles get the key without which members refuse gossip: ${gossipRoles.join(", ")}.`];
-}
-
-const code = (text: string): string => `\`${text}\``;
-const header = (...names: readonly string[]): string[] => [row(names), row(names.map(() => "---"))];
-
-function row(cells: readonly string[]): string {
-  return `| ${cells.join(" | ")} |`;
 }

@@ -18,7 +18,7 @@ interface Options {
 export function registerBackup(program: Command, host: Host): void {
   const add = (text: CommandText, run: (shell: Shell, argument: string, options: Options) => Promise<ExitCode>) =>
     addGroup(program, text)
-      .option("--directory <path>", "this host's files are below this directory, as with `baton init --directory`")
+      .option("--directory <path>", "this host's files are below this directory, if `baton init` had this option")
       .option("--json", "print JSON")
       .action(action(host, (argument: string, options: Options) => run(host.shell, argument, options)));
   add(

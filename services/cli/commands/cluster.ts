@@ -61,7 +61,7 @@ export function registerCluster(program: Command, host: Host): void {
     usage: "begin-anew",
     summary: "send state again to nodes that are held back after the coordinators' store was lost",
     details:
-      "Coordinators hold back a node if their store cannot explain the state that the node has. Check first that " +
+      "After a loss of data, coordinators stop updating a node whose configuration is not in their store. This command overrides that. Check first that " +
       "`baton addresses` is correct: afterwards the nodes forward only what follows from it and from the stored remaps.",
     examples: [{ command: "baton cluster begin-anew", what: "accept the stored addresses and remaps" }],
   }).action(

@@ -29,7 +29,8 @@ export function registerDoctor(program: Command, host: Host): void {
     summary: catalogue.doctor.summary,
     details:
       "It checks the kernel, the installed programs, other programs' firewall and routing rules, the configuration files " +
-      "of baton's services on this host, and whether coordinators and NATS servers can be reached and have enough storage.",
+      "of baton's services on this host, and whether coordinators and NATS servers can be reached and have enough storage. " +
+      "--fix asks before it changes anything. Without a terminal, it needs --yes.",
     exitCodes: "0 no check failed, 1 a check failed",
     examples: [
       { command: "baton doctor", what: "check this host and the coordinators in BATON_ENDPOINT" },

@@ -45,8 +45,8 @@ export function registerEdges(program: Command, host: Host): void {
     details: "The request is JSON on standard input.",
     examples: [{ command: "baton edges run aws locate", what: 'reads {"address":"203.0.113.10"}' }],
   })
-    .argument("<name>", "aws or hetzner")
-    .argument("<verb>", "locate or move")
+    .argument("<name>", "the driver: aws or hetzner")
+    .argument("<verb>", "what to do: locate or move")
     .action(
       action(host, async (name: string, verb: string) =>
         (await import("../edges/run.ts")).runDriver(host.shell, name, verb),

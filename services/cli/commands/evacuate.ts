@@ -34,7 +34,7 @@ export function registerEvacuate(program: Command, host: Host): void {
       "To take a host out of service, use `baton drain`. " +
       "Each address goes to a target that listens at its ports, and among those to the one with the fewest addresses. Groups stay together, and so do an instance's only IPv4 and only IPv6 address. " +
       "Cordoned instances get none. Without --to, instances that remaps have emptied come last. " +
-      "On a terminal, baton first shows the plan and asks. " +
+      "On a terminal, baton first shows the plan and asks. Without a terminal, it starts at once. " +
       "The coordinators carry the evacuation out, so it continues after Ctrl-C: `baton evacuations stop` stops it. " +
       "The command also waits for remaps from the instance that are under way.",
     exitCodes:

@@ -69,6 +69,7 @@ function registerSetUp(command: (text: CommandText) => Command, host: Host): voi
   const init = command({
     usage: "init",
     summary: "set this host up to keep the connections of keepalived's addresses in a drain",
+    details: "It shows the change, and asks. Without a terminal, or with --json, a change needs --yes.",
     examples: [
       { command: "baton floating init", what: "on each host, while your servers run" },
       { command: "baton floating init --peer lb1,lb2", what: "if keepalived has no unicast_peer" },
@@ -111,7 +112,7 @@ function registerWaitAndHistory(command: (text: CommandText) => Command, host: H
       { command: "baton floating wait --deadline 10m --on-deadline cut", what: "reset what is left after ten minutes" },
     ],
   })
-    .argument("[addresses...]", "wait only for these", (text, earlier: IpAddress[] = []) => [
+    .argument("[addresses...]", "wait only for these addresses (default: all)", (text, earlier: IpAddress[] = []) => [
       ...earlier,
       floatingArgument(text),
     ])
@@ -146,14 +147,15 @@ function withAddOptions(command: Command, defaults: PortDefaults): Command {
       ]),
     )
     .addOption(
-      choice("--return <way>", "replies take the tunnel to the holder (channel, the default), or not (direct)", [
-        "channel",
-        "direct",
-      ]),
+      choice(
+        "--return <way>",
+        "replies take the tunnel to the holder (channel, the default), or go straight to the clients (direct)",
+        ["channel", "direct"],
+      ),
     )
     .option(
       "--local <address>",
-      "the address by which the peers know this host (default: by the route)",
+      "the address by which the peers know this host (default: the source address of the route to each peer)",
       floatingArgument,
     );
   for (const option of portOptions(defaults)) command.addOption(option);

@@ -49,7 +49,7 @@ export function registerFlows(program: Command, host: Host): void {
     .addOption(clientOption())
     .addOption(portRangesOption(portFlags.port, "only these ports of the address: 443, tcp/443, 8000-8099, udp"))
     .addOption(
-      new Option("--end <ways>", "only the events of connections that end so")
+      new Option("--end <ways>", "only the events of connections that end in one of these ways")
         .choices(connectionEnds)
         .argParser(listOf(endArgument)),
     )

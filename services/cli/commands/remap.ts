@@ -71,7 +71,7 @@ export function registerRemap(program: Command, host: Host): void {
   })
     .argument(
       "<address...>",
-      "public address; several start together or not at all, each by a remap of its own",
+      "public addresses. Each gets its own remap, and none starts if one is refused",
       (text, earlier: readonly IpAddress[] = []) => [...earlier, addressArgument(text)],
     )
     .requiredOption("--to <instance>", "target instance");

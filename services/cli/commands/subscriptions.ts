@@ -33,7 +33,7 @@ export function registerSubscriptions(program: Command, host: Host): void {
     },
     { isDefault: true },
   )
-    .option("--all", "those of all users and of other NATS clients, for administrators")
+    .option("--all", "also list those of other users and NATS clients; only for administrators")
     .addOption(natsOption())
     .action(action(host, (options: ListOptions) => list(host.shell, options)));
   addCommand(group, {
@@ -42,8 +42,12 @@ export function registerSubscriptions(program: Command, host: Host): void {
     examples: [{ command: "baton subscriptions remove audit", what: "let audit begin anew" }],
   })
     .argument("<name>", "name of the subscription", durableArgument)
-    .option("--user <name>", "that of another user, for administrators")
-    .addOption(new Option("--unowned", "the one without a user, for administrators").conflicts("user"))
+    .option("--user <name>", "remove the subscription of this user; only for administrators")
+    .addOption(
+      new Option("--unowned", "remove the subscription that belongs to no user; only for administrators").conflicts(
+        "user",
+      ),
+    )
     .addOption(natsOption())
     .action(action(host, (name: string, options: RemoveOptions) => remove(host.shell, name, options)));
 }

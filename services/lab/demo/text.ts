@@ -104,7 +104,7 @@ function remapLines(remap: RemapJson, paint: Paint): string[] {
       : [`  channel   ${channel.kind}, tested with packets of ${channel.provenMtu} bytes`]),
     ...(remap.switchMs === undefined
       ? []
-      : [`  switch    ${remap.switchMs} ms from the first order to a gateway to the source's last acknowledgement`]),
+      : [`  switch    ${remap.switchMs} ms from the first request to a gateway to the source's last acknowledgement`]),
     `  phases    ${durations.join(", ")}`,
     `  flows     ${flows.atSwitch} at the switch, ${flows.closed} closed by client or server, ${flows.lost} lost, ${flows.cut} cut`,
     `  followed  ${followed.packets} packets, ${bytes(followed.bytes)}`,

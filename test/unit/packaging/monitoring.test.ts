@@ -22,7 +22,7 @@ const read = (name: string): string => readFileSync(join(repositoryRoot, "packag
 const rules = (parse(read("alerts.yaml")) as AlertRules).groups.flatMap((group) => group.rules);
 const { panels } = JSON.parse(read("grafana-dashboard.json")) as { readonly panels: readonly Panel[] };
 
-/** docs/reference/metrics.md lists exactly what the services register: see test/unit/docs/metrics.test.ts. */
+/** docs/reference/metrics.md lists exactly what the services register: see test/unit/docs/reference.test.ts. */
 const existing = new Map(
   measuredServices.flatMap((service) => documentedMetrics(service)).map((metric) => [metric.name, metric] as const),
 );

@@ -22,7 +22,7 @@ const counted: readonly Counted[] = [
     help: "Probes answered by TCP but not by UDP; UDP may be blocked",
     read: ({ counters }) => counters.streamRescues,
   },
-  { name: "suspicions_total", help: "Suspicions of members", read: ({ counters }) => counters.suspicions },
+  { name: "suspicions_total", help: "Times that a member became suspect", read: ({ counters }) => counters.suspicions },
   { name: "deaths_total", help: "Members declared dead", read: ({ counters }) => counters.deaths },
   {
     name: "refutations_total",
@@ -39,7 +39,11 @@ const counted: readonly Counted[] = [
     help: "Members refused because of the limit or because no protocol version is shared",
     read: ({ counters }) => counters.refusedMembers,
   },
-  { name: "stalls_total", help: "Times that this process was stalled", read: ({ counters }) => counters.stalls },
+  {
+    name: "stalls_total",
+    help: "Timers that ran late because this process was paused or had no processor time",
+    read: ({ counters }) => counters.stalls,
+  },
   { name: "push_pulls_total", help: "Membership exchanges over TCP", read: ({ counters }) => counters.pushPulls },
   {
     name: "push_pulls_failed_total",
@@ -50,7 +54,7 @@ const counted: readonly Counted[] = [
   { name: "packets_received_total", help: "UDP packets received", read: ({ traffic }) => traffic.packetsReceived },
   {
     name: "packets_dropped_total",
-    help: "UDP packets that could not be sent",
+    help: "UDP packets not sent because of the rate limit or a system error",
     read: ({ traffic }) => traffic.packetsDropped,
   },
   { name: "packet_bytes_sent_total", help: "UDP bytes sent", read: ({ traffic }) => traffic.packetBytesSent },
@@ -121,7 +125,7 @@ export function registerGossipMetrics(gossip: Gossip, registry: Registry): void 
   });
   new Gauge({
     name: `${prefix}rumours_queued`,
-    help: "Rumours that are still being sent",
+    help: "Changes of the membership that are still being spread",
     registers,
     collect() {
       this.set(gossip.rumoursQueued);

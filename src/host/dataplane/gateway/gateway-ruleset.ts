@@ -107,7 +107,7 @@ export const gatewayCounters = {
   dropped_leak: "packets to the public side from a private address without a mapping",
   dropped_closed: "packets that arrived before the gateway had a state",
   dropped_foreign: "packets that this host would not forward without baton",
-  proofs_returned: "proof packets that came back",
+  proofs_returned: "test packets of a channel that came back",
 } as const;
 export type GatewayCounter = keyof typeof gatewayCounters;
 
