@@ -1,9 +1,15 @@
 /** What an operator does for maintenance: with baton a drain, and without it a restart of keepalived at another priority. */
+import { rmSync, writeFileSync } from "node:fs";
+import { laterMsMax } from "./judgement.ts";
 import { has, textOf } from "./keepalived.ts";
+import { ports } from "./layout.ts";
 import { type Pair, together } from "./pair.ts";
+import { Connection, isListening } from "./sockets.ts";
 
 const watchEveryMs = 100;
 const resumeWithinMs = 60_000;
+/** Long enough for three failed checks, an election, and some refused clients. */
+const failingCheckMs = 8_000;
 
 export async function move(pair: Pair): Promise<void> {
   await Promise.all([pair.machines.stop(pair.holder, "keepalived"), pair.untilHeldBy(pair.standby)]);
@@ -58,4 +64,33 @@ export async function drainUnready(pair: Pair): Promise<void> {
   await pair.machines.stop(pair.standby, "server", "SIGKILL");
   const outcome = await startDrain(pair);
   if (outcome?.isRefused === false) throw new Error(`the drain was not refused: ${outcome.output}`);
+}
+
+/** The operator stops the drained host's servers, and without a drain also its keepalived. The holder serves all the time. */
+export async function failCheckInUpgrade(pair: Pair): Promise<void> {
+  const { machines, holder, standby } = pair;
+  if (pair.drained === undefined) await machines.stop(standby, "keepalived");
+  await machines.stop(standby, "server");
+  const flag = machines.file(holder, "run/check-fails");
+  writeFileSync(flag, "");
+  await machines.pass(failingCheckMs);
+  rmSync(flag);
+}
+
+/** Throws if a connection from the floating address neither works nor fails. */
+export async function connectFromDrained(pair: Pair): Promise<void> {
+  const { machines, drained, scenario } = pair;
+  // Such a connection hangs without baton too, if the host keeps the address or a firewall drops the packets.
+  if (drained === undefined || has(scenario, "routed") || has(scenario, "mayLetGo")) return;
+  const { at, address, namespace, server } = pair.place(drained);
+  const target = { address: at("far", "neighbour"), port: ports.outside };
+  const isServed = (): Promise<boolean> => isListening({ ...target, namespace: namespace("far") });
+  if (!(await isServed())) machines.start("far", "server", server("far", target.address, target.port));
+  await machines.until("the server at far", isServed);
+  using connection = new Connection({ ...target, namespace: namespace(drained), source: address }, {});
+  let hasEnded = false;
+  void connection.ask("name\n").then(() => {
+    hasEnded = true;
+  });
+  await machines.until("an answer or an error at the drained host", () => hasEnded, laterMsMax);
 }

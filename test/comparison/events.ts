@@ -1,5 +1,14 @@
 /** The table of events. Each happens to both pairs at the same time. */
-import { drain, drainHung, drainUnready, move, preempt, resume } from "./drains.ts";
+import {
+  connectFromDrained,
+  drain,
+  drainHung,
+  drainUnready,
+  failCheckInUpgrade,
+  move,
+  preempt,
+  resume,
+} from "./drains.ts";
 import type { Terms } from "./judgement.ts";
 import { hosts } from "./layout.ts";
 import type { Pair } from "./pair.ts";
@@ -47,6 +56,13 @@ const table = {
   "drain-hung": { needs: ["healthy"], leaves: "faulty", isPlanned: true, moves: true, operatorMs, happen: drainHung },
   /** The standby's servers have ended unnoticed, and baton must refuse the drain. */
   "drain-unready": { needs: ["healthy"], leaves: "faulty", isPlanned: true, happen: drainUnready },
+  "drained-connects": { needs: ["drained"], happen: connectFromDrained },
+  "check-fails-in-upgrade": {
+    needs: ["drained"],
+    needsTrait: "weighted-check",
+    leaves: "faulty",
+    happen: failCheckInUpgrade,
+  },
   "backend-fails": {
     needsTrait: "error-pages",
     moves: true,

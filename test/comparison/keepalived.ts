@@ -34,6 +34,7 @@ export function keepalivedFiles(scenario: PairPlan, place: Place, priority: numb
     check: `#!/bin/bash
 ask() { exec 3<>/dev/tcp/$1/${ports.server} && echo name >&3 && read -t 0.9 <&3 || exit 1; }
 ask ${place.loopback}
+[ ! -e ${file("run/check-fails")} ] || exit 1
 ${textOf(scenario, "check", place)}
 `,
     notify: `#!/bin/sh

@@ -21,6 +21,7 @@ export const ports = {
   published: 7003,
   behind: 7004,
   stateful: 7005,
+  outside: 7006,
 } as const;
 /** Each host has its own half, so a session never reaches the listener of another one. */
 export const dataPorts = { a: 20_000, b: 25_000, count: 5_000 } as const;

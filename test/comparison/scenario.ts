@@ -63,7 +63,8 @@ export function draw(seed: number, setUp: Pick<Scenario, "keep" | "init"> = {}):
   if (random("at rest") < rareEventChance) scenario = firstPossible([{ ...scenario, events: ["backend-fails"] }]);
   const drawn = eventNames.filter((name) => !events[name].isLast);
   for (let round = scenario.events.length; round < eventCount; round++) {
-    const rare = random(`${round} rare`) < rareEventChance ? (["resume", "backend-fails"] as const) : [];
+    const rare =
+      random(`${round} rare`) < rareEventChance ? (["check-fails-in-upgrade", "resume", "backend-fails"] as const) : [];
     scenario = firstPossible(
       [...rare, ...shuffled(drawn, round)].map((name) => ({ ...scenario, events: [...scenario.events, name] })),
     );

@@ -9,10 +9,11 @@ import { Handover, type Overrides } from "../../../src/floating/handover/handove
 import { findKnownObjection } from "../../../src/floating/handover/known-objection.ts";
 import { findObstacles } from "../../../src/floating/handover/obstacles.ts";
 import { type DrainCaller, drainHost } from "../../../src/floating/handover/steps.ts";
+import { InterruptionWatch } from "../../../src/floating/history/interruption-watch.ts";
 import { backupScriptsOf } from "../../../src/floating/keepalived/instances.ts";
 import { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
 import type { Trouble } from "../../../src/floating/peer-paths.ts";
-import { countNotKept, forecastDrain } from "../../../src/floating/ports/forecast.ts";
+import { countNotKept, forecastDrain, tcpCountsOf } from "../../../src/floating/ports/forecast.ts";
 import { findScreeningWarnings } from "../../../src/floating/screening.ts";
 import { findTrackingShortage } from "../../../src/host/connections/tracking-room.ts";
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
@@ -58,9 +59,11 @@ export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
   using kernelReader = new FloatingKernelReader();
   using handover = new Handover({ ...settings, served }, shell);
   const held = handover.held();
+  const interruptions = new InterruptionWatch(kernelReader.diag, clock);
   // At shutdown the addresses move first, because counting takes time on a busy host.
   if (!options.atShutdown) {
     const forecasts = forecastDrain(kernelReader, served, held);
+    interruptions.note(new Map(forecasts.map(({ entry, kept }) => [entry.address, tcpCountsOf(kept)])));
     const notifyScripts = held.length > 0 ? backupScriptsOf(handover.mover.instances()) : [];
     if (options.json && options.dryRun)
       terminal.json({ dryRun: true, addresses: previewJson(forecasts), notifyScripts });
@@ -93,7 +96,7 @@ export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
       const notKept = countNotKept(kernelReader, held);
       const { deadline } = options;
       const rest = deadline === undefined ? {} : { deadline: Math.max(0, beganMs + deadline - clock.monotonicMs()) };
-      return followDrain(shell, config, served, { ...options, ...rest, notKept }, watch);
+      return followDrain(shell, config, served, { ...options, ...rest, notKept, interruptions }, watch);
     },
   });
   return exitCodes.done;

@@ -1,9 +1,11 @@
 /** Waits until this host is free of some floating addresses, cuts as the options say, and reports. */
+
 import { counted } from "../../../src/core/api/units.ts";
 import { CountReader } from "../../../src/floating/counting/count-reader.ts";
 import { Drain } from "../../../src/floating/drain/drain.ts";
 import type { Progress } from "../../../src/floating/drain/progress.ts";
 import { HistoryFile } from "../../../src/floating/history/history-file.ts";
+import type { InterruptionWatch } from "../../../src/floating/history/interruption-watch.ts";
 import { recentLosses, recentStallWarnings } from "../../../src/floating/letting-go/loss-log.ts";
 import { findOwnConnections } from "../../../src/floating/own-connections.ts";
 import type { Trouble } from "../../../src/floating/peer-paths.ts";
@@ -28,6 +30,12 @@ const overdue: Trouble = {
   next: "to reset the remaining connections, run it with --on-deadline cut",
 };
 
+interface FollowOptions extends DrainOptions, FloatingOptions {
+  readonly notKept?: PortCounts;
+  readonly alongside?: Alongside | undefined;
+  readonly interruptions?: InterruptionWatch;
+}
+
 type Watch = () => void | Promise<void>;
 
 /**
@@ -38,8 +46,7 @@ export async function followDrain(
   shell: Shell,
   config: HostConfig,
   addresses: readonly FloatingAddress[],
-  options: DrainOptions &
-    FloatingOptions & { readonly notKept?: PortCounts; readonly alongside?: Alongside | undefined },
+  options: FollowOptions,
   watch?: Watch,
 ): Promise<void> {
   const { terminal, clock, signal } = shell;
@@ -47,9 +54,10 @@ export async function followDrain(
   const history = new HistoryFile(config, (message) => terminal.note(`warning: ${message}`));
   for (const { found, next } of config.isInCluster ? findOwnConnections(addresses) : [])
     terminal.note(`warning: ${found}\nnext: ${next}`);
-  using drain = new Drain(shell, addresses, history, new CountReader(config, clock));
+  using drain = new Drain(shell, addresses, history, new CountReader(config, clock), options.interruptions);
   try {
     await untilFree(shell, drain, options, () => recentStallWarnings(config, addresses), watch);
+    await drain.noteInterruptions();
     // An address may come back meanwhile.
     await options.alongside?.untilFree().then(watch);
   } finally {

@@ -2,7 +2,7 @@
 import { formatDuration } from "../../../src/core/api/duration.ts";
 import { type Json, timeText } from "../../../src/core/api/json.ts";
 import { counted, formatCount } from "../../../src/core/api/units.ts";
-import { keptOf, lostOf, type RecordedMove } from "../../../src/floating/history/moves.ts";
+import { interruptedOf, keptOf, lostOf, type RecordedMove } from "../../../src/floating/history/moves.ts";
 import { table } from "./table.ts";
 import type { Line } from "./text.ts";
 
@@ -17,6 +17,11 @@ const stateTexts: Readonly<Record<RecordedMove["state"], (move: RecordedMove) =>
   rebooted: (move) => `${formatCount(lostOf(move))} lost in a reboot`,
 };
 
+function interruptedText(move: RecordedMove): string {
+  const count = interruptedOf(move);
+  return count === 0 ? "" : `, ${formatCount(count)} ended when the server stopped`;
+}
+
 export function moveJson(move: RecordedMove): Json {
   const { address, state, peer, atMs, endedAtMs, connections, remaining, cut, letGo } = move;
   const kept = keptOf(move);
@@ -28,6 +33,7 @@ export function moveJson(move: RecordedMove): Json {
     ...(endedAtMs !== undefined && { endedAt: timeText(endedAtMs) }),
     ...(state !== "arrived" && state !== "unplanned" && { connections, remaining, cut, lost: lostOf(move) }),
     ...(kept !== undefined && { kept }),
+    ...(interruptedOf(move) > 0 && { interrupted: interruptedOf(move) }),
     letGo,
   };
 }
@@ -41,7 +47,13 @@ export function moveTable(moves: readonly RecordedMove[]): Line[] {
       state === "arrived"
         ? [peer, "this host", "-", "-"]
         : ["this host", peer, kept === undefined ? "?" : formatCount(kept), formatCount(cut)];
-    return [timeText(atMs).replace(/\.\d+/, ""), address, ...cells, formatCount(letGo), stateTexts[state](move)];
+    return [
+      timeText(atMs).replace(/\.\d+/, ""),
+      address,
+      ...cells,
+      formatCount(letGo),
+      stateTexts[state](move) + interruptedText(move),
+    ];
   });
   const counts = ["KEPT", "CUT", "GIVEN UP"];
   return table(["TIME", "ADDRESS", "FROM", "TO", ...counts, "DRAIN"], rows, counts);
@@ -54,6 +66,6 @@ export function moveReport(move: RecordedMove): Line {
   const ofKept = kept === undefined ? "an unknown number of connections" : counted(kept, "connection");
   const counts = `${ofKept} kept, ${formatCount(cut)} cut, ${formatCount(letGo)} given up`;
   return [
-    `${address} ${peer === undefined ? "left this host" : `moved to ${peer}`} and drained in ${took(move)}: ${counts}.`,
+    `${address} ${peer === undefined ? "left this host" : `moved to ${peer}`} and drained in ${took(move)}: ${counts}${interruptedText(move)}.`,
   ];
 }

@@ -192,7 +192,8 @@ function flowsText({ flows, flowsUnknown, source, returned }: Remap): string {
   if (flowsUnknown) return `unknown, because ${source} has not reported them`;
   const parts: [number, string][] = [
     [flows.remaining, returned === undefined ? "still open" : `stayed at ${source}`],
-    [flows.closed, "closed by client or server"],
+    [flows.closed - (flows.interrupted ?? 0), "closed by client or server"],
+    [flows.interrupted ?? 0, "ended when the server stopped"],
     [flows.superseded, "superseded"],
     [flows.cut, "cut"],
     [flows.lost, "lost"],

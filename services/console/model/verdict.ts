@@ -6,12 +6,15 @@ import type { MoveRow, RemapRow } from "./tables.ts";
 
 type Verdict = readonly [tone: "good" | "warn" | "bad" | "plain", text: string];
 
+const interruptedText = (count: number): string => ` ${counted(count, "connection")} ended when the server stopped.`;
+
 const verdicts: Readonly<Record<RemapOutcome, (remap: RemapRow) => Verdict>> = {
   completed(remap) {
     const moved = `The address has moved to ${remap.target}`;
     if (!remap.policy.follow) return ["warn", `${moved} at once, without its connections.`];
     if (remap.flows.lost > 0 || remap.flowsUnknown)
       return ["bad", `${moved}, and ${remap.source} has lost ${lostText(remap)}.`];
+    if (remap.flows.interrupted) return ["warn", `${moved}.${interruptedText(remap.flows.interrupted)}`];
     return ["good", `${moved}, and ${remap.source} has finished its connections.`];
   },
   cut: ({ target, flows }) => [
@@ -53,6 +56,7 @@ const moveVerdicts: Readonly<Record<MoveRow["state"], (move: MoveRow) => Verdict
 export function verdictOfMove(move: MoveRow): Verdict {
   const [tone, text] = moveVerdicts[move.state](move);
   const harm = [
+    move.interrupted ? interruptedText(move.interrupted) : "",
     move.cut > 0 ? ` A cut has reset ${counted(move.cut, "connection")}.` : "",
     move.letGo > 0 ? ` baton has given up ${counted(move.letGo, "connection")}.` : "",
   ].join("");

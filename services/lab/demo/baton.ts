@@ -29,6 +29,7 @@ export interface RemapJson {
     readonly atSwitch: number;
     readonly remaining: number;
     readonly closed: number;
+    readonly interrupted?: number;
     readonly superseded: number;
     readonly cut: number;
     readonly lost: number;

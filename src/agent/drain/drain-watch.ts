@@ -8,6 +8,7 @@
 
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { FlowKey } from "../../core/flow/flow.ts";
+import type { ListenersByPort } from "../../core/flow/interruptions.ts";
 import type { ConntrackRecord } from "../../core/flow/observe.ts";
 import { type AgentAddress, type AgentState, cutsSome, hasSwitched, type LinkId } from "../../core/node/state.ts";
 import type { DrainReport } from "../../core/node/status.ts";
@@ -26,6 +27,7 @@ import { eachInSlices } from "../../runtime/slices.ts";
 import { WorkCost } from "../../runtime/work-cost.ts";
 import { leastPeriodMs, shareOf } from "./budget.ts";
 import type { DatagramFlows } from "./datagram-flows.ts";
+import { DrainInterruptions } from "./drain-interruptions.ts";
 import { discardedAddress, servedAddress } from "./served-addresses.ts";
 import type { SilenceWatch } from "./silence-watch.ts";
 import type { SupersededSockets } from "./superseded-sockets.ts";
@@ -36,6 +38,7 @@ export interface DrainWatchParts {
   readonly datagrams: Pick<DatagramFlows, "count">;
   readonly silence: Pick<SilenceWatch, "watch" | "longestMs">;
   readonly timeouts: TimeoutsParts;
+  listeners(address: AgentAddress): ListenersByPort;
   /** Connections opened here since the address has had its current generation. */
   opened(address: IpAddress): number;
   /** The number of the address's flows, as the kernel's events show it. */
@@ -69,6 +72,7 @@ const resetSlices = { sliceMs: 10, itemsPerLook: 32 } as const;
 interface Drain {
   readonly generation: bigint;
   readonly timeouts: Timeouts;
+  readonly interruptions: DrainInterruptions;
   readonly partial: PartialCuts;
   /** Set when the first listing has ended. Until then the sockets alone could pass for all connections. */
   isCounted?: boolean;
@@ -151,6 +155,7 @@ export class DrainWatch {
       superseded: drain.superseded,
       unresettable,
       ...(drain.timeouts.count > 0 && { timedOut: drain.timeouts.count }),
+      ...(drain.interruptions.count > 0 && { interrupted: drain.interruptions.count }),
       ...(drain.partial.done.length > 0 && { cutsDone: drain.partial.done }),
       ...(drain.atSwitch !== undefined && { atSwitch: drain.atSwitch }),
       ...(longestSilenceMs !== undefined && { longestSilenceMs }),
@@ -164,6 +169,7 @@ export class DrainWatch {
     const drain = {
       generation: address.generation,
       timeouts: new Timeouts(address.private, this.#parts.timeouts),
+      interruptions: new DrainInterruptions(() => this.#parts.listeners(address), this.#parts.clock),
       partial: new PartialCuts(this.#parts),
       cut: 0,
       superseded: 0,
@@ -271,6 +277,7 @@ export class DrainWatch {
     drain.sockets = sockets.length;
     if (address.cut && this.#parts.resets) await this.#cut(sockets, drain);
     else if (hasSwitched(address.egress)) {
+      drain.interruptions.noteSockets(sockets);
       const superseded = await this.#parts.superseded.among(sockets, address);
       drain.superseded += await this.#resetSuperseded(superseded, address);
       await drain.timeouts.noteSockets(sockets, superseded);
@@ -308,8 +315,11 @@ export class DrainWatch {
     const chosen = new Set(cutsSome(address) ? drain.partial.translated(translated, address) : []);
     if (cutsSome(address)) await this.#cutTranslated(address.private, [...chosen], drain);
     const isDirect = directRouting();
-    if (hasSwitched(address.egress))
-      await drain.timeouts.noteTranslated(translated.filter((one) => !chosen.has(one) && !isDirect(one)));
+    if (hasSwitched(address.egress)) {
+      const watched = translated.filter((one) => !chosen.has(one) && !isDirect(one));
+      drain.interruptions.noteTranslated(watched);
+      await drain.timeouts.noteTranslated(watched);
+    }
     drain.translated = translated.length;
   }
 
@@ -387,6 +397,7 @@ function isSame(left: DrainReport, right: DrainReport | undefined): boolean {
     left.cut === right.cut &&
     left.superseded === right.superseded &&
     left.unresettable === right.unresettable &&
+    left.interrupted === right.interrupted &&
     left.timedOut === right.timedOut &&
     left.cutsDone?.join() === right.cutsDone?.join() &&
     left.longestSilenceMs === right.longestSilenceMs

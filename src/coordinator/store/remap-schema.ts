@@ -44,6 +44,7 @@ const besideRecord = {
     }),
     inReceipts: false,
   },
+  interrupted: { schema: count, inReceipts: false },
 } satisfies Partial<Record<keyof RemapRecord, BesideRow>>;
 
 type BesideName = keyof typeof besideRecord;

@@ -26,6 +26,8 @@ export interface RemapFlows {
   readonly atSwitch: number;
   readonly remaining: number;
   readonly closed: number;
+  /** Those of `closed` that ended when their server stopped. Absent if there are none. */
+  readonly interrupted?: number;
   readonly superseded: number;
   readonly cut: number;
   readonly lost: number;

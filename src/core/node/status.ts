@@ -235,6 +235,7 @@ export interface DrainReport {
   readonly unresettable?: number;
   readonly longestSilenceMs?: number;
   readonly timedOut?: number;
+  readonly interrupted?: number;
   readonly cutsDone?: readonly number[];
 }
 

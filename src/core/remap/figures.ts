@@ -82,7 +82,7 @@ export function measure<S extends RemapState>(state: S, { view }: Pick<Context, 
   const path = fastPathObstacle === undefined ? {} : { fastPathObstacle };
   const measured = { ...path, ...(lostBefore && { lostBefore }), traffic, counts, flows: withClosed(figures) };
   const pending = drain && { isCountPending: state.record.policy.follow && drain.atSwitch === undefined };
-  return withSilence({ ...state, live: { ...live, ...measured, ...pending } }, drain);
+  return withInterrupted(withSilence({ ...state, live: { ...live, ...measured, ...pending } }, drain), drain);
 }
 
 /** Agents count timeouts from their start. A new leader assumes that the present run has counted the stored ones. */
@@ -90,6 +90,12 @@ function lostBeforeRun({ record, live }: RemapState, { world }: Context["view"])
   const boot = world.agents.get(record.source)?.hello?.boot;
   if (boot === undefined || boot === live.lostBefore?.boot) return live.lostBefore;
   return { boot, count: live.lostBefore === undefined ? 0 : live.flows.lost };
+}
+
+/** A restarted agent counts from zero, so the highest count stays. */
+function withInterrupted<S extends RemapState>(state: S, drain: DrainReport | undefined): S {
+  const interrupted = drain?.interrupted ?? 0;
+  return interrupted > (state.record.interrupted ?? 0) ? { ...state, record: { ...state.record, interrupted } } : state;
 }
 
 function withSilence<S extends RemapState>(state: S, drain: DrainReport | undefined): S {

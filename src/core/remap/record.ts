@@ -117,11 +117,13 @@ export interface RemapRecord {
   readonly drainedMs?: number;
   /** Packet size that every gateway has proven through the remap's channels; 0: not proven yet. */
   readonly provenMtu: number;
-  readonly flows: RemapFlows;
+  readonly flows: Omit<RemapFlows, "interrupted">;
   readonly traffic: readonly LinkTraffic[];
   readonly counts: readonly RunCounts[];
   readonly switchMs?: number;
   readonly longestSilenceMs?: number;
+  /** The connections that ended when their server stopped. */
+  readonly interrupted?: number;
   readonly offline?: OfflineReport;
   readonly remarks?: readonly string[];
   /** The share of the policy changes by one point every `stepMs`, until it is `toPercent`. */

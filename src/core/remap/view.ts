@@ -16,6 +16,7 @@ export function remapOf(state: RemapState): Remap {
   const { record, live } = state;
   const own = relayLinkOf(record) ?? record.owners.find(({ owner }) => owner === record.source);
   const outcome = outcomeOf(record);
+  const interrupted = Math.min(record.interrupted ?? 0, live.flows.closed);
   const stall = stallOf(state);
   const path = live.fastPathObstacle === undefined ? {} : { fastPathObstacle: live.fastPathObstacle };
   const error = record.phase.kind === "aborting" || record.phase.kind === "aborted" ? record.phase.why : live.trouble;
@@ -41,7 +42,7 @@ export function remapOf(state: RemapState): Remap {
         ...path,
       },
     }),
-    flows: live.flows,
+    flows: interrupted > 0 ? { ...live.flows, interrupted } : live.flows,
     followed: {
       packets: live.traffic.reduce((sum, link) => sum + link.packets, 0n),
       bytes: live.traffic.reduce((sum, link) => sum + link.bytes, 0n),

@@ -25,6 +25,8 @@ export class Tally implements ConnectionVisitor {
   readonly udpFlows: UdpFlow[] = [];
   /** Connections by their port at the floating address. */
   readonly ports: Readonly<Record<Protocol, Map<number, number>>> = { tcp: new Map(), udp: new Map() };
+  /** TCP connections by their port, without the sockets that no process has open. */
+  readonly attended = new Map<number, number>();
   /** The clients' addresses. They are collected only for a floating address with affinity. */
   readonly clients: Set<IpAddress> | undefined;
   /** Some of the sockets with unread data, and some with a retransmission. */
@@ -67,6 +69,7 @@ export class Tally implements ConnectionVisitor {
 
   onSocket(row: SocketRow): void {
     this.sockets++;
+    if (row.inode !== 0) increment(this.attended, row.localPort);
     this.#group(this.ports.tcp, row.localPort, row.remoteWords);
     this.clients?.add(row.remote);
     if (row.unreadBytes > 0 && unreadDataOf(row) > 0) this.unread.offer(row);
@@ -76,6 +79,7 @@ export class Tally implements ConnectionVisitor {
   onTranslated(record: ConntrackRecord, inbound: Tuple): void {
     const { id, original, reply } = record;
     this.entryIds.push(id);
+    increment(this.attended, inbound.destinationPort);
     this.innerAddresses.add((original.destination === this.entry.address ? reply : original).source);
     if (isTranslatedByIpvs(record)) this.ipvs.push(original);
     writeIpAddressWords(inbound.source, this.#words);

@@ -1,9 +1,11 @@
 /** Visits each followed connection of some floating addresses once, as it comes from the kernel. */
+
 import { type AddressFamily, familyOf, type IpAddress } from "../../core/flow/address.ts";
 import {
   type ConntrackRecord,
   innerEnds,
   isTranslatedByIpvs,
+  type SocketEnds,
   socketEnds,
   type Tuple,
 } from "../../core/flow/observe.ts";
@@ -20,6 +22,7 @@ import type { SocketRow } from "../../host/kernel/sockets/socket-row.ts";
 import { scanTcpSockets } from "../../host/kernel/sockets/socket-scan.ts";
 import { withIpvs } from "../ipvs/connections.ts";
 import { type IpvsReader, listIpvsOwned } from "../ipvs/listing.ts";
+import { streamOutgoing } from "./outgoing.ts";
 import { streamUdpFlows, type UdpFlow } from "./udp-flows.ts";
 
 /** Gets the connections of one address, with any peer and including those that this host is opening. */
@@ -69,6 +72,8 @@ export function* walkConnections(
     }
     yield;
   }
+  for (const family of familiesOf(entries.filter(({ ports, except }) => ports ?? except)))
+    yield* inSteps(streamOutgoing(netfilter, family), (ends) => walks.get(ends.local)?.takeOutgoing(ends));
   yield* scanTcpSockets({ withInfo, ...only }, (row) => walks.get(row.local)?.takeSocket(row));
   for (const walk of walks.values()) yield* walk.finishTcp();
   for (const family of familiesOf(entries))
@@ -92,6 +97,7 @@ class AddressWalk {
   readonly #followsUdp: (port: number) => boolean;
   /** Entries that may end at a socket of the address, as after a redirection. The key is the two ends of that socket. */
   readonly #redirected = new Map<string, ConntrackRecord>();
+  readonly #outgoing = new Set<string>();
   readonly #ipvs: readonly IpvsConnection[];
   /** The ports of real servers at the address itself. */
   readonly #ipvsPorts: ReadonlySet<number>;
@@ -118,11 +124,16 @@ class AddressWalk {
     else this.#pass(record);
   }
 
+  takeOutgoing(ends: SocketEnds): void {
+    this.#outgoing.add(socketEnds(ends));
+  }
+
   takeSocket(row: SocketRow): void {
     if (this.#redirected.size > 0) this.#redirected.delete(socketEnds(row));
     if (hasEnded(row)) return;
     if (this.#ipvsPorts.has(row.localPort)) this.#ofIpvs.sockets.push(row.toSocket());
-    if (this.#followsTcp(row.localPort)) this.#visitor.onSocket(row);
+    if (this.#followsTcp(row.localPort) || (this.#outgoing.size > 0 && this.#outgoing.has(socketEnds(row))))
+      this.#visitor.onSocket(row);
   }
 
   *finishTcp(): Generator<void, void> {

@@ -60,7 +60,7 @@ export class HistoryFile {
   #isNew(seen: Observation): boolean {
     if (seen.kind !== "look") return seen.count !== 0;
     const last = this.#looks.get(seen.address);
-    const text = `${seen.holds} ${seen.peer} ${seen.remaining}`;
+    const text = `${seen.holds} ${seen.peer} ${seen.remaining} ${seen.interrupted}`;
     this.#looks.set(seen.address, text);
     return text !== last;
   }

@@ -23,6 +23,8 @@ const moveSchema = z.object({
   remaining: z.int(),
   cut: z.int(),
   letGo: z.int(),
+  /** Connections that ended when their server stopped. Absent if there are none. */
+  interrupted: z.int().optional(),
 });
 
 export const historySchema = z.object({
@@ -46,6 +48,8 @@ export interface Look {
   /** A peer that reports that it holds the address. */
   readonly peer: IpAddress | undefined;
   readonly remaining: number;
+  /** Like the observation `interrupted`, but it does not count after a command has reported the host as free. */
+  readonly interrupted?: number;
   readonly atMs: number;
   /** When the look began. It orders the looks of different processes. */
   readonly uptimeMs: number;
@@ -53,6 +57,8 @@ export interface Look {
 
 export type Observation =
   | Look
+  /** One process's total for the move. The agent and a command count the same connections. */
+  | { readonly kind: "interrupted"; readonly address: IpAddress; readonly count: number }
   /** A negative count corrects an earlier one. */
   | { readonly kind: "cut" | "letGo"; readonly address: IpAddress; readonly count: number };
 
@@ -69,6 +75,7 @@ export function observe(history: History, seen: Observation): History {
   const last = history.moves.findLast((move) => move.address === address);
   const amended = (change: (move: RecordedMove) => Partial<RecordedMove>): RecordedMove[] =>
     history.moves.map((move) => (move === last ? { ...move, ...change(move) } : move));
+  if (seen.kind === "interrupted") return { ...history, moves: amended((move) => withInterrupted(move, seen.count)) };
   if (seen.kind !== "look")
     return { ...history, moves: amended((move) => ({ [seen.kind]: Math.max(0, move[seen.kind] + seen.count) })) };
   const { holds, uptimeMs, atMs, remaining } = seen;
@@ -85,11 +92,28 @@ export function observe(history: History, seen: Observation): History {
   return { ...history, looks, moves: [...earlier, { ...begun, ...progress(begun, seen) }].slice(-movesMax) };
 }
 
-function progress(move: RecordedMove, { peer, remaining, atMs }: Look): Partial<RecordedMove> {
+function progress(move: RecordedMove, { peer, remaining, interrupted = 0, atMs }: Look): Partial<RecordedMove> {
   const taker = move.peer === undefined && atMs - move.atMs <= takeoverMs ? { peer } : {};
   if (move.state !== "draining") return taker;
   const connections = Math.max(move.connections, remaining);
-  return { ...taker, connections, remaining, ...(remaining === 0 && { state: "drained", endedAtMs: atMs }) };
+  return {
+    ...taker,
+    connections,
+    remaining,
+    ...withInterrupted({ ...move, connections }, interrupted),
+    ...(remaining === 0 && { state: "drained", endedAtMs: atMs }),
+  };
+}
+
+/** A notify script may stop the server before the first count, so the total may rise too. */
+function withInterrupted(move: RecordedMove, count: number): Partial<RecordedMove> {
+  if (move.state === "arrived" || count <= (move.interrupted ?? 0)) return {};
+  return { interrupted: count, connections: Math.max(move.connections, count) };
+}
+
+/** A cut at the time of the server's stop counts only as a cut. */
+export function interruptedOf({ interrupted = 0, connections, cut, letGo }: RecordedMove): number {
+  return Math.max(0, Math.min(interrupted, connections - cut - letGo));
 }
 
 /** Connections that were open at the last count before a reboot. */
@@ -99,6 +123,6 @@ export function lostOf({ state, remaining }: RecordedMove): number {
 
 /** Undefined if this host can't know: it did not have the connections, or the new holder may have reset them. */
 export function keptOf(move: RecordedMove): number | undefined {
-  const kept = Math.max(0, move.connections - move.cut - move.letGo - lostOf(move));
+  const kept = Math.max(0, move.connections - move.cut - move.letGo - lostOf(move) - interruptedOf(move));
   return move.state === "arrived" || (move.peer === undefined && kept > 0) ? undefined : kept;
 }

@@ -2,6 +2,7 @@
 
 import type { AddressFamily, IpAddress } from "../../core/flow/address.ts";
 import type { Protocol } from "../../core/flow/flow.ts";
+import type { ListenersByPort } from "../../core/flow/interruptions.ts";
 import type { Listener } from "../../core/node/status.ts";
 import { accepts, everyPort } from "../../core/serving/judge.ts";
 import { firstEphemeralPort, isHousekeepingPort } from "../../core/serving/server-ports.ts";
@@ -101,6 +102,15 @@ export function listenersOfSockets(
       const addresses = isWildcard ? families.map((family) => wildcards[family]) : [local];
       return addresses.map((address) => ({ via: "socket" as const, protocol, address, port: localPort, inode }));
     });
+}
+
+/** Leaves out ephemeral ports, where a listener often serves a single connection, as in FTP. */
+export function tcpServersAt(address: IpAddress, sockets: readonly TcpListener[]): ListenersByPort {
+  const servers = listenersOfSockets("tcp", sockets).filter(
+    (each) => each.port < firstEphemeralPort && listensAt(each, address),
+  );
+  const byPort = Map.groupBy(servers, ({ port }) => port);
+  return new Map(Array.from(byPort, ([port, sharing]) => [port, sharing.map(({ inode }) => inode)]));
 }
 
 export function udpSockets(diag: NetlinkSocket): TcpListener[] {

@@ -92,6 +92,19 @@ it.each(["the peer dies", "Ctrl-C"])(
   300_000,
 );
 
+it("`floating resume` warns of a stopped server, and resumes", { timeout: 300_000 }, async () => {
+  await using lan = new Lan(4);
+  await startPair(lan);
+  lan.start("extra", "lb2", process.execPath, "-e", 'net.createServer().listen(443, () => console.log("ready"))');
+  await expect.poll(() => lan.log("extra"), patiently).toContain("ready");
+  expect(await lan.floating("lb2", "drain")).toMatchObject({ code: 0 });
+  await lan.kill("extra", "SIGKILL");
+  expect(await lan.floating("lb2", "resume", "--json")).toMatchObject({
+    ...failure(0, /warning: nothing listens at tcp\/443/),
+    stdout: '{"resumed":true,"stoppedPorts":["tcp/443"]}\n',
+  });
+});
+
 describe("drains of several hosts", { timeout: 300_000 }, () => {
   it.each(["all", "planned"])("succeed at only one of two that begin at once, with --keep %s (Z12)", async (keep) => {
     await using lan = new Lan(4);

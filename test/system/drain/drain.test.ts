@@ -20,6 +20,7 @@ describe("the drain of a remap", () =>
         ({ id } = await fixture.remap("vm-b", "draining"));
       },
       count: async () => (await fixture.show(id)).flows.remaining,
+      interrupted: async () => (await fixture.show(id)).flows.interrupted,
       async cutPorts(ports) {
         const options = ports.flatMap((port) => ["--port", `tcp/${port}`]);
         expect(await fixture.baton("remaps", "cut", id, "--yes", ...options)).toMatchObject({ code: 0 });

@@ -1,10 +1,11 @@
 /** An actor for one end of TCP connections. It sends nothing by itself, and stays open when the other end closes. */
 import { once } from "node:events";
-import { connect, createServer, type Socket } from "node:net";
+import { connect, createServer, type Server, type Socket } from "node:net";
 import { serveCalls } from "../kernel/actor.ts";
 
 /** By the connection's name, which is the client's first message. */
 const sockets = new Map<string, Socket>();
+const servers = new Map<number, Server>();
 const heard = new Map<string, string>();
 
 function keep(name: string, socket: Socket): void {
@@ -18,7 +19,14 @@ function keep(name: string, socket: Socket): void {
 const calls = {
   async listen(port: number): Promise<void> {
     const accept = (socket: Socket) => socket.once("data", (name) => keep(String(name), socket));
-    await once(createServer({ allowHalfOpen: true }, accept).listen(port), "listening");
+    const server = createServer({ allowHalfOpen: true }, accept).listen(port);
+    servers.set(port, server);
+    await once(server, "listening");
+  },
+  /** Closes the port's listener and its connections. */
+  stop(port: number): void {
+    servers.get(port)?.close();
+    for (const socket of sockets.values()) if (socket.localPort === port) socket.destroy();
   },
   open(name: string, host: string, port: number): void {
     keep(name, connect({ host, port, allowHalfOpen: true }));

@@ -14,6 +14,8 @@ export interface Drained {
   move(): Promise<void>;
   /** The connections that baton reports at the source. */
   count(): Promise<number | undefined>;
+  /** Those that it reports as ended by a stop of their server. floating-handover.test.ts tests that for a pair. */
+  interrupted?(): Promise<number | undefined>;
   cutPorts(ports: readonly number[]): Promise<unknown>;
   /** Returns the number of connections that baton reports as cut by this call. */
   cutAll(): Promise<number>;
@@ -26,6 +28,7 @@ const backends = { socket: 6_000, container: 6_010, redirected: 6_020 } as const
 type Backend = keyof typeof backends;
 const kinds = Object.keys(backends) as Backend[];
 const serverPorts = [backends.socket, backends.socket + 1];
+const stoppingPort = backends.socket + 2;
 /** Each backend has a connection for each use. The one that is `chosen` has the backend's second port. */
 const uses = ["silent", "chosen", "closed", "reset", "upload", "download"] as const;
 type Use = (typeof uses)[number];
@@ -103,6 +106,8 @@ async function connectEnds({ address, namespaces }: Drained, resources: AsyncDis
   for (const kind of kinds)
     for (const use of uses) await ends.open(`${use} ${kind}`, kind, address, backends[kind] + Number(use === "chosen"));
   await ends.open("abandoned", "socket", address);
+  await ends.servers.socket.call("listen", stoppingPort);
+  await ends.open("interrupted", "socket", address, stoppingPort);
   return ends;
 }
 
@@ -120,7 +125,13 @@ export function drainSuite(start: (resources: AsyncDisposableStack) => Promise<D
 
   afterAll(() => resources.disposeAsync());
 
-  it("counts each connection once (D33)", () => counts(uses.length * kinds.length + 1));
+  it("counts each connection once (D33)", () => counts(uses.length * kinds.length + 2));
+
+  it("tells a connection that has ended with its server (Z22)", async () => {
+    await ends.servers.socket.call("stop", stoppingPort);
+    await counts(uses.length * kinds.length + 1);
+    if (drained.interrupted) await eventually(drained.interrupted, 1);
+  });
 
   it("does not count a socket that its process has closed, although the client stays (R8)", async () => {
     await ends.servers.socket.call("close", "abandoned");
@@ -139,6 +150,7 @@ export function drainSuite(start: (resources: AsyncDisposableStack) => Promise<D
     await ends.each("upload", shutDown);
     await ends.each("download", (name, client, server) => shutDown(name, server, client));
     await counts(2 * kinds.length);
+    if (drained.interrupted) expect(await drained.interrupted()).toBe(1);
   });
 
   it("cuts the chosen connections, and no others", async () => {

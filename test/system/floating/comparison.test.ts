@@ -21,6 +21,16 @@ const cases = [
     } as const,
   },
   {
+    name: "when a drained host connects from the address, and the holder's check fails during the upgrade (Z20, Z21)",
+    scenario: {
+      family: 4,
+      traits: ["weighted-check"],
+      events: ["drain", "drained-connects", "check-fails-in-upgrade"],
+      keep: "planned",
+      init: true,
+    } as const,
+  },
+  {
     name: "with a queue, a logging firewall, and a gateway that answers only the floating address (Z18)",
     scenario: { family: 4, traits: ["queue", "logging-firewall", "other-network"], events: ["move"] } as const,
   },

@@ -1,6 +1,9 @@
-/** `baton floating drain` and `resume` with an unchanged keepalived. Each test begins with lb1 as the holder. */
+/** `baton floating drain` and `resume` with an unchanged keepalived. Each test continues the one before. */
+
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { beforeAll, expect, it } from "vitest";
-import { failure, handOver, resume, setCheck, startPair, weighted } from "./draining.ts";
+import { failure, handOver, resume, setCheck, startDrain, startPair, weighted } from "./draining.ts";
 import { Lan } from "./lan.ts";
 import { withinMs } from "./site.ts";
 import type { Traffic } from "./traffic.ts";
@@ -71,6 +74,68 @@ it("hands the address over, stays drained through Ctrl-C and a firewall's restar
   await lan.untilHeldBy("lb1");
   await traffic.close("at the peer");
   expect(tables()).not.toContain("baton_vrrp");
+});
+
+async function startProgram(name: string, host: string, ...args: string[]): Promise<void> {
+  lan.start(name, host, process.execPath, ...args);
+  await expect.poll(() => lan.log(name), { timeout: withinMs }).toContain("ready");
+}
+
+const startWeb = (name: string, host: string): Promise<void> =>
+  startProgram(name, host, "-e", 'net.createServer().listen(443, () => console.log("ready"))');
+const connectTo = (port: number): Promise<void> =>
+  startProgram(`client-${port}`, "far", "-e", `net.connect(${port}, "${lan.address}", () => console.log("ready"))`);
+
+it("names the operator's login and a notify script, and stays drained when the login ends (Z23)", async () => {
+  await Promise.all(lan.hosts.map((host) => startWeb(`web-${host}`, host)));
+  await connectTo(443);
+  lan.configureKeepalived("lb1", 150, `${more}\nnotify_backup "/bin/true web"`);
+  const command = ["bin/baton", "drain", "--ignore-ports", "22", "--directory", lan.directory("lb1")];
+  await startProgram("sshd", "lb1", join(import.meta.dirname, "login.script.ts"), ...command);
+  await connectTo(22);
+  const session = () => expect.poll(() => lan.log("sshd"), { timeout: withinMs });
+  await session().toMatch(/script "\/bin\/true web".*your own SSH session from 10.0.2.2 .*2 connections and 0 UDP/s);
+  await lan.kill("client-22", "SIGKILL");
+  await session().toContain("logged out");
+  await lan.kill("sshd", "SIGKILL");
+  expect(await lan.listed("lb1")).toMatchObject({ drained: true });
+});
+
+it("does not count a connection as kept if it ends with its server (Z22)", async () => {
+  const wait = startDrain(lan, "lb1", ["floating", "wait"]);
+  await wait.prints(/1 connection and 0 UDP/);
+  await lan.kill("web-lb1", "SIGKILL");
+  await wait.prints(/ended when the server stopped/);
+  const moves = JSON.parse((await lan.floating("lb1", "history", "--json")).stdout);
+  expect(moves.at(-1)).toMatchObject({ connections: 2, kept: 1, interrupted: 1 });
+});
+
+it("stays drained until its server listens, also after a reboot and beside a failed check (Z20)", async () => {
+  await lan.kill("keepalived-lb1", "SIGTERM");
+  await lan.kill("agent-lb1", "SIGKILL");
+  lan.sh("lb1", "nft flush ruleset");
+  for (const file of lan
+    .sh("lb1", `find ${lan.directory("lb1")} -name 'floating-*.json'`)
+    .trim()
+    .split("\n"))
+    writeFileSync(file, readFileSync(file, "utf8").replace('"boot":"', '"boot":"earlier'));
+  lan.startAgent("lb1");
+  await expect.poll(tables, { timeout: withinMs }).toContain("baton_vrrp");
+  await setCheck(lan, "lb2", "down");
+  lan.startKeepalived("lb1", 150, more);
+  // keepalived would preempt after four advertisements.
+  const advertisements = lan.run("lb1", "tcpdump", "-nc", "6", "-i", "eth0", "vrrp");
+  expect(await lan.floating("lb1", "resume", "--wait-for-servers=1s")).toMatchObject(
+    failure(3, /nothing listens at tcp\/443/),
+  );
+  const waiting = startDrain(lan, "lb1", ["floating", "resume", "--wait-for-servers=5m"]);
+  await waiting.prints(/Waiting .* tcp\/443/);
+  expect(await advertisements).toMatchObject({ code: 0 });
+  expect(lan.holds("lb1")).toBe(false);
+  await setCheck(lan, "lb2", "up");
+  await startWeb("web-again", "lb1");
+  await waiting.prints(/may hold its addresses again/);
+  await lan.untilHeldBy("lb1");
 });
 
 it("takes the address back when the agent is killed and the peer dies (Z13)", async () => {

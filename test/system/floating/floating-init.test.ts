@@ -1,10 +1,12 @@
 /** `baton floating init` and a drain's preview, with keepalived, HAProxy and a server that baton does not know. */
+
 import { existsSync, readdirSync, writeFileSync } from "node:fs";
 import { beforeAll, expect, it } from "vitest";
 import { until } from "../lab-fixture.ts";
 import { expectWhole } from "../live-remap.ts";
 import { failure, handOver, resume } from "./draining.ts";
 import { Lan } from "./lan.ts";
+import { beginFlow } from "./outgoing.ts";
 import { withinMs } from "./site.ts";
 
 let lan: Lan;
@@ -51,7 +53,7 @@ it("shows each port with its program, and writes only after the operator has agr
   });
 });
 
-it("a drain says what it will keep and break, does that, and counts both", async () => {
+it("a drain says what it will keep and break, does that, and counts both (Z21)", async () => {
   expect(await lan.floating("lb1", "drain", "--dry-run")).toMatchObject(failure(3, /agent/));
   expect(await init("lb2", "--yes")).toMatchObject({ code: 0 });
   for (const host of lan.hosts) lan.startAgent(host);
@@ -74,8 +76,14 @@ it("a drain says what it will keep and break, does that, and counts both", async
     /continues to serve 3 connections: tcp\/7000.*breaks 2 connections: tcp\/7001.*clients of udp\/7003.*Asking.*by port/s,
   );
   expect(await lan.floating("lb2", "drain", "--dry-run")).toMatchObject(failure(3, /10.0.1.11 is drained/));
+  await lan.serve("far");
+  const own = lan.client("lb1");
+  expect(await beginFlow(lan, "udp")).toBe("EPERM");
+  await own.open({ ...common, to: lan.at(2, 2), from: lan.address, group: "outgoing", kind: "echo", count: 1 });
+  await drain.prints(/4 connections and 0 UDP flows here/);
   for (const kind of await client.close("proxied")) expectWhole(kind, "closed", "lb1");
-  await drain.prints(/3 connections kept.*2 connections not kept, .*tcp\/7001 \(2\).*This host is free/s);
+  for (const kind of await own.close("outgoing")) expectWhole(kind, "closed", "far");
+  await drain.prints(/4 connections kept.*2 connections not kept, .*tcp\/7001 \(2\).*This host is free/s);
   await resume(lan, "lb1");
   await lan.untilHeldBy("lb1");
 });

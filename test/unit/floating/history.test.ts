@@ -74,3 +74,12 @@ it("joins what two processes note, also after a damaged file and the lock of a k
   expect(command.note([])).toBe(true);
   expect(open().moves()).toMatchObject([{ state: "drained", connections: 5, cut: 2 }]);
 });
+
+it("does not count as kept what ended with its server, and counts it once for all processes (Z22)", () => {
+  const ofCommand = { kind: "interrupted", address, count: 7 } as const;
+  const ofAgent = { ...away(3, 0), interrupted: 7 };
+  expect(after(here(0), away(1, 10), ofAgent, ofCommand).moves.map(keptOf)).toEqual([3]);
+  expect(after(here(0), away(1, 0), ofCommand).moves).toMatchObject([{ connections: 7, interrupted: 7 }]);
+  // The operator has stopped the server after the command's report.
+  expect(after(here(0), away(1, 10), away(2, 0), ofAgent).moves.map(keptOf)).toEqual([10]);
+});

@@ -20,8 +20,17 @@ export function MoveBadge({ move }: { readonly move: MoveRow }): JSX.Element {
   return <Badge tone={verdictOfMove(move)[0]}>{move.state}</Badge>;
 }
 
-function oldConnections({ state, connections, remaining, kept, cut, letGo, lost }: MoveRow): ComponentChildren {
-  const broken = Object.entries({ cut, "given up": letGo, lost })
+function oldConnections({
+  state,
+  connections,
+  remaining,
+  kept,
+  cut,
+  letGo,
+  lost,
+  interrupted = 0,
+}: MoveRow): ComponentChildren {
+  const broken = Object.entries({ cut, "given up": letGo, lost, interrupted })
     .flatMap(([word, count]) => (count > 0 ? `, ${formatCount(count)} ${word}` : []))
     .join("");
   if (state === "draining")

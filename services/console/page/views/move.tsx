@@ -103,11 +103,12 @@ function Waits({ move }: Props): JSX.Element {
 }
 
 function Figures({ move }: Props): JSX.Element {
-  const { state, kept, atMs, endedAtMs } = move;
+  const { state, kept, interrupted = 0, atMs, endedAtMs } = move;
   const ofDrain = {
     "Open at the move": formatCount(move.connections),
     [`Old, open at ${move.source}`]: state === "draining" && formatCount(move.remaining),
     Kept: kept === undefined ? "unknown" : formatCount(kept),
+    "Ended when the server stopped": interrupted > 0 && formatCount(interrupted),
     Cut: formatCount(move.cut),
     Lost: move.lost > 0 && formatCount(move.lost),
   };

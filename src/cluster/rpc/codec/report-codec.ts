@@ -316,6 +316,7 @@ function drainToProto(drain: DrainReport): DrainReportMessage {
     superseded: BigInt(drain.superseded ?? 0),
     unresettable: BigInt(drain.unresettable ?? 0),
     longestSilenceMs: drain.longestSilenceMs,
+    interrupted: BigInt(drain.interrupted ?? 0),
     timedOut: BigInt(drain.timedOut ?? 0),
     cutsDone: [...(drain.cutsDone ?? [])],
   };
@@ -332,6 +333,7 @@ function readDrain(message: DrainReportMessage, field: string): DrainReport {
     ...(message.superseded > 0n && { superseded: readCount(`${field}.superseded`, message.superseded) }),
     ...(message.unresettable > 0n && { unresettable: readCount(`${field}.unresettable`, message.unresettable) }),
     ...(message.cutsDone.length > 0 && { cutsDone: message.cutsDone.slice(-cutOrdersMax) }),
+    ...(message.interrupted > 0n && { interrupted: readCount(`${field}.interrupted`, message.interrupted) }),
     ...(message.timedOut > 0n && { timedOut: readCount(`${field}.timed_out`, message.timedOut) }),
     ...(message.longestSilenceMs !== undefined && {
       longestSilenceMs: readDecimal(`${field}.longest_silence_ms`, message.longestSilenceMs),

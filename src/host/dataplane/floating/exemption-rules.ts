@@ -1,7 +1,7 @@
 /**
  * The rules for packets that baton leaves alone, so that they fare as they would without it:
  *
- * - those for ports that the configuration leaves out
+ * - those for ports that the configuration leaves out, except the connections of outgoing-rules.ts
  * - those that a host without the address only routes to the holder, as from its containers
  * - those that a router translates for a machine whose replies go to a floating gateway address. The new holder sees both
  *   directions of such a connection, and the old one would see only one.
@@ -26,11 +26,13 @@ import {
 import { sharedDevicesSet } from "./sets.ts";
 
 export function portRules(scope: Scope): FeatureRules {
-  const { words, addresses, sets } = scope;
+  const { words, layout, addresses, sets } = scope;
   const { saddr, daddr } = words;
   const matches = (end: string, field: "dport" | "sport"): string[] =>
     addresses.flatMap((each) => leftOut(each, field).map((match) => `${end} ${each.address} ${match}`));
-  const each = (action: string): string[] => matches(daddr, "dport").map((match) => `${match} ${action}`);
+  const unlessOutgoing = layout.isFollowing ? `${sets.outgoing.lacks} ` : "";
+  const each = (action: string): string[] =>
+    matches(daddr, "dport").map((match) => `${match} ${unlessOutgoing}${action}`);
   return {
     arriving: each(`${unmark(scope)} accept`),
     untranslated: [...each(`${sets.away.has} ${keepDestination(scope)}`), ...each("accept")],

@@ -1,5 +1,5 @@
 /** The ports of a floating address whose connections baton keeps. The others move with the address, as without baton. */
-import type { Protocol } from "../../../core/flow/flow.ts";
+import { type Protocol, protocols } from "../../../core/flow/flow.ts";
 import { complementOf, formatInterval, includesPort, intervalsOf } from "../../../core/flow/port-range.ts";
 import type { FloatingAddress } from "./layout.ts";
 
@@ -9,8 +9,12 @@ export function isFollowed({ ports, except }: FloatingAddress, protocol: Protoco
 }
 
 /** Matches of nftables without the address, at most one for each protocol. A packet is left out if one matches. */
-export function leftOut({ ports, except = [] }: FloatingAddress, field: "dport" | "sport"): string[] {
-  return (["tcp", "udp"] as const).flatMap((protocol) => {
+export function leftOut(
+  { ports, except = [] }: FloatingAddress,
+  field: "dport" | "sport",
+  wanted: readonly Protocol[] = protocols,
+): string[] {
+  return wanted.flatMap((protocol) => {
     const unlisted = ports === undefined ? [] : complementOf(intervalsOf(ports, protocol));
     const followed = complementOf([...unlisted, ...intervalsOf(except, protocol)]);
     const elements = complementOf(followed).map(formatInterval);

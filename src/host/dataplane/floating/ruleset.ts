@@ -23,6 +23,7 @@ import { type FloatingLayout, handedCounter, ofFamily, partOf, peersOf, sharedWi
 import { isDead, livenessRules } from "./liveness-rules.ts";
 import { newFlowRules } from "./new-flow-rules.ts";
 import { nextHopRules } from "./next-hop-rules.ts";
+import { idleOutgoingRules, outgoingRules } from "./outgoing-rules.ts";
 import { pathTestRules } from "./path-test-rules.ts";
 import { answerUnknown, peerChains } from "./peer-rules.ts";
 import { proxyRules } from "./proxy-rules.ts";
@@ -57,6 +58,8 @@ const features: readonly ((scope: Scope) => FeatureRules)[] = [
   sourceRules,
   screeningRules,
   pathTestRules,
+  outgoingRules,
+  idleOutgoingRules,
   portRules,
   passingRules,
   routerRules,

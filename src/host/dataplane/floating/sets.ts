@@ -35,6 +35,10 @@ const hostSets = {
   opened: ["flow", 3_000],
   /** Connections that a holder has passed on with their first packet. */
   taken: ["flow", 60_000],
+  /** Connections that a draining host has opened from a port that is left out. Its keep-alive packets renew idle ones. */
+  outgoing: ["flow", 900_000],
+  /** Connections that this host has just tried to open while it was idle. */
+  refused: ["flow", 1_000],
   /** Connections that this host only routes to the holder. */
   passing: ["flow", dayMs],
   /** Flows whose packets must pass this host's firewall before it searches for their owner, or offers them to a peer. */

@@ -899,6 +899,8 @@ export interface DrainReport {
   timedOut: bigint;
   /** Ids of the cut orders that are carried out. */
   cutsDone: number[];
+  /** Connections that ended when their server stopped, since the agent started. */
+  interrupted: bigint;
 }
 
 /** A sample of a source's old TCP connections: up to about 1,000 sockets and 1,000 translated connections. */
@@ -7100,6 +7102,7 @@ function createBaseDrainReport(): DrainReport {
     longestSilenceMs: undefined,
     timedOut: 0n,
     cutsDone: [],
+    interrupted: 0n,
   };
 }
 
@@ -7165,6 +7168,12 @@ export const DrainReport: MessageFns<DrainReport> = {
         writer.uint32(v);
       }
       writer.join();
+    }
+    if (message.interrupted !== 0n) {
+      if (BigInt.asUintN(64, message.interrupted) !== message.interrupted) {
+        throw new globalThis.Error("value provided for field message.interrupted of type uint64 too large");
+      }
+      writer.uint32(96).uint64(message.interrupted);
     }
     return writer;
   },
@@ -7280,6 +7289,14 @@ export const DrainReport: MessageFns<DrainReport> = {
 
             break;
           }
+          case 12: {
+            if (tag !== 96) {
+              break;
+            }
+
+            message.interrupted = reader.uint64() as bigint;
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -7316,6 +7333,9 @@ export const DrainReport: MessageFns<DrainReport> = {
     message.longestSilenceMs = object.longestSilenceMs ?? undefined;
     message.timedOut = (object.timedOut !== undefined && object.timedOut !== null) ? BigInt(object.timedOut) : 0n;
     message.cutsDone = object.cutsDone?.map((e) => e) || [];
+    message.interrupted = (object.interrupted !== undefined && object.interrupted !== null)
+      ? BigInt(object.interrupted)
+      : 0n;
     return message;
   },
 };

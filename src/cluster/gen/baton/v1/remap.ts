@@ -684,6 +684,8 @@ export interface RemapFlows {
   /** Flows that timed out, were released, or ended with their source. */
   lost: bigint;
   newAtTarget: bigint;
+  /** Those of the closed flows that ended when their server stopped: its listening socket closed at about the same time. */
+  interrupted: bigint;
 }
 
 /** Packets that the target forwarded to the source. */
@@ -3407,7 +3409,16 @@ export const RemapChannel: MessageFns<RemapChannel> = {
 };
 
 function createBaseRemapFlows(): RemapFlows {
-  return { atSwitch: 0n, remaining: 0n, closed: 0n, superseded: 0n, cut: 0n, lost: 0n, newAtTarget: 0n };
+  return {
+    atSwitch: 0n,
+    remaining: 0n,
+    closed: 0n,
+    superseded: 0n,
+    cut: 0n,
+    lost: 0n,
+    newAtTarget: 0n,
+    interrupted: 0n,
+  };
 }
 
 export const RemapFlows: MessageFns<RemapFlows> = {
@@ -3453,6 +3464,12 @@ export const RemapFlows: MessageFns<RemapFlows> = {
         throw new globalThis.Error("value provided for field message.newAtTarget of type uint64 too large");
       }
       writer.uint32(56).uint64(message.newAtTarget);
+    }
+    if (message.interrupted !== 0n) {
+      if (BigInt.asUintN(64, message.interrupted) !== message.interrupted) {
+        throw new globalThis.Error("value provided for field message.interrupted of type uint64 too large");
+      }
+      writer.uint32(64).uint64(message.interrupted);
     }
     return writer;
   },
@@ -3526,6 +3543,14 @@ export const RemapFlows: MessageFns<RemapFlows> = {
             message.newAtTarget = reader.uint64() as bigint;
             continue;
           }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.interrupted = reader.uint64() as bigint;
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3553,6 +3578,9 @@ export const RemapFlows: MessageFns<RemapFlows> = {
     message.lost = (object.lost !== undefined && object.lost !== null) ? BigInt(object.lost) : 0n;
     message.newAtTarget = (object.newAtTarget !== undefined && object.newAtTarget !== null)
       ? BigInt(object.newAtTarget)
+      : 0n;
+    message.interrupted = (object.interrupted !== undefined && object.interrupted !== null)
+      ? BigInt(object.interrupted)
       : 0n;
     return message;
   },
