@@ -83,6 +83,8 @@ export class Handover implements Disposable {
   readonly #overrides: Overrides;
   /** The services that a peer has promised to bind when it has the address. */
   #late: readonly Service[] = [];
+  /** The servers at the announcement. */
+  #announced: readonly Service[] = [];
 
   constructor(settings: HandoverSettings, context: Context) {
     this.file = new HandoverFile(settings);
@@ -132,6 +134,8 @@ export class Handover implements Disposable {
       warn(
         `baton asks the peers about only ${servicesMax - asked.size} of this host's ${services.length - asked.size} ports`,
       );
+    const search = { ignored: this.#overrides.ignorePorts ?? [], onlyServers: true };
+    if (!this.#atShutdown) this.#announced = findServices(this.#kernelReader, this.#addresses, search);
     this.file.update({ atShutdown: this.#atShutdown });
     this.#drainRequests.announce({
       held: held.map(({ address }) => address),
@@ -264,11 +268,14 @@ export class Handover implements Disposable {
     return servers.filter((server) => this.#addresses.some(({ address }) => address === server.address));
   }
 
-  /** A repeated drain keeps the servers that have stopped since the first one. */
+  /**
+   * Leaves out sockets that have closed since the announcement, such as those of a resolver's queries. A repeated drain keeps the
+   * servers that have stopped since the first one.
+   */
   #serversToRecord(): readonly Service[] | undefined {
     if (this.#atShutdown) return this.file.read()?.servers;
-    const search = { ignored: this.#overrides.ignorePorts ?? [], onlyServers: true };
-    const listening = findServices(this.#kernelReader, this.#addresses, search);
+    const closed = new Set(findStopped(this.#kernelReader, this.#announced));
+    const listening = this.#announced.filter((service) => !closed.has(service));
     return distinctServices([...this.#recordedServers(), ...listening]).slice(0, servicesMax);
   }
 
