@@ -97,7 +97,6 @@ it("names the operator's login and a notify script, and stays drained when the l
   await session().toMatch(/script "\/bin\/true web".*your own SSH session from 10.0.2.2 .*2 connections and 0 UDP/s);
   await lan.kill("client-22", "SIGKILL");
   await session().toContain("logged out");
-  await lan.kill("sshd", "SIGKILL");
   expect(await lan.listed("lb1")).toMatchObject({ drained: true });
 });
 
@@ -108,6 +107,7 @@ it("does not count a connection as kept if it ends with its server (Z22)", async
   await wait.prints(/ended when the server stopped/);
   const moves = JSON.parse((await lan.floating("lb1", "history", "--json")).stdout);
   expect(moves.at(-1)).toMatchObject({ connections: 2, kept: 1, interrupted: 1 });
+  await lan.kill("sshd", "SIGKILL");
 });
 
 it("stays drained until its server listens, also after a reboot and beside a failed check (Z20)", async () => {
