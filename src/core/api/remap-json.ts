@@ -100,7 +100,9 @@ export const remapMessage = z
       atSwitch: count,
       remaining: count,
       closed: count,
-      interrupted: count.exactOptional().describe("those of closed that ended when their server stopped; absent if none"),
+      interrupted: count
+        .exactOptional()
+        .describe("those of closed that ended when their server stopped; absent if none"),
       superseded: count,
       cut: count,
       lost: count,
