@@ -507,7 +507,7 @@ export interface Remap {
     | FollowedTraffic
     | undefined;
   /**
-   * Duration of the switch by the coordinator's clock, from the first request to a gateway to flip until the
+   * Duration of the switch by the coordinator's clock, from the first order to a gateway to flip until the
    * source's last acknowledgement.
    */
   switchMs?:
