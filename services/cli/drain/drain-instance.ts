@@ -1,7 +1,6 @@
 /** The drain of a cluster's instance. */
 import { hasCause } from "../../../src/cluster/rpc/client/failover.ts";
 import type { DrainRequest, EvacuationPlan } from "../../../src/core/api/evacuation.ts";
-import type { RemapGoal } from "../../../src/core/api/goal.ts";
 import { counted } from "../../../src/core/api/units.ts";
 import { layoutOf } from "../../../src/core/status/layout.ts";
 import { outageOf } from "../../../src/core/status/outage.ts";
@@ -18,7 +17,7 @@ import { expectFree, warnIfOffline } from "../free.ts";
 import { moveSentences, planJson } from "../render/evacuation.ts";
 import { usableEndpoints } from "../shell.ts";
 import { gatherFacts } from "../status/gather.ts";
-import { awaitPlan, type Instance, isCordoned, say } from "./instance.ts";
+import { awaitPlan, type Instance, isCordoned, say, untilSwitched } from "./instance.ts";
 import { warnOfOwnLogin } from "./instance-login.ts";
 
 /** An agent reports a server that has just started within this time. */
@@ -103,13 +102,12 @@ class InstanceDrain implements Alongside {
     const { shell, coordinators, name } = this.#instance;
     const { id } = await coordinators.drain({ ...requestOf(this.#instance), idempotencyKey: shell.idempotencyKey });
     this.#id = id;
-    const failed = await this.#follow("draining", shell.signal);
+    await untilSwitched(this.#instance, id, this.#view);
+    const { failed } = this.#view;
     if (failed === 0) return;
     const next = "remove the cause, and repeat the command";
     if (failed < this.#plan.moves.length)
       throw new CommandFailed(exitCodes.failed, `an address has not left ${name}`, next);
-    // The leader removes its cordon before the evacuation leaves this phase.
-    for await (const { phase } of coordinators.watchEvacuation(id)) if (phase !== "moving") break;
     if (!(await isCordoned(this.#instance))) this.#id = undefined;
     throw new CommandFailed(exitCodes.refused, `no address has left ${name}`, next);
   }
@@ -120,7 +118,7 @@ class InstanceDrain implements Alongside {
     const leftMs = Math.max(0, this.#beganMs + (deadline ?? 0) - shell.clock.monotonicMs());
     using limit = new CommandDeadline(shell, deadline === undefined ? {} : { deadline: leftMs, onDeadline });
     limit.start("wait longer, or reset the connections with --on-deadline cut");
-    await this.#follow("completed", limit.shell.signal);
+    await followEvacuation(coordinators, { id: this.#id ?? "", goal: "completed" }, this.#view, limit.shell.signal);
     if (this.#shards !== undefined) await awaitShards(shell, options, name, this.#shards);
     // The host itself knows better than the leader whether its floating addresses are in use.
     await expectFree(coordinators, name, { withFloating: !isInPair });
@@ -131,11 +129,5 @@ class InstanceDrain implements Alongside {
     const { name } = this.#instance;
     const advice = `To wait again: baton drain ${name}. To undo it: baton resume ${name}`;
     return this.#id && `${name} stays drained in the cluster, and serves its open connections.\n${advice}`;
-  }
-
-  /** Returns the number of moves that have failed. */
-  async #follow(goal: RemapGoal, signal: AbortSignal): Promise<number> {
-    await followEvacuation(this.#instance.coordinators, { id: this.#id ?? "", goal }, this.#view, signal);
-    return this.#view.failed;
   }
 }

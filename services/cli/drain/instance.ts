@@ -7,6 +7,8 @@ import { findEndpoints } from "../../../src/runtime/discovery.ts";
 import { coordinatorSocket, hostFiles } from "../../../src/runtime/host-paths.ts";
 import { hostSettings } from "../../../src/runtime/host-settings.ts";
 import { withEvacuations } from "../evacuation/calls.ts";
+import type { ProgressView } from "../evacuation/view.ts";
+import { followEvacuation } from "../evacuation/watch.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import { actAsMember } from "../members/host-identity.ts";
@@ -80,6 +82,12 @@ function olderLeader({ source, resume }: DrainRequest): CommandFailed {
     "the leading coordinator is too old for this command",
     `upgrade the control hosts, or run  baton instances ${first} ${source}  and  baton evacuate ${source} ${second}`,
   );
+}
+
+/** Returns when each address has moved or failed to. If none has moved, the leader has restored the cordon by then. */
+export async function untilSwitched({ shell, coordinators }: Instance, id: string, view: ProgressView): Promise<void> {
+  await followEvacuation(coordinators, { id, goal: "draining" }, view, shell.signal);
+  for await (const { phase } of coordinators.watchEvacuation(id)) if (phase !== "moving") return;
 }
 
 export async function isCordoned({ coordinators, name }: Instance): Promise<boolean> {

@@ -1,9 +1,11 @@
 /** What the leader does for a drain or a resume besides its evacuation. See src/core/evacuation/drain.ts. */
 import type { DrainTerms, EvacuationOrder, EvacuationPlan, PlannedMove } from "../../core/api/evacuation.ts";
 import { accept, type Failure, type Result } from "../../core/api/result.ts";
-import { cutOrderOf, drainRefusal, isCordonedInVain, type MoveOutlook } from "../../core/evacuation/drain.ts";
+import { cutOrderOf, drainRefusal, hasChangedCordonInVain, type MoveOutlook } from "../../core/evacuation/drain.ts";
 import type { EvacuationRecord } from "../../core/evacuation/progress.ts";
-import { destinationOf, judge } from "../../core/serving/judge.ts";
+import { type Port, sortedPorts } from "../../core/flow/port.ts";
+import { portsOutside } from "../../core/flow/port-range.ts";
+import { destinationOf, judge, servedPorts } from "../../core/serving/judge.ts";
 import type { RemapRequests } from "../requests/remap-requests.ts";
 import type { FactSources } from "./facts.ts";
 
@@ -29,6 +31,7 @@ export class Drains {
         connected: cluster.nodes.get(plan.source)?.connected === true,
         cordoned: cluster.inventory.cordoned.has(plan.source),
       },
+      serverPorts: this.#serverPortsOf(plan.source),
       holderOf: (address) => inventory.address(address)?.instance,
       outlookOf: (move) => this.#outlookOf(move, plan, waysOut.get(move.address)),
     });
@@ -39,21 +42,33 @@ export class Drains {
     const { source, drain, undo, policy, requestedBy } = order;
     if (drain === undefined) return accept({});
     const { cluster, inventory, remaps } = this.#parts;
-    const cordons = !undo && !cluster.inventory.cordoned.has(source);
+    const changedCordon = cluster.inventory.cordoned.has(source) === (undo === true);
+    const serverPorts = undo ? [] : portsOutside(drain.ignorePorts, this.#serverPortsOf(source));
+    // The plan of a resume accepts that the instance lacks ports which only the present holders serve.
+    const accepted = undo ? plan.moves.flatMap((move) => this.#outlookOf(move, plan, undefined).lacking) : [];
+    const ignorePorts = [...new Set([...drain.ignorePorts, ...accepted])];
     const changed = await inventory.cordonInstance(source, !undo, requestedBy);
     if (!changed.ok) return changed;
     const cutOrder = cutOrderOf(policy);
     // A remap refuses the order only if it is ending already.
     if (cutOrder !== undefined)
       await Promise.all(plan.underWay.map(({ id }) => remaps.command(id, cutOrder, requestedBy)));
-    return accept({ drain: { ignorePorts: drain.ignorePorts, ...(cordons && { cordons }) } });
+    return accept({ drain: { ignorePorts, serverPorts, changedCordon } });
   }
 
-  /** Uncordons an instance that has kept all its addresses. Returns the same object if it changes nothing. */
+  /** Restores the cordon if no address has moved. Returns the same object if it changes nothing. */
   async review(record: EvacuationRecord): Promise<EvacuationRecord> {
-    if (record.drain === undefined || !isCordonedInVain(record)) return record;
-    const changed = await this.#parts.inventory.cordonInstance(record.source, false, "coordinator");
-    return changed.ok ? { ...record, drain: { ignorePorts: record.drain.ignorePorts } } : record;
+    if (record.drain === undefined || !hasChangedCordonInVain(record)) return record;
+    const changed = await this.#parts.inventory.cordonInstance(record.source, record.undo === true, "coordinator");
+    return changed.ok ? { ...record, drain: { ...record.drain, changedCordon: false } } : record;
+  }
+
+  /** Empty until the agent has listed its servers. */
+  #serverPortsOf(instance: string): readonly Port[] {
+    const { world, inventory } = this.#parts.cluster;
+    const status = world.agents.get(instance)?.status;
+    const own = inventory.nodes.get(instance)?.privateAddresses ?? [];
+    return sortedPorts(own.flatMap((address) => servedPorts(status, { address, isPublic: false }) ?? []));
   }
 
   /** `wayOut`: the remap with which the address has left the target. The target must listen where it did then. */

@@ -237,7 +237,7 @@ export class Evacuations {
     const settled = withoutRemap(source, move, this.#facts);
     if (settled !== undefined) return settled;
     const { address, target } = move;
-    const strict = record.drain && !record.undo && { needsServersExcept: record.drain.ignorePorts };
+    const strict = record.drain && { needsServersExcept: record.drain.ignorePorts };
     const request = { address, target, policy, ...strict, requestedBy, idempotencyKey: keyOfMove(record, move) };
     const created = await this.#options.remaps.create(request, record.undo ? undefined : source);
     if (created.ok) return moveOf(created.value);

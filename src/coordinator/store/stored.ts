@@ -54,7 +54,9 @@ const evacuationRecord: CompleteSchema<EvacuationRecord> = complete(
     idempotencyKey: text,
     replaces: z.exactOptional(text),
     hostingBoot: z.exactOptional(text),
-    drain: z.exactOptional(z.object({ ignorePorts: z.array(portRange), cordons: trueOrAbsent })),
+    drain: z.exactOptional(
+      z.object({ ignorePorts: z.array(portRange), serverPorts: z.array(storedPort), changedCordon: z.boolean() }),
+    ),
     source: text,
     phase: z.enum(evacuationPhases),
     requestedBy: text,

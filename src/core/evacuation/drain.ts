@@ -11,7 +11,7 @@ import type { InstanceView } from "../api/views.ts";
 import type { IpAddress } from "../flow/address.ts";
 import type { Port } from "../flow/port.ts";
 import { portsOutside } from "../flow/port-range.ts";
-import { noServerText } from "../remap/serving.ts";
+import { listed, noServerText } from "../remap/serving.ts";
 import { impossible } from "./plan.ts";
 import type { EvacuationRecord } from "./progress.ts";
 
@@ -27,6 +27,8 @@ export interface DrainFacts {
   readonly instance: Pick<InstanceView, "connected" | "cordoned">;
   /** The instance's evacuations that a resume would take back, oldest first. */
   readonly earlier: readonly EvacuationRecord[];
+  /** The ports of its servers now. */
+  readonly serverPorts: readonly Port[];
   holderOf(address: IpAddress): string | undefined;
   outlookOf(move: PlannedMove): MoveOutlook;
 }
@@ -37,7 +39,7 @@ export function drainRefusal(plan: EvacuationPlan, terms: DrainTerms, facts: Dra
   for (const move of plan.moves) {
     const outlook = facts.outlookOf(move);
     const lacking = portsOutside(terms.ignorePorts, outlook.lacking);
-    if (lacking.length > 0) return withoutServer(move, lacking);
+    if (lacking.length > 0) return withoutServer(noServerText(move, lacking), move.target, lacking);
     if (outlook.refusal !== undefined) return reject(outlook.refusal);
   }
   return undefined;
@@ -56,17 +58,17 @@ export function cutOrderOf({ deadlineMs, onDeadline, cutOverMs, closeIdleMs }: R
   return { kind: "deadline", ...(deadlineMs !== undefined && { deadlineMs }), cuts };
 }
 
-/** Whether the drain has cordoned its instance, and then failed to move any address. */
-export function isCordonedInVain({ drain, moves }: EvacuationRecord): boolean {
+/** Whether the drain or the resume has changed the cordon, and then failed to move any address. */
+export function hasChangedCordonInVain({ drain, moves }: EvacuationRecord): boolean {
   const own = moves.filter(({ adopted }) => !adopted);
-  return drain?.cordons === true && own.length > 0 && own.every(({ state }) => state === "failed");
+  return drain?.changedCordon === true && own.length > 0 && own.every(({ state }) => state === "failed");
 }
 
-function withoutServer({ address, target }: PlannedMove, ports: readonly Port[]): Failure {
+function withoutServer(message: string, target: string, ports: readonly Port[]): Failure {
   return reject({
     code: "INSTANCE_DOWN",
     cause: "no-server",
-    message: noServerText({ address, target }, ports),
+    message,
     details: { next: `start the server on ${target}. If no client needs these ports: --ignore-ports ${ports.join()}` },
   });
 }
@@ -78,7 +80,11 @@ function deadlineRefusal({ policy, underWay }: EvacuationPlan): Failure | undefi
   return impossible("REMAP_IN_PROGRESS", `remap ${early.id} is moving ${early.address}`, "try again when it drains");
 }
 
-function resumeRefusal(plan: EvacuationPlan, { isOwn }: DrainTerms, facts: DrainFacts): Failure | undefined {
+function resumeRefusal(
+  plan: EvacuationPlan,
+  { isOwn, ignorePorts }: DrainTerms,
+  facts: DrainFacts,
+): Failure | undefined {
   const { source } = plan;
   const decision = isOwn ? decisionOfOthers(plan, facts) : undefined;
   if (decision !== undefined)
@@ -87,8 +93,13 @@ function resumeRefusal(plan: EvacuationPlan, { isOwn }: DrainTerms, facts: Drain
       `${source} may not resume itself, because ${decision}`,
       `run  baton resume ${source}  on a control host, or as a user with the role operate`,
     );
-  if (facts.instance.connected) return undefined;
-  return impossible("INSTANCE_DOWN", `the agent of ${source} is not connected`, "start it, and try again");
+  if (!facts.instance.connected)
+    return impossible("INSTANCE_DOWN", `the agent of ${source} is not connected`, "start it, and try again");
+  // A repeated drain may have begun after the servers had stopped.
+  const before = facts.earlier.findLast(({ drain }) => drain?.changedCordon)?.drain?.serverPorts ?? [];
+  const stopped = portsOutside(ignorePorts, before).filter((port) => !facts.serverPorts.includes(port));
+  if (stopped.length === 0) return undefined;
+  return withoutServer(`${source} does not listen at ${listed(stopped)}, as it did before its drain`, source, stopped);
 }
 
 /** An instance may take back only what it has done itself. */
@@ -96,7 +107,7 @@ function decisionOfOthers({ source, moves }: EvacuationPlan, facts: DrainFacts):
   const { earlier, instance } = facts;
   const foreign = earlier.find(({ idempotencyKey }) => !idempotencyKey.startsWith(ownKeyPrefix(source)));
   if (foreign !== undefined) return `${foreign.requestedBy} has drained it`;
-  if (instance.cordoned && !earlier.some(({ drain }) => drain?.cordons)) return "a user has cordoned it";
+  if (instance.cordoned && !earlier.some(({ drain }) => drain?.changedCordon)) return "a user has cordoned it";
   const given = earlier.flatMap((one) => one.moves).filter(({ state, adopted }) => state !== "failed" && !adopted);
   const targets = new Map(given.map(({ address, target }) => [address, target]));
   const moved = moves.find(({ address }) => facts.holderOf(address) !== targets.get(address));

@@ -20,6 +20,7 @@ import type { Remap, RemapPhase } from "../api/remap.ts";
 import { type Use, useText } from "../api/use.ts";
 import type { AddressView } from "../api/views.ts";
 import type { IpAddress } from "../flow/address.ts";
+import type { Port } from "../flow/port.ts";
 import type { PortRange } from "../flow/port-range.ts";
 import { isBeforeFlip, isLeaving, obstacleAt } from "./plan.ts";
 
@@ -33,8 +34,15 @@ export interface EvacuationRecord extends Omit<Evacuation, "warnings" | "inUseCa
   readonly replaces?: string;
   /** Boot id of the source's agent, if that hosted a tracker when the evacuation began. */
   readonly hostingBoot?: string;
-  /** It is a drain or a resume. `cordons`: the instance is cordoned because of it. */
-  readonly drain?: { readonly ignorePorts: readonly PortRange[]; readonly cordons?: true };
+  /** It is a drain or a resume. */
+  readonly drain?: {
+    /** The targets need not listen at these. */
+    readonly ignorePorts: readonly PortRange[];
+    /** The ports of the instance's servers when its drain began. */
+    readonly serverPorts: readonly Port[];
+    /** It has set the instance's cordon, or as a resume has removed it. */
+    readonly changedCordon: boolean;
+  };
 }
 
 /** What the leader knows. */

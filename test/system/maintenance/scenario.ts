@@ -1,5 +1,6 @@
 /** An operator reboots each of two hosts with `baton drain` and `baton resume`. Only the clients' logs judge the result. */
 import { expect, vi } from "vitest";
+import { runCommand } from "../../../services/lab/command.ts";
 import { Client } from "../../../services/lab/traffic/driver.ts";
 import { none } from "../../support/none.ts";
 import { type Host, type Kind, patiently, Site } from "./site.ts";
@@ -27,6 +28,7 @@ export async function rebootEachHost(kind: Kind): Promise<void> {
   };
 
   await connectTo("vm-a");
+  await expectPlan(site);
   await site.stopServer("vm-b");
   expect(await typed("vm-a", "drain", 3)).toMatch(/listen.* at tcp\/\d+/);
   expect(await site.held("vm-a")).toEqual(addresses);
@@ -37,7 +39,8 @@ export async function rebootEachHost(kind: Kind): Promise<void> {
     ["vm-a", "vm-b"],
     ["vm-b", "vm-a"],
   ] as const) {
-    if (host === "vm-b") expect(await typed(host, "drain --deadline 5s", 1)).toContain("stays drained");
+    if (host === "vm-b")
+      expect(await typed(host, "drain --deadline 5s", 1)).toMatch(/[1-9]\d* connections.*stays drained/s);
     let hasEnded = false;
     const draining = typed(host, "drain", 0).finally(() => {
       hasEnded = true;
@@ -53,17 +56,37 @@ export async function rebootEachHost(kind: Kind): Promise<void> {
 
     await site.stopServer(host);
     await site.reboot(host);
-    // vm-b had no address, so it has nothing to wait for.
-    if (host === "vm-a") {
-      await vi.waitFor(
-        async () => expect(await typed(host, "resume --deadline 4s", 3)).toMatch(/listen.* at tcp/),
-        patiently,
-      );
-      expect(await site.held(host)).toEqual([]);
-    }
+    // The exit code differs while the coordinator starts.
+    await vi.waitFor(
+      async () => expect(await typed(host, "resume --deadline 1s", 3)).toMatch(/listen.* at tcp/),
+      patiently,
+    );
+    expect(await site.held(host)).toEqual([]);
     await Promise.all([typed(host, "resume", 0), site.startServer(host)]);
     await newClientsReach("vm-a");
     await lab.expectAlive(other, other);
   }
   for (const visitor of visitors) expect((await visitor.rest()).filter(({ failure }) => failure)).toEqual([]);
+}
+
+/** The operator has logged in through one of the open connections. */
+async function expectPlan({ lab, addresses: [address] }: Site): Promise<void> {
+  const [program, ...prefix] = lab.inside("client1");
+  const sockets = await runCommand(program, [
+    ...prefix,
+    "ss",
+    "-Htn",
+    "state",
+    "established",
+    "dst",
+    `${address}:7000`,
+  ]);
+  const { records } = await lab.client.report({ records: true });
+  const own = [...sockets.matchAll(/([\d.]+):(\d+) /g)].find((end) =>
+    records.some(({ localPort }) => `${localPort}` === end[2]),
+  );
+  const env = { SSH_CONNECTION: `${own?.[1]} ${own?.[2]} ${address} 7000` };
+  const { code, stdout, stderr } = await lab.run("vm-a", ["drain", "vm-a", "--dry-run", "--json"], { env });
+  expect({ code, stderr }).toEqual({ code: 0, stderr: expect.stringContaining("your own SSH session") });
+  for (const line of stdout.trim().split("\n")) expect(JSON.parse(line)).toMatchObject({ dryRun: true });
 }

@@ -81,12 +81,24 @@ test("an instance resumes itself when it listens where it did before (V10)", asy
   listen(cluster, "vm-a").report();
   listen(cluster, "vm-b", "tcp/443", "tcp/9100").report();
   await cluster.clock.advance(100);
-  expect(await drain(cluster, { resume: true }, true)).toMatch(/^vm-a would not serve.* tcp\/443$/);
+  expect(await drain(cluster, { resume: true }, true)).toMatch("vm-a does not listen at tcp/443");
   expect(await cordoned(cluster)).toEqual(["vm-a"]);
   listen(cluster, "vm-a", "tcp/443").report();
   await cluster.clock.advance(100);
   await drain(cluster, { resume: true }, true);
   expect([await holders(cluster), await cordoned(cluster)]).toEqual([["vm-a", "vm-a"], []]);
+});
+
+test("a resume just after a server has stopped moves nothing, and can be repeated (V9, V10)", async () => {
+  const cluster = await serving();
+  await drain(cluster, {}, true);
+  listen(cluster, "vm-a");
+  expect(await drain(cluster, { resume: true }, true)).toBe("started");
+  expect([await holders(cluster), await cordoned(cluster)]).toEqual([["vm-b", "vm-c"], ["vm-a"]]);
+  listen(cluster, "vm-a", "tcp/443").report();
+  await cluster.clock.advance(100);
+  await drain(cluster, { resume: true }, true);
+  expect(await holders(cluster)).toEqual(["vm-a", "vm-a"]);
 });
 
 test.each<[string, (cluster: SimulatedCluster) => Promise<unknown>]>([
