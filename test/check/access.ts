@@ -1,4 +1,4 @@
-/** The tables of docs/security.md: which role may make which call, and use which subjects of NATS. Pure. */
+/** The tables of docs/internals/security.md: which role may make which call, and use which subjects of NATS. Pure. */
 import { callAccess, callerRoles } from "../../src/cluster/authority/call-access.ts";
 import { natsAccess } from "../../src/cluster/authority/nats-permissions.ts";
 import { gossipRoles, nodeRoles, type Role, userRoles } from "../../src/cluster/authority/role.ts";

@@ -1,4 +1,4 @@
-/** `npm run invariants`: writes docs/internals/invariants.md, and the tables of docs/security.md. */
+/** `npm run invariants`: writes docs/internals/invariants.md, and the tables of docs/internals/security.md. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { withAccessTables } from "./access.ts";
@@ -10,5 +10,5 @@ const { page, unknown } = reportInvariants(spec, sourceFiles(repositoryRoot, ["t
 writeFileSync(join(repositoryRoot, "docs/internals/invariants.md"), page);
 for (const citation of unknown) process.stderr.write(`${citation} is not in SPEC.md\n`);
 
-const security = join(repositoryRoot, "docs/security.md");
+const security = join(repositoryRoot, "docs/internals/security.md");
 writeFileSync(security, withAccessTables(readFileSync(security, "utf8")));

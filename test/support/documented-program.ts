@@ -1,4 +1,4 @@
-/** Runs the programs of docs/clients.md as they stand there. */
+/** Runs a program of the manual as it stands there. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -11,18 +11,18 @@ export class DocumentedProgram implements Disposable {
   output = "";
 
   /** The directory is below node_modules, so that packages are found from there. */
-  constructor(name: string, args: readonly string[], env: NodeJS.ProcessEnv) {
-    const page = readFileSync(join(repositoryRoot, "docs/clients.md"), "utf8");
+  constructor(path: string, name: string, args: readonly string[], env: NodeJS.ProcessEnv) {
+    const page = readFileSync(join(repositoryRoot, path), "utf8");
     const [, text] = page.split(`\n\`\`\`js ${name}\n`);
     const [program] = text?.split("\n```\n") ?? [];
-    if (program === undefined) throw new Error(`docs/clients.md has no program ${name}`);
+    if (program === undefined) throw new Error(`${path} has no program ${name}`);
     const cache = join(repositoryRoot, "node_modules/.cache");
     mkdirSync(cache, { recursive: true });
     this.#directory = mkdtempSync(join(cache, "documented-"));
     const installed = join(this.#directory, "node_modules/baton");
     mkdirSync(installed, { recursive: true });
-    for (const path of ["package.json", "proto"])
-      cpSync(join(repositoryRoot, path), join(installed, path), { recursive: true });
+    for (const part of ["package.json", "proto"])
+      cpSync(join(repositoryRoot, part), join(installed, part), { recursive: true });
     const file = join(this.#directory, name);
     writeFileSync(file, program);
     this.#child = spawn(process.execPath, [file, ...args], { cwd: this.#directory, env: { ...process.env, ...env } });

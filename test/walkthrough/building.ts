@@ -52,7 +52,7 @@ export const building: Readonly<Record<string, readonly Step[]>> = {
     run("cat baton/v1/*.go", /func NewRemapServiceClient/),
     run('npm run lab -- up --instances 2 --trackers 1 && eval "$(bin/baton lab env)"'),
     run("bin/baton remap 203.0.113.10 --to vm-b --linger 200ms --wait completed --json >remap.json"),
-    write("remap_phase.py", blockWith("docs/clients.md", "import grpc\n")),
+    write("remap_phase.py", blockWith("docs/reference/grpc.md", "import grpc\n")),
     run(`/usr/bin/python3 remap_phase.py $(grep -m 1 -oP '"id":"\\K[^"]+' remap.json)`, /COMPLETED/),
   ],
 };

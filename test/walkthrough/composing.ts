@@ -1,15 +1,16 @@
 /** The commands of docs/containers.md for Docker Compose. Tests in test/containers type them. */
-import { retry, run, type Step } from "./step.ts";
+import { retry, run, type Step, shown } from "./step.ts";
 
+const page = "docs/containers.md";
 const whoAnswers = "docker compose exec client curl -s 203.0.113.10:8080/whoami";
 
 export const composeUp: Step = run("docker compose up --wait");
 
 export const firstRemap: readonly Step[] = [
-  run(whoAnswers, /^vm-a$/),
+  shown(page, run(whoAnswers, /^vm-a$/)),
   run("docker compose exec coordinator-1 baton remap 203.0.113.10 --to vm-b --wait draining", /draining/),
-  run(whoAnswers, /^vm-b$/),
-  retry("docker compose logs --tail 1 client", /first connection: vm-a, new connection: vm-b/),
+  shown(page, run(whoAnswers, /^vm-b$/), { nth: 2 }),
+  shown(page, retry("docker compose logs --tail 1 client", /first connection: vm-a, new connection: vm-b/)),
   run("docker compose exec coordinator-1 baton remaps", /203\.0\.113\.10.*draining/),
   retry("docker compose exec coordinator-1 baton flows --since 1m", /198\.51\.100\.2/),
   run("docker compose restart client"),

@@ -1,6 +1,6 @@
 /** Walkthroughs of the pages that operate a running cluster. Each starts a lab from the checkout. */
 import { blockWith } from "./quotes.ts";
-import { empty, exits, retry, run, type Step, start } from "./step.ts";
+import { empty, exits, retry, run, type Step, shown, start } from "./step.ts";
 
 const useLab = run('eval "$(npm run -s lab -- env)"', empty);
 const up = (options: string): Step[] => [run(`baton lab up ${options}`, /is up/), useLab];
@@ -34,6 +34,20 @@ const connect: readonly Step[] = [
   start("baton lab exec client1 -- bash -c 'cat </dev/tcp/203.0.113.10/80'"),
   retry("baton lab exec client1 -- ss -tn state established", /203\.0\.113\.10:80/),
   retry("baton flows 203.0.113.10", /198\.51\.100\.2/),
+];
+
+const [logsPage, collect] = ["docs/logs.md", "baton flows --follow --json --durable logs"];
+const shipLogs: readonly Step[] = [
+  run("cd /run"),
+  shown(logsPage, run("baton users add logs --role collect --export keys")),
+  ...listen("vm-a"),
+  run("baton lab exec client1 -- bash -c ': </dev/tcp/203.0.113.10/80'"),
+  retry("BATON_IDENTITY=keys/identity.json baton flows --since 1h", /closed/),
+  start(`(BATON_IDENTITY=keys/identity.json ${collect} >collected)`),
+  shown(logsPage, retry("cat collected", /"closed"/), { command: collect }),
+  shown(logsPage, retry("BATON_IDENTITY=keys/identity.json baton subscriptions", /^logs .* single +0 /m), {
+    command: "baton subscriptions",
+  }),
 ];
 
 export const firstSteps: readonly Step[] = [
@@ -90,9 +104,8 @@ export const operating: Readonly<Record<string, readonly Step[]>> = {
     ...listen("vm-a"),
     ...connect,
     retry("baton flows 203.0.113.10 --since 1h --peer 198.51.100.2", /opened +tcp +198\.51\.100\.2:/),
-    run("baton flows --since 1h --port tcp --by peer", /^198\.51\.100\.2 +\d+ +\d+ /m),
     run("baton flows --durable audit", /opened +tcp/),
-    run("baton subscriptions", /^audit .* single/m),
+    shown("docs/subscribers.md", run("baton subscriptions", /^audit .* single/m)),
     run("baton subscriptions list", /^audit /m),
     run("baton subscriptions --all", /^audit /m),
     run("baton subscriptions remove audit --unowned", /Removed/),
@@ -100,6 +113,8 @@ export const operating: Readonly<Record<string, readonly Step[]>> = {
     run("kill $(ip netns pids baton-client1)"),
     retry("cat /run/output", /ended at vm-a/),
     retry("cat /run/output", /closed +tcp .* kept by remap/),
+    shown("docs/events.md", run("baton flows 203.0.113.10 --since 1h --client 198.51.100.2")),
+    shown("docs/events.md", run("baton flows --since 1h --port tcp --by client", /^198\.51\.100\.2 +\d+ +\d+ /m)),
   ],
   "control the services and hosts of a lab": [
     ...up("--instances 2 --trackers 1"),
@@ -259,8 +274,9 @@ export const operating: Readonly<Record<string, readonly Step[]>> = {
   "administer a secure lab": [
     run("npm run lab -- up --secure", /is up/),
     useLab,
-    run("baton users add alice --role operate", /identity\.json/),
-    run("baton users list", /alice +operate/),
+    shown("docs/security.md", run("baton users add alice --role operate", /identity\.json/)),
+    shown("docs/security.md", run("baton users list", /alice +operate/)),
+    ...shipLogs,
     run("baton nodes add vm-d --role agent", /baton join /),
     run("baton nodes require-certificates", /certificate/),
     run("baton gossip rotate-key", /key/),

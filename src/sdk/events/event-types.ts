@@ -80,7 +80,7 @@ export type ConnectionGap = Gap & {
   from: string;
   /** The end of that period. */
   to: string;
-  /** Why events may be missing. docs/events.md explains each cause. */
+  /** Why events may be missing. docs/reference/events.md explains each cause. */
   cause: Gap["cause"];
   /** The number of missing events, if it is known. */
   count?: number | undefined;

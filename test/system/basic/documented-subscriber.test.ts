@@ -1,4 +1,4 @@
-/** The NATS subscriber of docs/clients.md, on a server and a stream like the coordinators'. */
+/** The NATS subscriber of docs/reference/nats.md, on a server and a stream like the coordinators'. */
 import { expect, it } from "vitest";
 import { connectBus } from "../../../src/cluster/bus/nats.ts";
 import { remapStreamName, remapSubject } from "../../../src/coordinator/events/remap-feed.ts";
@@ -22,7 +22,9 @@ it("prints the newest state of each remap, then its changes", async () => {
   };
   await publish("preparing");
   await publish("arming");
-  using program = new DocumentedProgram("follow-remaps.mjs", [], { BATON_NATS_SERVERS: server.servers.join(",") });
+  using program = new DocumentedProgram("docs/reference/nats.md", "follow-remaps.mjs", [], {
+    BATON_NATS_SERVERS: server.servers.join(","),
+  });
   const lines = (count: number): Promise<unknown> =>
     waitFor(() => program.output.split("\n").length > count, { signal, timeoutMs: waitMs, what: `${count} lines` });
   await lines(1);

@@ -22,7 +22,7 @@ import { LabFixture, publicAddress, until } from "../lab-fixture.ts";
 const program = new URL("../../../bin/baton", import.meta.url).pathname;
 const wrongUsage = 2;
 const waitMs = 30_000;
-/** Time that a service may take to stop (docs/services.md). */
+/** Time that a service may take to stop (docs/reference/services.md). */
 const graceMs = 10_000;
 const count = 10;
 

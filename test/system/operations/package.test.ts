@@ -106,7 +106,7 @@ describe("the npm package", () => {
   });
 
   it("watches the cluster for a program that uses baton/client", { timeout: patientMs }, async () => {
-    const program = await installed.compile("count-connections.ts");
+    const program = await installed.compile("count-connections.ts", "docs/reference/grpc.md");
     const env = { ...process.env, BATON_ENDPOINT: /BATON_ENDPOINT=(\S+)/.exec(labEnv)?.[1] };
     const watcher = spawn(systemNode, [program], { env, stdio: ["ignore", "pipe", "inherit"] });
     await using _watcher = { [Symbol.asyncDispose]: () => killed(watcher) };

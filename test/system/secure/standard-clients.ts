@@ -1,4 +1,4 @@
-/** Clients that know nothing of baton, with their default checks: the programs of docs/clients.md, and OpenSSL. */
+/** Clients that know nothing of baton, with their default checks: the programs of docs/reference/grpc.md, and OpenSSL. */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type CommandResult, runCommand, tryCommand } from "../../../services/lab/command.ts";
@@ -8,7 +8,7 @@ import { type TypedCluster, waitMs } from "./typed-cluster.ts";
 
 /** Another interpreter with grpcio and protobuf can be named here. */
 const python = process.env["BATON_TEST_PYTHON"] ?? "/usr/bin/python3";
-const page = "docs/clients.md";
+const page = "docs/reference/grpc.md";
 
 /** Types the page's block that contains the text, without the installation of packages. */
 async function generate(directory: string, text: string): Promise<void> {

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
 import { tryCommand } from "../../../services/lab/command.ts";
 import { batonProgram } from "../../../services/lab/program-kind.ts";
+import { expectShown } from "../../walkthrough/output.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "baton-edges-"));
 afterAll(() => rmSync(directory, { recursive: true }));
@@ -20,7 +21,7 @@ async function check(script: string, { keeps = false, more = [] as string[] } = 
   const [config, place] = [join(directory, "coordinator.yaml"), join(directory, "place")];
   const environment = [`PLACE=${place}`, `KEEPS=${keeps}`];
   const timeoutMs = script.includes("sleep") ? 100 : 20_000;
-  writeFileSync(place, "10.0.0.11");
+  writeFileSync(place, "10.0.1.11");
   writeFileSync(
     config,
     JSON.stringify({ edges: [{ name: "mycloud", command: ["sh", "-c", script, "sh"], environment, timeoutMs }] }),
@@ -32,10 +33,15 @@ async function check(script: string, { keeps = false, more = [] as string[] } = 
 
 describe("baton edges test", () => {
   it("passes a driver that keeps the contract, and moves the address there and back", async () => {
-    const { code, lines } = await check(good, { more: ["--to", "10.0.0.12"] });
+    const { code, lines } = await check(good, { more: ["--to", "10.0.1.12"] });
     expect(code).toBe(0);
     expect(lines.filter((line) => line.startsWith("ok "))).toHaveLength(7);
-    expect(lines.at(-1)).toContain("move brings it back to 10.0.0.11");
+    expect(lines.at(-1)).toContain("move brings it back to 10.0.1.11");
+  });
+
+  it("prints what the manual shows", async () => {
+    const { lines } = await check(good);
+    expectShown({ page: "docs/drivers.md", command: "baton edges test mycloud 203.0.113.10" }, lines.join("\n"));
   });
 
   it.each([

@@ -136,7 +136,10 @@ const steps = [
 const exceptions = [...elsewhere.map(([command]) => command), ...notRun];
 
 /** Output that a test outside the walkthroughs passes to `expectShown`: the page, the start of the command, and the file. */
-const comparedElsewhere: readonly (readonly [page: string, command: string, file: string])[] = [];
+const comparedElsewhere: readonly (readonly [page: string, command: string, file: string])[] = [
+  ["docs/drivers.md", "baton edges test", "test/unit/cli/edges-command.test.ts"],
+  ["docs/runbook.md", "baton status", "test/soak/store/no-backup.test.ts"],
+];
 
 describe("a block of output", () => {
   const outputs = pages.flatMap(outputsOf);
