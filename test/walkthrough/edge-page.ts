@@ -11,8 +11,9 @@ import type { Service } from "../../services/lab/plan.ts";
 import { startService } from "../../services/lab/services.ts";
 import { rehearsed } from "../system/edges/rehearsed.ts";
 import { type Initialized, TypedCluster, waitMs } from "../system/secure/typed-cluster.ts";
-import { commandsOf } from "../unit/docs/documented-commands.ts";
+import { commandsOf, outputsOf } from "../unit/docs/documented-commands.ts";
 import { blocksOf, pageAt } from "../unit/docs/pages.ts";
+import { expectShown, transcribe } from "./output.ts";
 import { blockWith } from "./quotes.ts";
 
 export interface EdgePage {
@@ -76,14 +77,20 @@ export async function followPage(page: EdgePage): Promise<void> {
     writeFileSync(file, settings.toString());
     await cluster.restart(host, "agent");
   }
+  const compare = async (command: string, ...options: readonly string[]): Promise<void> => {
+    const { code, stdout } = await cluster.run("vm-a", [...wordsOf(command), ...options]);
+    transcribe(command, stdout);
+    expect(code, stdout).toBe(0);
+    for (const output of outputsOf(pageAt(path))) if (output.command === command) expectShown(output, stdout);
+  };
   for (const { text, place } of commandsOf(pageAt(path))) {
-    if (place !== "block" || /^baton (init|remap)/.test(text)) continue;
+    if (place !== "block") continue;
     if (text.startsWith("baton addresses add")) await addAddress(cluster, wordsOf(text));
-    else if (!text.startsWith("baton edges test")) await cluster.eventually("vm-a", wordsOf(text));
-    else expect(await cluster.run("vm-a", [...wordsOf(text), "--config", config])).toMatchObject({ code: 0 });
+    if (text.startsWith("baton edges test")) await compare(text, "--config", config);
   }
   const greeting = () => shellAt(cluster, "client1", `timeout 3 bash -c 'head -n1 </dev/tcp/${reachedAt}/7440'`);
   await expect.poll(greeting, { timeout: waitMs, interval: 500 }).toBe("vm-a\n");
+  await compare("baton addresses");
   await cluster.connect("old", reachedAt);
   await page.disturb?.(cluster, "vm-a");
   await cluster.expectAlive("old", "vm-a");

@@ -1,9 +1,9 @@
 /** Walkthroughs of the three ways to set up real hosts, and of what the runbook does there. */
 import { blockWith } from "./quotes.ts";
-import { empty, exits, on, retry, run, type Step, start, write } from "./step.ts";
+import { empty, exits, on, retry, run, type Step, shown, start, write } from "./step.ts";
 
 const page = "docs/by-hand.md";
-const install = run("apt-get install ./baton_0.5.0_amd64.deb");
+export const install: Step = run("apt-get install ./baton_0.5.0_amd64.deb");
 const instances = ["vm-a", "vm-b"];
 const reachable = on("client1", retry("ping -c 1 -W 1 203.0.113.10"));
 const noTables = run("nft list tables", /^(?!.*baton)/s);
@@ -11,12 +11,13 @@ const noTables = run("nft list tables", /^(?!.*baton)/s);
 const firstAddress = (host: string): Step[] => [
   ...on(
     host,
-    retry("baton instances", /vm-a.*vm-b/s),
-    retry("baton gateways", /gw1/),
-    run("baton addresses add 203.0.113.10 --instance vm-a"),
+    shown(page, retry("baton instances", /vm-a.*vm-b/s)),
+    shown("docs/gateways.md", retry("baton gateways", /gw1/)),
+    shown("docs/gateways.md", run("baton addresses add 203.0.113.10 --instance vm-a")),
     retry("baton remap 203.0.113.10 --to vm-b --dry-run"),
     run("baton remap 203.0.113.10 --to vm-b"),
     retry("baton remaps", /completed/),
+    shown("docs/gateways.md", retry("baton addresses")),
   ),
   ...reachable,
 ];
@@ -146,6 +147,8 @@ const joinAs = (printed: string): Step[] => [
   run(`read -r coordinator token < <(grep -oP 'baton join \\K.*' ${printed})`),
 ];
 
+const controlPage = "docs/high-availability.md";
+
 const highlyAvailable: readonly Step[] = [
   ...on(
     "coordinator1",
@@ -153,7 +156,7 @@ const highlyAvailable: readonly Step[] = [
     run("hostname c1"),
     { ...run("baton init 203.0.113.0/24 --gateways gw1 --agents vm-a,vm-b"), savedAs: "first" },
     retry("baton addresses"),
-    { ...run("baton nodes add c2 --role control", /^baton join /), savedAs: "for-c2" },
+    { ...shown(controlPage, run("baton nodes add c2 --role control", /^baton join /)), savedAs: "for-c2" },
     { ...run("baton nodes add c3 --role control", /^baton join /), savedAs: "for-c3" },
   ),
   ...on("gw1", run("ip route replace default via 198.51.100.2")),
@@ -167,6 +170,7 @@ const highlyAvailable: readonly Step[] = [
     ...joinAs("for-c3"),
     run("baton join $coordinator $token", /three copies/),
     run("baton nodes retry", /three copies/),
+    shown(controlPage, retry("baton status", /coordinators +3 of 3/)),
   ),
   ...on("coordinator1", run("ip link set eth0 down && systemctl stop baton-coordinator baton-tracker baton-nats")),
   ...on("coordinator2", { ...retry("baton nodes add vm-b --role agent"), savedAs: "for-b" }),
@@ -175,7 +179,7 @@ const highlyAvailable: readonly Step[] = [
     "coordinator3",
     retry("baton remap 203.0.113.10 --to vm-b --dry-run"),
     run("baton remap 203.0.113.10 --to vm-b"),
-    run("baton nodes remove c1", /one copy, on c2/),
+    shown(controlPage, run("baton nodes remove c1", /one copy, on c2/)),
     retry("baton remaps", /completed/),
   ),
   ...reachable,
@@ -195,7 +199,7 @@ const restoring: readonly Step[] = [
   ...firstAddress("coordinator1"),
   ...on(
     "coordinator1",
-    run("baton backup /var/backups/baton.backup", /key of the cluster's CA/),
+    shown(backupPage, run("baton backup /var/backups/baton.backup", /key of the cluster's CA/)),
     run("rm /var/backups/baton.backup"),
     write("/etc/systemd/system/baton-backup.service", blockWith(backupPage, "ExecStart")),
     write("/etc/systemd/system/baton-backup.timer", blockWith(backupPage, "OnCalendar")),
@@ -204,11 +208,11 @@ const restoring: readonly Step[] = [
   ),
   ...on("tracker1", install, exits(3, run("baton restore baton.backup", /still runs/))),
   ...on("coordinator1", run("ip link set eth0 down")),
-  ...on("tracker1", restore),
+  ...on("tracker1", shown(backupPage, restore)),
   ...["gw1", ...instances].flatMap((host) => on(host, retry("baton reconnect 10.77.0.31", /now uses the coordinator/))),
   ...on(
     "tracker1",
-    retry("baton addresses", /203\.0\.113\.10 +vm-b/),
+    shown(backupPage, retry("baton addresses", /203\.0\.113\.10 +vm-b/)),
     retry("baton remap 203.0.113.10 --to vm-a --wait completed"),
     retry("baton doctor"),
   ),

@@ -96,6 +96,8 @@ await connection.close();'`,
 
 const pingVmB = "baton lab exec vm-a -- ping -c 1 -W 1 10.77.0.12";
 
+const [remapsPage, gradualPage, failoverPage] = ["docs/remaps.md", "docs/gradual.md", "docs/failover.md"];
+
 export const operating: Readonly<Record<string, readonly Step[]>> = {
   "read connection events, and run the examples": [
     ...up("--instances 2 --trackers 1"),
@@ -138,6 +140,32 @@ export const operating: Readonly<Record<string, readonly Step[]>> = {
     run("npm run demo -- floating", /^PASSED/m),
     run("baton lab up --edge keepalived", /is up/),
     run("baton lab down", /is removed/),
+  ],
+  "watch a remap, a share and a failover": [
+    ...up("--instances 2 --trackers 1"),
+    ...["vm-a", "vm-b"].flatMap(listen),
+    ...["vm-a", "vm-b"].flatMap(serveHealth),
+    shown("docs/fleet.md", run("baton addresses")),
+    start("(baton console >/run/console 2>&1)"),
+    shown("docs/console.md", retry("cat /run/console", /http:/), { command: "baton console" }),
+    ...connect,
+    shown(remapsPage, retry("baton remap 203.0.113.10 --to vm-b --dry-run")),
+    shown(remapsPage, run("baton remap 203.0.113.10 --to vm-b --wait draining")),
+    shown(remapsPage, retry("baton remaps show 203.0.113.10", /by port/)),
+    run("kill $(ip netns pids baton-client1)"),
+    shown(remapsPage, retry("baton remaps", /completed/)),
+    moveBack,
+    shown(gradualPage, run("baton remap 203.0.113.10 --to vm-b --check http:8080/healthz --share 10% --wait draining")),
+    shown(gradualPage, run("baton remaps share 203.0.113.10 100% --ramp 10m")),
+    shown(gradualPage, retry("baton remaps show 203.0.113.10", /healthz passes.*ramp to 100%/s)),
+    shown(gradualPage, run("baton remaps abort 203.0.113.10")),
+    allEnded,
+    shown(failoverPage, run("baton addresses set 203.0.113.10 --standby vm-a,vm-b --check http:8080/healthz")),
+    run("baton lab exec vm-a -- ss -K -l sport = :8080"),
+    isAt("vm-b"),
+    allEnded,
+    shown(failoverPage, run("baton remaps show 203.0.113.10")),
+    run("baton addresses set 203.0.113.10 --no-standby"),
   ],
   "move addresses": [
     ...up("--instances 2 --trackers 1 --family dual"),

@@ -6,7 +6,9 @@ const varying: readonly (readonly [RegExp, string])[] = [
   [/\b[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}\b|\b[re][\da-z]+-[\da-f]{10}\b|\b[\da-f]{16,}\b/gi, "<id>"],
   [/(?<![\w.])(?:\d+(?:\.\d+)? ?(?:ms|[smhd]))+\b/g, "<duration>"],
   [/(?<![\w.])\d+(?:\.\d+)? (?:[kKMGT]i?)?B\b/g, "<size>"],
-  // An IPv4 address, a version, a port such as tcp/443, and the digit of a name such as lb1 must stay the same.
+  [/(?<![\w.])v?\d+\.\d+\.\d+(?!\.?\d)/g, "<version>"],
+  [/(?<=cluster baton-)\w+/g, "<id>"],
+  // An IPv4 address, a port such as tcp/443, and the digit of a name such as lb1 must stay the same.
   [/(?<![\w.]|(?:tcp|udp)\/)\d+(?:,\d{3})*(?:\.\d+)?(?!\.?\d|\w)/g, "<number>"],
   [/\s+/g, " "],
   [/(<number> (?:(?:old|new|open|TCP|UDP) )*[a-z]+?)(?:s?ses|ss|s)?\b/g, "$1"],

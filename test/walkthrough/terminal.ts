@@ -3,6 +3,7 @@ import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { createInterface } from "node:readline";
 import { setTimeout as delay } from "node:timers/promises";
+import { expect } from "vitest";
 import { repositoryRoot } from "../check/files.ts";
 import { expectShown, isRecording, isShown, transcribe } from "./output.ts";
 import { type Step, write } from "./step.ts";
@@ -41,8 +42,11 @@ export class Terminal implements AsyncDisposable {
       if (isSettled || performance.now() >= endMs) {
         transcribe(`${host}# ${command}`, output);
         const expected = `${exitCode} and ${prints ?? "any output"}`;
-        if (!isExpected) throw new Error(`${host}# ${command}\n${output}\nexit code ${code}; expected ${expected}`);
-        for (const place of shownAt) expectShown(place, output);
+        const failure = `${host}# ${command}\n${output}\nexit code ${code}; expected ${expected}`;
+        if (isExpected) for (const place of shownAt) expectShown(place, output);
+        // A recording goes on, because later steps may still print what their pages need.
+        else if (isRecording) expect.soft(isExpected, failure).toBe(true);
+        else throw new Error(failure);
         return;
       }
       await delay(repeatEveryMs);

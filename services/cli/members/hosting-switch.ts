@@ -100,7 +100,7 @@ async function untilMember(shell: Shell, { name, endpoints }: Instance): Promise
   throw new CommandFailed(
     exitCodes.failed,
     `hosting is configured, but the coordinator does not hear ${name} in the gossip`,
-    "open the ports of docs/cluster.md between the hosts, and read the agent's log",
+    "open the ports of docs/requirements.md between the hosts, and read the agent's log",
   );
 }
 

@@ -104,7 +104,7 @@ export type RemapMessage = Remap & {
   targetPrivate: string;
   /** Orders the remaps of one address. */
   generation: number;
-  /** How far the remap is. docs/remaps.md explains the phases. */
+  /** How far the remap is. docs/reference/remap-behaviour.md explains the phases. */
   phase: Remap["phase"];
   /** Present once the remap has ended. */
   outcome?: Remap["outcome"];

@@ -8,7 +8,9 @@ import { type Initialized, TypedCluster, waitMs } from "../../system/secure/type
 import { commandsOf } from "../../unit/docs/documented-commands.ts";
 import { pageAt } from "../../unit/docs/pages.ts";
 import { shellAt } from "../../walkthrough/edge-page.ts";
+import { expectShown } from "../../walkthrough/output.ts";
 
+const page = "docs/aws-resize.md";
 const address = "203.0.113.10";
 const [primaryA, primaryB] = ["10.77.0.11", "10.77.0.12"];
 const [secondaryA, secondaryB] = ["10.77.0.111", "10.77.0.112"];
@@ -54,17 +56,22 @@ async function untilChosen(cluster: TypedCluster, target: string, own: string): 
   await expect.poll(preview, waiting).toContain(`"${own}"`);
 }
 
-/** The source's connections live through the move, and the command returns when they have ended. */
-async function remap(cluster: TypedCluster, words: readonly string[], source: string, target: string): Promise<void> {
+/** The source's connections live through the move. Returns the command's output when the remap has ended. */
+async function move(cluster: TypedCluster, words: readonly string[], source: string, target: string): Promise<string> {
   const old = source === "vm-a" ? "first" : `moved to ${source}`;
-  const remapped = cluster.done("c1", [...words, "--yes", "--linger", "500ms"], { timeoutMs: 2 * waitMs });
-  remapped.catch(() => undefined);
+  const moved = cluster.run("c1", words, { timeoutMs: 2 * waitMs });
+  moved.catch(() => undefined);
   const lastServer = async () => (await cluster.client.report()).visits.at(-1)?.server;
   await expect.poll(lastServer, waiting).toBe(target);
   await cluster.connect(`moved to ${target}`, address);
   await cluster.expectAlive(old, source);
   await cluster.client.close(old);
-  expect(await remapped).toMatchObject({ outcome: "completed", flows: { cut: 0, lost: 0 } });
+  const { code, stdout, stderr } = await moved;
+  expect(code, stderr).toBe(0);
+  await expect
+    .poll(() => cluster.done("c1", ["remaps", "show", address]), waiting)
+    .toMatchObject({ target, outcome: "completed", flows: { cut: 0, lost: 0 } });
+  return stdout;
 }
 
 it("docs/aws-resize.md resizes an instance, and no client fails (X1, X4, X13)", { timeout: 900_000 }, async () => {
@@ -78,7 +85,8 @@ it("docs/aws-resize.md resizes an instance, and no client fails (X1, X4, X13)", 
   const aws = (words: readonly string[]) =>
     shellAt(cluster, "c1", `aws ${words.join(" ")} --endpoint-url ${providerUrl}`);
   const steps: Readonly<Record<string, (words: readonly string[]) => Promise<unknown>>> = {
-    "baton remap 203.0.113.10 --to vm-b": (words) => remap(cluster, words, "vm-a", "vm-b"),
+    "baton drain vm-a": async (words) =>
+      expectShown({ page, command: "baton drain vm-a" }, await move(cluster, words, "vm-a", "vm-b")),
     "aws ec2 stop-instances": async (words) => {
       await aws(words);
       await cluster.powerOff("vm-a");
@@ -101,9 +109,11 @@ it("docs/aws-resize.md resizes an instance, and no client fails (X1, X4, X13)", 
       expect(code).toBe(0);
       await untilChosen(cluster, "vm-a", secondaryA);
     },
-    "baton remap 203.0.113.10 --to vm-a": (words) => remap(cluster, words, "vm-b", "vm-a"),
+    "baton resume vm-a": (words) => move(cluster, words, "vm-b", "vm-a"),
+    "baton addresses": async (words) =>
+      expectShown({ page, command: "baton addresses" }, (await cluster.run("c1", words)).stdout),
   };
-  for (const { text, place } of commandsOf(pageAt("docs/aws-resize.md"))) {
+  for (const { text, place } of commandsOf(pageAt(page))) {
     if (place !== "block") continue;
     const step = Object.entries(steps).find(([start]) => text.startsWith(start))?.[1];
     if (step === undefined) throw new Error(`no step for ${text}`);

@@ -7,10 +7,11 @@ import { promisify } from "node:util";
 import { beforeAll, describe, it } from "vitest";
 import { repositoryRoot } from "../../check/files.ts";
 import { building } from "../../walkthrough/building.ts";
-import { performOnHosts } from "../../walkthrough/hosts.ts";
+import { debianWith, performOnHosts } from "../../walkthrough/hosts.ts";
 import { installing } from "../../walkthrough/installing.ts";
 import { operating } from "../../walkthrough/operating.ts";
 import { performInSandbox } from "../../walkthrough/sandbox.ts";
+import { serving, servingPackages } from "../../walkthrough/serving.ts";
 import type { Step } from "../../walkthrough/step.ts";
 import { builtDeb } from "../built-packages.ts";
 import { isFull } from "../extent.ts";
@@ -48,5 +49,9 @@ describe("documented commands on fresh Debian hosts", { timeout }, () => {
 
   it.each(Object.entries(installing))("%s", (_name, steps) =>
     performOnHosts({ root: join(cache, "root"), share }, steps),
+  );
+
+  it.each(Object.entries(serving))("%s", async (_name, { steps, network }) =>
+    performOnHosts({ root: await debianWith("serving", "bookworm", servingPackages), share }, steps, network),
   );
 });

@@ -7,6 +7,7 @@ import { documented } from "../../kubernetes/recipes.ts";
 import { testRights } from "../../kubernetes/rights.ts";
 import { named, services } from "../../kubernetes/services.ts";
 import { failures, Traffic } from "../../kubernetes/traffic.ts";
+import { expectShown } from "../../walkthrough/output.ts";
 
 /** Those that kubelet and kube-proxy usually change. */
 const hostWideSysctls = (): string[] =>
@@ -53,6 +54,7 @@ describe.skipIf(!canRunCluster())("the Helm chart", () => {
     const events = await cluster.sh(`SERVICE=${service.name}; ${documented("kubectl events")}`);
     expect(failures(await traffic.finish())).toEqual([]);
     for (const address of service.addresses) expect(events).toContain(`Node n1 kept 4 connections of ${address}`);
+    expectShown({ page: "docs/kubernetes.md", command: documented("kubectl events") }, events);
 
     await site().uninstall();
     await site().settle();

@@ -11,6 +11,7 @@ import { measuring } from "../../walkthrough/measuring.ts";
 import { firstSteps, operating, pairSteps } from "../../walkthrough/operating.ts";
 import { packages } from "../../walkthrough/packages.ts";
 import { blockWith } from "../../walkthrough/quotes.ts";
+import { serving } from "../../walkthrough/serving.ts";
 import { tutorials } from "../../walkthrough/tutorial.ts";
 import {
   commandsOf,
@@ -90,7 +91,7 @@ const elsewhere: readonly (readonly [command: string, file: string, code: string
   ["baton edges run <name> <verb>", "src/coordinator/edges/config.ts", '"edges", "run", name'],
   ["baton addresses --json", drivers, 'fixture.baton("addresses")'],
   ["sh bin/setup edges", "package.json", "sh bin/setup soak"],
-  ["baton rehearse 203.0.113.11", "test/system/edges/rehearsed.ts", '"rehearse", ...options'],
+  ["baton rehearse 10.0.1.101", "test/walkthrough/serving.ts", "(baton rehearse 10.0.1.101 "],
   ["npm run test:containers", "test/soak/packages/alone/containers.test.ts", '"npm", ["run", "test:containers"'],
   ["docker build -f packaging/Dockerfile -t baton .", "test/containers/engine/build-image", "\nbuild --tag baton\n"],
 ];
@@ -131,6 +132,7 @@ const steps = [
   Object.values(floating),
   Object.values(packages),
   Object.values(draining),
+  ...Object.values(serving).map(({ steps }) => steps),
   ...[tutorials, operating, building, installing, measuring].flatMap((all) => Object.values(all)),
 ].flat();
 const exceptions = [...elsewhere.map(([command]) => command), ...notRun];
@@ -139,6 +141,14 @@ const exceptions = [...elsewhere.map(([command]) => command), ...notRun];
 const comparedElsewhere: readonly (readonly [page: string, command: string, file: string])[] = [
   ["docs/drivers.md", "baton edges test", "test/unit/cli/edges-command.test.ts"],
   ["docs/runbook.md", "baton status", "test/soak/store/no-backup.test.ts"],
+  ["docs/kubernetes.md", "kubectl events", "test/system/kubernetes/chart.test.ts"],
+  ["docs/aws-resize.md", "baton drain", "test/soak/docs/aws-resize.test.ts"],
+  ["docs/aws-resize.md", "baton addresses", "test/soak/docs/aws-resize.test.ts"],
+  ...["aws", "hetzner", "openstack", "routed"].flatMap((edge) =>
+    ["baton edges test", "baton addresses"].map(
+      (command) => [`docs/${edge}.md`, command, "test/walkthrough/edge-page.ts"] as const,
+    ),
+  ),
 ];
 
 describe("a block of output", () => {

@@ -235,7 +235,7 @@ describe("a link in the documents", () => {
   });
 
   it("leads from no page for a first pair or a first LAN to the page about gateways", () => {
-    const firstPages = ["tutorial-pair", "tutorial-cluster", "installing", "floating", "movers", "lan", "cluster"];
+    const firstPages = ["tutorial-pair", "tutorial-cluster", "installing", "floating", "drain", "lan"];
     const paths = ["README.md", ...firstPages.map((name) => pageAt(`docs/${name}.md`).path)];
     expect(links.filter(({ from, target }) => paths.includes(from) && target.includes("gateways.md"))).toEqual([]);
   });

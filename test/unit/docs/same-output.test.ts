@@ -10,6 +10,7 @@ it.each([
   ["tcp  10.0.1.2:40000   12 B", "tcp 10.0.1.2:51234 1.20 kB"],
   ["remap rmjx1k2ab-0123456789", "remap rmjx9zzzz-abcdef0123"],
   ["a\n...\nd", "a\nb\n\nc\nd"],
+  ["version 2.9.10", "version 2.15.1"],
   ["...\na\n...", "a"],
   ["join baton1.…", "join baton1.secret"],
 ])("%j in a page matches the output %j", (shown, printed) => {
