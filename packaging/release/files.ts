@@ -31,7 +31,7 @@ const fromCheckout = [
   ],
   "packaging/monitoring",
 ];
-const onlyForImage = ["dist/package-lock.json", "dist/services/containers/bundle"];
+const onlyForImage = ["dist/package-lock.json"];
 const systemd = "packaging/systemd";
 /** The console's page contains these. */
 const bundledPackages = ["preact", "uplot"];

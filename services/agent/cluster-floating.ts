@@ -20,11 +20,13 @@ import { FloatingAgent } from "../../src/floating/floating-agent.ts";
 import { FloatingKernelReader } from "../../src/floating/kernel-reader.ts";
 import { sysctlFile } from "../../src/floating/removal.ts";
 import { tickMs } from "../../src/floating/schedule.ts";
+import type { AddressSource } from "../../src/floating/sources/source.ts";
 import { peersOf } from "../../src/host/dataplane/floating/layout.ts";
 import { openConntrack } from "../../src/host/kernel/conntrack/conntrack.ts";
 import { SavedSysctls } from "../../src/host/kernel/sysctl.ts";
 import { systemClock as clock } from "../../src/runtime/clock.ts";
 import type { Logger } from "../../src/runtime/log.ts";
+import { News } from "../../src/runtime/pulse.ts";
 import { sleep } from "../../src/runtime/retry.ts";
 import { WorkCost } from "../../src/runtime/work-cost.ts";
 import { awaitPeers } from "./floating-start.ts";
@@ -40,14 +42,15 @@ export interface ClusterLinks {
 /** The shortest pause after a listing of the flows, and the largest share of the time that listings may take. */
 const listingPauseMs = 1_000;
 const listingShare = 0.1;
-/** The shortest time between two ticks of an agent without floating addresses. */
-const idleTickMs = 250;
+/** The period of both loops while the agent has no floating address. A new list of addresses ends their wait. */
+const idlePeriodMs = 2_000;
 
 export class ClusterFloating implements Disposable {
   readonly agent: FloatingAgent;
   readonly #resources: DisposableStack;
   readonly #config: AgentConfig;
   readonly #log: Logger;
+  readonly #news = { ticks: new News(), listings: new News() };
   #member: FloatingMember | undefined;
 
   /**
@@ -87,6 +90,13 @@ export class ClusterFloating implements Disposable {
     };
   }
 
+  /** Takes each list of the source. Throws the abort reason. */
+  follow(source: AddressSource, signal: AbortSignal): Promise<void> {
+    return this.agent.follow(source, signal, () => {
+      for (const news of Object.values(this.#news)) news.notify();
+    });
+  }
+
   /** Resolves when keepalived may start. Call it beside {@link run}. */
   ready(signal: AbortSignal): Promise<void> {
     return awaitPeers(this.agent, () => sleep(tickMs, signal));
@@ -122,7 +132,7 @@ export class ClusterFloating implements Disposable {
   async #tick(member: FloatingMember, signal: AbortSignal): Promise<never> {
     for (;;) {
       member.tick();
-      if (this.agent.addresses.length === 0) await sleep(idleTickMs, signal);
+      if (this.agent.addresses.length === 0) await this.#news.ticks.waitOrPulse(clock, idlePeriodMs, signal);
       await this.agent.tick(signal);
     }
   }
@@ -135,7 +145,8 @@ export class ClusterFloating implements Disposable {
         signal.throwIfAborted();
         this.#log.warn({ error }, "could not list the flows of the floating addresses: trying again");
       });
-      await sleep(cost.periodMs(clock.monotonicMs() - beganMs, listingShare, listingPauseMs), signal);
+      if (this.agent.addresses.length === 0) await this.#news.listings.waitOrPulse(clock, idlePeriodMs, signal);
+      else await sleep(cost.periodMs(clock.monotonicMs() - beganMs, listingShare, listingPauseMs), signal);
     }
   }
 }

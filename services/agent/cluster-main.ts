@@ -199,7 +199,7 @@ async function serve(
     parts.pace.run(parts.agent, ended),
     parts.unknownPackets.run(ended),
     floating.run({ ...parts, report: () => parts.agent.report() }, ended),
-    floating.agent.follow(configFileSource(agentConfigSchema, configFile, process.env), ended),
+    floating.follow(configFileSource(agentConfigSchema, configFile, process.env), ended),
     hosting && followHosting(hosting, configFile, ended),
     floating.ready(ended).then(() => notifyReady(log)),
     keepIdentity({ log, known: () => config.coordinators, places: hostedPlaces(config) }, ended),

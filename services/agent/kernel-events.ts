@@ -56,7 +56,7 @@ export function trackingOf(sources: TrackingSources): Tracking {
         },
         overflow: () => observer.onOverflow(),
         fail,
-        gatherMs: (events) => readingPauseMs(config.events, kernel.isAtRest, events),
+        gatherMs: (events, inRow) => readingPauseMs(config.events, kernel.isAtRest, events, inRow),
         receiveBufferBytes: eventBufferBytes,
       }),
     onStop: () => sources.connections.miss("tracking-paused"),

@@ -6,16 +6,21 @@
  */
 import "../../src/runtime/standard-library.ts";
 import { once } from "node:events";
-import { LoadMeter, loadOf } from "../../src/cluster/membership/load.ts";
+import { isDeepStrictEqual } from "node:util";
+import { LoadMeter, loadOf, samplePeriodMs } from "../../src/cluster/membership/load.ts";
+import { nextPulseMs, systemClock } from "../../src/runtime/clock.ts";
+import { saveCompiledCode } from "../../src/runtime/compile-cache.ts";
 import { runService } from "../../src/runtime/lifetime.ts";
 import { createLog } from "../../src/runtime/log.ts";
-import { isAbort, sleep } from "../../src/runtime/retry.ts";
-import { type HostedReport, reportMs } from "../../src/tracker/hosted-protocol.ts";
+import { nextPulse } from "../../src/runtime/pulse.ts";
+import { isAbort } from "../../src/runtime/retry.ts";
+import type { HostedReport } from "../../src/tracker/hosted-protocol.ts";
 import type { TrackerSetup } from "../../src/tracker/setup.ts";
 import { type RunningTracker, serveTracker } from "./service.ts";
 
 /** The agent itself reports the load of the host. */
 const loadSources = ["loop", "delay"] as const;
+const lookMs = 1_000;
 
 // Uses SIGTERM, so that the usual time limit of a shutdown applies.
 process.once("disconnect", () => process.kill(process.pid, "SIGTERM"));
@@ -23,6 +28,7 @@ process.once("disconnect", () => process.kill(process.pid, "SIGTERM"));
 // A service manager may send SIGUSR2 to all processes of the agent's service. Only the agent handles it.
 process.on("SIGUSR2", () => undefined);
 
+saveCompiledCode();
 runService("tracker", async (signal) => {
   const [setup] = (await once(process, "message", { signal })) as [TrackerSetup];
   const log = createLog({ service: "tracker", name: setup.name, level: setup.log.level });
@@ -36,17 +42,27 @@ runService("tracker", async (signal) => {
 
 async function report(setup: TrackerSetup, running: RunningTracker, signal: AbortSignal): Promise<void> {
   using meter = new LoadMeter();
+  let reported: Omit<HostedReport, "load"> | undefined;
+  let sampleDueMs = 0;
   try {
     for (;;) {
-      await sleep(reportMs, signal);
+      const pulseMs = nextPulseMs(lookMs);
+      await nextPulse(systemClock, lookMs, signal);
       const epoch = running.epoch();
-      const sample = meter.sample();
-      const message: HostedReport = {
+      const state = {
         shards: [...running.shards()],
         ...(epoch !== undefined && { epoch }),
-        load: loadOf(sample, loadSources),
-        ...(setup.reportsProcessors && { processors: sample.processors.own }),
         notReady: [...running.reasonsNotReady()],
+      };
+      if (pulseMs < sampleDueMs && isDeepStrictEqual(state, reported)) continue;
+      const sample = meter.sample();
+      const load = loadOf(sample, loadSources);
+      reported = state;
+      sampleDueMs = pulseMs + samplePeriodMs(load);
+      const message: HostedReport = {
+        ...state,
+        load,
+        ...(setup.reportsProcessors && { processors: sample.processors.own }),
       };
       if (process.connected) process.send?.(message);
     }

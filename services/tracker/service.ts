@@ -25,7 +25,8 @@ import { serveAdmin } from "../../src/runtime/admin.ts";
 import { systemClock } from "../../src/runtime/clock.ts";
 import { DiskWatch } from "../../src/runtime/disk-watch.ts";
 import type { Logger } from "../../src/runtime/log.ts";
-import { isAbort, retry, sleep } from "../../src/runtime/retry.ts";
+import { nextPulse } from "../../src/runtime/pulse.ts";
+import { isAbort, retry } from "../../src/runtime/retry.ts";
 import { version } from "../../src/runtime/version.ts";
 import { FlowStore } from "../../src/tracker/flow-store.ts";
 import { trackerService } from "../../src/tracker/server/tracker-server.ts";
@@ -212,7 +213,7 @@ function isBehind({ phase, copySource, lag }: ShardCopyStatus): boolean {
 async function keepFlowStream(ensured: (signal: AbortSignal) => Promise<void>, signal: AbortSignal): Promise<void> {
   try {
     for (;;) {
-      await sleep(streamCheckMs, signal);
+      await nextPulse(systemClock, streamCheckMs, signal);
       await ensured(signal);
     }
   } catch (error) {

@@ -4,6 +4,8 @@
  */
 import { monitorEventLoopDelay } from "node:perf_hooks";
 import { KernelNotices } from "../host/kernel/notices.ts";
+import { nextPulseMs, systemClock } from "../runtime/clock.ts";
+import { nextPulse } from "../runtime/pulse.ts";
 import { sleep } from "../runtime/retry.ts";
 import type { Agent } from "./agent.ts";
 
@@ -72,11 +74,13 @@ export class Pace {
     // For a change since the last check.
     agent.restore();
     while (!agent.isBusy) {
-      const dueMs = performance.now() + restMs;
-      await sleep(restMs, rest.signal).catch(() => undefined);
+      const dueMs = nextPulseMs(restMs);
+      // The first pulse comes early.
+      const ticks = Math.min(ticksPerRest, Math.ceil((dueMs - performance.now()) / tickMs));
+      await nextPulse(systemClock, restMs, rest.signal).catch(() => undefined);
       if (rest.signal.aborted) break;
       this.#lateMs = Math.max(this.#lateMs, performance.now() - dueMs);
-      agent.tick(ticksPerRest);
+      agent.tick(ticks);
     }
     this.#checksLeft = checksAfterChange;
   }

@@ -32,6 +32,7 @@ import { Evacuations } from "./evacuations/evacuations.ts";
 import { Failovers } from "./failovers/failovers.ts";
 import { FailureReturns } from "./failovers/failure-returns.ts";
 import { WatchedNodes } from "./failovers/watched-nodes.ts";
+import { leaderTicks } from "./leader-ticks.ts";
 import { paceNodes, paceOf } from "./nodes/node-pace.ts";
 import { OwnerLookups } from "./owners/owner-lookups.ts";
 import { Reconciler } from "./reconciler.ts";
@@ -72,9 +73,6 @@ export interface LeaderOptions {
   readonly onWrite: (ms: number) => void;
   readonly log: Logger;
 }
-
-/** Interval at which open remaps are evaluated without an event. It bounds how late a deadline is noticed. */
-const tickMs = 200;
 
 export interface Leader {
   readonly term: bigint;
@@ -257,7 +255,8 @@ export async function lead(leader: Leader, term: Term, options: LeaderOptions): 
     const delayMs = 2 * paceOf(leader.cluster.nodes.size).reconnectWithinMs;
     void removeObsoleteKeys({ ...options, delayMs, signal });
     void paceNodes(leader.cluster, options.clock, signal);
-    for (; ; await options.clock.sleep(tickMs, signal)) {
+    const nextTick = leaderTicks(options, signal);
+    for (; ; await nextTick(leader.cluster.openRemaps().length > 0 || leader.failovers.isGuarding)) {
       await leader.adoption.advance();
       if (leader.rollCall.review(leader.reconciler.ledMs)) await leader.reconciler.endRollCall();
       if (leader.cluster.rollCall !== undefined) continue;

@@ -68,10 +68,12 @@ export class FloatingAgent implements Disposable {
   }
 
   /** Sets each list of the source, and keeps the last one while the source fails. Throws the abort reason. */
-  async follow(source: AddressSource, signal: AbortSignal): Promise<void> {
-    for await (const list of source.lists(signal))
+  async follow(source: AddressSource, signal: AbortSignal, onList?: () => void): Promise<void> {
+    for await (const list of source.lists(signal)) {
       if (list.ok) this.set(list.value);
       else this.#parts.list.noteSourceFault(list.error);
+      onList?.();
+    }
   }
 
   /** How often the agent has written the rules with new sets. Whoever fills a set must do so again when this changes. */

@@ -22,7 +22,8 @@ interface Service {
   atMs: number;
 }
 
-const serviceCommand = /\/services\/cli\/main\.[jt]s (agent|coordinator|tracker|gateway|console)( |$)/;
+const serviceCommand =
+  /\/services\/(?:cli|containers\/bundle)\/main\.[jt]s (agent|coordinator|tracker|gateway|console)( |$)/;
 
 /** `name` matches the kernel's name of a process, which is cheaper to read than its arguments. */
 const programs: readonly { readonly name: RegExp; isBatons(args: readonly string[]): boolean }[] = [

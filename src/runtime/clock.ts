@@ -19,6 +19,44 @@ export interface Clock {
   after(ms: number, work: () => void): Disposable;
   /** Calls `work` every `ms`, until the result is disposed. */
   every(ms: number, work: () => void): Disposable;
+  /**
+   * Calls `work` once at the next pulse, unless the result is disposed before. Pulses are the multiples of `periodMs` on the
+   * monotonic clock, and all work of one moment shares a wake-up. Choose whole seconds, or a half or a quarter of one.
+   */
+  atPulse(periodMs: number, work: () => void): Disposable;
+}
+
+/** The work that waits for a pulse, by its time. */
+const pulses = new Map<number, { readonly timer: NodeJS.Timeout; readonly jobs: Set<() => void> }>();
+/** A timer of Node.js may fire this much too early. Its work must not get the same pulse again. */
+const earlyMaxMs = 2;
+
+/** The monotonic time of the system's next pulse. */
+export function nextPulseMs(periodMs: number): number {
+  return (Math.floor((performance.now() + earlyMaxMs) / periodMs) + 1) * periodMs;
+}
+
+function atPulse(periodMs: number, work: () => void): Disposable {
+  const dueMs = nextPulseMs(periodMs);
+  const run = (): void => {
+    pulses.delete(dueMs);
+    for (const job of pulse.jobs) job();
+  };
+  const pulse = pulses.get(dueMs) ?? {
+    timer: setTimeout(run, Math.ceil(dueMs - performance.now())),
+    jobs: new Set<() => void>(),
+  };
+  const own = (): void => work();
+  pulses.set(dueMs, pulse);
+  pulse.jobs.add(own);
+  return {
+    [Symbol.dispose]() {
+      pulse.jobs.delete(own);
+      if (pulse.jobs.size > 0 || pulses.get(dueMs) !== pulse) return;
+      clearTimeout(pulse.timer);
+      pulses.delete(dueMs);
+    },
+  };
 }
 
 export const systemClock: Clock = {
@@ -49,6 +87,7 @@ export const systemClock: Clock = {
     const timer = setInterval(work, ms);
     return { [Symbol.dispose]: () => clearInterval(timer) };
   },
+  atPulse,
 };
 
 /** The reason of a signal from {@link Clock.timeout}. It equals that of `AbortSignal.timeout`. */

@@ -1,7 +1,9 @@
 /** Follows a configuration file while its service runs. */
 import { statSync } from "node:fs";
 import type { z } from "zod";
+import { systemClock } from "./clock.ts";
 import { type LoadedConfig, loadConfig } from "./config.ts";
+import { nextPulse } from "./pulse.ts";
 import { sleep } from "./retry.ts";
 
 /** Unlike inotify, polling also notices a replaced symbolic link or directory. */
@@ -19,7 +21,7 @@ export async function* followConfig<T>(
   let read: string | undefined;
   for (;;) {
     const version = versionOf(file);
-    await sleep(version === read ? pollMs : settlingMs, signal);
+    await (version === read ? nextPulse(systemClock, pollMs, signal) : sleep(settlingMs, signal));
     if (version === read || version !== versionOf(file)) continue;
     read = version;
     yield loadConfig(schema, file, env);

@@ -1,33 +1,51 @@
-/** Finds a full or read-only disk by writing to it, also while a service has nothing to store. */
+/** Finds a full or read-only disk, also while a service has nothing to store. */
 import { randomUUID } from "node:crypto";
-import { constants, type FileHandle, open, unlink } from "node:fs/promises";
+import { constants, type FileHandle, open, statfs, unlink } from "node:fs/promises";
 import { join } from "node:path";
 import { systemClock } from "./clock.ts";
 import { diskFaultOf } from "./disk-fault.ts";
 import { isUnderSystemd } from "./lifetime.ts";
 import type { Logger } from "./log.ts";
 import { isFileSystemReadOnly } from "./mounts.ts";
+import { everyPulse } from "./pulse.ts";
 
 /** A full disk often has a few blocks left. The file ends before the kernel writes these bytes to the device. */
 const probeBytes = 65_536;
+/** With this much free space, an empty file is enough to show that the disk accepts writes. */
+const ampleBytes = 64 * 1024 ** 2;
+/** Only written bytes show that a user's quota is used up. */
+const writeIntervalMs = 300_000;
 const probeIntervalMs = 5_000;
 /** O_TMPFILE of open(2). */
 const unnamedFlags = 0o20000000 | constants.O_DIRECTORY | constants.O_WRONLY;
 const fileMode = 0o600;
 const outdatedMount = "baton's services have started on a read-only disk, and need a restart to write to it";
 
+/** When each directory has last accepted bytes. A fault removes its entry. */
+const writtenMs = new Map<string, number>();
+
 /** Names the first directory whose disk refuses a write. Skips those that are missing, or closed to this user. */
 export async function probeDisks(directories: readonly string[]): Promise<string | undefined> {
   for (const directory of directories) {
     try {
       await using file = await openUnnamed(directory);
+      if (!(await needsWrite(directory))) continue;
       await file.writeFile(Buffer.alloc(probeBytes));
+      writtenMs.set(directory, systemClock.monotonicMs());
     } catch (error) {
+      writtenMs.delete(directory);
       const fault = diskFaultOf(error);
       if (fault !== undefined) return `can't write to ${directory}: ${fault}`;
     }
   }
   return undefined;
+}
+
+async function needsWrite(directory: string): Promise<boolean> {
+  if (systemClock.monotonicMs() - (writtenMs.get(directory) ?? Number.NEGATIVE_INFINITY) >= writeIntervalMs)
+    return true;
+  const { bavail, bsize } = await statfs(directory);
+  return bavail * bsize < ampleBytes;
 }
 
 async function openUnnamed(directory: string): Promise<FileHandle> {
@@ -56,7 +74,7 @@ export class DiskWatch implements Disposable {
   constructor(directories: readonly string[], log: Logger) {
     this.#directories = directories;
     this.#log = log;
-    this.#timer = systemClock.every(probeIntervalMs, () => void this.#probe());
+    this.#timer = everyPulse(systemClock, probeIntervalMs, () => void this.#probe());
     void this.#probe();
   }
 

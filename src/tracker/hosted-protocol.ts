@@ -3,7 +3,7 @@ import { z } from "zod";
 import { shardsMax } from "../core/flow/events.ts";
 
 /**
- * Report to the agent, sent every {@link reportMs}. The only message to the tracker is its setup, which comes first.
+ * Report to the agent, sent after each change and each sample of the load. The only message to the tracker is its setup, which comes first.
  */
 export const hostedReport = z.strictObject({
   /** Shards of which the tracker has a copy or a part of one. */
@@ -19,5 +19,3 @@ export const hostedReport = z.strictObject({
 });
 
 export type HostedReport = z.infer<typeof hostedReport>;
-
-export const reportMs = 500;

@@ -10,8 +10,9 @@ import { type Bus, BusError, type BusMessage, type StreamRange } from "../cluste
 import { encodeResyncRequest } from "../cluster/bus/resync-request.ts";
 import type { IpAddress } from "../core/flow/address.ts";
 import { flowStreamName, flowSubject, resyncAllSubject, resyncSubject } from "../core/flow/events.ts";
-import type { Clock } from "../runtime/clock.ts";
+import { type Clock, systemClock } from "../runtime/clock.ts";
 import type { Logger } from "../runtime/log.ts";
+import { everyPulse } from "../runtime/pulse.ts";
 import { retry } from "../runtime/retry.ts";
 import { fingerprintOf, judgeStore, type StoreVerdict } from "./continuity.ts";
 import type { FlowChanges } from "./flow-changes.ts";
@@ -90,6 +91,8 @@ export class ShardReplica {
   #position: Position | undefined;
   #rebuildingSinceMs: number | undefined;
   #lag: number | undefined;
+  /** Whether a message has ever changed a flow of this copy. */
+  #hasChanged = false;
 
   constructor(options: ReplicaOptions) {
     this.#options = options;
@@ -181,7 +184,7 @@ export class ShardReplica {
 
   /** Follows the stream until the signal aborts. Call {@link load} before. Throws only if the database fails. */
   async run(signal: AbortSignal): Promise<void> {
-    const asking = setInterval(() => this.#askForSnapshots(), resyncPaceMs);
+    using _asking = everyPulse(systemClock, resyncPaceMs, () => this.#askForSnapshots());
     try {
       const end = await retry(() => this.#followUntilFault(signal), {
         signal,
@@ -196,7 +199,6 @@ export class ShardReplica {
     } catch (error) {
       if (!signal.aborted) throw error;
     } finally {
-      clearInterval(asking);
       this.#lag = undefined;
     }
   }
@@ -221,9 +223,20 @@ export class ShardReplica {
     const range = await this.#compare(signal);
     const last = await bus.lastSequence(stream, subject, signal);
     this.#lag = last > this.#table.sequence ? undefined : 0;
-    const from = this.#table.sequence + 1n;
-    const wanted = { stream, subject, from, identity: range.identity, signal, batchMax: batchMessagesMax };
-    for await (const messages of bus.consume(wanted)) await this.#applyAll(messages);
+    const wanted = { stream, subject, identity: range.identity, signal, batchMax: batchMessagesMax };
+    const consume = (isIdle: boolean) => bus.consume({ ...wanted, from: this.#table.sequence + 1n, isIdle });
+    let hasLostBus = false;
+    using _status = bus.onStatus((connected) => {
+      hasLostBus ||= !connected;
+    });
+    // Most shards of a small cluster have no address, and never get a flow.
+    if (this.#table.size === 0 && !this.#hasChanged)
+      for await (const messages of consume(true)) {
+        await this.#applyAll(messages);
+        if (this.#hasChanged) break;
+      }
+    if (hasLostBus) throw new BusError(`the connection was lost while consuming ${subject}`);
+    for await (const messages of consume(false)) await this.#applyAll(messages);
     return new Error("the bus ended consuming without a reason");
   }
 
@@ -307,6 +320,7 @@ export class ShardReplica {
     const { instance, resync, changes } = applied;
     if (resync !== undefined) log.warn({ shard, instance, reason: resync }, "a snapshot is needed");
     if (changes.length > 0) for (const feed of [...this.#feeds]) feed.changed(changes, sequence);
+    this.#hasChanged ||= changes.length > 0;
     return changes.length;
   }
 

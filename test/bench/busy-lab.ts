@@ -29,12 +29,16 @@ export async function startBusyLab(
     await removeLab(options.name, AbortSignal.timeout(cleanUpTimeoutMs));
   });
   const lab = await createLab({ ...defaultOptions, instances: 2, trackers: 1, ...options }, say, signal);
+  await serveShortConnections(lab, cleanUp);
+  return lab;
+}
+
+export async function serveShortConnections(lab: OpenLab, cleanUp: AsyncDisposableStack): Promise<void> {
   await prepareClient(lab);
   for (let index = 0; index < openers; index++) {
     const server = cleanUp.use(run(lab, "vm-a", "short-connections", "serve", String(firstPort + index)));
     await server.line();
   }
-  return lab;
 }
 
 export interface Opened {

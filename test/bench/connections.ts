@@ -89,7 +89,7 @@ async function start(hasEvents: boolean, options: ConnectionsOptions, cleanUp: A
 }
 
 /** Waits until the count has stopped growing. */
-async function untilStill(read: () => Promise<number>, wanted: number, signal: AbortSignal): Promise<void> {
+export async function untilStill(read: () => Promise<number>, wanted: number, signal: AbortSignal): Promise<void> {
   let last = { count: -1, sinceMs: 0 };
   const isStill = async (): Promise<boolean> => {
     const count = await read();

@@ -53,7 +53,7 @@ async function ofBaton(edge: "gateways" | "lan", { deaths, say, signal }: Failov
 }
 
 /** From the loss of the cable until another server has answered a new connection. Puts the cable back afterwards. */
-async function outageOf(
+export async function outageOf(
   fixture: LabFixture,
   client: Client,
   to: string,

@@ -15,12 +15,14 @@ import { benchFailover, failoverDefaults, failoverTable } from "./failover.ts";
 import { Installation } from "./floating/installation.ts";
 import { benchFloating, floatingDefaults, floatingTable } from "./floating.ts";
 import { benchFollow, followDefaults, followParts, followTable } from "./follow.ts";
+import { benchFootprint, footprintDefaults, footprintTable } from "./footprint.ts";
 import { benchGateway, gatewayBenchTable, gatewayDefaults } from "./gateway.ts";
 import { benchHistory, historyDefaults, historyTable } from "./history.ts";
 import { benchKubernetes, kubernetesDefaults, kubernetesTable } from "./kubernetes.ts";
 import { benchLanRemap, lanRemapDefaults, lanRemapTable } from "./lan-remap.ts";
 import { benchOwners, ownersDefaults, ownersTable } from "./owners.ts";
 import { benchPublish, publishDefaults, publishTable } from "./publish.ts";
+import { benchReactions, reactionsDefaults, reactionsTable } from "./reactions.ts";
 import { benchReadme, readmeTable } from "./readme.ts";
 import { benchScale, scaleDefaults, scaleMeasurements, scaleTable } from "./scale.ts";
 import { benchStore, storeDefaults, storeTable } from "./store.ts";
@@ -46,6 +48,10 @@ const usage = `usage: npm run bench -- NAME [--json] [OPTIONS]
              --rounds ${kubernetesDefaults.rounds}  --seconds ${kubernetesDefaults.seconds} (of the idle agent)
   at-rest  an agent without a remap: processor time of a short connection, memory and processor time while idle
              --rounds ${atRestDefaults.rounds}  --rate ${atRestDefaults.rate} (connections per second)  --seconds ${atRestDefaults.seconds} (of the idle agent)
+  footprint  the README's cluster beside etcd and ulogd2, at ${footprintDefaults.rates.join(", ")} connections per second
+             --seconds ${footprintDefaults.seconds} (at each rate)  --rate RATE (only this one)  --peer FOLDER (another installed package)
+  reactions  time of a repair of flushed rules, a switch, a change of the leader and a failover, beside another checkout
+             --rounds ${reactionsDefaults.rounds}  --peer FOLDER
   failover time until new connections work after the holder's death, compared with keepalived
              --deaths ${failoverDefaults.deaths}
   arm      a target that loads many flows: time, memory, verdicts on unknown packets
@@ -316,6 +322,24 @@ const measurements: Readonly<
       return async (surroundings) => {
         const result = await benchOwners({ rounds, ...surroundings });
         return { result, table: ownersTable(result) };
+      };
+    },
+  },
+  footprint: {
+    options: ["seconds", "rate", "peer"],
+    of: ({ peer, rate, ...values }) => {
+      const seconds = within(values["seconds"] ?? footprintDefaults.seconds, 1, 600);
+      const rates = rate === undefined ? footprintDefaults.rates : [within(rate, 0, 100_000)];
+      return installed(benchFootprint, { seconds, rates, peer }, footprintTable);
+    },
+  },
+  reactions: {
+    options: ["rounds", "peer"],
+    of: ({ peer, ...values }) => {
+      const rounds = Math.trunc(within(values["rounds"] ?? reactionsDefaults.rounds, 1, 100));
+      return async (surroundings) => {
+        const result = await benchReactions({ rounds, peer, ...surroundings });
+        return { result, table: reactionsTable(result) };
       };
     },
   },

@@ -113,6 +113,10 @@ export class SimulatedClock implements Clock, Disposable {
     return { [Symbol.dispose]: () => timer[Symbol.dispose]() };
   }
 
+  atPulse(periodMs: number, work: () => void): Disposable {
+    return this.after(periodMs - (this.monotonicMs() % periodMs), work);
+  }
+
   /** Lets `ms` pass. */
   async advance(ms: number): Promise<void> {
     await this.#run(() => false, ms);

@@ -1,8 +1,8 @@
 /**
- * For packaging/build: bundles the services for clusters in containers. Such a cluster starts all of them at once on one machine,
- * and would spend most of its processor time on finding and loading modules.
+ * For packaging/build: bundles the services. Some hundred separate modules take most of the time of a start, and their source
+ * stays in memory.
  */
-import { writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join, relative } from "node:path";
 import { build, type Plugin, stop } from "esbuild";
 import { installationDirectory } from "../../../src/runtime/installation.ts";
@@ -10,15 +10,26 @@ import { licencesOf, unusedCode } from "./write.ts";
 
 const inDist = (module: string): string => join(installationDirectory, "dist", `${module}.js`);
 
-/** As deep in dist as tracker-process.js, which finds a program by its own path. */
 const folder = join(installationDirectory, "dist/services/containers/bundle");
 
 /** Processes and threads begin with these modules. */
 const programs = [
   "services/cli/main",
   "services/containers/setup",
+  "services/tracker/hosted-main",
   "src/coordinator/election/lease-worker",
   "src/host/kernel/conntrack/listing-main",
+].map(inDist);
+
+/**
+ * A service may load these long after its start, when an upgrade has replaced its files. As entry points they keep their names,
+ * while the name of any other part changes with its content.
+ */
+const loadedLater = [
+  "src/cluster/authority/certificate",
+  "src/cluster/rpc/server/descriptors",
+  "src/coordinator/authority/enrolment",
+  "src/coordinator/control-hosts/route-certificate",
 ].map(inDist);
 
 /** The commands, and the module that finds the installation by its own path. */
@@ -36,18 +47,27 @@ const leftInPlace: Plugin = {
     }),
 };
 
+/** In the bundle, the hosted tracker's program is beside the code that starts it. */
+const bundledTracker: Plugin = {
+  name: "bundled tracker",
+  setup: (bundler) =>
+    bundler.onLoad({ filter: /hosting\/tracker-process\.js$/ }, ({ path }) => ({
+      contents: readFileSync(path, "utf8").replace('"../../../services/tracker/hosted-main"', '"hosted-main"'),
+    })),
+};
+
 export async function writeServicesBundle(): Promise<void> {
   try {
     const { metafile } = await build({
       absWorkingDir: installationDirectory,
-      entryPoints: programs,
+      entryPoints: [...programs, ...loadedLater],
       entryNames: "[name]",
       outdir: folder,
       bundle: true,
       splitting: true,
       platform: "node",
       format: "esm",
-      target: "node24",
+      target: "node20",
       logLevel: "warning",
       // These packages have native code.
       external: ["classic-level", "koffi"],
@@ -55,7 +75,7 @@ export async function writeServicesBundle(): Promise<void> {
       minifyWhitespace: true,
       lineLimit: 200,
       metafile: true,
-      plugins: [leftInPlace, unusedCode],
+      plugins: [leftInPlace, bundledTracker, unusedCode],
     });
     writeFileSync(join(folder, "LICENSES"), licencesOf(Object.keys(metafile.inputs)));
   } finally {

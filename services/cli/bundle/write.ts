@@ -1,5 +1,5 @@
 /**
- * For packaging/build: makes one script of `baton remap` and the packages that it uses. Node.js
+ * For packaging/build: makes single scripts of the quick commands and the packages that they use. Node.js
  * needs longer to find and compile some hundred modules than a cluster needs to move an address.
  */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
@@ -26,7 +26,12 @@ export const unusedCode: Plugin = {
     }),
 };
 
-export async function writeRemapBundle(): Promise<void> {
+/** bin/baton says which command runs which script. */
+export async function writeCommandBundles(): Promise<void> {
+  for (const name of ["remap", "inventory"]) await writeBundle(name);
+}
+
+async function writeBundle(name: string): Promise<void> {
   try {
     const { metafile } = await build({
       absWorkingDir: installationDirectory,
@@ -35,10 +40,10 @@ export async function writeRemapBundle(): Promise<void> {
       format: "cjs",
       target: "node20",
       logLevel: "warning",
-      stdin: { contents: 'import { run } from "./run-remap.js"; run(process.argv.slice(2));', resolveDir: folder },
-      outfile: join(folder, "remap.cjs"),
-      // Only the message about a missing endpoint needs the first, and only gRPC's servers need the second.
-      external: ["yaml", "@grpc/proto-loader"],
+      stdin: { contents: `import { run } from "./run-${name}.js"; run(process.argv.slice(2));`, resolveDir: folder },
+      outfile: join(folder, `${name}.cjs`),
+      // koffi has native code. Only the message about a missing endpoint needs yaml, and only gRPC's servers need the loader.
+      external: ["koffi", "yaml", "@grpc/proto-loader"],
       define: { "import.meta.url": "scriptUrl" },
       banner: { js: '"use strict"; const scriptUrl = require("node:url").pathToFileURL(__filename).href;' },
       minifyWhitespace: true,
@@ -46,7 +51,7 @@ export async function writeRemapBundle(): Promise<void> {
       metafile: true,
       plugins: [unusedCode],
     });
-    writeFileSync(join(folder, "remap-bundle.LICENSES"), licencesOf(Object.keys(metafile.inputs)));
+    writeFileSync(join(folder, `${name}-bundle.LICENSES`), licencesOf(Object.keys(metafile.inputs)));
   } finally {
     await stop();
   }

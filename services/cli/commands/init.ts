@@ -101,7 +101,11 @@ async function init(shell: Shell, prefixes: string, options: InitOptions): Promi
     ...(fabric === undefined ? [] : [[`Its fabric is ${fabric.join(", ")}.`]]),
     ...(done.instance === undefined ? [] : secondaryLines(done.instance)),
     ...(options.hosting
-      ? [["The instances store the table of open connections. This host helps while fewer than two of them can."]]
+      ? [
+          [
+            "The instances that join store the table of open connections. This host helps while fewer than two of them can.",
+          ],
+        ]
       : []),
     ...startedLines(started),
   ]);

@@ -107,7 +107,9 @@ export async function initialize(request: InitOptions): Promise<Initialized> {
   for (const { role, name, draft, settings } of plan.services) {
     const identity = await enrolment.enrol({ role, name }, serverPlaces[role] ?? []);
     writeService(files, role, { identity, draft, settings, ...(role === "coordinator" && { added: authority }) });
-    if (request.hosting) inheritHosting(files, role);
+    // A tracker of the agent would leave the separate one on the same host without a shard.
+    const isBesideTracker = role === "agent" && plan.services.some((each) => each.role === "tracker");
+    if (request.hosting && !isBesideTracker) inheritHosting(files, role);
   }
   await writeNats(files, enrolment, plan);
   writeSecretFile(`${authorityFile}.records`, `${JSON.stringify(enrolment.records)}\n`);

@@ -23,7 +23,8 @@ export interface ServiceWatchParts {
   readonly clock: Pick<Clock, "monotonicMs">;
 }
 
-const listenersMs = 2_000;
+// Slightly less than the period of an idle agent, so that none of its ticks comes too early.
+const listenersMs = 1_900;
 
 export class ServiceWatch {
   readonly #parts: ServiceWatchParts;

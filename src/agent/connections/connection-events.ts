@@ -11,6 +11,7 @@ import type { IpAddress } from "../../core/flow/address.ts";
 import type { FlowKey } from "../../core/flow/flow.ts";
 import type { ConntrackRecord } from "../../core/flow/observe.ts";
 import type { AgentState } from "../../core/node/state.ts";
+import { nextPulse } from "../../runtime/pulse.ts";
 import { isAbort, retry } from "../../runtime/retry.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 import type { FlowObserver } from "../flows/flow-observer.ts";
@@ -248,7 +249,7 @@ export class ConnectionEvents implements ConnectionSink {
     const { counts } = this.queue;
     // The events until `untilMs` are complete when so many have left the queue.
     let next = { untilMs: firstCompleteUntilMs, events: 0, isRecovered: this.lastRun.saved === undefined };
-    for (; ; await clock.sleep(tickMs, signal)) {
+    for (; ; await nextPulse(clock, tickMs, signal)) {
       this.#prepare();
       const nowMs = this.#clockHistory.nowMs();
       if (await host.readEvents()) this.#readUntilMs = nowMs;

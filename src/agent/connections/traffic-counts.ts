@@ -24,6 +24,8 @@ interface Waiting {
 
 /** Further connections get their event without counts. */
 const waitingMax = 50_000;
+/** Each pass of `finish` takes less time than the one before, so it finds fewer new ends. */
+const passesMax = 3;
 const resetMax = 500_000;
 /** Before Linux 6.14, an opening time is that of the next reading. */
 const startErrorMs = 300;
@@ -79,7 +81,11 @@ export class TrafficCounts {
 
   /** @param readEvents reads the events that the kernel has queued */
   async finish(readEvents: () => Promise<unknown>): Promise<void> {
-    if (this.#waiting.size === 0) return;
+    // A pass reads further ends. Left for the next call, they would keep the agent from ever pausing.
+    for (let pass = 0; pass < passesMax && this.#waiting.size > 0; pass++) await this.#finishWaiting(readEvents);
+  }
+
+  async #finishWaiting(readEvents: () => Promise<unknown>): Promise<void> {
     const all = [...this.#waiting.values()];
     const ask = (waiting: Waiting): void => {
       const entry = this.#read(waiting.record);

@@ -15,6 +15,7 @@ import type { Logger } from "../../runtime/log.ts";
 import type { HostTracking } from "../kernel/host-tracking.ts";
 
 interface Subscription extends Disposable {
+  hurry?(): void;
   readQueued?(): Promise<boolean>;
 }
 
@@ -119,6 +120,7 @@ export class Tracking implements Disposable {
   sync(state: AgentState): void {
     const wasMoving = this.#isMoving();
     this.#state = state;
+    if (this.#isMoving() && !wasMoving) this.#subscription?.hurry?.();
     const { isPaused, isCrowded } = this.#parts.host;
     if (this.#isMoving() !== wasMoving && (isPaused || isCrowded)) this.#setCrowded(false);
     else this.#follow();

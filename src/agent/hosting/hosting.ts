@@ -17,7 +17,8 @@ import type { EpochLog } from "../../core/placement/epoch-log.ts";
 import { BatonProcesses } from "../../runtime/baton-processes.ts";
 import { systemClock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
-import { isAbort, sleep } from "../../runtime/retry.ts";
+import { nextPulse } from "../../runtime/pulse.ts";
+import { isAbort } from "../../runtime/retry.ts";
 import type { HostedReport } from "../../tracker/hosted-protocol.ts";
 import type { HostingPlan } from "./config.ts";
 import { TrackerData } from "./tracker-data.ts";
@@ -30,7 +31,7 @@ import { TrackerProcess } from "./tracker-process.ts";
  * it within 5 s or not at all.
  */
 const drainSettleMs = 8_000;
-const lookMs = 500;
+const lookMs = { draining: 500, otherwise: 2_000 };
 
 export class Hosting implements AsyncDisposable {
   readonly #plan: HostingPlan;
@@ -206,7 +207,7 @@ export class Hosting implements AsyncDisposable {
   async #watch(signal: AbortSignal): Promise<void> {
     try {
       for (;;) {
-        await sleep(lookMs, signal);
+        await nextPulse(systemClock, this.#drains ? lookMs.draining : lookMs.otherwise, signal);
         this.#look();
       }
     } catch (error) {

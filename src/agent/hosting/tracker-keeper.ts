@@ -4,7 +4,9 @@
  * It is needed while the newest epoch assigns it a shard, and until it has handed over all its copies.
  */
 import { performance } from "node:perf_hooks";
+import { systemClock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
+import { News } from "../../runtime/pulse.ts";
 import { isAbort, sleep } from "../../runtime/retry.ts";
 import type { HostedReport } from "../../tracker/hosted-protocol.ts";
 import { Restarts } from "./restarts.ts";
@@ -45,7 +47,7 @@ export class TrackerKeeper {
   readonly #options: TrackerKeeperOptions;
   #process: RunningTracker | undefined;
   #startedMs = 0;
-  #wake: () => void = () => {};
+  readonly #news = new News();
 
   constructor(options: TrackerKeeperOptions) {
     this.#options = options;
@@ -77,7 +79,7 @@ export class TrackerKeeper {
 
   /** Call it when there is a new epoch. */
   look(): void {
-    this.#wake();
+    this.#news.notify();
   }
 
   /** Runs until the signal aborts, and stops the tracker before it returns. */
@@ -123,7 +125,7 @@ export class TrackerKeeper {
       this.#process = tracker;
       void tracker.ended.then((ending) => {
         how = ending;
-        this.#wake();
+        this.#news.notify();
       });
       log.info({ pid: tracker.pid, ...logged(this.#options.named()) }, "started the hosted tracker");
       onChange();
@@ -154,21 +156,12 @@ export class TrackerKeeper {
   #noteReport(): void {
     this.restarts.runs(performance.now() - this.#startedMs);
     this.#options.onChange();
-    this.#wake();
+    this.#news.notify();
   }
 
   /** Waits until something changes or the next regular check is due. */
-  async #wait(signal: AbortSignal): Promise<void> {
-    const woken = new AbortController();
-    this.#wake = () => woken.abort();
-    try {
-      await sleep(lookMs, AbortSignal.any([signal, woken.signal]));
-    } catch (error) {
-      signal.throwIfAborted();
-      if (!woken.signal.aborted) throw error;
-    } finally {
-      this.#wake = () => {};
-    }
+  #wait(signal: AbortSignal): Promise<void> {
+    return this.#news.waitOrPulse(systemClock, lookMs, signal);
   }
 }
 

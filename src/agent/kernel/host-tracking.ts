@@ -7,7 +7,8 @@ import type { AgentHost } from "../../host/dataplane/agent/rule-scope.ts";
 import { planTracking, type TrackingKind, type TrackingPlan } from "../../host/dataplane/agent/tracking-plan.ts";
 import { conntrackUsage, loadConntrack } from "../../host/kernel/conntrack/conntrack.ts";
 import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
-import { readForeignTracking } from "../../host/kernel/nftables/tracking-rules.ts";
+import { RulesetMemo } from "../../host/kernel/nftables/ruleset-memo.ts";
+import { type ForeignTracking, readForeignTracking } from "../../host/kernel/nftables/tracking-rules.ts";
 import { readSysctl, type Sysctl } from "../../host/kernel/sysctl.ts";
 
 const timestamps: Sysctl = { path: "net/netfilter/nf_conntrack_timestamp", value: "1" };
@@ -22,6 +23,7 @@ export interface TrackingOptions {
 
 export class HostTracking {
   readonly #options: TrackingOptions;
+  readonly #foreign = new RulesetMemo<ForeignTracking>();
   readonly #netfilter: NetlinkSocket;
   #isShared: boolean;
   #othersUntrack = false;
@@ -53,7 +55,7 @@ export class HostTracking {
   /** Reads the rules of other programs and the size of the table. Returns whether that has changed anything. */
   reread(): boolean {
     const before = `${this.#isShared} ${this.#othersUntrack} ${this.#entriesMax}`;
-    const { needs, exempts } = readForeignTracking(this.#netfilter);
+    const { needs, exempts } = readForeignTracking(this.#netfilter, this.#foreign);
     this.#isShared ||= needs;
     this.#othersUntrack ||= exempts;
     this.#entriesMax = conntrackUsage()?.max ?? 0;

@@ -36,6 +36,7 @@ import { hasTable, isSavedCopy, readFence, standsUnder } from "../../host/kernel
 import { Guard } from "../../host/kernel/nftables/guard.ts";
 import { type Counter, listObjects, readCounters } from "../../host/kernel/nftables/nft-objects.ts";
 import { Nftables } from "../../host/kernel/nftables/nftables.ts";
+import { RulesetMemo } from "../../host/kernel/nftables/ruleset-memo.ts";
 import { absentFrom, commit, transactionsOf } from "../../host/kernel/nftables/set-changes.ts";
 import { TableWatch } from "../../host/kernel/nftables/table-watch.ts";
 import { openRouteSocket } from "../../host/kernel/routing/rtnetlink.ts";
@@ -91,6 +92,7 @@ export class KernelState implements Disposable {
   readonly #routes: NetlinkSocket;
   readonly #netfilter: NetlinkSocket;
   readonly #guard: Guard;
+  readonly #hadRules = new RulesetMemo<boolean>();
   readonly #tableWatch: TableWatch;
   readonly #network: HostNetwork;
   readonly #neighbours: PeerNeighbours;
@@ -424,7 +426,8 @@ export class KernelState implements Disposable {
 
   #damagedRules(complete: boolean): KernelDamage["rules"] {
     const changed = this.#tableWatch.hasChanged() || this.#emptied || this.#isCopy;
-    if (!changed && (!complete || this.hasRules())) return "complete";
+    if (!changed && (!complete || this.#hadRules.get(this.#netfilter, () => this.hasRules()))) return "complete";
+    this.#hadRules.forget();
     return this.#emptied || isSavedCopy(this.#netfilter) || !this.#hasAllSets() ? "lost" : "damaged";
   }
 

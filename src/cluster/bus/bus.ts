@@ -60,6 +60,8 @@ export interface ConsumeOptions {
   readonly signal: AbortSignal;
   /** Maximum number of messages in one batch. */
   readonly batchMax: number;
+  /** Few messages are expected, so the bus may check the subscription less often. Messages arrive as fast as ever. */
+  readonly isIdle?: boolean;
 }
 
 /** What {@link Bus.ensureStream} does with an existing stream: `set` applies the new configuration, `keep` does not. */

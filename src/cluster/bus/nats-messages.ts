@@ -19,6 +19,8 @@ import { requestTimeoutMs } from "./nats-streams.ts";
 
 /** A consumer that receives nothing for twice this time subscribes again. */
 const idleHeartbeatMs = 5_000;
+/** A single server loses a consumer only with the connection or the stream, and the bus notices both without heartbeats. */
+const rareHeartbeatMs = 30_000;
 const nanosPerMs = 1_000_000;
 /** Header of a flow event with the proof of its sender. */
 const proofHeader = "Baton-Proof";
@@ -55,7 +57,7 @@ export async function subscribeInOrder(
   });
   wanted.orderedConsumer();
   wanted.bindStream(options.stream);
-  wanted.idleHeartbeat(idleHeartbeatMs);
+  wanted.idleHeartbeat(options.isIdle && connection.info?.cluster === undefined ? rareHeartbeatMs : idleHeartbeatMs);
   return await connection.jetstream({ timeout: requestTimeoutMs }).subscribe(options.subject, wanted);
 }
 

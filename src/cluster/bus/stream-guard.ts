@@ -4,6 +4,9 @@
  *
  * One request serves all consumers of a stream. Streams without consumers are not checked.
  */
+
+import { systemClock } from "../../runtime/clock.ts";
+import { everyPulse } from "../../runtime/pulse.ts";
 import { BusError } from "./bus.ts";
 
 export interface StreamSighting {
@@ -19,7 +22,7 @@ export interface StreamGuardOptions {
 }
 
 interface Guarded {
-  readonly timer: NodeJS.Timeout;
+  readonly timer: Disposable;
   readonly consumers: Set<{ readonly identity: string; readonly fail: (error: BusError) => void }>;
   seen: StreamSighting | undefined;
 }
@@ -41,7 +44,7 @@ export class StreamGuard {
       [Symbol.dispose]: () => {
         guarded.consumers.delete(consumer);
         if (guarded.consumers.size > 0 || this.#streams.get(stream) !== guarded) return;
-        clearInterval(guarded.timer);
+        guarded.timer[Symbol.dispose]();
         this.#streams.delete(stream);
       },
     };
@@ -56,7 +59,7 @@ export class StreamGuard {
       );
     };
     const guarded: Guarded = {
-      timer: setInterval(check, this.#options.intervalMs),
+      timer: everyPulse(systemClock, this.#options.intervalMs, check),
       consumers: new Set(),
       seen: undefined,
     };

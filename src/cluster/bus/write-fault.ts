@@ -22,11 +22,11 @@ export async function writeFaultOfSingle(connection: NatsConnection): Promise<st
   if (connection.info === undefined || connection.info.cluster !== undefined) return undefined;
   try {
     const manager = await connection.jetstreamManager({ timeout: requestTimeoutMs, checkAPI: false });
-    for await (const name of manager.streams.names()) {
-      const fault = ownStream.test(name) ? await faultOfStream(manager, name) : undefined;
-      if (fault !== undefined) return fault;
-    }
-    return undefined;
+    const names: string[] = [];
+    for await (const name of manager.streams.names()) if (ownStream.test(name)) names.push(name);
+    // Requests that leave together wake the server once.
+    const faults = await Promise.all(names.map((name) => faultOfStream(manager, name)));
+    return faults.find((fault) => fault !== undefined);
   } catch (error) {
     const isUnanswered =
       error instanceof NatsError && (error.code === ErrorCode.Timeout || error.code === ErrorCode.NoResponders);

@@ -17,6 +17,8 @@ export interface MachineOptions {
   readonly random: () => number;
   /** Contacted at the start, and while no other member is known. */
   readonly seeds: readonly MemberAddress[];
+  /** Probes begin at multiples of their interval, when the process wakes anyway. For members whose clocks have different origins. */
+  readonly probesAtPulses?: boolean;
 }
 
 /** Implemented by `Swim` in swim.ts. */

@@ -30,10 +30,12 @@ export class Prober {
   readonly #roster: Roster;
   readonly #packets: Packets;
   readonly #sequence: Sequence;
+  readonly #isAtPulses: boolean;
   #probe: Probe | undefined;
   #nextMs = Number.POSITIVE_INFINITY;
 
-  constructor(roster: Roster, packets: Packets, sequence: Sequence) {
+  constructor(roster: Roster, packets: Packets, sequence: Sequence, isAtPulses: boolean) {
+    this.#isAtPulses = isAtPulses;
     this.#roster = roster;
     this.#packets = packets;
     this.#sequence = sequence;
@@ -44,9 +46,12 @@ export class Prober {
     return Math.min(this.#probe.helpersDueMs, this.#probe.endMs);
   }
 
-  /** The first probe starts at a random time, so that members started together don't probe in step. */
+  /** Members that start together must not probe in step. */
   start(nowMs: number): void {
-    this.#nextMs = nowMs + this.#roster.random() * this.#roster.config.probeIntervalMs;
+    const intervalMs = this.#roster.config.probeIntervalMs;
+    this.#nextMs = this.#isAtPulses
+      ? Math.ceil(nowMs / intervalMs) * intervalMs
+      : nowMs + this.#roster.random() * intervalMs;
   }
 
   stop(): void {

@@ -37,12 +37,12 @@ export class Swim implements GossipMachine {
   #reapMs = Number.POSITIVE_INFINITY;
   #departMs = Number.POSITIVE_INFINITY;
 
-  constructor({ config, self: profile, random, seeds }: MachineOptions) {
+  constructor({ config, self: profile, random, seeds, probesAtPulses = false }: MachineOptions) {
     this.#roster = new Roster(config, profile, random, this.counters, this.#effects);
     const sequence = new Sequence(random);
     this.#loads = new LoadLane(this.#roster);
     this.#packets = new Packets(this.#roster, this.#loads);
-    this.#prober = new Prober(this.#roster, this.#packets, sequence);
+    this.#prober = new Prober(this.#roster, this.#packets, sequence, probesAtPulses);
     this.#indirect = new IndirectProbes(this.#roster, this.#packets, sequence);
     this.#pushPull = new PushPull(this.#roster, this.#loads, sequence, seeds);
   }

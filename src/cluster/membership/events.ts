@@ -10,6 +10,7 @@
 
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
+import { News } from "../../runtime/pulse.ts";
 import { isAbort } from "../../runtime/retry.ts";
 import type { Bus, StreamConfig } from "../bus/bus.ts";
 import { newStreamBytesMax } from "../bus/stream-sizes.ts";
@@ -29,8 +30,8 @@ export const clusterStream = {
 const waitingMax = 1_024;
 /** How long a change waits for a leader: half of the stream's duplicate window. */
 const waitingMaxMs = 60_000;
-/** Maximum delay before a change is published. */
-const pollMs = 200;
+/** Period of the looks for a new term, and of retries. A change is published at once. */
+const pollMs = 500;
 
 /** Changes of load are not published: they would fill most of the stream, and `ListMembers` returns the loads. */
 const eventOf = {
@@ -61,6 +62,7 @@ export interface ClusterEventsOptions {
 export class ClusterEvents {
   readonly #options: ClusterEventsOptions;
   readonly #waiting: Waiting[] = [];
+  readonly #news = new News();
   #listedIn: bigint | undefined;
   #missed = false;
 
@@ -83,6 +85,7 @@ export class ClusterEvents {
         const { name, gossip, incarnation } = change.member;
         const id = `${event} ${name} ${gossip} ${incarnation}`;
         this.#waiting.push({ event, atMs: clock.nowMs(), body: { member: memberJson(change.member) }, id });
+        this.#news.notify();
         if (this.#waiting.length <= waitingMax) continue;
         this.#waiting.shift();
         this.#missed = true;
@@ -96,7 +99,7 @@ export class ClusterEvents {
     const { term, clock, log } = this.#options;
     try {
       for (;;) {
-        await clock.sleep(pollMs, signal);
+        await this.#news.waitOrPulse(clock, pollMs, signal);
         const current = term();
         try {
           if (current === undefined) this.#forget(clock.nowMs() - waitingMaxMs);

@@ -9,10 +9,11 @@
  * - `delay`: how long new work waits for the event loop, relative to {@link delayFullMs}. A loop that is stopped from
  *   outside (stolen time, swapping) is not busy, but can't serve either.
  */
-import { type EventLoopUtilization, type IntervalHistogram, monitorEventLoopDelay, performance } from "node:perf_hooks";
+import { type EventLoopUtilization, performance } from "node:perf_hooks";
 import type { ServiceUse } from "../../runtime/baton-processes.ts";
 import { isWithinGroup, processorQuota } from "../../runtime/processor-quota.ts";
 import { busyShare, processorTimes } from "../../runtime/processor-times.ts";
+import { LoopDelay } from "./loop-delay.ts";
 
 export const loadSources = ["loop", "host", "quota", "delay"] as const;
 export type LoadSource = (typeof loadSources)[number];
@@ -46,9 +47,14 @@ export interface BatonUse {
 const delayFullMs = 250;
 /** Half-life of a sample's weight. Gossip sends changes rarely, so a short burst must not cause one. */
 const halfLifeMs = 5_000;
-const resolutionMs = 10;
 const usPerMs = 1_000;
-const nsPerMs = 1_000_000;
+
+/** A member with less load is far from an overload, and measures less often. Each sample covers all time since the last. */
+const calmLoadMax = 0.2;
+
+export function samplePeriodMs(load: number): number {
+  return load < calmLoadMax ? 4_000 : 1_000;
+}
 
 export function loadOf({ loop, host, quota = 0, delayMs }: LoadSample, sources: readonly LoadSource[]): number {
   const shares: Record<LoadSource, number> = { loop, host, quota, delay: delayMs / delayFullMs };
@@ -94,16 +100,12 @@ export function smoothed(before: number, load: number, elapsedMs: number): numbe
 
 /** Measures this process and its host between two calls of `sample`. */
 export class LoadMeter implements Disposable {
-  readonly #delays = monitorEventLoopDelay({ resolution: resolutionMs });
+  readonly #delay = new LoopDelay();
   #loop: EventLoopUtilization = performance.eventLoopUtilization();
   #host = processorTimes();
   #quota = processorQuota();
   #usage = process.cpuUsage();
   #atMs = performance.now();
-
-  constructor() {
-    this.#delays.enable();
-  }
 
   sample(): Measurement {
     const elapsedMs = Math.max(1, performance.now() - this.#atMs);
@@ -114,8 +116,7 @@ export class LoadMeter implements Disposable {
     this.#loop = performance.eventLoopUtilization();
     const before = this.#host;
     this.#host = processorTimes();
-    const delayMs = waitMs(this.#delays);
-    this.#delays.reset();
+    const delayMs = this.#delay.takeMs(utilization);
     const quota = this.#sampleQuota(elapsedMs);
     const processors = {
       own: (user + system) / usPerMs / elapsedMs,
@@ -135,17 +136,6 @@ export class LoadMeter implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    this.#delays.disable();
+    this.#delay[Symbol.dispose]();
   }
-}
-
-/**
- * The histogram holds the times between turns of the loop. Work that arrives in a turn of length d waits d/2 on
- * average, and the probability of arriving in that turn is proportional to d. The average wait is the mean of d²
- * divided by twice the mean of d. The turns of an idle loop are as long as the histogram's resolution, so half of that
- * is subtracted.
- */
-function waitMs({ count, mean, stddev }: IntervalHistogram): number {
-  if (count === 0) return 0;
-  return (mean ** 2 + stddev ** 2) / (2 * mean) / nsPerMs - resolutionMs / 2;
 }

@@ -13,7 +13,8 @@ import type { HostingReadiness } from "../../core/placement/candidate.ts";
 import { type Clock, systemClock } from "../../runtime/clock.ts";
 import { ListenFault } from "../../runtime/listen-fault.ts";
 import type { Logger } from "../../runtime/log.ts";
-import { isAbort, sleep } from "../../runtime/retry.ts";
+import { everyPulse, nextPulse } from "../../runtime/pulse.ts";
+import { isAbort } from "../../runtime/retry.ts";
 import { ServiceError } from "../../runtime/service-error.ts";
 import { version } from "../../runtime/version.ts";
 import type { Identity } from "../authority/identity.ts";
@@ -30,7 +31,15 @@ import { decodeMetadata, encodeMetadata, type MemberRole } from "../gossip/metad
 import { type KnownEndpoints, knownEndpoints } from "../rpc/known-endpoints.ts";
 import { type Characteristics, characteristics } from "./characteristics.ts";
 import type { GossipSection } from "./config.ts";
-import { applicationLoadOf, type BatonUse, isApplicationCause, LoadMeter, loadOf, smoothed } from "./load.ts";
+import {
+  applicationLoadOf,
+  type BatonUse,
+  isApplicationCause,
+  LoadMeter,
+  loadOf,
+  samplePeriodMs,
+  smoothed,
+} from "./load.ts";
 import { literalSeeds, type Resolve, resolveBySystem, watchSeeds } from "./seeds.ts";
 
 export interface ClusterMember {
@@ -102,7 +111,8 @@ export interface MembershipOptions extends Offer {
   readonly resolve?: Resolve;
 }
 
-const loadIntervalMs = 1_000;
+const firstSampleMs = 1_000;
+const troublePeriodMs = 1_000;
 
 export class ClusterMembership implements Membership, AsyncDisposable {
   readonly #gossip: Gossip;
@@ -237,13 +247,14 @@ export class ClusterMembership implements Membership, AsyncDisposable {
   async #measure(signal: AbortSignal): Promise<void> {
     const { clock = systemClock, section, loadElsewhere = () => 0, batonUse } = this.#options;
     using meter = new LoadMeter();
+    using _troubles = everyPulse(systemClock, troublePeriodMs, () => this.#updateTrouble());
     // Starts at 0 and not at the first sample: the load of a start does not predict later load, and would stay
     // published for a while.
     let load = 0;
     let atMs = clock.monotonicMs();
     try {
+      await systemClock.sleep(firstSampleMs, signal);
       for (;;) {
-        await sleep(loadIntervalMs, signal);
         const nowMs = clock.monotonicMs();
         const sample = meter.sample();
         const now = Math.max(loadOf(sample, section.load), loadElsewhere());
@@ -253,7 +264,7 @@ export class ClusterMembership implements Membership, AsyncDisposable {
         atMs = nowMs;
         this.#load = load;
         this.#gossip.setLoad(load);
-        this.#updateTrouble();
+        await nextPulse(systemClock, samplePeriodMs(Math.max(load, now)), signal);
       }
     } catch (error) {
       if (!isAbort(error, signal)) throw error;

@@ -11,6 +11,7 @@ import type { Identity, Trust } from "../../cluster/authority/identity.ts";
 import type { NatsUser } from "../../cluster/authority/nats-permissions.ts";
 import { reloadCheckKey, withReloadCheck } from "../../cluster/authority/reload-check.ts";
 import { isNodeRole, type Role, type Subject } from "../../cluster/authority/role.ts";
+import { faultAt } from "../../cluster/authority/validity.ts";
 import type { KvBucket } from "../../cluster/bus/kv.ts";
 import type {
   AdmissionRequest,
@@ -28,6 +29,7 @@ import type {
 import { accept, type Result, refuse } from "../../core/api/result.ts";
 import { type Clock, stepDetector } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
+import { nextPulse } from "../../runtime/pulse.ts";
 import { AccessReceipts } from "./access-receipts.ts";
 import { AccessStore } from "./access-store.ts";
 import { grantedNames, type Resolver } from "./granted-names.ts";
@@ -84,6 +86,8 @@ export interface ClusterAuthorityOptions {
 const applyRetryMs = 5_000;
 const natsCheckTimeoutMs = 500;
 const hostCheckMs = 3_000;
+/** Certificates that will still be valid after this time are not read again before, unless the clock is set. */
+const hostRereadMs = 30_000;
 /** A server needs a moment to load changed users. */
 const reloadWaitsMs = [200, 400, 800];
 
@@ -144,14 +148,19 @@ export class ClusterAuthority implements AuthorityApi {
   async #followClock(signal: AbortSignal): Promise<void> {
     const { hostIdentities = () => [], clock, log } = this.#options;
     const hasStepped = stepDetector(clock);
+    let rereadMs = 0;
     while (!signal.aborted) {
-      for (const identity of hostIdentities())
+      const isStep = hasStepped();
+      const identities = isStep || clock.monotonicMs() >= rereadMs ? hostIdentities() : [];
+      if (identities.length > 0)
+        rereadMs = identities.every((each) => staysValid(each, clock.nowMs())) ? clock.monotonicMs() + hostRereadMs : 0;
+      for (const identity of identities)
         await this.host
           .renewInvalid(identity)
           .catch((error: unknown) => log.error({ error }, "could not replace a certificate of this host"));
-      if (hasStepped() && this.users.length > 0) await this.#apply();
+      if (isStep && this.users.length > 0) await this.#apply();
       await this.host.storeRecords();
-      await clock.sleep(hostCheckMs, signal).catch(() => undefined);
+      await nextPulse(clock, hostCheckMs, signal).catch(() => undefined);
     }
   }
 
@@ -336,4 +345,13 @@ export class ClusterAuthority implements AuthorityApi {
 
 function isSame(a: Subject, b: Subject): boolean {
   return a.role === b.role && a.name === b.name;
+}
+
+function staysValid(identity: Identity, nowMs: number): boolean {
+  try {
+    return [nowMs, nowMs + hostRereadMs].every((atMs) => faultAt(identity.validity, atMs) === undefined);
+  } catch {
+    // The renewal reports a certificate that can't be read.
+    return false;
+  }
 }

@@ -15,6 +15,7 @@ import type {
 import { accept, type Result, refuse } from "../../core/api/result.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
+import { nextPulse } from "../../runtime/pulse.ts";
 import type { AccessStore } from "./access-store.ts";
 import type { AccessRecords } from "./records.ts";
 import {
@@ -64,7 +65,7 @@ export class Rotation implements RotationApi {
     const { clock, log } = this.#options;
     while (!signal.aborted) {
       await this.advance().catch((error: unknown) => log.error({ error }, "could not go on replacing the CA"));
-      await clock.sleep(checkMs, signal).catch(() => undefined);
+      await nextPulse(clock, checkMs, signal).catch(() => undefined);
     }
   }
 

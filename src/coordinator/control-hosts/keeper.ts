@@ -3,6 +3,7 @@
 import { removeServer } from "../../cluster/bus/stream-copies.ts";
 import { writeFaultOfPeer } from "../../cluster/bus/write-fault.ts";
 import { accept, type Result } from "../../core/api/result.ts";
+import { nextPulse } from "../../runtime/pulse.ts";
 import { isAbort } from "../../runtime/retry.ts";
 import { type Admission, admissionOf, closedAdmission } from "./admission.ts";
 import { checkFirstHost, describeFirstHost, type OwnServices } from "./first-host.ts";
@@ -38,6 +39,8 @@ export interface KeeperOptions extends StoreMoveOptions {
 }
 
 const intervalMs = 250;
+/** While this host has applied the newest plan, and the store does not move. */
+const calmPeriodMs = 500;
 const retryIntervalMs = 1_000;
 const foundIntervalMs = 60_000;
 const askIntervalMs = 1_000;
@@ -135,7 +138,7 @@ export class ControlKeeper {
 
   /** Runs until the signal aborts. */
   async run(signal: AbortSignal): Promise<void> {
-    const { clock, log } = this.#options;
+    const { log } = this.#options;
     while (!signal.aborted) {
       try {
         await this.#askPeers(signal);
@@ -147,8 +150,15 @@ export class ControlKeeper {
         if (cause !== this.#waitingFor) log.warn({ cause }, "a change of the control hosts waits");
         this.#waitingFor = cause;
       }
-      await clock.sleep(this.#waitingFor === undefined ? intervalMs : retryIntervalMs, signal).catch(() => undefined);
+      await this.#pause(signal).catch(() => undefined);
     }
+  }
+
+  #pause(signal: AbortSignal): Promise<void> {
+    const { plans, clock } = this.#options;
+    if (this.#waitingFor !== undefined) return clock.sleep(retryIntervalMs, signal);
+    const isCalm = (plans.plan?.number ?? 0) === this.#appliedNumber && plans.plan?.move === undefined;
+    return isCalm ? nextPulse(clock, calmPeriodMs, signal) : clock.sleep(intervalMs, signal);
   }
 
   async #step(signal: AbortSignal): Promise<void> {

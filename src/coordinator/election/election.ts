@@ -9,6 +9,7 @@
 import type { KvBucket } from "../../cluster/bus/kv.ts";
 import { abortable } from "../../runtime/abortable.ts";
 import type { Clock } from "../../runtime/clock.ts";
+import { News } from "../../runtime/pulse.ts";
 import { isAbort } from "../../runtime/retry.ts";
 import type { Mirror } from "../store/mirror.ts";
 import { decodeLease, encodeEntry, type Lease, leaseKey } from "../store/stored.ts";
@@ -52,7 +53,8 @@ export interface ElectionOptions {
  */
 export const renewShare = 0.2;
 export const stopShare = 0.65;
-const pollMs = 50;
+/** Pause after an attempt to claim a term has failed. */
+const retryMs = 50;
 const electionJitterMs = 150;
 
 export class Election {
@@ -79,6 +81,8 @@ export class Election {
     const { bucket, mirror, renewal, clock, random } = this.#options;
     await mirror.reached(0, signal);
     await abortable(renewal.ready, signal);
+    const news = new News();
+    using _leases = this.#onLease(news.notify);
     for (;;) {
       const newest = this.newest();
       if (newest === undefined || newest.lease.released || this.#expired()) {
@@ -93,9 +97,21 @@ export class Election {
           if (created.kind === "created") return this.#hold(term, lease, beganMs, signal);
           await mirror.reachedTerm(term, signal);
         }
-      }
-      await clock.sleep(pollMs, signal);
+        await clock.sleep(retryMs, signal);
+      } else await news.waitAtMost(clock, Math.max(1, Math.ceil(this.#leftMs())), signal);
     }
+  }
+
+  /** Calls the listener whenever the newest lease is renewed, released or replaced. */
+  #onLease(listener: () => void): Disposable {
+    const end = new AbortController();
+    let known = this.newest()?.lease;
+    this.#options.mirror.onChange(() => {
+      const before = known;
+      known = this.newest()?.lease;
+      if (known !== before) listener();
+    }, end.signal);
+    return { [Symbol.dispose]: () => end.abort() };
   }
 
   /** To a coordinator whose watch has stalled, the lease of a living leader seems to have expired. */
@@ -106,13 +122,18 @@ export class Election {
   }
 
   #expired(): boolean {
+    return this.#leftMs() <= 0;
+  }
+
+  /** Time until the newest lease expires, counted from when this coordinator first saw its last renewal. */
+  #leftMs(): number {
     const newest = this.newest();
-    if (newest === undefined) return true;
+    if (newest === undefined) return 0;
     const key = leaseKey(newest.term);
     const now = this.#options.clock.monotonicMs();
     if (this.#seen?.key !== key || this.#seen.beat !== newest.lease.beat)
       this.#seen = { key, beat: newest.lease.beat, sinceMs: now };
-    return now - this.#seen.sinceMs >= this.#options.leaseMs;
+    return this.#options.leaseMs - (now - this.#seen.sinceMs);
   }
 
   #hold(term: bigint, lease: string, beganMs: number, outer: AbortSignal): Term {
@@ -136,18 +157,21 @@ export class Election {
     signal: AbortSignal,
     resign: (reason: string) => void,
   ): Promise<void> {
+    const { renewal, leaseMs, clock } = this.#options;
+    const news = new News();
+    using _leases = this.#onLease(news.notify);
     try {
       for (;;) {
         const newest = this.newest();
         if (newest !== undefined && newest.term > term)
           return resign(`${newest.lease.leader} holds the newer term ${newest.term}`);
         if (!held()) return resign(`the lease of term ${term} could not be renewed in time`);
-        await this.#options.clock.sleep(pollMs, signal);
+        await news.waitAtMost(clock, Math.max(1, Math.ceil(leaseMs * stopShare - renewal.ageMs())), signal);
       }
     } catch (error) {
       if (!isAbort(error, signal)) resign(`the lease of term ${term} can't be read: ${String(error)}`);
     } finally {
-      this.#options.renewal.release();
+      renewal.release();
     }
   }
 

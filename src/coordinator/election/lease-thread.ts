@@ -4,14 +4,16 @@
  */
 import { once } from "node:events";
 import { Worker } from "node:worker_threads";
+import { systemClock } from "../../runtime/clock.ts";
 import { siblingModule } from "../../runtime/installation.ts";
+import { everyPulse } from "../../runtime/pulse.ts";
 import type { Lease } from "../store/stored.ts";
 import { type LeaseOrder, type LeaseWorkerStart, sharedNowMs, sharedTime } from "./lease-protocol.ts";
 import type { LeaseRenewal } from "./lease-renewal.ts";
 
 const worker = siblingModule("lease-worker", import.meta.url);
 /** Interval at which the main thread shows that it does not hang. */
-const aliveMs = 250;
+const aliveMs = 500;
 /** Maximum time that a stopping process waits for its lease to be released. Otherwise the lease expires. */
 const endMs = 2_000;
 
@@ -28,7 +30,7 @@ export interface LeaseThreadOptions {
 export class LeaseThread implements LeaseRenewal, AsyncDisposable {
   readonly #worker: Worker;
   readonly #times = new BigInt64Array(new SharedArrayBuffer(2 * BigInt64Array.BYTES_PER_ELEMENT));
-  readonly #alive: NodeJS.Timeout;
+  readonly #alive: Disposable;
   readonly ready: Promise<void>;
 
   constructor({ bus, identityFile, intervalMs, validMs = Number.POSITIVE_INFINITY, onError }: LeaseThreadOptions) {
@@ -39,7 +41,7 @@ export class LeaseThread implements LeaseRenewal, AsyncDisposable {
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#worker.once("message", () => resolve());
     this.ready = promise;
-    this.#alive = setInterval(() => this.#showAlive(), aliveMs);
+    this.#alive = everyPulse(systemClock, aliveMs, () => this.#showAlive());
   }
 
   nowMs(): number {
@@ -60,7 +62,7 @@ export class LeaseThread implements LeaseRenewal, AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    clearInterval(this.#alive);
+    this.#alive[Symbol.dispose]();
     const exited = once(this.#worker, "exit");
     this.#order({ kind: "end" });
     const timer = setTimeout(() => void this.#worker.terminate(), endMs);

@@ -7,6 +7,7 @@ import { connectBus } from "../../cluster/bus/nats.ts";
 import { NatsKvBucket } from "../../cluster/bus/nats-kv.ts";
 import { knownEndpoints } from "../../cluster/rpc/known-endpoints.ts";
 import { systemClock } from "../../runtime/clock.ts";
+import { everyPulse } from "../../runtime/pulse.ts";
 import { isAbort } from "../../runtime/retry.ts";
 import { hangMs, type LeaseOrder, type LeaseWorkerStart, sharedNowMs, sharedTime } from "./lease-protocol.ts";
 import { LeaseWriter } from "./lease-writer.ts";
@@ -41,7 +42,7 @@ parentPort?.on("message", (order: LeaseOrder) => {
 });
 
 try {
-  using _reloads = systemClock.every(identityReloadMs, reloadIdentity);
+  using _reloads = everyPulse(systemClock, identityReloadMs, reloadIdentity);
   await bus.connection(end.signal);
   parentPort?.postMessage("ready");
   await writer.run(end.signal);

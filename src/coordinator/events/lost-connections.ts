@@ -17,6 +17,7 @@ import { eventsPerBatch } from "../../core/connections/event-queue.ts";
 import { batchText, closedText, describe, gapText, openedText } from "../../core/connections/event-text.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
+import { nextPulse } from "../../runtime/pulse.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
 import { type AbsentOwner, absentOwners } from "./absent-owners.ts";
 
@@ -60,7 +61,7 @@ export class LostConnections {
   /** Throws the abort reason. */
   async run(signal: AbortSignal): Promise<never> {
     const { bus, clock, log } = this.#parts;
-    for (let fault = ""; ; await clock.sleep(lookMs, signal)) {
+    for (let fault = ""; ; await nextPulse(clock, lookMs, signal)) {
       this.#look();
       const open = [...this.#absences.values()].filter(({ isClosed }) => !isClosed);
       try {

@@ -98,6 +98,11 @@ export class Failovers {
     }
   }
 
+  /** Whether any address has standbys. */
+  get isGuarding(): boolean {
+    return this.#guarded.length > 0;
+  }
+
   /** Sends the nodes their orders now, and not within the next second. */
   refresh(): void {
     const { cluster, clock } = this.#parts;

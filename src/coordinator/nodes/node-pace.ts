@@ -7,6 +7,7 @@
 
 import type { NodePace } from "../../cluster/rpc/server/node-stream.ts";
 import type { Clock } from "../../runtime/clock.ts";
+import { nextPulse } from "../../runtime/pulse.ts";
 import { isAbort } from "../../runtime/retry.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
 
@@ -21,6 +22,8 @@ const patienceMaxMs = 4_000;
 /** Time that one connecting node may take of a coordinator's processor. */
 const reconnectMsEach = 2;
 const turnMs = 50;
+/** A small cluster needs only one turn. */
+const eachTurnMin = 8;
 /** Time for nodes to notice a silent loss of their leader and to connect, besides that in which they are spread. */
 const noticeMs = 8_000;
 /** Time for a node that has lost its connection to this leader to connect again, besides that in which nodes are spread. */
@@ -54,13 +57,14 @@ export async function paceNodes(
     for (;;) {
       const connected = [...cluster.nodes.values()].filter((node) => node.connected);
       const { intervalMs, heardWithinMs, reconnectWithinMs } = paceOf(cluster.nodes.size);
-      const eachTurn = Math.ceil((connected.length * turnMs) / intervalMs);
+      const eachTurn = Math.max(eachTurnMin, Math.ceil((connected.length * turnMs) / intervalMs));
       const endMs = clock.monotonicMs() + intervalMs;
       for (let at = 0; at < connected.length; at += eachTurn) {
         for (const node of connected.slice(at, at + eachTurn)) node.pace({ heardWithinMs, reconnectWithinMs });
-        await clock.sleep(turnMs, signal);
+        if (at + eachTurn < connected.length) await clock.sleep(turnMs, signal);
       }
-      await clock.sleep(Math.max(0, endMs - clock.monotonicMs()), signal);
+      if (connected.length <= eachTurn) await nextPulse(clock, intervalMs, signal);
+      else await clock.sleep(Math.max(0, endMs - clock.monotonicMs()), signal);
     }
   } catch (error) {
     if (!isAbort(error, signal)) throw error;

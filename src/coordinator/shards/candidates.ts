@@ -14,6 +14,7 @@ import type { PeerReport, Peers } from "../../core/placement/peers.ts";
 import { isCaughtUp } from "../../core/placement/replica-phase.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import { endpointField, nameField } from "../../runtime/config-fields.ts";
+import { nextPulse } from "../../runtime/pulse.ts";
 import { isAbort } from "../../runtime/retry.ts";
 
 export interface TrackerCandidatesOptions {
@@ -80,7 +81,7 @@ export class TrackerCandidates implements Candidates {
       const hasChanged = textOf(answered) !== textOf(this.#reports);
       this.#reports = answered;
       if (hasChanged) this.#notify();
-      await clock.sleep(hasChanged ? askAgainMs : askMs, signal);
+      await (hasChanged ? clock.sleep(askAgainMs, signal) : nextPulse(clock, askMs, signal));
     }
   }
 

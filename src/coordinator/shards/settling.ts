@@ -14,6 +14,7 @@ import { movingLayouts, settleBuckets } from "../../core/placement/operator-buck
 import type { PeerReport } from "../../core/placement/peers.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
+import { nextPulse } from "../../runtime/pulse.ts";
 import { isAbort } from "../../runtime/retry.ts";
 import type { Leader } from "../leader.ts";
 import { republishedPositions } from "./moved-flows.ts";
@@ -39,7 +40,7 @@ export async function settleLayouts(options: SettlingOptions, signal: AbortSigna
   try {
     for (;;) {
       await checkChanges(options, signal);
-      await options.clock.sleep(checkPauseMs, signal);
+      await nextPulse(options.clock, checkPauseMs, signal);
     }
   } catch (error) {
     if (!isAbort(error, signal)) throw error;

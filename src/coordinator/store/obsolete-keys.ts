@@ -8,6 +8,7 @@
 import type { KvBucket } from "../../cluster/bus/kv.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
+import { nextPulse } from "../../runtime/pulse.ts";
 import { isAbort } from "../../runtime/retry.ts";
 import type { Mirror } from "./mirror.ts";
 
@@ -43,7 +44,7 @@ export async function removeObsoleteKeys(options: ObsoleteKeysOptions): Promise<
       if (failed !== undefined) {
         log.warn({ error: failed.reason }, "could not remove obsolete keys from the store; trying again");
         await clock.sleep(retryMs, signal);
-      } else if (!isMoreDue) await clock.sleep(pauseMs, signal);
+      } else if (!isMoreDue) await nextPulse(clock, pauseMs, signal);
     }
   } catch (error) {
     if (!isAbort(error, signal)) throw error;

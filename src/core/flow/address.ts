@@ -76,12 +76,13 @@ export function isLinkScoped(address: IpAddress): boolean {
 
 /** Private networks (RFC 1918, RFC 4193), and the shared one of RFC 6598. */
 export const privateNetworks: readonly Prefix[] = [
-  "10.0.0.0/8",
-  "172.16.0.0/12",
-  "192.168.0.0/16",
-  "100.64.0.0/10",
-  "fc00::/7",
-].flatMap((text) => parsePrefix(text) ?? []);
+  // Not parsed, because the first test of an IPv6 address compiles a large expression, which each command would wait for.
+  { address: "10.0.0.0" as IpAddress, length: 8 },
+  { address: "172.16.0.0" as IpAddress, length: 12 },
+  { address: "192.168.0.0" as IpAddress, length: 16 },
+  { address: "100.64.0.0" as IpAddress, length: 10 },
+  { address: "fc00::" as IpAddress, length: 7 },
+];
 
 export function isPrivateAddress(address: IpAddress): boolean {
   return privateNetworks.some((network) => prefixContains(network, address));

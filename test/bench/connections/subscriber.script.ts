@@ -1,9 +1,11 @@
 /**
  * Reads the connection events from the NATS server in its argument, and drops repeats. It answers each line of its input with
- * what it has received. After the line "reset" it counts from zero.
+ * what it has received. After the line "reset" it counts from zero. A second argument names the file of an identity.
  */
 import { createInterface } from "node:readline";
 import { connect } from "nats";
+import { Identity } from "../../../src/cluster/authority/identity.ts";
+import { credentialsOf } from "../../../src/cluster/bus/nats-credentials.ts";
 import { type ConnectionBatch, connectionStreamName } from "../../../src/core/api/connection-events.ts";
 import { percentile } from "../ratio.ts";
 
@@ -15,7 +17,11 @@ export interface Received {
   readonly delayMs?: { readonly p50: number; readonly p99: number };
 }
 
-const connection = await connect({ servers: process.argv.slice(2) });
+const [servers = "", identityFile] = process.argv.slice(2);
+const connection = await connect({
+  servers,
+  ...credentialsOf(identityFile === undefined ? undefined : Identity.read(identityFile), () => undefined),
+});
 const streams = await (await connection.jetstreamManager()).streams.names().next();
 const hasStream = streams.includes(connectionStreamName);
 const delaysMs = new Map<string, number>();

@@ -1,9 +1,10 @@
 /** baton as a package installs it: compiled JavaScript without the TypeScript sources. */
 import { execFileSync } from "node:child_process";
-import { cpSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
+import { mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { repositoryRoot } from "../../check/files.ts";
+import { buildLock } from "../../support/packed-package.ts";
 
 export class Installation implements Disposable {
   readonly directory = mkdtempSync(join(tmpdir(), "baton-bench-"));
@@ -12,9 +13,10 @@ export class Installation implements Disposable {
   readonly env: NodeJS.ProcessEnv = { ...process.env, NODE_COMPILE_CACHE: join(this.directory, "cache") };
 
   build(): void {
-    execFileSync("sh", [join(repositoryRoot, "packaging/build")]);
-    for (const path of ["bin/baton", "dist", "package.json", "packaging/systemd", "proto", "schemas"])
-      cpSync(join(repositoryRoot, path), join(this.directory, path), { recursive: true });
+    const paths = ["bin", "dist", "package.json", "packaging/systemd", "proto", "schemas"];
+    const script = 'sh packaging/build && cp -a --parents "$@" "$0"';
+    execFileSync("flock", [buildLock, "sh", "-c", script, this.directory, ...paths], { cwd: repositoryRoot });
+    symlinkSync(join(repositoryRoot, "nats"), join(this.directory, "nats"));
     symlinkSync(join(repositoryRoot, "node_modules"), join(this.directory, "node_modules"));
   }
 

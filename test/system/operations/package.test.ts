@@ -60,6 +60,7 @@ describe("the npm package", () => {
         "packaging/systemd/agent-gate.nft",
         "packaging/monitoring/alerts.yaml",
         "dist/console/LICENSE.preact",
+        "dist/services/cli/inventory.cjs",
         "dist/services/cli/remap.cjs",
         "dist/services/cli/remap-bundle.LICENSES",
         "bin/get-nats-server",

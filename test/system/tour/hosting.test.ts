@@ -6,6 +6,8 @@ import { createInterface } from "node:readline";
 import type { Readable, Writable } from "node:stream";
 import { json } from "node:stream/consumers";
 import { afterAll, beforeAll, expect, it } from "vitest";
+import { hostFiles } from "../../../services/cli/setup/host-files.ts";
+import { writeAgentHosting } from "../../../services/cli/setup/hosting.ts";
 import type { MemberView, ShardView } from "../../../src/core/api/views.ts";
 import { readConfigDocument, writeConfigDocument } from "../../../src/runtime/config-file.ts";
 import { killed } from "../../support/killed.ts";
@@ -55,6 +57,8 @@ function startOn(host: string, command: readonly string[]): ChildProcessByStdio<
 
 it("instances host all shards after init --hosting, except one that declines (P16)", async () => {
   const first = await local<Initialized>("vm-a", ["init", "--hosting", "--agent", "--agents", "vm-b,vm-c"]);
+  expect(readConfigDocument(cluster.at("vm-a", "agent.yaml")).has("hosting"), "a second tracker on vm-a").toBe(false);
+  writeAgentHosting(hostFiles(cluster.at("vm-a")), true);
   ignoreMachine("vm-a");
   cluster.start("vm-a", first, inGroup("vm-a"));
   await expect.poll(() => copiesOf("vm-a-tracker"), patience).toBeGreaterThan(0);

@@ -53,6 +53,11 @@ async function samplesOf(...lives: readonly Process[]) {
 
 it.each<[string, Process, boolean]>([
   ["a coordinator", coordinator, true],
+  [
+    "a tracker of a package",
+    { name: "node", args: "node /opt/baton/dist/services/containers/bundle/main.js tracker" },
+    true,
+  ],
   ["a tracker of a checkout", { name: "node", args: "node /src/services/cli/main.ts tracker" }, true],
   ["baton's NATS server", { name: "nats-server", args: "nats-server --config CONTROL/nats.conf" }, true],
   ["a process with brackets in its name", { ...coordinator, name: "node) 1 (2" }, true],

@@ -63,7 +63,7 @@ export class Gossip implements AsyncDisposable {
     const { config, name, metadata, random, seeds } = options;
     const address = options.advertise ?? transport.address;
     const self = { name, address, metadata, versions: protocolVersions };
-    this.#machine = new Swim({ config, self, random, seeds });
+    this.#machine = new Swim({ config, self, random, seeds, probesAtPulses: true });
   }
 
   /** Joins the cluster. */
@@ -233,7 +233,7 @@ export class Gossip implements AsyncDisposable {
   /** Sets a single timer for the earliest deadline. */
   #arm(): void {
     const dueMs = this.#machine.nextDueMs;
-    if (!this.#isOpen || (this.#timer !== undefined && this.#timerMs <= dueMs)) return;
+    if (!this.#isOpen || (this.#timer !== undefined && this.#timerMs === dueMs)) return;
     clearTimeout(this.#timer);
     this.#timerMs = dueMs;
     const waitMs = Math.min(sleepMaxMs, Math.max(0, dueMs - this.#nowMs()));

@@ -5,6 +5,7 @@
 
 import { clocksDiffer } from "../../../core/api/status.ts";
 import { stepDetector, systemClock } from "../../../runtime/clock.ts";
+import { everyPulse } from "../../../runtime/pulse.ts";
 import type { Identity } from "../../authority/identity.ts";
 import { compareClock, exchangeIntervalMs } from "../clock-exchange.ts";
 import { hasCause } from "./failover.ts";
@@ -16,7 +17,7 @@ export class ClockReporter implements Disposable {
   readonly #endpoints: () => readonly string[];
   readonly #hasStepped = stepDetector(systemClock);
   readonly #end = new AbortController();
-  readonly #timer = systemClock.every(lookMs, () => this.#look());
+  readonly #timer = everyPulse(systemClock, lookMs, () => this.#look());
   #isInDoubt = false;
   /** Monotonic. */
   #dueAtMs = 0;

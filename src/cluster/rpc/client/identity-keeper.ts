@@ -7,6 +7,7 @@ import { certificateFaults } from "../../../core/api/status.ts";
 import { systemClock } from "../../../runtime/clock.ts";
 import { isLoopback, parseEndpoint } from "../../../runtime/endpoint.ts";
 import type { Logger } from "../../../runtime/log.ts";
+import { everyPulse } from "../../../runtime/pulse.ts";
 import { backoffBoundMs, isAbort, sleep } from "../../../runtime/retry.ts";
 import { AccessReceiptFile } from "../../authority/access-receipt.ts";
 import { revokedRefusal } from "../../authority/call-access.ts";
@@ -25,7 +26,7 @@ import { TrustCall } from "./trust-call.ts";
 const trustIntervalMs = 10_000;
 const retryInitialMs = 1_000;
 /** Interval at which the saved endpoints are read again. */
-const reloadMs = 1_000;
+const reloadMs = 2_000;
 
 export interface OwnIdentityOptions {
   /** The setting `identity`. Undefined: this process has none. */
@@ -97,7 +98,7 @@ export async function keepIdentity(
   await using learner = new EndpointLearner({ saved, coordinators, log });
   const renewal = new Renewal({ identity, coordinators, endpoints, places, log });
   // A command may have pointed this member at other servers.
-  using _reloads = systemClock.every(reloadMs, () => saved.reload());
+  using _reloads = everyPulse(systemClock, reloadMs, () => saved.reload());
   const trust = new TrustCall(new AccessReceiptFile(identity.file), log);
   using clockReporter = shared ? undefined : new ClockReporter(identity, endpoints);
   let failures = 0;

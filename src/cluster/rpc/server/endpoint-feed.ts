@@ -1,11 +1,14 @@
 /** The cluster's servers as a coordinator tells them to members: on request, and to watchers after every change. */
 
 import { abortable } from "../../../runtime/abortable.ts";
+import { systemClock } from "../../../runtime/clock.ts";
 import { formatEndpoint, isLoopback, natsEndpoint, parseEndpoint } from "../../../runtime/endpoint.ts";
+import { everyPulse } from "../../../runtime/pulse.ts";
 import { byKind, type ClusterEndpoints, type EndpointKind } from "../../authority/endpoint-memory.ts";
 
 /** The source looks at all members of the gossip, so it is not asked for every call. */
 const lookMs = 250;
+const watchPeriodMs = 1_000;
 
 type Told = Record<EndpointKind, string[]>;
 
@@ -15,7 +18,7 @@ export class EndpointFeed {
   #told: Told = byKind(() => []);
   #lookedAtMs = Number.NEGATIVE_INFINITY;
   #watchers = 0;
-  #timer: NodeJS.Timeout | undefined;
+  #timer: Disposable | undefined;
 
   constructor(source: () => ClusterEndpoints) {
     this.#source = source;
@@ -28,7 +31,7 @@ export class EndpointFeed {
 
   /** The current endpoints, and then every change. */
   async *watch(signal: AbortSignal): AsyncGenerator<Told, void, undefined> {
-    if (this.#watchers++ === 0) this.#timer = setInterval(() => this.#look(), lookMs);
+    if (this.#watchers++ === 0) this.#timer = everyPulse(systemClock, watchPeriodMs, () => this.#look());
     let wake = (): void => undefined;
     const onChange = (): void => wake();
     this.#waiting.add(onChange);
@@ -42,7 +45,7 @@ export class EndpointFeed {
       }
     } finally {
       this.#waiting.delete(onChange);
-      if (--this.#watchers === 0) clearInterval(this.#timer);
+      if (--this.#watchers === 0) this.#timer?.[Symbol.dispose]();
     }
   }
 

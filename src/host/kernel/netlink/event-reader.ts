@@ -4,7 +4,9 @@
  * The kernel's receive buffer holds the events while this process is busy. If it overflows, the handler is told.
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { isAbort, sleep } from "../../../runtime/retry.ts";
+import { systemClock } from "../../../runtime/clock.ts";
+import { News } from "../../../runtime/pulse.ts";
+import { isAbort } from "../../../runtime/retry.ts";
 import { DatagramSlots } from "../datagram-slots.ts";
 import { datagramBytes, type NetlinkSocket } from "./netlink.ts";
 
@@ -24,13 +26,15 @@ export interface EventHandlers<Records> {
   /** Called when the subscription has ended unexpectedly. No other call follows. */
   readonly fail: (error: Error) => void;
   /** Time between two readings while events keep coming, because waking up for each costs more than reading it. */
-  readonly gatherMs?: (lastDatagrams: number) => number;
+  readonly gatherMs?: (lastDatagrams: number, readingsInRow: number) => number;
 }
 
 /** A batch ends when it has so many datagrams, so that it does not occupy the thread for long. */
 const batchDatagramsMax = 512;
 /** Enough for the events that a buffer of 32 MiB holds. */
 const queuedBatchesMax = 128;
+/** A wait of this length for the next event ends a row of readings. */
+const silenceMs = 200;
 const datagramsPerCall = 16;
 /** All readers use them, because each reads its datagrams synchronously. */
 const slots = new DatagramSlots(datagramsPerCall, datagramBytes);
@@ -44,6 +48,7 @@ export class EventReader<Records> implements Disposable {
   readonly #source: EventSource<Records>;
   readonly #handlers: EventHandlers<Records>;
   readonly #closed = new AbortController();
+  readonly #hurry = new News();
   #hasOverflowed = false;
 
   /** Owns the source. */
@@ -69,12 +74,19 @@ export class EventReader<Records> implements Disposable {
     return false;
   }
 
+  /** Ends the pause in which events gather. */
+  hurry(): void {
+    this.#hurry.notify();
+  }
+
   async #run(signal: AbortSignal): Promise<void> {
     const { gatherMs } = this.#handlers;
-    for (;;) {
+    for (let inRow = 0; ; ) {
+      const emptyMs = systemClock.monotonicMs();
       await this.#source.socket.readable(signal);
+      if (systemClock.monotonicMs() - emptyMs >= silenceMs) inRow = 0;
       for (let read = await this.#readAll(signal); read > 0 && gatherMs; read = await this.#readAll(signal))
-        await sleep(gatherMs(read), signal);
+        await this.#hurry.waitAtMost(systemClock, gatherMs(read, ++inRow), signal);
     }
   }
 

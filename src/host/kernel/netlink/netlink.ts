@@ -81,7 +81,8 @@ const familyNames: Readonly<Record<number, string>> = { 0: "route", 4: "sock_dia
 export class NetlinkSocket implements Disposable {
   readonly #socket: KernelSocket;
   readonly #family: string;
-  readonly #buffer = new Uint8Array(datagramBytes);
+  /** Not filled with zeros, so that it takes memory only as far as the kernel has written to it. */
+  readonly #buffer = new Uint8Array(Buffer.allocUnsafeSlow(datagramBytes).buffer);
   readonly #view = viewOf(this.#buffer);
   #sequence = 0;
 

@@ -1,8 +1,8 @@
-/** Finds out what the rules of other programs on this host do with connection tracking. */
-import { readFileSync } from "node:fs";
+import { readKernelText } from "../../../runtime/kernel-text.ts";
 import { decodeAttributes, textAttribute } from "../netlink/attributes.ts";
 import type { NetlinkSocket } from "../netlink/netlink.ts";
 import { nftHeaderBytes, nftMessage } from "./nft-message.ts";
+import { RulesetMemo } from "./ruleset-memo.ts";
 
 export interface ForeignTracking {
   /** True for a stateful firewall and for address translation. Both break connections that are not tracked. */
@@ -28,8 +28,12 @@ const exempting = encoded(["notrack", "CT", "NOTRACK"]);
  * @param socket of the family netfilter
  * @throws KernelError if the kernel refuses the listing
  */
-export function readForeignTracking(socket: NetlinkSocket): ForeignTracking {
+export function readForeignTracking(socket: NetlinkSocket, memo = new RulesetMemo<ForeignTracking>()): ForeignTracking {
   if (hasLegacyTables()) return { needs: true, exempts: true };
+  return memo.get(socket, () => readRules(socket));
+}
+
+function readRules(socket: NetlinkSocket): ForeignTracking {
   const rules = socket.dump(nftMessage.getRule, header, "list the rules of nftables");
   const foreign = rules.flatMap(({ payload }) => {
     const rule = decodeAttributes(payload.subarray(header.length));
@@ -43,11 +47,5 @@ export function readForeignTracking(socket: NetlinkSocket): ForeignTracking {
 
 /** Netlink does not list the rules of iptables-legacy, so each of its tables counts. */
 function hasLegacyTables(): boolean {
-  return ["ip", "ip6"].some((family) => {
-    try {
-      return readFileSync(`/proc/net/${family}_tables_names`).length > 0;
-    } catch {
-      return false;
-    }
-  });
+  return ["ip", "ip6"].some((family) => readKernelText(`/proc/net/${family}_tables_names`) !== "");
 }

@@ -50,7 +50,6 @@ describe("a load", () => {
 
   it("includes the delay of a blocked event loop", async () => {
     using meter = new LoadMeter();
-    // The histogram ignores a turn that began before its first complete one.
     await sleep(100, signal);
     const endMs = performance.now() + 600;
     while (performance.now() < endMs);

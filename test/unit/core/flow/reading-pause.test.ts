@@ -12,3 +12,7 @@ it.each([
 ])("%s, an agent reads connection events after %i ms (E15)", (_when, pauseMs, limits, isAtRest, events) => {
   expect(readingPauseMs({ ...defaultFlushLimits, ...limits }, isAtRest, events)).toBe(pauseMs);
 });
+
+it("an agent gathers the events of a steady trickle, except during a remap (E15)", () => {
+  expect([true, false].map((isAtRest) => readingPauseMs(defaultFlushLimits, isAtRest, 4, 20))).toEqual([250, 5]);
+});
