@@ -25,7 +25,7 @@ const pair: readonly Step[] = [
   shown(pairPage, downloadGets(/^lb1, line \d+$/m)),
 
   run("kill $download; wait $drain"),
-  shown(pairPage, run("cat $dir/drain", /^This host is free\.$/m)),
+  shown("README.md", shown(pairPage, run("cat $dir/drain", /^This host is free\.$/m)), { command: "baton drain" }),
 
   run("baton lab exec lb1 -- baton resume", /may hold its addresses again/),
   shown(pairPage, retry(askPair, /^lb1$/), { nth: 2 }),

@@ -69,10 +69,10 @@ describe("the npm package", () => {
     );
   });
 
-  it("contains every file that its README and the manual's index link to", () => {
+  it("contains every document that its README and the manual's index link to", () => {
     const linked = [".", "docs"].flatMap((folder) => {
       const readme = readFileSync(join(repositoryRoot, folder, "README.md"), "utf8");
-      return [...readme.matchAll(/\]\((?!https?:)([^)#]+)/g)].map(([, path = ""]) => join(folder, path));
+      return [...readme.matchAll(/\]\((?!https?:|src\/)([^)#]+)/g)].map(([, path = ""]) => join(folder, path));
     });
     expect(linked).toContain("SPEC.md");
     expect(installed.files).toEqual(expect.arrayContaining(linked));
