@@ -19,6 +19,8 @@ export const guesses: readonly Guess[] = [
   ...verbs("", "instances", ["cordon", "uncordon"]),
   ...verbs("", "cluster", ["members", "shards"]),
   ...verbs("nodes", "instances", ["cordon", "uncordon"]),
+  ...synonyms("drain", ["instances drain", "nodes drain", "cluster drain", "maintenance"]),
+  ...synonyms("resume", ["instances resume", "nodes resume", "cluster resume", "undrain", "floating undrain"]),
   ...synonyms("remap", ["move", "addresses move", "remaps add", "remaps create", "remaps start"]),
   ...synonyms("remaps abort", [
     "remap cancel",

@@ -27,7 +27,7 @@ function addCordon(group: Command, host: Host, usage: "cordon" | "uncordon", sum
   addCommand(group, {
     usage,
     summary,
-    details: "No address moves because of this.",
+    details: "No address moves because of this. `baton drain` and `baton resume` also move the addresses.",
     examples: [{ command: `baton instances ${usage} vm-a`, what: `${usage} vm-a` }],
   })
     .argument("<name>", "name of the instance")

@@ -44,9 +44,9 @@ async function refuseIfUsed(coordinators: BatonClient, instance: InstanceView): 
 }
 
 function remedyFor({ kind, address }: Use, { name, connected }: InstanceView): string {
-  if (kind.startsWith("floating")) return `run  baton floating drain  on ${name}`;
+  if (kind.startsWith("floating")) return `run  baton drain  on ${name}`;
   if (kind === "relays") return `end the relay: remap ${address} to its holder, without --steer source`;
-  if (connected) return `baton evacuate ${name} --wait completed`;
+  if (connected) return `baton drain ${name}`;
   return kind === "leaving"
     ? `start its agent. If its host is gone, run  baton instances rm ${name}  and  baton nodes revoke ${name}`
     : `start its agent. If its host is gone, run  baton evacuate ${name} --no-follow`;
@@ -76,7 +76,7 @@ async function withdraw(
     await awaitShards(shell, options, name, shards);
     await refuseIfUsed(coordinators, instance);
   } catch (error) {
-    shell.terminal.note(`${name} stays cordoned. To keep it, run  baton instances uncordon ${name}`);
+    shell.terminal.note(`${name} stays cordoned. To keep it, run  baton resume ${name}`);
     throw error;
   }
 }

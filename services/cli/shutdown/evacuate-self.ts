@@ -47,7 +47,7 @@ export async function evacuateSelf(shell: Shell, withinMs: number, options: Floa
   }
   if (evacuation === undefined) throw new CommandFailed(exitCodes.unreachable, "no leading coordinator has answered");
   expectEvacuated(evacuation);
-  const back = `${name} is evacuated. To bring its addresses back: baton evacuate ${name} --undo`;
+  const back = `${name} is evacuated. To bring its addresses back: baton resume ${name}`;
   terminal.lines([[evacuation.moves.length === 0 ? `${name} has no address to evacuate.` : back]]);
 }
 

@@ -8,13 +8,15 @@ import { ControlClient } from "../../../src/cluster/rpc/client/control-client.ts
 import type { CallOptions } from "../../../src/cluster/rpc/client/leader-calls.ts";
 import { checkForms, parseCheck } from "../../../src/core/api/check.ts";
 import { durationForms, parseDuration } from "../../../src/core/api/duration.ts";
-import type { Evacuation, EvacuationPlan } from "../../../src/core/api/evacuation.ts";
+import type { DrainRequest, Evacuation, EvacuationPlan } from "../../../src/core/api/evacuation.ts";
 import { previewWithOptionNames } from "../../../src/core/api/option-names.ts";
+import type { RemapPolicy } from "../../../src/core/api/policy.ts";
 import type { Remap } from "../../../src/core/api/remap.ts";
 import type { AddressView } from "../../../src/core/api/views.ts";
 import { movedBy, notUndone } from "../../../src/core/evacuation/undo.ts";
 import { type IpAddress, parseIpAddress } from "../../../src/core/flow/address.ts";
 import type { Flow } from "../../../src/core/flow/flow.ts";
+import { allPorts, parsePortRange, portRangeForms } from "../../../src/core/flow/port-range.ts";
 import { clientFilter, type FlowSearch, type FoundFlows, flowSearch, flowsShownMax } from "../flow-search.ts";
 import { plain } from "../model/tables.ts";
 import type { Call } from "../source.ts";
@@ -46,6 +48,7 @@ const words = z.array(text).max(64).readonly();
 const ofRemap = z.object({ id: text });
 const move = z.object({ address: text, target: text, options: words });
 const evacuation = z.object({ source: text, to: words, options: words, undo: z.boolean() });
+const drain = z.object({ source: text, resume: z.boolean(), cutAfter: text, ignorePorts: text });
 const settings = z.object({
   address: text,
   group: text.exactOptional(),
@@ -64,7 +67,21 @@ export const calls = {
   move: call("change", move.extend(once), ({ options, ...request }, context) =>
     shown(context, context.client.createRemap({ ...request, policy: context.parsePolicy(options) }, context.terms)),
   ),
-  plan: call("read", evacuation, planEvacuation),
+  planDrain: call("read", drain, async (input, context) => {
+    const plan = await context.client.planDrain(drainRequestOf(input), context.terms);
+    return await withPreviews(plan, {}, context);
+  }),
+  drain: call("change", drain.extend(once), ({ idempotencyKey, ...input }, { client, terms }) =>
+    client.drain({ ...drainRequestOf(input), idempotencyKey }, terms),
+  ),
+  plan: call("read", evacuation, async ({ options, ...request }, context) => {
+    const policy = context.parsePolicy(options);
+    return await withPreviews(
+      await context.client.planEvacuation({ ...request, policy }, context.terms),
+      policy,
+      context,
+    );
+  }),
   evacuate: call(
     "change",
     evacuation.extend({ ...once, confirmed: z.array(z.object({ address: text, target: text })).readonly() }),
@@ -139,9 +156,10 @@ async function shown({ mirror }: CallContext, order: Promise<Remap>): Promise<Re
 }
 
 /** A plan has no warnings of its own. They and `flows` come from the previews of its first moves, `previewed` in number. */
-async function planEvacuation(
-  { options, ...request }: z.output<typeof evacuation>,
-  { client, terms, parsePolicy }: CallContext,
+async function withPreviews(
+  plan: EvacuationPlan,
+  policy: Partial<RemapPolicy>,
+  { client, terms }: CallContext,
 ): Promise<
   EvacuationPlan & {
     readonly warnings: readonly string[];
@@ -149,8 +167,6 @@ async function planEvacuation(
     readonly flows: number | undefined;
   }
 > {
-  const policy = parsePolicy(options);
-  const plan = await client.planEvacuation({ ...request, policy }, terms);
   const previews = await Promise.all(
     plan.moves.slice(0, previewedMovesMax).map((one) => client.previewRemap({ ...one, policy }, terms)),
   );
@@ -215,6 +231,16 @@ async function invite(
   }
   using authority = new AuthorityClient(options);
   return await authority.createToken(role, name, durationMsOf(valid));
+}
+
+function drainRequestOf({ cutAfter, ignorePorts, ...request }: z.output<typeof drain>): DrainRequest {
+  const ranges = (ignorePorts.match(/[^\s,]+/g) ?? []).map((word) => {
+    const range = word === "all" ? allPorts : parsePortRange(word);
+    if (range === undefined) throw new Error(`expected all, or ${portRangeForms}`);
+    return range;
+  });
+  if (cutAfter === "") return { ...request, ignorePorts: ranges };
+  return { ...request, ignorePorts: ranges, policy: { deadlineMs: durationMsOf(cutAfter), onDeadline: "cut" } };
 }
 
 function checkOf(check: string): string {

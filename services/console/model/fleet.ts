@@ -3,6 +3,7 @@
 import { type Explanation, troublesIn } from "../../../src/core/api/cause.ts";
 import { isFailing } from "../../../src/core/api/check.ts";
 import { allUses, type Use } from "../../../src/core/api/use.ts";
+import type { SingleFailure } from "../../../src/core/status/single-failures.ts";
 import { isEnded } from "./curve.ts";
 import type { AddressRow, InstanceRow, RemapRow, Tables } from "./tables.ts";
 
@@ -166,4 +167,13 @@ export function matching(fleet: readonly FleetInstance[], search: string, state:
       (state === "" || states.some((one) => one === state)) &&
       (row.name.includes(wanted) || holdings.some(has) || leaving.some(has)),
   );
+}
+
+/** What stops while the instance's host is off. Undefined if the cluster has a leader without it. */
+export function outageText(
+  name: string,
+  failures: readonly Pick<SingleFailure, "instances">[] = [],
+): string | undefined {
+  const isNeeded = failures.some(({ instances }) => instances?.includes(name));
+  return isNeeded ? "commands and this console stop while this control host is off" : undefined;
 }

@@ -1,6 +1,7 @@
 /** The blocks of docs/reference/metrics.md: what the services register, and the alerts of the package. */
-import { Registry } from "prom-client";
+
 import { readFileSync } from "node:fs";
+import { Registry } from "prom-client";
 import { parse } from "yaml";
 import { floatingMetrics } from "../../../services/agent/floating-metrics.ts";
 import { hostingMetrics } from "../../../services/agent/hosting-metrics.ts";
@@ -15,10 +16,10 @@ import type { Hosting } from "../../../src/agent/hosting/hosting.ts";
 import { gossipField } from "../../../src/cluster/membership/config.ts";
 import { ClusterMembership } from "../../../src/cluster/membership/membership.ts";
 import type { FloatingAgent } from "../../../src/floating/floating-agent.ts";
+import { gatewayCounters } from "../../../src/host/dataplane/gateway/gateway-ruleset.ts";
 import type { NodeAgent } from "../../../src/kubernetes/node-agent.ts";
 import { createLog } from "../../../src/runtime/log.ts";
 import { type Blocks, code, header, row, sentence } from "../generated-blocks.ts";
-import { gatewayCounters } from "../../../src/host/dataplane/gateway/gateway-ruleset.ts";
 
 interface Metric {
   readonly name: string;

@@ -78,7 +78,7 @@ describe("two machines on a LAN", { timeout: 300_000 }, () => {
     await remap("vm-b", "completed");
     const old = await pair.connect();
     await remap("vm-a", "draining");
-    const refused = { code: 3, stderr: expect.stringMatching(/still drains its connections.*baton evacuate vm-b/s) };
+    const refused = { code: 3, stderr: expect.stringMatching(/still drains its connections.*baton drain vm-b/s) };
     expect(await cluster.run("vm-a", ["nodes", "remove", "vm-b"])).toMatchObject(refused);
     await cluster.expectAlive(old, "vm-b");
     await cluster.client.close(old);

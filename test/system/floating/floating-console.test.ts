@@ -68,7 +68,7 @@ describe("the console of a pair", { timeout: 120_000 }, () => {
 
   it("shows the drain live", async () => {
     await visit("Overview");
-    expect(await copyCommand(page.getByRole("row", { name: "lb1 serving" }))).toBe("baton floating drain");
+    expect(await copyCommand(page.getByRole("row", { name: "lb1 serving" }))).toBe("baton drain");
     await handOver(lan, "lb1");
     await seesRow(`lb1 draining ${lan.address} old connections 20`);
     await seesRow(`10.0.1.12 serving ${lan.address}`);

@@ -42,6 +42,8 @@ describe("the console", { timeout: 120_000 }, () => {
   const rowOf = (name: string, of = page): Locator =>
     of.getByRole("region", { name: "Instances" }).getByRole("row", { name });
   const visit = (view: string): Promise<void> => page.getByRole("navigation").getByRole("link", { name: view }).click();
+  const visitInstance = (name: string, of = page): Promise<void> =>
+    rowOf(name, of).getByRole("link", { name, exact: true }).click();
   const expectAccessible = async (name: string, of = page): Promise<void> => {
     await saveScreenshot(of, name);
     expect(await accessibilityFaults(of)).toEqual([]);
@@ -244,7 +246,7 @@ describe("the console", { timeout: 120_000 }, () => {
     await killService(fixture.lab, serviceOf(fixture.lab, second), signal());
     await sees(/The cluster does not answer\. The data is \d+\ss old\./);
     await sees("draining", rowOf("vm-a"));
-    expect(await button("Evacuate vm-b").isDisabled()).toBe(true);
+    expect(await button("Drain vm-b").isDisabled()).toBe(true);
     startService(fixture.lab, serviceOf(fixture.lab, first));
     await sees(`${first} leads.`);
     await page.getByText("The cluster does not answer.").waitFor({ state: "detached" });
@@ -283,6 +285,7 @@ describe("the console", { timeout: 120_000 }, () => {
   it("lets an administrator evacuate an instance after its plan, and release it after the deadline", async () => {
     administrator = cleanUp.use(await consoleOf("administer"));
     await using own = await pageAt(administrator.url);
+    await visitInstance("vm-a", own);
     await button("Evacuate vm-a", own).click();
     const asked = own.getByRole("dialog");
     await asked.getByRole("row", { name: `${publicAddress} vm-b` }).waitFor();
@@ -322,19 +325,22 @@ describe("the console", { timeout: 120_000 }, () => {
   });
 
   it("cordons an instance, and shows groups and standbys", async () => {
+    await visitInstance("vm-a");
     await button("Cordon vm-a").click();
     await sees("baton instances cordon vm-a", dialog());
     await button("Cordon", dialog()).click();
+    await dialog().waitFor({ state: "detached" });
+    await visit("Overview");
     await sees("cordoned", rowOf("vm-a"));
     using other = outside("test");
     await other.cordonInstance("vm-a", false);
-    await button("Cordon vm-a").waitFor();
+    await button("Drain vm-a").waitFor();
     await other.updateAddress(publicAddress, { group: "web", standbys: ["vm-a"] });
     await sees(`standby of ${publicAddress}`, rowOf("vm-a"));
     await sees("web", rowOf("vm-b"));
   });
 
-  it("warns before a move and an evacuation if the target lacks a listener", async () => {
+  it("refuses a drain, and warns before a move and an evacuation, if the target lacks a listener", async () => {
     const ends = [
       ["vm-b", "net.createServer().listen(9100, console.log)"],
       ["client1", `net.connect(9100, "${publicAddress}", console.log)`],
@@ -342,6 +348,15 @@ describe("the console", { timeout: 120_000 }, () => {
     await using processes = new AsyncDisposableStack();
     for (const [host, script] of ends) await run(processes, host, script);
     await sees(/^1$/, rowOf("vm-b"));
+    await button("Drain vm-b").click();
+    await sees(/tcp\/9100/, dialog().getByRole("alert"));
+    expect(await button("Drain", dialog()).isDisabled()).toBe(true);
+    await dialog().getByLabel("Ports that need no server").fill("9100");
+    await dialog()
+      .getByRole("row", { name: `${publicAddress} vm-a` })
+      .waitFor();
+    await button("Cancel").click();
+    await visitInstance("vm-b");
     for (const name of ["Move an address of vm-b", "Evacuate vm-b"]) {
       await button(name).click();
       await sees(/Warning:.*tcp\/9100/, dialog());
@@ -351,7 +366,9 @@ describe("the console", { timeout: 120_000 }, () => {
 
   it("undoes the evacuation, and the connections stay", async () => {
     await open("meanwhile", 3);
+    await visit("Overview");
     await sees(/^3$/, rowOf("vm-b"));
+    await visitInstance("vm-a");
     await button("Undo the evacuation of vm-a").waitFor();
     await expectAccessible("evacuated");
     await button("Undo the evacuation of vm-a").click();
@@ -361,7 +378,8 @@ describe("the console", { timeout: 120_000 }, () => {
     await sees("baton evacuate vm-a --undo", dialog());
     await expectAccessible("undo");
     await button("Bring the addresses back").click();
-    await page.getByRole("region", { name: "Evacuated" }).waitFor({ state: "detached" });
+    await page.getByRole("region", { name: "Moved away" }).waitFor({ state: "detached" });
+    await visit("Overview");
     await sees("3 of 3 open");
     expect(await open("home", 4)).toMatchObject([{ servers: { "vm-a": 4 } }]);
     expect(await client.close("meanwhile")).toMatchObject([{ states: { closed: 3 }, servers: { "vm-b": 3 } }]);
@@ -383,6 +401,29 @@ describe("the console", { timeout: 120_000 }, () => {
     expect(await page.locator(".notice.good, .steps .good:last-child").count()).toBe(0);
     expect(await figure("Stayed at vm-a")).toBe("4");
     expect(await summary("home")).toMatchObject({ states: { open: 4 } });
+  });
+
+  it("drains an instance and resumes it, and does not call it free while connections depend on it", async () => {
+    await visit("Overview");
+    await sees("0 open remaps");
+    await button("Drain vm-a").click();
+    await sees("vm-a keeps its 4 open connections", dialog());
+    await dialog().getByLabel("Reset what is left after").fill("1h");
+    await sees("baton drain vm-a --deadline 1h --on-deadline cut", dialog());
+    await sees("This breaks up to 4 open connections", dialog());
+    await expectAccessible("drain");
+    await button("Drain", dialog()).click();
+    await sees("4 of 4 open");
+    await rowOf("vm-a draining cordoned").waitFor();
+    await saveScreenshot(page, "draining");
+    expect(await page.getByRole("table").count()).toBe(2);
+    await button("Resume vm-a").click();
+    await sees("baton resume vm-a", dialog());
+    await button("Resume", dialog()).click();
+    await rowOf("vm-a").getByRole("link", { name: publicAddress }).waitFor();
+    await button("Resume vm-a").waitFor({ state: "detached" });
+    expect(await summary("home")).toMatchObject({ states: { open: 4 } });
+    await sees("0 open remaps");
   });
 
   it("shows the history and the audit, with markup as text (A11)", async () => {

@@ -1,15 +1,17 @@
 /** What the console concludes from the cluster's lists. */
 
 import { execFileSync } from "node:child_process";
-import { describe, expect, it } from "vitest";
+import { hostname, userInfo } from "node:os";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { parsePolicy } from "../../../services/cli/console/command-line.ts";
 import { commandLine, optionWords } from "../../../services/console/model/command-line.ts";
 import { countText } from "../../../services/console/model/count.ts";
 import { isNoOlder, merged, type Sample, samplesMax, samplesOf } from "../../../services/console/model/curve.ts";
-import { connectionsByOwner, fleetOf, matching } from "../../../services/console/model/fleet.ts";
+import { connectionsByOwner, fleetOf, matching, outageText } from "../../../services/console/model/fleet.ts";
 import { outlookOf } from "../../../services/console/model/outlook.ts";
 import type { Tables } from "../../../services/console/model/tables.ts";
 import { trafficOf } from "../../../services/console/model/traffic.ts";
+import { defaultRequester } from "../../../src/cluster/rpc/client/baton-client.ts";
 import { address, instance, remap, tablesOf } from "./rows.ts";
 
 const [a, b, c] = [instance("vm-a"), instance("vm-b"), instance("vm-c")];
@@ -164,4 +166,16 @@ describe("the command line of a dialog", () => {
   it.each([["--deadline", "soon"], ["--help"], ["--endpoint", "unix:/none"], ["vm-b"]])("refuses %s", (...words) => {
     expect(() => parsePolicy(words)).toThrow(/invalid|unknown option|too many arguments/);
   });
+});
+
+it("says what stops without a free instance that is the only control host", () => {
+  const failures = [{}, { instances: ["vm-a"] }];
+  expect(outageText("vm-a", failures)).toContain("commands and this console stop");
+  expect(outageText("vm-b", failures)).toBeUndefined();
+});
+
+it("names the account of a requester whose environment has no user", () => {
+  onTestFinished(() => void vi.unstubAllEnvs());
+  for (const name of ["USER", "SUDO_USER"]) vi.stubEnv(name, undefined);
+  expect(defaultRequester()).toBe(`${userInfo().username}@${hostname()}`);
 });

@@ -4,12 +4,25 @@ import type { FleetInstance } from "../../model/fleet.ts";
 import type { InstanceRow } from "../../model/tables.ts";
 import { ask } from "../server.ts";
 import { Action, Dialog } from "./dialog.tsx";
+import { DrainDialog } from "./drain.tsx";
 import { EvacuateDialog, MoveDialog } from "./move.tsx";
 
-export function InstanceActions({ instance: { row, holdings } }: { readonly instance: FleetInstance }): JSX.Element {
+interface ActionsProps {
+  readonly instance: FleetInstance;
+  /** Also offer the two steps of a drain by themselves. */
+  readonly withSteps?: boolean;
+}
+
+export function InstanceActions({ instance: { row, holdings }, withSteps = false }: ActionsProps): JSX.Element {
   const addresses = holdings.filter(({ part }) => part === undefined).map(({ address }) => address);
   return (
     <span class="buttons">
+      {(!row.cordoned || addresses.length > 0) && (
+        <Action label="Drain" of={row.name} dialog={() => <DrainDialog source={row.name} resume={false} />} />
+      )}
+      {row.cordoned && (
+        <Action label="Resume" of={row.name} dialog={() => <DrainDialog source={row.name} resume={true} />} />
+      )}
       {addresses.length > 0 && (
         <Action
           label="Move"
@@ -17,10 +30,12 @@ export function InstanceActions({ instance: { row, holdings } }: { readonly inst
           dialog={() => <MoveDialog addresses={addresses} source={row.name} />}
         />
       )}
-      {addresses.length > 0 && (
+      {withSteps && addresses.length > 0 && (
         <Action label="Evacuate" of={row.name} dialog={() => <EvacuateDialog source={row.name} />} />
       )}
-      <Action label={row.cordoned ? "Uncordon" : "Cordon"} of={row.name} dialog={() => <CordonDialog row={row} />} />
+      {withSteps && (
+        <Action label={row.cordoned ? "Uncordon" : "Cordon"} of={row.name} dialog={() => <CordonDialog row={row} />} />
+      )}
     </span>
   );
 }

@@ -15,7 +15,7 @@ import { ask, type InputOf, type OutputOf } from "../server.ts";
 import { Dialog, Field, useIdempotencyKey } from "./dialog.tsx";
 import { breaksConnections, Effect, usePolicyFields } from "./policy-fields.tsx";
 
-const previewEveryMs = 5_000;
+export const previewEveryMs = 5_000;
 
 /** The other instances as they were when the dialog opened, the best target first. */
 function useTargets(source: string): readonly (readonly [string, string])[] {
@@ -136,15 +136,11 @@ export function UndoDialog({ source }: { readonly source: string }): JSX.Element
 }
 
 function PlanDialog({ source, to, undo, children }: Parent & Omit<InputOf<"plan">, "options">): JSX.Element {
-  const { connections } = useCluster().tables;
   const [policyFields, options] = usePolicyFields();
   const request = { source, to, undo, options };
   const idempotencyKey = useIdempotencyKey(request);
   const { answer, isCurrent } = useCall("plan", request, previewEveryMs);
   const confirmed = answer?.value?.moves ?? [];
-  const open = confirmed
-    .flatMap(({ address }) => Object.values(connections.get(address) ?? {}))
-    .reduce((sum, count) => sum + count, 0);
   return (
     <Dialog
       title={undo ? `Undo the evacuation of ${source}` : `Evacuate ${source}`}
@@ -158,38 +154,45 @@ function PlanDialog({ source, to, undo, children }: Parent & Omit<InputOf<"plan"
       {policyFields}
       <section aria-label="Preview">
         <Answered answer={answer} what="the plan">
-          {({ moves, policy, emptied, warnings, previewed, flows }) => (
-            <>
-              <Warnings of={warnings} />
-              {previewed < moves.length && (
-                <p class="dim">Only the first {previewed} addresses were examined for warnings.</p>
-              )}
-              {emptied
-                .filter((name) => moves.some((move) => move.target === name))
-                .map((name) => (
-                  <Notice key={name} tone="warn">
-                    Earlier remaps have emptied {name}, and it gets addresses again.
-                  </Notice>
-                ))}
-              {moves.length > 0 && (
-                <Effect
-                  policy={policy}
-                  source={undo ? undefined : source}
-                  open={flows !== undefined && previewed < moves.length ? Math.max(open, flows) : flows}
-                />
-              )}
-              <Table
-                columns={moveColumns}
-                rows={moves}
-                keyOf={({ address }) => address}
-                rowsPerPage={5}
-                empty="No address is left to move."
-              />
-            </>
-          )}
+          {(plan) => <PlanPreview plan={plan} />}
         </Answered>
       </section>
     </Dialog>
+  );
+}
+
+export function PlanPreview({ plan }: { readonly plan: OutputOf<"plan"> }): JSX.Element {
+  const { source, undo, moves, policy, emptied, warnings, previewed, flows } = plan;
+  const { connections } = useCluster().tables;
+  const open = moves
+    .flatMap(({ address }) => Object.values(connections.get(address) ?? {}))
+    .reduce((sum, count) => sum + count, 0);
+  return (
+    <>
+      <Warnings of={warnings} />
+      {previewed < moves.length && <p class="dim">Only the first {previewed} addresses were examined for warnings.</p>}
+      {emptied
+        .filter((name) => moves.some((move) => move.target === name))
+        .map((name) => (
+          <Notice key={name} tone="warn">
+            Earlier remaps have emptied {name}, and it gets addresses again.
+          </Notice>
+        ))}
+      {moves.length > 0 && (
+        <Effect
+          policy={policy}
+          source={undo ? undefined : source}
+          open={flows !== undefined && previewed < moves.length ? Math.max(open, flows) : flows}
+        />
+      )}
+      <Table
+        columns={moveColumns}
+        rows={moves}
+        keyOf={({ address }) => address}
+        rowsPerPage={5}
+        empty="No address is left to move."
+      />
+    </>
   );
 }
 

@@ -10,26 +10,32 @@ import { StopDialog } from "../dialogs/orders.tsx";
 import type { OutputOf } from "../server.ts";
 import { Advice } from "./command.tsx";
 import { Card, Meter } from "./layout.tsx";
-import { InstanceLink } from "./names.tsx";
 import { type Column, Table } from "./table.tsx";
 import { Relative } from "./time.tsx";
 
-const rowsPerPage = 5;
 /** The list is also read whenever an evacuation changes its phase. */
 const evacuatedEveryMs = 30_000;
 
-export function Evacuations(): ComponentChildren {
-  const rows = [...useCluster().tables.evacuations.values()];
-  return (
-    rows.length > 0 && (
-      <Card title="Evacuations">
-        <Table columns={evacuationColumns} rows={rows} keyOf={({ id }) => id} empty="" rowsPerPage={rowsPerPage} />
-      </Card>
-    )
-  );
+/** For an instance's row. The table of remaps shows the moves that have started, so this shows only what it lacks. */
+export function EvacuationProgress({ source }: { readonly source: string }): ComponentChildren {
+  return [...useCluster().tables.evacuations.values()]
+    .filter((one) => one.source === source && (one.phase === "moving" || one.moves.some(({ error }) => error)))
+    .map((evacuation) => (
+      <div key={evacuation.id}>
+        <Moves evacuation={evacuation} /> {evacuation.undo && <span class="tag">moving back</span>}{" "}
+        {evacuation.phase === "moving" && (
+          <Action
+            label="Stop"
+            of={`the evacuation of ${source}`}
+            dialog={() => <StopDialog evacuation={evacuation} />}
+          />
+        )}
+      </div>
+    ));
 }
 
-export function Evacuated({ only }: { readonly only?: string }): ComponentChildren {
+/** The addresses that an undo would bring back to the instance. */
+export function MovedAway({ name }: { readonly name: string }): ComponentChildren {
   const { tables, mayAct } = useCluster();
   const phases = Array.from(tables.evacuations.values(), ({ id, phase }) => `${id} ${phase}`).join();
   const { answer } = useCall("evacuated", mayAct ? {} : undefined, evacuatedEveryMs, phases);
@@ -40,27 +46,17 @@ export function Evacuated({ only }: { readonly only?: string }): ComponentChildr
   };
   const rows = (answer?.value ?? [])
     .map((row) => ({ ...row, addresses: row.addresses.filter((address) => isAway(address, row.source)) }))
-    .filter(
-      ({ source, addresses }) => (only ?? source) === source && tables.instances.has(source) && addresses.length > 0,
-    )
-    .sort((a, b) => b.startedAtMs - a.startedAtMs);
+    .filter(({ source, addresses }) => source === name && addresses.length > 0);
   return (
     rows.length > 0 && (
-      <Card title="Evacuated">
-        <Table
-          columns={evacuatedColumns}
-          rows={rows}
-          keyOf={({ source }) => source}
-          empty=""
-          rowsPerPage={rowsPerPage}
-        />
+      <Card title="Moved away">
+        <Table columns={evacuatedColumns} rows={rows} keyOf={({ source }) => source} empty="" />
       </Card>
     )
   );
 }
 
 const evacuatedColumns: readonly Column<OutputOf<"evacuated">[number]>[] = [
-  { name: "Instance", cell: ({ source }) => <InstanceLink name={source} /> },
   { name: "Addresses elsewhere", cell: ({ addresses }) => formatCount(addresses.length) },
   {
     name: "Started",
@@ -94,28 +90,3 @@ function Moves({ evacuation: { moves } }: { readonly evacuation: EvacuationRow }
     </>
   );
 }
-
-const evacuationColumns: readonly Column<EvacuationRow>[] = [
-  {
-    name: "Instance",
-    cell: ({ source, undo }) => (
-      <>
-        <InstanceLink name={source} /> {undo && <span class="tag">undo</span>}
-      </>
-    ),
-  },
-  { name: "Addresses", cell: (evacuation) => <Moves evacuation={evacuation} /> },
-  { name: "Started by", cell: ({ requestedBy }) => requestedBy },
-  {
-    name: "Actions",
-    kind: "actions",
-    cell: (evacuation) =>
-      evacuation.phase === "moving" && (
-        <Action
-          label="Stop"
-          of={`the evacuation of ${evacuation.source}`}
-          dialog={() => <StopDialog evacuation={evacuation} />}
-        />
-      ),
-  },
-];

@@ -3,6 +3,7 @@
 import type { JSX } from "preact";
 import type { Severity } from "../../../../src/core/status/findings.ts";
 import type { Health } from "../../../../src/core/status/judge.ts";
+import { startingNotes } from "../../../../src/core/status/starting.ts";
 import { useCluster } from "../cluster.ts";
 import { Advice } from "./command.tsx";
 import { Badge, Notice, type Tone } from "./layout.tsx";
@@ -14,12 +15,15 @@ export function HealthBadge(): JSX.Element | null {
   const { notes, stream, isLive } = useCluster();
   if (!notes.status || stream !== "open") return null;
   if (notes.status.health === "healthy" && !isLive) return null;
+  if (notes.status.starting) return <Badge tone="busy">starting</Badge>;
   return <Badge tone={healthTones[notes.status.health]}>{notes.status.health}</Badge>;
 }
 
 /** Notes say that nothing is wrong, so only the view of the cluster shows them. */
 export function Findings({ withNotes = false }: { readonly withNotes?: boolean }): JSX.Element {
-  const findings = useCluster().notes.status?.findings.filter(({ severity }) => withNotes || severity !== "note") ?? [];
+  const { status } = useCluster().notes;
+  const chosen = status?.findings.filter(({ severity }) => withNotes || severity !== "note") ?? [];
+  const findings = status?.starting ? startingNotes(chosen) : chosen;
   return (
     <>
       {findings.map(({ id, severity, text, next }, index) => (

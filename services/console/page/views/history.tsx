@@ -64,7 +64,7 @@ export function MoveHistoryView(): JSX.Element {
     </>
   ) : (
     <>
-      This host has seen no move yet. To start one, run <Command text="baton floating drain" /> at the holder.
+      This host has seen no move yet. To start one, run <Command text="baton drain" /> at the holder.
     </>
   );
   return (

@@ -8,7 +8,7 @@ import { Action } from "../dialogs/dialog.tsx";
 import { InstanceActions } from "../dialogs/instance-actions.tsx";
 import { MoveDialog } from "../dialogs/move.tsx";
 import { Advice } from "../parts/command.tsx";
-import { Evacuated } from "../parts/evacuations.tsx";
+import { EvacuationProgress, MovedAway } from "../parts/evacuations.tsx";
 import { Card, Empty, Facts, Heading, Notice, sentence } from "../parts/layout.tsx";
 import { MovesCard } from "../parts/move-table.tsx";
 import { AddressLink, StateBadges } from "../parts/names.tsx";
@@ -45,7 +45,7 @@ export function InstanceView({ name }: { readonly name: string }): JSX.Element {
   return (
     <>
       <Heading title={name} badges={<StateBadges instance={instance} />}>
-        <InstanceActions instance={instance} />
+        <InstanceActions instance={instance} withSteps={true} />
       </Heading>
       {troubles.map((trouble) => (
         <Notice key={trouble} tone="bad">
@@ -54,6 +54,7 @@ export function InstanceView({ name }: { readonly name: string }): JSX.Element {
       ))}
       <Card title={wording.instance}>
         <Facts of={facts} />
+        <EvacuationProgress source={name} />
       </Card>
       {leaving.length + arriving.length > 0 && (
         <Card title="Open remaps">
@@ -64,7 +65,7 @@ export function InstanceView({ name }: { readonly name: string }): JSX.Element {
         title="Open drains"
         matches={({ state, source, target }) => state === "draining" && [source, target].includes(name)}
       />
-      <Evacuated only={name} />
+      <MovedAway name={name} />
       <Holdings instance={instance} />
     </>
   );

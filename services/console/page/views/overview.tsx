@@ -4,14 +4,14 @@ import type { ComponentChildren, JSX } from "preact";
 import { counted, formatCount } from "../../../../src/core/api/units.ts";
 import { countText } from "../../model/count.ts";
 import { isEnded } from "../../model/curve.ts";
-import { type FleetInstance, matching } from "../../model/fleet.ts";
+import { type FleetInstance, matching, outageText } from "../../model/fleet.ts";
 import type { RemapRow, Session } from "../../model/tables.ts";
 import { useCluster } from "../cluster.ts";
 import { AddHost } from "../dialogs/host.tsx";
 import { InstanceActions } from "../dialogs/instance-actions.tsx";
 import { hrefWith, parameter } from "../location.ts";
 import { Advice, Command } from "../parts/command.tsx";
-import { Evacuated, Evacuations } from "../parts/evacuations.tsx";
+import { EvacuationProgress } from "../parts/evacuations.tsx";
 import { Card, Heading, Notice, Search, sentence } from "../parts/layout.tsx";
 import { MovesCard, useMoves } from "../parts/move-table.tsx";
 import { AddressLink, InstanceLink, StateBadges, stateLooks } from "../parts/names.tsx";
@@ -63,14 +63,12 @@ export function Overview(): JSX.Element {
         </Notice>
       )}
       {isFew ? <Diagrams remaps={open} /> : <StateFilter />}
-      <Evacuations />
       <MovesCard title="Open drains" matches={({ state }) => state === "draining"} />
       {open.length > 0 && (
         <Card title="Open remaps">
           <RemapTable remaps={open} empty="" rowsPerPage={remapsPerPage} />
         </Card>
       )}
-      <Evacuated />
       <Card title={wording.instances} aside={!isFew && <Search name="q" label="Search by name, address or group" />}>
         <Table
           columns={[name, ...columns, ...(hasNotes ? [note] : []), ...(mayAct ? [actions] : [])]}
@@ -195,8 +193,9 @@ export function FreeWhen({
   readonly instance: FleetInstance;
 }): ComponentChildren {
   const moves = useMoves((move) => move.state === "draining" && move.source === row.name && move.remaining > 0);
+  const outage = outageText(row.name, useCluster().notes.status?.singleFailures);
   if (troubles.length > 0) return <span class="dim">not known</span>;
-  if (states.includes("free")) return "now";
+  if (states.includes("free")) return outage === undefined ? "now" : `now, but ${outage}`;
   if (!states.includes("serving")) {
     if (row.peer) return <span class="dim">not known here</span>;
     // Each holding is a floating address that has left. Only one with an open move has an estimate.
@@ -229,7 +228,7 @@ export function noteOf(
   if (source === "pair" && states.includes("serving"))
     return (
       <span class="dim">
-        To free it{row.peer && ", run there"}: <Command text="baton floating drain" />
+        To free it{row.peer && ", run there"}: <Command text="baton drain" />
       </span>
     );
   if (row.peer)
@@ -242,7 +241,15 @@ export function noteOf(
 }
 
 const columns: readonly Column<FleetInstance>[] = [
-  { name: "State", cell: (instance) => <StateBadges instance={instance} /> },
+  {
+    name: "State",
+    cell: (instance) => (
+      <>
+        <StateBadges instance={instance} />
+        <EvacuationProgress source={instance.row.name} />
+      </>
+    ),
+  },
   { name: "Addresses", cell: (instance) => <Addresses instance={instance} /> },
   { name: "Connections", kind: "number", cell: (instance) => <Connections instance={instance} /> },
   { name: "Free", cell: (instance) => <FreeWhen instance={instance} /> },

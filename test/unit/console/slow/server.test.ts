@@ -104,7 +104,18 @@ describe("baton console (A11)", () => {
   });
 
   it("refuses every change if it is read-only", async () => {
-    const reads = ["preview", "plan", "evacuated", "history", "flows", "owners", "members", "shards", "certificates"];
+    const reads = [
+      "preview",
+      "planDrain",
+      "plan",
+      "evacuated",
+      "history",
+      "flows",
+      "owners",
+      "members",
+      "shards",
+      "certificates",
+    ];
     for (const name of Object.keys(calls)) {
       const { status } = await ask(wall, `POST /api/calls/${name}`, bearer(wallToken), "not JSON");
       expect(status, name).toBe(reads.includes(name) ? 400 : 403);
