@@ -8,7 +8,7 @@ import type { Terminal } from "../terminal.ts";
 
 const labels = {
   identity: "BATON_IDENTITY",
-  ca: "authority",
+  ca: "CA",
   certificate: "certificate",
   key: "key",
   natsSeed: "NATS nkey",

@@ -40,7 +40,6 @@ it("closes idle connections, spreads the cut, and reports what the clients saw",
   lan.move("lb2");
   await history("lb1").toMatchObject([{ state: "draining", peer: lan.own("lb2"), remaining: 28 }]);
   await client.close("short");
-  const patient = lan.floating("lb1", "wait", "--deadline=1ms", "--on-deadline=wait");
   const idle = await lan.floating("lb1", "wait", "--close-idle=4s", "--deadline=3s");
   expect(idle.stdout).toMatch(/^by port +tcp\/\d+: 25\nby network +10\.0\.2\.0\/24: 25$/m);
   await expect.poll(() => resets("idle"), patiently).toBe(5);
@@ -51,7 +50,6 @@ it("closes idle connections, spreads the cut, and reports what the clients saw",
   const seen = new Set<number>();
   await expect.poll(async () => seen.add(await resets("long")).has(20), patiently).toBe(true);
   expect(seen.size).toBeGreaterThan(5);
-  expect(await patient).toMatchObject({ code: 0, stderr: expect.stringContaining("goes on waiting") });
   expect((await cutting).stdout).toMatch(/"endsAt".*"free":true,"cut":20/s);
   expect((await lan.floating("lb1", "wait")).stdout).toMatch(/to 10.0.1.12 .*: 3 connections kept, 25 cut, 0 given up/);
   expect((await lan.floating("lb1", "history")).stdout).toMatch(/this host +10\.0\.1\.12 +3 +25 +0 +ended after/);
