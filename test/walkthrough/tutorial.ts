@@ -36,7 +36,7 @@ const askCluster = "baton lab exec client1 -- curl -sS 10.77.0.100";
 const writeServer = /^echo '[^']+'.*/m.exec(blockWith(clusterPage, "createServer"))?.[0] ?? "";
 
 const cluster: readonly Step[] = [
-  run("npm run lab -- up --edge lan --instances 2 --hosting 2 --trackers 0", /lab baton is up/),
+  run("npm run lab -- up --edge lan --instances 2 --trackers 1", /lab baton is up/),
   prepareShell,
   run('eval "$(baton lab env)"', empty),
   shown(clusterPage, run("baton addresses", /10\.77\.0\.100 +lan +vm-a/)),
