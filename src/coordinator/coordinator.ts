@@ -297,6 +297,8 @@ export class Coordinator {
 
   cordonInstance(name: string, cordoned: boolean, by: string): Promise<Result<InstanceView>> {
     return this.#led(async (leader) => {
+      const overruled = cordoned ? await leader.evacuations.overrule(name) : undefined;
+      if (overruled?.ok === false) return overruled;
       const result = await leader.inventory.cordonInstance(name, cordoned, by);
       // The caller may revoke the instance next, and then no order would end its turn as a standby.
       if (result.ok && this.leader === leader) leader.failovers.refresh();

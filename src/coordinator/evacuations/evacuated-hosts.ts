@@ -20,7 +20,10 @@ export class EvacuatedHosts {
 
   /** Takes every version of every record. `isNew`: it is the first one of its evacuation. */
   note(record: EvacuationRecord, isNew: boolean): void {
-    if (isNew || this.#records.get(record.source)?.id === record.id) this.#apply(record);
+    const before = this.#records.get(record.source);
+    // A drained host may evacuate itself once more at its shutdown.
+    const staysDrained = before?.drain !== undefined && record.drain === undefined && !record.undo;
+    if ((isNew && !staysDrained) || before?.id === record.id) this.#apply(record);
   }
 
   /** Notices agents that have restarted, and addresses that have come back. */

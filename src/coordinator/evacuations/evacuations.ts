@@ -17,6 +17,7 @@ import {
 import type { Remap } from "../../core/api/remap.ts";
 import { accept, type Failure, type Result, refuse } from "../../core/api/result.ts";
 import { useCause } from "../../core/api/use.ts";
+import { cordoningOf } from "../../core/evacuation/drain.ts";
 import { confirmPlan, planEvacuation } from "../../core/evacuation/plan.ts";
 import {
   beginEvacuation,
@@ -147,6 +148,15 @@ export class Evacuations {
     });
   }
 
+  /** A user cordons the instance, so its agent may not end its drain any more. */
+  overrule(source: string): Promise<Result<unknown>> {
+    return this.#turns.take<unknown>(async () => {
+      const record = cordoningOf(notUndone([...this.#records.values()].filter((one) => one.source === source)));
+      if (record?.drain === undefined || record.drain.overruled) return accept(undefined);
+      return await this.#store({ ...record, drain: { ...record.drain, overruled: true } });
+    });
+  }
+
   get(id: string): Result<Evacuation> {
     const record = this.#records.get(id);
     if (record !== undefined) return accept({ ...this.#viewOf(record), ...warningsOf(record, this.#options) });
@@ -252,7 +262,8 @@ export class Evacuations {
   /** Stores the next step. A failure ends the leadership. */
   async #store(changed: EvacuationRecord, audit?: Audit): Promise<Result<Evacuation>> {
     const { reconciler, store, clock, log } = this.#options;
-    const record = { ...concluded(changed, this.#facts), step: changed.step + 1, storedAtMs: clock.nowMs() };
+    const final = this.#ended.has(changed.id) ? changed : concluded(changed, this.#facts);
+    const record = { ...final, step: changed.step + 1, storedAtMs: clock.nowMs() };
     const [use] = record.inUse === undefined ? [] : this.#facts.usesOf(record.source);
     if (use !== undefined) this.#useCauses.set(record.id, useCause(use));
     const written = await reconciler.write(() => store.putEvacuation(record, audit));
@@ -268,8 +279,9 @@ export class Evacuations {
     if (!this.#options.reconciler.stopped) this.#hosts.note(record, !this.#records.has(record.id));
     this.#records.set(record.id, record);
     if (!isOpen(record)) this.#ended.add(record.id);
-    for (const oldest of this.#ended) {
-      if (this.#ended.size <= endedEvacuationsMax) break;
+    for (const oldest of [...this.#ended].slice(0, -endedEvacuationsMax)) {
+      const old = this.#records.get(oldest);
+      if (old?.drain?.changedCordon && this.#options.cluster.inventory.cordoned.has(old.source)) continue;
       this.#ended.delete(oldest);
       this.#records.delete(oldest);
       this.#useCauses.delete(oldest);

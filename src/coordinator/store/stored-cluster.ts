@@ -90,7 +90,7 @@ export class StoredCluster {
   readonly #evacuations = new StoredSteps(
     endedEvacuationsMax,
     (key) => this.#discard(key),
-    ({ id }) => this.#isKeptForAudit(id),
+    ({ id, cordonOf = "" }) => this.#inventory.cordoned.has(cordonOf) || this.#isKeptForAudit(id),
   );
   readonly #positions = new StoredPositions((key) => this.#discard(key));
   readonly #removedNodes = new Set<string>();

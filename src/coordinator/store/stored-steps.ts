@@ -20,6 +20,8 @@ export interface StoredStep {
   readonly steeredGeneration?: string;
   /** Ids of the remaps that start together with this one. Only its first record has them. */
   readonly group?: readonly string[];
+  /** The instance whose cordon an evacuation has changed. A resume needs the record while that instance is cordoned. */
+  readonly cordonOf?: string;
   /** A first record that reached the store after a record of a later leader. */
   readonly late?: true;
   readonly data: Uint8Array;

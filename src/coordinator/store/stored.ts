@@ -55,7 +55,12 @@ const evacuationRecord: CompleteSchema<EvacuationRecord> = complete(
     replaces: z.exactOptional(text),
     hostingBoot: z.exactOptional(text),
     drain: z.exactOptional(
-      z.object({ ignorePorts: z.array(portRange), serverPorts: z.array(storedPort), changedCordon: z.boolean() }),
+      z.object({
+        ignorePorts: z.array(portRange),
+        serverPorts: z.array(storedPort),
+        changedCordon: z.boolean(),
+        overruled: trueOrAbsent,
+      }),
     ),
     source: text,
     phase: z.enum(evacuationPhases),
@@ -316,9 +321,13 @@ export function outlineOfRemap(value: unknown): Pick<StoredStep, "subject" | "en
 }
 
 /** What can be said of an evacuation's record before it is decoded. */
-export function outlineOfEvacuation(value: unknown): Pick<StoredStep, "subject" | "ended"> {
+export function outlineOfEvacuation(value: unknown): Pick<StoredStep, "subject" | "ended" | "cordonOf"> {
   const record = value as Partial<EvacuationRecord> | null;
-  return { subject: String(record?.id), ended: record?.phase !== undefined && !isOpen({ phase: record.phase }) };
+  return {
+    subject: String(record?.id),
+    ended: record?.phase !== undefined && !isOpen({ phase: record.phase }),
+    ...(record?.drain?.changedCordon && { cordonOf: String(record.source) }),
+  };
 }
 
 function parse<T>(schema: z.ZodType<T>, value: unknown, isHistory: boolean): T {

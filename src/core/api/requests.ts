@@ -94,11 +94,11 @@ export type RemapOrder =
   | { readonly kind: "abort"; readonly cut?: true }
   | ({ readonly kind: "cut-some" } & FlowSelection)
   | { readonly kind: "share"; readonly percent: number; readonly rampMs?: number }
-  /** Milliseconds from now; absent: no deadline. `cuts` replaces these options of the policy. */
+  /** Milliseconds from now; absent: no deadline. `cuts` replaces these options, and never removes a deadline. */
   | {
       readonly kind: "deadline";
       readonly deadlineMs?: number;
-      readonly cuts?: Pick<RemapPolicy, "onDeadline" | "cutOverMs" | "closeIdleMs">;
+      readonly cuts?: Partial<Pick<RemapPolicy, "onDeadline" | "cutOverMs" | "closeIdleMs">>;
     };
 
 export interface AddressRequest {

@@ -5,6 +5,7 @@
 import type { DetailedError } from "../api/error.ts";
 import { type DrainTerms, type EvacuationPlan, ownKeyPrefix, type PlannedMove } from "../api/evacuation.ts";
 import type { RemapPolicy } from "../api/policy.ts";
+import type { Remap } from "../api/remap.ts";
 import type { RemapOrder } from "../api/requests.ts";
 import { type Failure, reject } from "../api/result.ts";
 import type { InstanceView } from "../api/views.ts";
@@ -34,7 +35,7 @@ export interface DrainFacts {
 }
 
 export function drainRefusal(plan: EvacuationPlan, terms: DrainTerms, facts: DrainFacts): Failure | undefined {
-  const refusal = plan.undo ? resumeRefusal(plan, terms, facts) : deadlineRefusal(plan);
+  const refusal = plan.undo ? resumeRefusal(plan, terms, facts) : deadlineRefusal(plan, terms, facts);
   if (refusal !== undefined) return refusal;
   for (const move of plan.moves) {
     const outlook = facts.outlookOf(move);
@@ -51,11 +52,16 @@ type DeadlineOrder = Extract<RemapOrder, { readonly kind: "deadline" }>;
 export function cutOrderOf({ deadlineMs, onDeadline, cutOverMs, closeIdleMs }: RemapPolicy): DeadlineOrder | undefined {
   if (deadlineMs === undefined && closeIdleMs === undefined) return undefined;
   const cuts = {
-    onDeadline,
+    ...(deadlineMs !== undefined && { onDeadline }),
     ...(cutOverMs !== undefined && { cutOverMs }),
     ...(closeIdleMs !== undefined && { closeIdleMs }),
   };
   return { kind: "deadline", ...(deadlineMs !== undefined && { deadlineMs }), cuts };
+}
+
+/** Of the evacuations that are not undone, the drain that has set the cordon. */
+export function cordoningOf(earlier: readonly EvacuationRecord[]): EvacuationRecord | undefined {
+  return earlier.findLast(({ drain }) => drain?.changedCordon);
 }
 
 /** Whether the drain or the resume has changed the cordon, and then failed to move any address. */
@@ -73,8 +79,25 @@ function withoutServer(message: string, target: string, ports: readonly Port[]):
   });
 }
 
-/** A remap takes a new deadline only while it drains. */
-function deadlineRefusal({ policy, underWay }: EvacuationPlan): Failure | undefined {
+function deadlineRefusal(
+  { source, policy, underWay }: EvacuationPlan,
+  { isOwn }: DrainTerms,
+  { earlier }: DrainFacts,
+): Failure | undefined {
+  const isCutByUser = ({ id, policy: { onDeadline } }: Remap): boolean => {
+    const order = earlier.findLast(
+      (one) => one.policy.onDeadline === "cut" && one.moves.some(({ remap }) => remap === id),
+    );
+    return onDeadline === "cut" && (order === undefined || !isOwnRequest(order));
+  };
+  const foreign = isOwn && policy.deadlineMs !== undefined ? underWay.find(isCutByUser) : undefined;
+  if (foreign !== undefined)
+    return impossible(
+      "ACCESS_DENIED",
+      `${source} may not change the deadline that a user has set for remap ${foreign.id}`,
+      `leave out the deadline, or run  baton drain ${source}  on a control host`,
+    );
+  // A remap takes a new deadline only while it drains.
   const early = underWay.find(({ phase }) => phase !== "draining" && phase !== "finalizing");
   if (early === undefined || cutOrderOf(policy) === undefined) return undefined;
   return impossible("REMAP_IN_PROGRESS", `remap ${early.id} is moving ${early.address}`, "try again when it drains");
@@ -96,20 +119,25 @@ function resumeRefusal(
   if (!facts.instance.connected)
     return impossible("INSTANCE_DOWN", `the agent of ${source} is not connected`, "start it, and try again");
   // A repeated drain may have begun after the servers had stopped.
-  const before = facts.earlier.findLast(({ drain }) => drain?.changedCordon)?.drain?.serverPorts ?? [];
+  const before = cordoningOf(facts.earlier)?.drain?.serverPorts ?? [];
   const stopped = portsOutside(ignorePorts, before).filter((port) => !facts.serverPorts.includes(port));
   if (stopped.length === 0) return undefined;
   return withoutServer(`${source} does not listen at ${listed(stopped)}, as it did before its drain`, source, stopped);
 }
 
 /** An instance may take back only what it has done itself. */
-function decisionOfOthers({ source, moves }: EvacuationPlan, facts: DrainFacts): string | undefined {
+function decisionOfOthers({ moves }: EvacuationPlan, facts: DrainFacts): string | undefined {
   const { earlier, instance } = facts;
-  const foreign = earlier.find(({ idempotencyKey }) => !idempotencyKey.startsWith(ownKeyPrefix(source)));
+  const foreign = earlier.find((one) => !isOwnRequest(one));
   if (foreign !== undefined) return `${foreign.requestedBy} has drained it`;
-  if (instance.cordoned && !earlier.some(({ drain }) => drain?.changedCordon)) return "a user has cordoned it";
+  const own = cordoningOf(earlier)?.drain;
+  if (instance.cordoned && (own === undefined || own.overruled)) return "a user has cordoned it";
   const given = earlier.flatMap((one) => one.moves).filter(({ state, adopted }) => state !== "failed" && !adopted);
   const targets = new Map(given.map(({ address, target }) => [address, target]));
   const moved = moves.find(({ address }) => facts.holderOf(address) !== targets.get(address));
   return moved && `${moved.address} has moved on to ${facts.holderOf(moved.address)}`;
+}
+
+function isOwnRequest({ source, idempotencyKey }: EvacuationRecord): boolean {
+  return idempotencyKey.startsWith(ownKeyPrefix(source));
 }

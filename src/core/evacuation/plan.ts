@@ -63,8 +63,11 @@ export function planEvacuation(query: EvacuationQuery, facts: PlanFacts): Result
   );
   const isChosenHere = to.length === 0;
   // An instance that drains may be under evacuation itself, and would be chosen first because it is empty.
-  // A drain expects hosts that leave service to be cordoned, so only an evacuation tells it something about a target.
-  const away = query.drain ? [] : [...leaving, ...others.filter(({ undo }) => !undo)];
+  // In a rolling upgrade, instances in service still drain after each resume. So a drain avoids only evacuated ones.
+  const evacuations = others.filter(({ undo }) => !undo);
+  const away = query.drain
+    ? evacuations.filter((one) => facts.evacuated?.has(one.source))
+    : [...leaving, ...evacuations];
   const draining = new Set(isChosenHere ? away.map((other) => other.source) : []);
   const left = query.drain ? facts.evacuated : facts.left;
   const targets = facts.instances.filter((instance) => isTarget(instance, query));

@@ -42,6 +42,8 @@ export interface EvacuationRecord extends Omit<Evacuation, "warnings" | "inUseCa
     readonly serverPorts: readonly Port[];
     /** It has set the instance's cordon, or as a resume has removed it. */
     readonly changedCordon: boolean;
+    /** A user has cordoned the instance since. */
+    readonly overruled?: true;
   };
 }
 

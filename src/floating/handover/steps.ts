@@ -37,7 +37,9 @@ export async function drainHost(handover: Handover, caller: DrainCaller): Promis
     const objection = await handover.untilReady(warn);
     if (objection !== undefined) throw caller.errorOf("refused", objection);
     caller.say("The peers are ready. This host gives up its addresses.");
-    await caller.onReady?.();
+    // A peer's server may stop meanwhile.
+    const later = await caller.onReady?.()?.then(() => handover.untilReady(() => undefined));
+    if (later !== undefined) throw caller.errorOf("failed", later);
     expectPeers(await handover.giveUp(warn));
     for (const entry of held) caller.say(`${handover.holdersOf(entry).join(", ")} has taken ${entry.address} over.`);
     expectPeers(await handover.confirm(warn));

@@ -23,7 +23,6 @@ export async function rebootEachHost(kind: Kind): Promise<void> {
     const result = await site.baton(host, line);
     const output = `${result.stdout}${result.stderr}`;
     expect(result.code, `baton ${line} on ${host}\n${output}\n${lab.logEnds()}`).toBe(code);
-    if (process.env["SHOW"]) console.log(`${kind} ${host}$ baton ${line}\n${output}`);
     return output;
   };
 

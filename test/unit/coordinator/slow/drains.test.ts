@@ -8,6 +8,7 @@ import type { SimulatedCluster } from "../../../support/simulated-cluster.ts";
 import {
   allRemaps,
   answerTo,
+  evacuationOrder,
   holders,
   remapRequest,
   storedKeys,
@@ -35,6 +36,8 @@ async function serving(ports: Record<string, Port[]> = {}) {
   return cluster;
 }
 
+const cordon = (cluster: SimulatedCluster) => cluster.ask((leader) => leader.cordonInstance("vm-a", true, "ops"));
+
 const cordoned = async (cluster: SimulatedCluster) => [
   ...((await cluster.leader()).coordinator.leader?.cluster.inventory.cordoned ?? ["no leader"]),
 ];
@@ -58,7 +61,9 @@ test("a drain's deadline also cuts a remap that has begun before it", async () =
   const cluster = await serving();
   cluster.node("vm-a").open(publicA, 1);
   await drain(cluster);
-  await drain(cluster, { policy: { deadlineMs: 20_000, onDeadline: "cut" } });
+  await drain(cluster, { policy: { deadlineMs: 50_000, onDeadline: "cut" } });
+  expect(await drain(cluster, { policy: { deadlineMs: 3_600_000 } }, true)).toContain("may not change the deadline");
+  await drain(cluster, { policy: { closeIdleMs: 3_600_000 } });
   const remap = async () => (await allRemaps(cluster)).find(({ address }) => address === publicA);
   expect(await remap()).toMatchObject({ phase: "draining" });
   await cluster.clock.advance(20_000);
@@ -103,7 +108,8 @@ test("a resume just after a server has stopped moves nothing, and can be repeate
 
 test.each<[string, (cluster: SimulatedCluster) => Promise<unknown>]>([
   ["ops has drained it", (cluster) => drain(cluster)],
-  ["a user has cordoned it", (cluster) => cluster.ask((leader) => leader.cordonInstance("vm-a", true, "ops"))],
+  ["a user has cordoned it", (cluster) => cordon(cluster)],
+  ["a user has cordoned it", (cluster) => drain(cluster, {}, true).then(() => cordon(cluster))],
   [
     `${publicA} has moved on to vm-c`,
     async (cluster) => {
@@ -126,4 +132,27 @@ test.each([
 ])("%s is invalid", (_what, request) => {
   const message = { ...drainToProto({ source: "vm-a", ...request } as DrainRequest), idempotencyKey: "key" };
   expect(() => readDrainOrder(message, true)).toThrow("policy");
+});
+
+test("a drain takes no target that is being evacuated, as at its shutdown", async () => {
+  const cluster = await serving({ "vm-c": [] });
+  cluster.node("vm-a").open(publicA, 1);
+  await cluster.ask((leader) => leader.evacuations.start(evacuationOrder()));
+  await cluster.clock.advance(5_000);
+  expect(await drain(cluster, { source: "vm-b" })).toMatch(/^vm-c would not serve/);
+});
+
+test("the cluster remembers a drain through any number of later evacuations (V6)", async () => {
+  const cluster = await serving({ "vm-c": [] });
+  await drain(cluster);
+  const [key] = storedKeys(cluster, "evacuation.").slice(-1);
+  for (let count = 0; count < 110; count++)
+    await cluster.ask((leader) =>
+      leader.evacuations.start(evacuationOrder({ source: "vm-c", idempotencyKey: `later.${count}` })),
+    );
+  await cluster.clock.advance(30_000);
+  expect(storedKeys(cluster, "evacuation.")).toHaveLength(101);
+  expect(storedKeys(cluster, "evacuation.")).toContain(key);
+  await drain(cluster, { resume: true });
+  expect(await holders(cluster)).toEqual(["vm-a", "vm-a"]);
 });
