@@ -71,9 +71,7 @@ async function whatStops({ shell, options, name, isHere, isInPair }: Instance): 
       `${name} also has the floating address ${floating.address}, which only the host itself can give up`,
       `run  baton drain  as root on ${name}`,
     );
-  // `baton init` names a gateway after its host.
-  const hasGateway = facts.nodes?.gateways.some((gateway) => gateway.connected && gateway.name === `${name}-gateway`);
-  if (hasGateway || (isHere && hostSettings(options.directory).gateway !== undefined))
+  if (isHere && hostSettings(options.directory).gateway !== undefined)
     throw new CommandFailed(
       exitCodes.refused,
       `${name} is also a gateway, and only your router can take the packets off a gateway`,
