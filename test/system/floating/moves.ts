@@ -3,7 +3,7 @@ import { expect, it } from "vitest";
 import { Http3 } from "../../../services/lab/traffic/http3.ts";
 import { until } from "../lab-fixture.ts";
 import { Lan } from "./lan.ts";
-import { withinMs } from "./site.ts";
+import { baton, withinMs } from "./site.ts";
 import { Traffic } from "./traffic.ts";
 
 export async function started(lan: Lan, from?: string[]): Promise<Traffic> {
@@ -134,9 +134,13 @@ socket.on("close", (failed) => { console.log("read", bytes, failed); process.exi
     lan.start("reader", "near", process.execPath, "-e", slow);
     await until("the socket to close", withinMs, () => lan.sh("lb1", "ss -Htn state fin-wait-1") !== "");
     lan.move("lb2");
+    const patient = ["--deadline=1ms", "--on-deadline=wait", "--directory", lan.directory("lb1")];
+    lan.start("wait", "lb1", baton, "floating", "wait", ...patient);
+    await until("the deadline", withinMs, () => lan.log("wait").includes("goes on waiting"));
     lan.signal("reader", "SIGUSR2");
     await until("the end", withinMs, () => lan.log("reader") !== "");
     expect(lan.log("reader").trim()).toBe("read 1000000 false");
+    await until("the end of the wait", withinMs, () => lan.log("wait").includes("This host is free."));
     expect(await lan.floating("lb1", "wait", "--deadline", "30s")).toMatchObject({ code: 0 });
   });
 

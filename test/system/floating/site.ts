@@ -8,7 +8,7 @@ import { type Host, Topology } from "../../support/topology.ts";
 import { until } from "../lab-fixture.ts";
 
 export const withinMs = 60_000;
-const baton = join(repositoryRoot, "bin/baton");
+export const baton = join(repositoryRoot, "bin/baton");
 let sites = 0;
 
 export interface Outcome {
