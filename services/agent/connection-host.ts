@@ -8,7 +8,7 @@ import type { KernelState } from "../../src/agent/kernel/kernel-state.ts";
 import type { IpAddress } from "../../src/core/flow/address.ts";
 import { readIpvsLayout } from "../../src/floating/ipvs/listing.ts";
 import { bypassesTracking } from "../../src/host/dataplane/nft/virtual-services.ts";
-import { openConntrack, readConntrack } from "../../src/host/kernel/conntrack/conntrack.ts";
+import { openConntrack, readConntrack, readConntracks } from "../../src/host/kernel/conntrack/conntrack.ts";
 import { networkIdentity } from "../../src/host/kernel/network-identity.ts";
 import { listTcpListeners, openSockDiag } from "../../src/host/kernel/sockets/sock-diag.ts";
 import { readSysctl } from "../../src/host/kernel/sysctl.ts";
@@ -43,6 +43,7 @@ export function connectionHost(
     isBypassed,
     countsTraffic: () => readSysctl(accounting.path) === accounting.value,
     readEntry: (record) => readConntrack(conntrack, record),
+    readEntries: (records) => readConntracks(conntrack, records),
     listenerPorts() {
       try {
         return new Set(listTcpListeners(sockets).map(({ localPort }) => localPort));

@@ -14,7 +14,8 @@ const probeBytes = 65_536;
 /** With this much free space, an empty file is enough to show that the disk accepts writes. */
 const ampleBytes = 64 * 1024 ** 2;
 /** Only written bytes show that a user's quota is used up. */
-const writeIntervalMs = 300_000;
+const writeIntervalMs = 60_000;
+const blockBytes = 4_096;
 const probeIntervalMs = 5_000;
 /** O_TMPFILE of open(2). */
 const unnamedFlags = 0o20000000 | constants.O_DIRECTORY | constants.O_WRONLY;
@@ -29,8 +30,9 @@ export async function probeDisks(directories: readonly string[]): Promise<string
   for (const directory of directories) {
     try {
       await using file = await openUnnamed(directory);
-      if (!(await needsWrite(directory))) continue;
-      await file.writeFile(Buffer.alloc(probeBytes));
+      const bytes = await bytesToWrite(directory);
+      if (bytes === 0) continue;
+      await file.writeFile(Buffer.alloc(bytes));
       writtenMs.set(directory, systemClock.monotonicMs());
     } catch (error) {
       writtenMs.delete(directory);
@@ -41,11 +43,12 @@ export async function probeDisks(directories: readonly string[]): Promise<string
   return undefined;
 }
 
-async function needsWrite(directory: string): Promise<boolean> {
-  if (systemClock.monotonicMs() - (writtenMs.get(directory) ?? Number.NEGATIVE_INFINITY) >= writeIntervalMs)
-    return true;
+async function bytesToWrite(directory: string): Promise<number> {
+  const lastMs = writtenMs.get(directory);
+  if (lastMs === undefined) return probeBytes;
   const { bavail, bsize } = await statfs(directory);
-  return bavail * bsize < ampleBytes;
+  if (bavail * bsize < ampleBytes) return probeBytes;
+  return systemClock.monotonicMs() - lastMs < writeIntervalMs ? 0 : blockBytes;
 }
 
 async function openUnnamed(directory: string): Promise<FileHandle> {

@@ -35,7 +35,7 @@ import { benchUdp, udpDefaults, udpTable } from "./udp.ts";
 const wrongUsage = 2;
 const usage = `usage: npm run bench -- NAME [--json] [OPTIONS]
 
-  readme   all figures of the README: alternatives, the packets of floating, and at-rest
+  readme   the README's figures except those of footprint: alternatives, the packets of floating, and at-rest
   alternatives  a planned move with keepalived alone, conntrackd, HAProxy and baton: broken connections, pause, cost at rest
              --moves ${alternativesDefaults.moves}  --rounds ${alternativesDefaults.rounds}  --seconds ${alternativesDefaults.seconds} (of the idle processes)
   follow   processor time of packets at an idle instance and during a drain, compared with plain routing

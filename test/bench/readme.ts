@@ -1,4 +1,4 @@
-/** All figures of the README in one run, each beside its control or peer. */
+/** The README's figures, except those of footprint.ts, in one run, each beside its control or peer. */
 import { execFileSync } from "node:child_process";
 import { availableParallelism, loadavg, release } from "node:os";
 import { type AlternativesResult, alternativesDefaults, alternativesTable, benchAlternatives } from "./alternatives.ts";

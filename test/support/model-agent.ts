@@ -32,7 +32,9 @@ export class ModelAgent {
   readonly address: IpAddress;
   readonly #kind: AddressKind;
   readonly #queue = new EventQueue("vm-a", 2 ** 26);
-  readonly #traffic = new TrafficCounts(({ original }) => this.kernel.entry(original));
+  readonly #traffic = new TrafficCounts((records) =>
+    records.flatMap(({ original }) => this.kernel.entry(original) ?? []),
+  );
 
   constructor(kind: AddressKind) {
     const { clock, kernel } = this;

@@ -48,6 +48,8 @@ export interface ConnectionHost {
   isTracking(): boolean;
   countsTraffic(): boolean;
   readEntry(ends: Pick<ConntrackRecord, "protocol" | "original">): ConntrackRecord | undefined;
+  /** Like `readEntry` for each, with fewer system calls. Leaves out missing entries. */
+  readEntries(ends: readonly ConntrackRecord[]): readonly ConntrackRecord[];
   /** Of TCP. */
   listenerPorts(): ReadonlySet<number>;
   /** The kernel's monotonic time when that of this process was 0. */
@@ -88,7 +90,7 @@ export class ConnectionEvents implements ConnectionSink {
   constructor(parts: ConnectionEventsParts) {
     const { instance, host, clock } = parts;
     const queue = new EventQueue(instance, parts.bufferBytes);
-    const traffic = new TrafficCounts(host.readEntry);
+    const traffic = new TrafficCounts(host.readEntries);
     this.#parts = parts;
     const saved = parts.file.read();
     const steadyMs = (): number => host.monotonicOriginMs + clock.monotonicMs();

@@ -13,6 +13,9 @@ import type { EntryStanding } from "../../core/flow/lifecycle.ts";
 import { type ConntrackRecord, type EntryCounters, isEndedConnection } from "../../core/flow/observe.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 
+/** Returns the present entries with the ends of these records, in any order. */
+type ReadEntries = (records: readonly ConntrackRecord[]) => readonly ConntrackRecord[];
+
 interface Waiting {
   readonly key: FlowKey;
   readonly record: ConntrackRecord;
@@ -26,19 +29,21 @@ interface Waiting {
 const waitingMax = 50_000;
 /** Each pass of `finish` takes less time than the one before, so it finds fewer new ends. */
 const passesMax = 3;
+/** Their answers fit into the default buffer of a socket. */
+const entriesPerRead = 16;
 const resetMax = 500_000;
 /** Before Linux 6.14, an opening time is that of the next reading. */
 const startErrorMs = 300;
 
 export class TrafficCounts {
   isCounted = false;
-  readonly #read: (record: ConntrackRecord) => ConntrackRecord | undefined;
+  readonly #read: ReadEntries;
   /** By the id of the entry. */
   readonly #waiting = new Map<number, Waiting>();
   /** Ids of entries whose connection was reset, until their removal. */
   readonly #reset = new Set<number>();
 
-  constructor(read: (record: ConntrackRecord) => ConntrackRecord | undefined) {
+  constructor(read: ReadEntries) {
     this.#read = read;
   }
 
@@ -87,11 +92,14 @@ export class TrafficCounts {
 
   async #finishWaiting(readEvents: () => Promise<unknown>): Promise<void> {
     const all = [...this.#waiting.values()];
-    const ask = (waiting: Waiting): void => {
-      const entry = this.#read(waiting.record);
-      if (entry?.id === waiting.record.id && isEndedConnection(entry)) waiting.counters = countersOf(waiting, entry);
+    const ask = (some: readonly Waiting[]): void => {
+      for (const entry of this.#read(some.map(({ record }) => record))) {
+        const waiting = some.find(({ record }) => record.id === entry.id);
+        if (waiting !== undefined && isEndedConnection(entry)) waiting.counters = countersOf(waiting, entry);
+      }
     };
-    await eachInSlices(all, ask, { sliceMs: 4, itemsPerLook: 32 });
+    const groups = Map.groupBy(all, (_waiting, index) => Math.floor(index / entriesPerRead));
+    await eachInSlices([...groups.values()], ask, { sliceMs: 4, itemsPerLook: 2 });
     await readEvents();
     for (const each of all) if (this.#waiting.get(each.record.id) === each) this.#end(each, each.counters);
   }

@@ -64,6 +64,8 @@ export const defaultBufferedMax = 200_000;
 const rowsMax = 2_000;
 /** Maximum number of rows in a page of a snapshot. Reading and encoding a page takes a few milliseconds. */
 const pageRowsMax = 500;
+/** How long counts of brief flows wait for a change with which they can share a message. */
+const countsWaitMs = 1_000;
 const retryInitialMs = 100;
 const retryMaxMs = 2_000;
 /** How long closing waits until the buffered changes are published. */
@@ -80,6 +82,8 @@ export class FlowPublisher implements AsyncDisposable {
   readonly #window: FlushWindow;
   /** Timers of the shards whose changes are being collected. */
   readonly #timers = new Map<number, NodeJS.Timeout>();
+  /** Those of them that have only counts of brief flows. No tracker waits for these, so they get a longer window. */
+  readonly #onlyCounts = new Set<number>();
   /** Shards whose window has ended while one of their messages is in flight, and since when their changes are merged. */
   readonly #due = new Map<number, number>();
   readonly #ticking: NodeJS.Timeout;
@@ -163,7 +167,7 @@ export class FlowPublisher implements AsyncDisposable {
     const outcome = this.#sequencer.change(shard, change);
     if (outcome === "overflow") this.#dropped++;
     if (outcome === "full") this.#pump(shard);
-    else if (outcome === "buffered") this.#flushLater(shard);
+    else if (outcome === "buffered") this.#flushLater(shard, change.opens === true && change.state === "closed");
     else this.#overflowed(shard);
     return outcome;
   }
@@ -272,15 +276,23 @@ export class FlowPublisher implements AsyncDisposable {
     this.#due.set(shard, nowMs);
   }
 
-  #flushLater(shard: number): void {
-    if (this.#timers.has(shard) || this.#due.has(shard)) return;
+  #flushLater(shard: number, isCount: boolean): void {
+    if (!isCount && this.#onlyCounts.delete(shard)) clearTimeout(this.#timers.get(shard));
+    else if (this.#timers.has(shard) || this.#due.has(shard)) return;
+    const { windowMaxMs } = this.#options.flush ?? defaultFlushLimits;
     const beganMs = performance.now();
     const flush = (): void => {
       this.#timers.delete(shard);
+      this.#onlyCounts.delete(shard);
       this.#due.set(shard, beganMs);
       this.#pump(shard);
     };
-    this.#timers.set(shard, setTimeout(flush, this.#window.windowMs));
+    const { windowMs } = this.#window;
+    if (isCount) this.#onlyCounts.add(shard);
+    this.#timers.set(
+      shard,
+      setTimeout(flush, isCount ? Math.max(windowMs, Math.min(countsWaitMs, windowMaxMs)) : windowMs),
+    );
   }
 
   #tick(): void {

@@ -60,6 +60,7 @@ async function start(addresses: readonly FloatingAddress[] = [], saved?: Run, co
       isTracking: () => kernel.isSubscribed && !kernel.hasUntracked,
       countsTraffic: () => false,
       readEntry: () => undefined,
+      readEntries: () => [],
       listenerPorts: () => new Set(),
       monotonicOriginMs: 0,
       prepare(needs) {

@@ -21,7 +21,7 @@ it.each<[string, EntryStanding, Partial<ConntrackRecord>, number | undefined]>([
   ["from the last run that an earlier connection has used", "heard", { startMs: openedAtMs - 9_000 }, undefined],
   ["from the last run that has no start time", "unheard", {}, undefined],
 ])("the bytes of an entry %s (T9)", async (_what, standing, facts, bytesIn) => {
-  const traffic = new TrafficCounts(() => ({ ...end, ...facts, counters }));
+  const traffic = new TrafficCounts(() => [{ ...end, ...facts, counters }]);
   const counted: (number | undefined)[] = [];
   const record = { ...end, isPickedUp: facts.isPickedUp === true };
   traffic.count({ key, openedAtMs }, record, standing, (counts) => counted.push(counts?.bytesIn));

@@ -71,10 +71,18 @@ function* streamPass(netlink: NetlinkSocket, filter: ConntrackFilter): Generator
 
 /** Undefined if the kernel does not have the entry, or refuses the request. */
 export function readConntrack(netlink: NetlinkSocket, key: ConntrackKey): ConntrackRecord | undefined {
-  netlink.requestEach(conntrackMessage.get, [keyBytes(key)], "read a conntrack entry", takeEntry);
-  if (entryWriter.count === 0) return undefined;
-  const [entry] = new ConntrackRows(entryWriter.take());
-  return entry;
+  return readConntracks(netlink, [key])[0];
+}
+
+/** Those of the entries that exist. The requests share their system calls. */
+export function readConntracks(netlink: NetlinkSocket, keys: readonly ConntrackKey[]): ConntrackRecord[] {
+  netlink.requestEach(
+    conntrackMessage.get,
+    keys.map((key) => keyBytes(key)),
+    "read a conntrack entry",
+    takeEntry,
+  );
+  return entryWriter.count === 0 ? [] : [...new ConntrackRows(entryWriter.take())];
 }
 
 const takeEntry: PayloadVisitor = (view, start, end) =>

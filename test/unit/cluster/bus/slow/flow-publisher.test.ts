@@ -118,6 +118,24 @@ describe("the flow publisher", () => {
     });
   });
 
+  test("lets counts of brief flows wait for a second, but not a change that follows them (E15)", async () => {
+    start();
+    const brief = { ...rowOf(1, "closed"), opens: true };
+    vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
+    publisher.change(brief);
+    vi.advanceTimersByTime(500);
+    publisher.change(rowOf(2));
+    vi.advanceTimersByTime(5);
+    publisher.change(brief);
+    vi.advanceTimersByTime(1_000);
+    vi.useRealTimers();
+    const coalesced = [{ address: publicAddress, flows: 1 }];
+    expect((await read(2)).map(({ body }) => body)).toMatchObject([
+      { rows: [rowOf(2)], coalesced },
+      { rows: [], coalesced },
+    ]);
+  });
+
   test("returns the position of a barrier, which follows all earlier changes (E4)", async () => {
     start({ flush: slow });
     publisher.change(rowOf(1));
