@@ -23,8 +23,10 @@ export function addSet(group: Command, host: Host): void {
     usage: "set",
     summary: "put an address into a group, or give it standbys to which it fails over",
     details:
-      "Addresses of a group move together. An address with standbys moves to the first healthy one when its holder's host " +
-      "is dead, or one of its checks fails there. It never moves back by itself.",
+      "A group is a set of addresses that always move together.\n\n" +
+      "A standby is an instance that can take the address over. " +
+      "The address moves to the first healthy standby if its present host dies, or fails one of the address's health checks. " +
+      "The address never moves back by itself.",
     examples: [
       { command: "baton addresses set 203.0.113.10 --group web", what: "move it with the other addresses of web" },
       { command: "baton addresses set 203.0.113.10 --standby vm-b,vm-c", what: "fail over when its host dies" },

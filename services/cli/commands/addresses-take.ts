@@ -9,9 +9,13 @@ export function addTake(group: Command, host: Host): void {
     usage: "take",
     summary: "take a LAN address over on this host, without a coordinator",
     details:
-      "Run it as root on the instance that is to get the address. Its agent first asks the LAN, and refuses if a host " +
-      "answers. The next leader adopts the move, or removes an address that the cluster does not have. " +
-      "On a holder that has booted without a leader, it also releases a routed address for announcement.",
+      "Run it as root on the instance that is to get the address. " +
+      "The agent first asks on the LAN who has the address, and refuses if a host answers.\n\n" +
+      "When a coordinator leads again, it records the move. " +
+      "If the address does not belong to the cluster, the coordinator removes it from this host.\n\n" +
+      "The command has a second use with BGP. " +
+      "After a reboot, a host announces its address only when a coordinator confirms that it still holds it. " +
+      "If no coordinator runs, this command lets the host announce the address.",
     examples: [{ command: "baton addresses take 10.0.1.100", what: "its holder and the coordinator are dead" }],
   })
     .argument("<address>", "public address", addressArgument)

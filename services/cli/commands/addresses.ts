@@ -64,7 +64,7 @@ export function registerAddresses(program: Command, host: Host): void {
   addCommand(group, {
     usage: "add",
     summary: "map a new public address to an instance",
-    details: "Without --private, the instance's first private address that is free is used.",
+    details: "Without --private, baton takes the first of the instance's private addresses that is free.",
     examples: [
       { command: "baton addresses add 203.0.113.10 --instance vm-a", what: "use the first free private address" },
       { command: "baton addresses add 203.0.113.10 --instance vm-a --private 10.77.0.11", what: "use 10.77.0.11" },

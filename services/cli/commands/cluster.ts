@@ -59,10 +59,13 @@ export function registerCluster(program: Command, host: Host): void {
 
   addCommand(group, {
     usage: "begin-anew",
-    summary: "send state again to nodes that are held back after the coordinators' store was lost",
+    summary: "resume updates to agents and gateways after the cluster has lost data",
     details:
-      "After a loss of data, coordinators stop updating a node whose configuration is not in their store. This command overrides that. Check first that " +
-      "`baton addresses` is correct: afterwards the nodes forward only what follows from it and from the stored remaps.",
+      "If the cluster has lost data, an agent or gateway may have a configuration that the coordinators don't know. " +
+      "They then hold it back: they send it no updates. " +
+      "This command makes them send updates again.\n\n" +
+      "Check first that `baton addresses` is correct. " +
+      "Afterwards, agents and gateways forward packets only for the addresses in that list and for the stored remaps.",
     examples: [{ command: "baton cluster begin-anew", what: "accept the stored addresses and remaps" }],
   }).action(
     action(host, (options: CommonOptions) =>
@@ -85,7 +88,9 @@ function addShards(group: Command, host: Host): void {
     usage: "shards",
     summary: "list the shards with their primary, standby and lag",
     details:
-      "The flow table is divided into shards. The primary of a shard answers look-ups, and the standby has a copy.",
+      "The table of connections is divided into shards. " +
+      "A shard's primary is the tracker that answers look-ups, and its standby is a tracker with a second copy. " +
+      "The lag says how far a copy is behind the agents' reports.",
     examples: [{ command: "baton cluster shards", what: "list all shards" }],
   }).action(
     action(host, (options: CommonOptions) =>

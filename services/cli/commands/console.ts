@@ -11,8 +11,10 @@ export function registerConsole(program: Command, host: Host): void {
     usage: "console",
     summary: catalogue.console.summary,
     details:
-      "It serves the page on this host until Ctrl-C, and calls the cluster with your identity. " +
-      "On a host without a cluster it shows the floating addresses, and needs root. It prints the ssh command for another host.",
+      "The command serves a web page on this host until Ctrl-C. " +
+      "The page acts with your permissions in the cluster. " +
+      "If your browser is on another computer, use the ssh command that baton prints.\n\n" +
+      "On a host without a cluster, run it as root. The page then shows the floating addresses.",
     examples: [
       { command: "baton console", what: "open the console" },
       { command: "baton console --listen 0.0.0.0:7480 --read-only", what: "serve a wall display" },

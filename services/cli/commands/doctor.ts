@@ -28,8 +28,8 @@ export function registerDoctor(program: Command, host: Host): void {
     usage: "doctor",
     summary: catalogue.doctor.summary,
     details:
-      "It checks the kernel, the installed programs, other programs' firewall and routing rules, the configuration files " +
-      "of baton's services on this host, and whether coordinators and NATS servers can be reached and have enough storage. " +
+      "The command checks the kernel, the installed programs, other programs' firewall and routing rules, and baton's configuration files. " +
+      "It also checks that coordinators and NATS servers can be reached and have enough storage.\n\n" +
       "--fix asks before it changes anything. Without a terminal, it needs --yes.",
     exitCodes: "0 no check failed, 1 a check failed",
     examples: [

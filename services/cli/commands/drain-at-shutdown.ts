@@ -27,7 +27,8 @@ export function registerDrainAtShutdown(program: Command, host: Host): void {
     usage: "drain-at-shutdown",
     summary: catalogue["drain-at-shutdown"].summary,
     details:
-      "The host hands its floating addresses over, and in a cluster it evacuates itself. Its services stop afterwards.",
+      "At a shutdown, the host first moves its floating addresses and its cluster's addresses to other hosts. " +
+      "systemd stops your servers only after that drain.",
     examples: [
       { command: "baton drain-at-shutdown 5m", what: "delay each shutdown by at most five minutes" },
       { command: "baton drain-at-shutdown", what: "show the setting" },

@@ -11,8 +11,11 @@ export function registerDrain(program: Command, host: Host): void {
     usage: "drain",
     summary: catalogue.drain.summary,
     details:
-      "New connections go to another host at once, and open ones finish here. The host gets no new addresses, and hands over its shards. " +
-      "The command refuses if no other host would serve the clients. After Ctrl-C the host stays drained, and you can repeat the command.",
+      "New connections go to another host at once, and open ones finish on the drained host. " +
+      "The command refuses if no other host would serve the clients.\n\n" +
+      "A drained host gets no new addresses. " +
+      "If its agent stores shards, which are parts of a cluster's table of connections, they move to other hosts.\n\n" +
+      "After Ctrl-C the host stays drained, and you can repeat the command.",
     exitCodes: "0 you can switch the host off now, 1 the host is still in use, 3 refused, and no address has moved",
     examples: [
       { command: "baton drain", what: "before you reboot this host" },
@@ -30,8 +33,9 @@ export function registerDrain(program: Command, host: Host): void {
     usage: "resume",
     summary: catalogue.resume.summary,
     details:
-      "The command waits until the servers that listened before the drain listen again. " +
-      "Then a cluster moves the host's addresses back. In a pair, they return if keepalived prefers this host.",
+      "The command first waits until a server listens again at each port that the host served before the drain. " +
+      "A cluster then moves the host's addresses back. " +
+      "In a pair, the addresses return only if keepalived prefers this host.",
     exitCodes: "0 the host is in service, 1 an address did not come back, 3 refused, and the host stays drained",
     examples: [
       { command: "baton resume", what: "after the reboot" },

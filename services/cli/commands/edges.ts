@@ -15,9 +15,12 @@ export function registerEdges(program: Command, host: Host): void {
 
   addGroup(group, {
     usage: "test",
-    summary: "check a driver against the contract",
+    summary: "check that a driver answers as baton expects",
     details:
-      "Run it as root on a control host. Without --config, the driver has the rights of the coordinator's unit. Without --to it moves nothing.",
+      "The command calls the driver as a coordinator would, and checks its answers. " +
+      "It moves the address only if you give --to.\n\n" +
+      "Run it as root on a control host. " +
+      "The driver runs with the same rights as the coordinator's systemd unit, unless you give --config.",
     exitCodes: "0 all checks passed, 1 one has failed",
     examples: [
       { command: "baton edges test aws 203.0.113.10", what: "check the driver and its credentials" },

@@ -31,14 +31,20 @@ export function registerEvacuate(program: Command, host: Host): void {
     usage: "evacuate",
     summary: catalogue.evacuate.summary,
     details:
-      "To take a host out of service, use `baton drain`. " +
-      "Each address goes to a target that listens at its ports, and among those to the one with the fewest addresses. Groups stay together, and so do an instance's only IPv4 and only IPv6 address. " +
-      "Cordoned instances get none. Without --to, instances that remaps have emptied come last. " +
-      "On a terminal, baton first shows the plan and asks. Without a terminal, it starts at once. " +
-      "The coordinators carry the evacuation out, so it continues after Ctrl-C: `baton evacuations stop` stops it. " +
-      "The command also waits for remaps from the instance that are under way.",
+      "To take a host out of service, use `baton drain` instead.\n\n" +
+      "baton chooses a target for each address by these rules:\n\n" +
+      "- It prefers instances that listen at the address's ports, and among those the one with the fewest addresses.\n" +
+      "- Addresses that you have put into a group go to the same target.\n" +
+      "- If the instance has exactly one IPv4 and one IPv6 address, these two stay together.\n" +
+      "- It never chooses an instance that you have drained, or excluded with `baton instances cordon`.\n" +
+      "- An instance whose addresses have all been moved away is the last choice, unless you name it with --to.\n\n" +
+      "On a terminal, baton first shows the plan and asks. " +
+      "Without a terminal, it starts at once. " +
+      "If remaps from the instance are already under way, the command waits for those too.\n\n" +
+      "The evacuation continues after Ctrl-C, because the coordinators carry it out. " +
+      "To stop it, run `baton evacuations stop`.",
     exitCodes:
-      "0 every address reached the phase of --wait (with --wait completed: the instance is free), 1 an address did not or the instance is in use or not confirmed, 3 impossible (with --dry-run: a remap would be refused), 130 stopped by Ctrl-C (the evacuation continues)",
+      "0 every address reached the phase of --wait (with --wait completed: the instance is free), 1 an address did not reach it, the instance is still in use, or you did not confirm, 3 impossible (with --dry-run: a remap would be refused), 130 stopped by Ctrl-C (the evacuation continues)",
     examples: [
       { command: "baton evacuate vm-a", what: "spread the addresses over all other instances" },
       { command: "baton evacuate vm-a --to vm-b vm-c --dry-run", what: "show which one gets which address" },

@@ -15,7 +15,7 @@ export function registerGossip(program: Command, host: Host): void {
   });
   addCommand(group, {
     usage: "rotate-key",
-    summary: "replace the key while all members run",
+    summary: "replace the key that encrypts the gossip, without stopping any service",
     examples: [{ command: "baton gossip rotate-key", what: "the rotation ends within three minutes" }],
   }).action(
     action(host, (options: CommonOptions) =>

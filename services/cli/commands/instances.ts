@@ -27,7 +27,9 @@ function addCordon(group: Command, host: Host, usage: "cordon" | "uncordon", sum
   addCommand(group, {
     usage,
     summary,
-    details: "No address moves because of this. `baton drain` and `baton resume` also move the addresses.",
+    details:
+      "This command moves no address. " +
+      "To move the instance's addresses away or back as well, use `baton drain` or `baton resume`.",
     examples: [{ command: `baton instances ${usage} vm-a`, what: `${usage} vm-a` }],
   })
     .argument("<name>", "name of the instance")

@@ -11,7 +11,10 @@ export function registerRehearse(program: Command, host: Host): void {
   addGroup(program, {
     usage: "rehearse",
     summary: catalogue.rehearse.summary,
-    details: "Run it on any host that reaches the address as clients do. The agents need the setting rehearsalPort.",
+    details:
+      "First set rehearsalPort in the agents' configuration, so that they answer test connections. " +
+      "Run the command on any host that reaches the address as clients do. " +
+      "While it waits, move the address with `baton remap` in another terminal.",
     exitCodes: "0 all were kept, 1 some broke or the address did not move, 4 no agent answers",
     examples: [{ command: "baton rehearse 203.0.113.11", what: "then remap that address in another terminal" }],
   })

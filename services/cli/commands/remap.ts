@@ -60,9 +60,10 @@ export function registerRemap(program: Command, host: Host): void {
     usage: "remap",
     summary: catalogue.remap.summary,
     details:
-      "The target instance receives all new connections. Connections that are open stay at the source instance until " +
-      "they end, and the target forwards their packets. On a terminal, baton first shows what will happen and asks. Without a terminal, it " +
-      "starts at once, also without --yes and with --no-follow.",
+      "The target instance receives all new connections. " +
+      "Connections that are open stay at the source instance until they end, and the target forwards their packets.\n\n" +
+      "On a terminal, baton first shows what will happen and asks. " +
+      "Without a terminal, it starts at once and needs no --yes, even if you give --no-follow, which breaks the open connections.",
     exitCodes:
       "0 started or reached the phase of --wait (with --wait completed: the source serves no connection of what has moved), 1 failed or " +
       "aborted or not confirmed or the address is back at the source, 3 refused (with --dry-run: would be refused), 130 " +

@@ -60,8 +60,8 @@ const orders: readonly Order[] = [
     name: "abort",
     summary: "abort a remap",
     details:
-      "Before the address switches to the target, this undoes the remap. Afterwards it starts a new remap back to the " +
-      "source and prints that one.",
+      "If the address has not moved yet, baton undoes its preparations. " +
+      "If the address has moved, baton starts a new remap back to the source, and prints the new remap.",
     what: "undo the remap",
     question: ({ cut }) => (cut ? "Abort this remap, and reset the target's connections?" : "Abort this remap?"),
     options: () => [new Option("--cut", "reset the target's connections, because the target is broken")],
@@ -71,8 +71,9 @@ const orders: readonly Order[] = [
     name: "cut",
     summary: "reset the remaining connections of a draining remap, and finish it",
     details:
-      "Use it if you cannot wait until all connections have ended. With --client or --port the drain continues for the others. " +
-      "The remap's --cut-over spreads the resets.",
+      "Use it if you cannot wait until all connections have ended.\n\n" +
+      "With --client or --port, baton resets only the matching connections, and goes on waiting for the others. " +
+      "If you started the remap with --cut-over, baton spreads the resets over that time.",
     what: "reset the remaining connections",
     question: ({ client, port }) =>
       (client ?? port) ? "Reset the matching connections?" : "Reset all remaining connections?",
@@ -202,7 +203,7 @@ function addOrder(group: Command, host: Host, order: Order): void {
   const command = addCommand(group, {
     usage: order.name,
     summary: order.summary,
-    details: `${order.details} On a terminal, baton first asks. Without a terminal, it acts at once, also without --yes.`,
+    details: `${order.details}\n\nOn a terminal, baton first asks. Without a terminal, it acts at once, also without --yes.`,
     exitCodes: "1 failed or not confirmed",
     examples: [{ command: `baton remaps ${order.name} ${example}`, what: order.what }],
   });
@@ -249,7 +250,10 @@ function addShare(group: Command, host: Host): void {
   addCommand(group, {
     usage: "share",
     summary: "change the target's share of new connections in a draining remap",
-    details: "No open connection changes its instance. A ramp that is under way ends. The drain ends only at 100%.",
+    details:
+      "Open connections stay where they are. " +
+      "If an earlier --ramp is still changing the share, this command stops it. " +
+      "The drain can end only at 100%, because the source gets new connections until then.",
     examples: [
       { command: `baton remaps share ${example} 50%`, what: "give the target half of the new connections" },
       { command: `baton remaps share ${example} 100% --ramp 10m`, what: "give it all of them within ten minutes" },

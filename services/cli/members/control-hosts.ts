@@ -61,7 +61,7 @@ export async function removeControlHost(shell: Shell, control: ControlClient, na
 export function registerRetry(group: Command, host: Host): void {
   addCommand(group, {
     usage: "retry",
-    summary: "repeat a failed move of the store between control hosts now",
+    summary: "try again to move the cluster's data between control hosts, after a failure",
     examples: [{ command: "baton nodes retry", what: "after you have mended the cause that `baton status` names" }],
   }).action(action(host, (options: CommonOptions) => retry(host.shell, options)));
 }
