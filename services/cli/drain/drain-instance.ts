@@ -4,7 +4,6 @@ import type { DrainRequest, EvacuationPlan } from "../../../src/core/api/evacuat
 import { counted } from "../../../src/core/api/units.ts";
 import { layoutOf } from "../../../src/core/status/layout.ts";
 import { outageOf } from "../../../src/core/status/outage.ts";
-import { hostSettings } from "../../../src/runtime/host-settings.ts";
 import { CommandDeadline } from "../command-deadline.ts";
 import { previewMoves } from "../evacuation/preview.ts";
 import { awaitShards, type HostedShards, hostedShards } from "../evacuation/shards.ts";
@@ -62,7 +61,7 @@ function requestOf({ name, options }: Instance): DrainRequest {
 }
 
 /** Returns sentences. Refuses a host that clients would still need after the drain. */
-async function whatStops({ shell, options, name, isHere, isInPair }: Instance): Promise<readonly string[]> {
+async function whatStops({ shell, options, name, isInPair }: Instance): Promise<readonly string[]> {
   const facts = await gatherFacts(shell, await usableEndpoints(shell, options));
   const floating = facts.nodes?.floating?.find(({ hosts }) => hosts.some(({ instance }) => instance === name));
   if (floating !== undefined && !isInPair)
@@ -70,12 +69,6 @@ async function whatStops({ shell, options, name, isHere, isInPair }: Instance): 
       exitCodes.refused,
       `${name} also has the floating address ${floating.address}, which only the host itself can give up`,
       `run  baton drain  as root on ${name}`,
-    );
-  if (isHere && hostSettings(options.directory).gateway !== undefined)
-    throw new CommandFailed(
-      exitCodes.refused,
-      `${name} is also a gateway, and only your router can take the packets off a gateway`,
-      `route the addresses to another gateway, and run  baton evacuate ${name} --wait completed`,
     );
   return outageOf(name, facts, layoutOf(facts));
 }
