@@ -74,6 +74,8 @@ export async function failCheckInUpgrade(pair: Pair): Promise<void> {
   const flag = machines.file(holder, "run/check-fails");
   writeFileSync(flag, "");
   await machines.pass(failingCheckMs);
+  // The clients may not notice, because a holder without a listener offers new connections to a peer that still has old ones.
+  if (pair.stateOf(holder) !== "MASTER") throw new Error("the drained host has taken the address without its server");
   rmSync(flag);
 }
 
