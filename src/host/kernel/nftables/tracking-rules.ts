@@ -1,3 +1,4 @@
+/** Finds out what the rules of other programs on this host do with connection tracking. */
 import { readKernelText } from "../../../runtime/kernel-text.ts";
 import { decodeAttributes, textAttribute } from "../netlink/attributes.ts";
 import type { NetlinkSocket } from "../netlink/netlink.ts";
