@@ -88,7 +88,7 @@ const lan: readonly Step[] = [
   ]),
   ...on("vm-a", shown(lanPage, retry("baton status", /healthy/))),
   ...whileConnected("vm-b", "vm-a", [
-    ...on("vm-a", shown(drainPage, run("baton drain vm-b --dry-run")), shown(drainPage, run("baton drain vm-b"))),
+    ...on("vm-a", shown(drainPage, retry("baton drain vm-b --dry-run")), shown(drainPage, run("baton drain vm-b"))),
   ]),
   ...on("vm-a", shown(drainPage, run("baton instances")), shown(drainPage, run("baton resume vm-b"))),
   ...answers("vm-b"),
