@@ -115,7 +115,7 @@ export const operating: Readonly<Record<string, readonly Step[]>> = {
     run("kill $(ip netns pids baton-client1)"),
     retry("cat /run/output", /ended at vm-a/),
     retry("cat /run/output", /closed +tcp .* kept by remap/),
-    shown("docs/events.md", run("baton flows 203.0.113.10 --since 1h --client 198.51.100.2")),
+    shown("docs/events.md", run("baton flows 203.0.113.10 --since 2h --client 198.51.100.2")),
     shown("docs/events.md", run("baton flows --since 1h --port tcp --by client", /^198\.51\.100\.2 +\d+ +\d+ /m)),
   ],
   "control the services and hosts of a lab": [
