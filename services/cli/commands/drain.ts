@@ -35,7 +35,7 @@ export function registerDrain(program: Command, host: Host): void {
     details:
       "The command first waits until a server listens again at each port that the host served before the drain. " +
       "A cluster then moves the host's addresses back. " +
-      "In a pair, the addresses return only if keepalived prefers this host.",
+      "With keepalived, the addresses return only if it prefers this host.",
     exitCodes: "0 the host is in service, 1 an address did not come back, 3 refused, and the host stays drained",
     examples: [
       { command: "baton resume", what: "after the reboot" },
