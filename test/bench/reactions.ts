@@ -3,7 +3,8 @@ import { readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { sleep, waitFor } from "../../src/runtime/retry.ts";
 import { repositoryRoot } from "../check/files.ts";
-import { type OperatedLab, withinMs } from "../system/operated-lab.ts";
+import type { LabFixture } from "../system/lab-fixture.ts";
+import { OperatedLab, withinMs } from "../system/operated-lab.ts";
 import { shuffled } from "./cost/rounds.ts";
 import { outageOf } from "./failover.ts";
 import { type Comparison, compare, type Pair, type Spread } from "./ratio.ts";
@@ -79,10 +80,10 @@ export async function benchReactions({
   return result;
 }
 
-/** A checkout's own lab starts that checkout's services. */
+/** A checkout's own fixture starts that checkout's services. */
 async function startLab(checkout: string, theme: string): Promise<OperatedLab> {
-  const module: { OperatedLab: typeof OperatedLab } = await import(join(checkout, "test/system/operated-lab.ts"));
-  return await module.OperatedLab.start(theme, { edge: "lan", coordinators: 2, trackers: 1, instances: 2 });
+  const module: { LabFixture: typeof LabFixture } = await import(join(checkout, "test/system/lab-fixture.ts"));
+  return new OperatedLab(await module.LabFixture.start(theme, { edge: "lan", coordinators: 2, trackers: 1 }));
 }
 
 export function reactionsTable(result: Readonly<Record<string, Comparison>>): string {

@@ -21,7 +21,7 @@ export class OperatedLab implements AsyncDisposable {
   readonly address: string;
   #groups = 0;
 
-  private constructor(fixture: LabFixture) {
+  constructor(fixture: LabFixture) {
     const { plan, directory } = fixture.lab;
     this.fixture = fixture;
     this.calls = new BatonClient(outsideEndpoints(plan, directory), { requestedBy: "test" });
