@@ -27,7 +27,8 @@ interface Waiting {
 
 /** Further connections get their event without counts. */
 const waitingMax = 50_000;
-/** Each pass of `finish` takes less time than the one before, so it finds fewer new ends. */
+/** `finish` makes a further pass only for a few ends. More show that the agent is behind, and its events must not wait. */
+const furtherEndsMax = 64;
 const passesMax = 3;
 /** Their answers fit into the default buffer of a socket. */
 const entriesPerRead = 16;
@@ -87,7 +88,10 @@ export class TrafficCounts {
   /** @param readEvents reads the events that the kernel has queued */
   async finish(readEvents: () => Promise<unknown>): Promise<void> {
     // A pass reads further ends. Left for the next call, they would keep the agent from ever pausing.
-    for (let pass = 0; pass < passesMax && this.#waiting.size > 0; pass++) await this.#finishWaiting(readEvents);
+    for (let pass = 0; pass < passesMax && this.#waiting.size > 0; pass++) {
+      await this.#finishWaiting(readEvents);
+      if (this.#waiting.size > furtherEndsMax) return;
+    }
   }
 
   async #finishWaiting(readEvents: () => Promise<unknown>): Promise<void> {
