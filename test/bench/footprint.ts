@@ -1,5 +1,5 @@
 /**
- * What the README's cluster takes of its two hosts, at rest and with short connections. An etcd idles beside it, ulogd2 logs the
+ * What a small cluster takes of its two hosts, at rest and with short connections. An etcd idles beside it, ulogd2 logs the
  * same connections, and one subscriber reads their events. With a peer, the two clusters take turns at each rate.
  */
 import { spawn } from "node:child_process";

@@ -48,7 +48,7 @@ const usage = `usage: npm run bench -- NAME [--json] [OPTIONS]
              --rounds ${kubernetesDefaults.rounds}  --seconds ${kubernetesDefaults.seconds} (of the idle agent)
   at-rest  an agent without a remap: processor time of a short connection, memory and processor time while idle
              --rounds ${atRestDefaults.rounds}  --rate ${atRestDefaults.rate} (connections per second)  --seconds ${atRestDefaults.seconds} (of the idle agent)
-  footprint  the README's cluster beside etcd and ulogd2, at ${footprintDefaults.rates.join(", ")} connections per second
+  footprint  a small cluster beside etcd and ulogd2, at ${footprintDefaults.rates.join(", ")} connections per second
              --seconds ${footprintDefaults.seconds} (at each rate)  --rate RATE (only this one)  --peer FOLDER (another installed package)
   reactions  time of a repair of flushed rules, a switch, a change of the leader and a failover, beside another checkout
              --rounds ${reactionsDefaults.rounds}  --peer FOLDER

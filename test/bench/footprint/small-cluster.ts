@@ -1,4 +1,4 @@
-/** The README's cluster: two hosts on a LAN, with certificates. The first is the control host, and holds the address. */
+/** A small cluster: two hosts on a LAN, with certificates. The first is the control host, and holds the address. */
 import type { ShardView } from "../../../src/core/api/views.ts";
 import { waitFor } from "../../../src/runtime/retry.ts";
 import { type Initialized, type Launch, TypedCluster } from "../../system/secure/typed-cluster.ts";

@@ -1,4 +1,4 @@
-/** The README's cluster from the package, with little memory at its first host. */
+/** A small cluster from the package, with little memory at its first host. */
 import { statSync } from "node:fs";
 import { expect, it } from "vitest";
 import { Installation } from "../../bench/floating/installation.ts";
