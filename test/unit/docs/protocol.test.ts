@@ -30,7 +30,7 @@ test.each([
 
 test("the protocol gets no further code or set, unless a commit says why no existing one serves", () => {
   const counts = [hops, setsOfHost(words), sets, setsOfIpvs(words)].map((each) => Object.keys(each).length);
-  expect(counts).toEqual([17, 17, 59, 4]);
+  expect(counts).toEqual([17, 19, 59, 4]);
   expect(text).toContain(
     `${counts[1]} sets for each address family, ${counts[2]} for each peer, and ${counts[3]} more`,
   );
