@@ -88,7 +88,7 @@ describe("a remap with direct return", () => {
     const before = JSON.stringify(cluster.wanted(), bigintText);
     cluster.prove = () => undefined;
     const { id } = await cluster.created(publicA, "vm-b", direct);
-    await cluster.until(() => cluster.remap(id).waitingFor.some(({ what }) => what.includes("proof")));
+    await cluster.until(() => cluster.remap(id).waitingFor.some(({ what }) => what.includes("test packet")));
     expect(cluster.remap(id).waitingFor[0]?.what).toContain("gw1 → vm-b → vm-a → a gateway");
     await cluster.until(() => cluster.remap(id).phase === "aborted");
     await cluster.settle();
