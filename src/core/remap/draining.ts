@@ -8,6 +8,7 @@
  * packets are counted at the source.
  */
 
+import { counted } from "../api/units.ts";
 import type { DrainReport } from "../node/status.ts";
 import { stayingAt } from "./address-remaps.ts";
 import { noteBypass } from "./bypass.ts";
@@ -228,7 +229,7 @@ function withInterruption(waits: readonly Wait[], state: RemapState, { view }: C
 
 function openConnections(state: RemapState, open: number, cut: boolean, context: Context): string {
   if (cut || isCutGradually(state.record)) return `to reset ${open} connections`;
-  const what = `to finish ${open} connections`;
+  const what = `to finish ${counted(open, "connection")}`;
   if (!isDue(state, context)) return what;
   return state.record.policy.onDeadline === "keep"
     ? `${what}, past the deadline: release or cut it`
