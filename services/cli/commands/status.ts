@@ -9,7 +9,7 @@ export function registerStatus(program: Command, host: Host): void {
     usage: "status",
     summary: catalogue.status.summary,
     details:
-      "Root can run it on every member. If no coordinator answers, it shows what this host knows. On a host without a cluster it checks the floating addresses.",
+      "Root can run it on every host of the cluster. If no coordinator answers, it shows what this host knows. On a host without a cluster it checks the floating addresses.",
     exitCodes: "0 healthy, 1 degraded, 2 no cluster is known here, 3 failing, 4 no leading coordinator reachable",
     examples: [
       { command: "baton status", what: "check the cluster" },
