@@ -16,6 +16,3 @@ lint:
 breaking:
   use:
     - FILE
-  except:
-    # The baseline has no go_package. Remove this exception with the next baseline.
-    - FILE_SAME_GO_PACKAGE
