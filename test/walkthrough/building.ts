@@ -31,6 +31,8 @@ export const building: Readonly<Record<string, readonly Step[]>> = {
     run('ln -s "$(npm root -g)/baton" /opt/baton'),
     run("cp -r /opt/baton/packaging/systemd/*.service* /etc/systemd/system/"),
     run("systemd-analyze verify /etc/systemd/system/baton-*.service"),
+    run("npm uninstall -g baton"),
+    run("test ! -e /opt/baton/package.json"),
     project("from-git"),
     run("npm install git+file:///srv/baton.git"),
     help,
