@@ -69,7 +69,8 @@ function registerSetUp(command: (text: CommandText) => Command, host: Host): voi
   const init = command({
     usage: "init",
     summary: "set this host up to keep the connections of keepalived's addresses in a drain",
-    details: "It shows the change, and asks you to confirm it. Without a terminal, or with --json, a change needs --yes.",
+    details:
+      "It shows the change, and asks you to confirm it. Without a terminal, or with --json, a change needs --yes.",
     examples: [
       { command: "baton floating init", what: "on each host, while your servers run" },
       { command: "baton floating init --peer lb1,lb2", what: "if keepalived has no unicast_peer" },
