@@ -15,7 +15,7 @@ export function registerEdges(program: Command, host: Host): void {
 
   addGroup(group, {
     usage: "test",
-    summary: "check that a driver answers as baton expects",
+    summary: "check a driver, the program that moves addresses at a provider",
     details:
       "The command calls the driver as a coordinator would, and checks its answers. " +
       "It moves the address only if you give --to.\n\n" +
