@@ -3,7 +3,7 @@ import { readKernelText } from "../../../runtime/kernel-text.ts";
 import { decodeAttributes, textAttribute } from "../netlink/attributes.ts";
 import type { NetlinkSocket } from "../netlink/netlink.ts";
 import { nftHeaderBytes, nftMessage } from "./nft-message.ts";
-import { RulesetMemo } from "./ruleset-memo.ts";
+import type { RulesetMemo } from "./ruleset-memo.ts";
 
 export interface ForeignTracking {
   /** True for a stateful firewall and for address translation. Both break connections that are not tracked. */
@@ -29,9 +29,9 @@ const exempting = encoded(["notrack", "CT", "NOTRACK"]);
  * @param socket of the family netfilter
  * @throws KernelError if the kernel refuses the listing
  */
-export function readForeignTracking(socket: NetlinkSocket, memo = new RulesetMemo<ForeignTracking>()): ForeignTracking {
+export function readForeignTracking(socket: NetlinkSocket, memo?: RulesetMemo<ForeignTracking>): ForeignTracking {
   if (hasLegacyTables()) return { needs: true, exempts: true };
-  return memo.get(socket, () => readRules(socket));
+  return memo?.get(socket, () => readRules(socket)) ?? readRules(socket);
 }
 
 function readRules(socket: NetlinkSocket): ForeignTracking {
