@@ -3,6 +3,7 @@
  * connect does not matter, and an old receipt changes nothing. Pure.
  */
 import type { InventoryEntry } from "../../core/inventory/inventory.ts";
+import { lostEndRemark } from "../../core/remap/figures.ts";
 import { hasEnded, isFlipped } from "../../core/remap/phase.ts";
 import type { RemapRecord } from "../../core/remap/record.ts";
 
@@ -15,7 +16,6 @@ export interface AddressRecords {
 }
 
 const adoptedRemark = "the store had lost records of this remap, and the nodes handed them back";
-const endedRemark = "this remap ended while the store's records were lost, so its figures are incomplete";
 
 export function generationOf(entry: AddressEntry | undefined): bigint {
   return entry?.kind === "address-set" ? entry.record.generation : (entry?.generation ?? 0n);
@@ -92,7 +92,7 @@ function ended(record: RemapRecord, entry: AddressEntry | undefined, nowMs: numb
   if (isFlipped(record) || places.some(({ instance }) => instance === target)) {
     const outcome = phase.kind === "finalizing" ? phase.outcome : "completed";
     const times = { switching: nowMs, ...phaseAtMs, completed: nowMs };
-    return withRemark({ ...record, phase: { kind: "completed", outcome }, phaseAtMs: times }, endedRemark);
+    return withRemark({ ...record, phase: { kind: "completed", outcome }, phaseAtMs: times }, lostEndRemark);
   }
   const message = `the store lost the end of this remap, and ${record.address} has changed since`;
   const why = phase.kind === "aborting" ? phase.why : ({ code: "STORE_UNAVAILABLE", message } as const);

@@ -38,10 +38,14 @@ export function mayHaveResetClients(record: RemapRecord): boolean {
   );
 }
 
+/** Released versions store this text, and their records have no room for another mark. So it must not change. */
+export const lostEndRemark = "this remap ended while the store's records were lost, so its figures are incomplete";
+
 /** The switch is over, and neither the source nor the trackers have given a number. */
 export function areFlowsUnknown({ record, live }: RemapState): boolean {
   if (!isFlipped(record) || record.phase.kind === "switching" || onlyEndsRelay(record)) return false;
   if (record.phase.kind === "completed" && mayHaveResetClients(record)) return true;
+  if (record.remarks?.includes(lostEndRemark)) return true;
   // A share or an affinity may have given it connections after its last count.
   const wasFed = record.policy.sharePercent !== undefined || record.policy.clientAffinityMs !== undefined;
   if (wasFed && isSourceLost(record) && live.flows.lost === 0) return true;
