@@ -35,7 +35,7 @@ export function registerEvacuate(program: Command, host: Host): void {
       "baton chooses a target for each address by these rules:\n\n" +
       "- It prefers instances that listen at the address's ports, and among those the one with the fewest addresses.\n" +
       "- Addresses that you have put into a group go to the same target.\n" +
-      "- If the instance has exactly one IPv4 and one IPv6 address, these two stay together if a target has room for both.\n" +
+      "- If the instance has exactly one IPv4 and one IPv6 address, baton prefers a target that can take both.\n" +
       "- It never chooses an instance that you have drained, or excluded with `baton instances cordon`.\n" +
       "- An instance whose addresses have all been moved away is the last choice, unless you name it with --to.\n\n" +
       "On a terminal, baton first shows the plan and asks. " +
