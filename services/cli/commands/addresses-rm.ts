@@ -21,7 +21,7 @@ export function addRemove(group: Command, host: Host): void {
     summary: "remove a public address, which breaks its open connections",
     details:
       "The coordinator refuses this while a remap of the address is in progress. " +
-      "On a terminal, baton first asks if it knows of open connections. Without a terminal, it acts at once, also without --yes.",
+      "If the address has open connections, baton asks you to confirm. Without a terminal, it acts at once, also without --yes.",
     exitCodes: "1 failed or not confirmed",
     examples: [{ command: "baton addresses rm 203.0.113.10", what: "stop forwarding packets for this address" }],
   })
