@@ -21,7 +21,7 @@ import { none } from "../../support/none.ts";
 
 const run = promisify(execFile);
 
-const name = "baton-t-upgrade";
+const name = "baton-t-versions";
 const address = "203.0.113.10";
 /** As in docs/upgrading.md. */
 const order: readonly ServiceKind[] = ["tracker", "coordinator", "gateway", "agent"];
@@ -137,7 +137,7 @@ export function upgradeAndBack(version: Release): void {
     });
 
     // The console ends its polls once the leader has the watch, which came with version 0.4.0.
-    if (version === "0.4.0") expect(polls).not.toHaveBeenCalled();
+    if (version >= "0.4.0") expect(polls).not.toHaveBeenCalled();
     else await consoleShows(() => polls.mock.lastCall?.[1]?.signal?.aborted).toBe(true);
     await consoleShows(atTarget).toBe(2 * connections + 1);
 
