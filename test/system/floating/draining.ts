@@ -2,9 +2,8 @@
 import { appendFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
-import { repositoryRoot } from "../../check/files.ts";
 import type { Lan } from "./lan.ts";
-import { type Site, withinMs } from "./site.ts";
+import { baton, type Site, withinMs } from "./site.ts";
 import { Traffic } from "./traffic.ts";
 
 let commands = 0;
@@ -50,9 +49,9 @@ export interface RunningDrain {
   kill(signal: NodeJS.Signals): Promise<void>;
 }
 
-export function startDrain(site: Site, host: string, command = ["floating", "drain"]): RunningDrain {
+export function startDrain(site: Site, host: string, command = ["floating", "drain"], program = baton): RunningDrain {
   const name = `drain-${commands++}`;
-  site.start(name, host, join(repositoryRoot, "bin/baton"), ...command, "--directory", site.directory(host));
+  site.start(name, host, program, ...command, "--directory", site.directory(host));
   return {
     prints: async (pattern) => await expect.poll(() => site.log(name), { timeout: withinMs }).toMatch(pattern),
     kill: (signal) => site.kill(name, signal),
