@@ -1,4 +1,4 @@
-/** A secure cluster of the last release, and a program that was written for it. Each test continues the one before. */
+/** A secure cluster of version 0.4.0, and a program that was written for it. Each test continues the one before. */
 import { writeFileSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { RemapMessage } from "../../../src/core/api/remap-json.ts";

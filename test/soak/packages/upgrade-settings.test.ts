@@ -1,4 +1,4 @@
-/** A secure cluster of version 0.3.0. test/soak/packages/upgrade-secure.test.ts has the last release. */
+/** A secure cluster of version 0.3.0. test/soak/packages/upgrade-hosted.test.ts has the last release. */
 import { it } from "vitest";
 import { releases, unpackCheckout } from "../../support/checkout.ts";
 import { TypedCluster } from "../../system/secure/typed-cluster.ts";

@@ -46,8 +46,9 @@ export class UpgradedCluster {
     return this.#cluster.eventually<T>("c1", args, { checkout: repositoryRoot });
   }
 
-  async start(): Promise<void> {
-    const { joins } = await this.#cluster.init("c1", ["--agents", instances.join()]);
+  /** `options`: of `baton init`. */
+  async start(...options: string[]): Promise<void> {
+    const { joins } = await this.#cluster.init("c1", [...options, "--agents", instances.join()]);
     await this.baton("nodes");
     await Promise.all(joins.map(({ name, command }) => this.#cluster.join(name, command)));
   }
@@ -66,19 +67,23 @@ export class UpgradedCluster {
     this.#backup = await backUp(this.#cluster, "c1");
   }
 
-  async upgrade(): Promise<void> {
+  /** `afterEach` runs when one of baton's services has been replaced. */
+  async upgrade(afterEach?: (host: string, service: string) => Promise<void>): Promise<void> {
     this.#cluster.defaults = {};
     for (const [host, service] of services) {
       await this.#cluster.restart(host, service);
       await untilConnected(this.#cluster, "c1", instances);
+      await afterEach?.(host, service);
       await this.#expectConnections();
     }
     await this.#cluster.restart("c1", "nats");
     await this.#expectNothingLost();
   }
 
-  async restore(): Promise<void> {
+  /** `meanwhile` runs while the cluster has no control host. */
+  async restore(meanwhile?: () => Promise<void>): Promise<void> {
     await this.#cluster.replace("c1");
+    await meanwhile?.();
     await restore(this.#cluster, "c1", this.#backup);
     await this.#expectNothingLost();
   }

@@ -296,7 +296,7 @@ describe("a restore", { timeout: 900_000 }, () => {
     expect(await history(0)).toBe(last);
   });
 
-  // test/soak/packages/upgrade-secure.test.ts restores the last release.
+  // test/soak/packages/upgrade-hosted.test.ts restores the last release.
   if (isFull)
     it("takes a cluster that version 0.2.0 has made and still runs", async () => {
       using released = await unpackCheckout("dc4d7ca");
