@@ -75,8 +75,8 @@ export async function isCatchingUp(connection: NatsConnection): Promise<boolean>
 }
 
 /** Empty if the server is healthy. `connection`: of the system account. Throws BusError. */
-export async function healthErrorAt(connection: NatsConnection): Promise<string> {
-  const answer = await translated("ask a NATS server for its health", askServer(connection, "HEALTHZ", {}));
+export async function healthErrorAt(connection: NatsConnection, timeoutMs: number = requestTimeoutMs): Promise<string> {
+  const answer = await translated("ask a NATS server for its health", askServer(connection, "HEALTHZ", {}, timeoutMs));
   return healthSchema.parse(answer.json()).data?.error ?? "";
 }
 
@@ -94,8 +94,8 @@ const streamsSchema = z.object({ data: z.object({ account_details: z.array(accou
  *
  * `connection`: of the system account. Throws BusError.
  */
-export async function stalledStreamAt(connection: NatsConnection): Promise<string | undefined> {
-  const asked = askServer(connection, "JSZ", { accounts: true, streams: true });
+export async function stalledStreamAt(connection: NatsConnection, timeoutMs: number): Promise<string | undefined> {
+  const asked = askServer(connection, "JSZ", { accounts: true, streams: true }, timeoutMs);
   const { data } = streamsSchema.parse((await translated("ask a NATS server for its streams", asked)).json());
   const isStalled = ({ leader, leader_since, desired }: z.infer<typeof groupSchema> = {}): boolean =>
     desired !== undefined &&
@@ -106,9 +106,9 @@ export async function stalledStreamAt(connection: NatsConnection): Promise<strin
     ?.name;
 }
 
-function askServer(connection: NatsConnection, page: string, options: object): Promise<Msg> {
+function askServer(connection: NatsConnection, page: string, options: object, timeoutMs: number): Promise<Msg> {
   const subject = `$SYS.REQ.SERVER.${connection.info?.server_id}.${page}`;
-  return connection.request(subject, JSON.stringify(options), { timeout: requestTimeoutMs });
+  return connection.request(subject, JSON.stringify(options), { timeout: timeoutMs });
 }
 
 const serverNotMember = 10044;

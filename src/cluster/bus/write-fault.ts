@@ -4,6 +4,7 @@
  */
 import { ErrorCode, type JetStreamManager, type NatsConnection, NatsError } from "nats";
 import { diskFaultIn } from "../../runtime/disk-fault.ts";
+import { BusError } from "./bus.ts";
 import { healthErrorAt, ownStream, stalledStreamAt } from "./stream-copies.ts";
 
 /**
@@ -48,11 +49,24 @@ async function faultOfStream({ streams }: JetStreamManager, name: string): Promi
   }
 }
 
-/** For a server in a cluster. `connection`: of the system account. Throws BusError. */
+/** For a server in a cluster. `connection`: of the system account. Rejects if the server can't be asked. */
 export async function writeFaultOfPeer(connection: NatsConnection): Promise<string | undefined> {
-  const error = await healthErrorAt(connection);
+  try {
+    return await reportedFault(connection);
+  } catch (error) {
+    const cause = error instanceof BusError ? error.cause : undefined;
+    if (!(cause instanceof NatsError) || cause.code !== ErrorCode.Timeout) throw error;
+    // Rejects if the whole server is silent.
+    await connection.rtt();
+    return silent;
+  }
+}
+
+/** The server answers both requests by itself, so the loss of its peers does not delay them. */
+async function reportedFault(connection: NatsConnection): Promise<string | undefined> {
+  const error = await healthErrorAt(connection, requestTimeoutMs);
   const fault = diskFaultIn(error) ?? /write error|JetStream not enabled/i.exec(error)?.[0];
   if (fault !== undefined) return fault;
-  const stalled = await stalledStreamAt(connection);
+  const stalled = await stalledStreamAt(connection, requestTimeoutMs);
   return stalled && `${stalled} hangs while it gets more copies`;
 }
