@@ -259,6 +259,11 @@ export class TypedCluster implements AsyncDisposable {
     return child !== undefined && isAlive(child);
   }
 
+  /** The process of the service's latest run. */
+  process(host: string, service: string): ChildProcess {
+    return this.#service(host, service).child;
+  }
+
   /** The processes of all running services. */
   processes(): readonly ChildProcess[] {
     return [...this.#services.values()].map(({ child }) => child).filter(isAlive);

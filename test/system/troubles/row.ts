@@ -16,14 +16,15 @@ export async function runRow(site: Site, trouble: Trouble, role: Role): Promise<
   await cluster.expectAlive("before", row.holder);
 
   await trouble.begin(row);
+  const begunMs = performance.now();
   await vi.waitFor(async () => {
     const texts = (await site.status(row.observer)).findings.map(({ text }) => text).join("\n");
     expect(texts, `status must name the cause, and says: ${texts}\n`).toMatch(trouble.cause(row));
   }, patiently);
   await trouble.meanwhile?.(row);
   const server = await connectMeanwhile(site, failsOver);
-  await trouble.end(row);
-  const recoveryMs = await recovery(row, trouble);
+  await trouble.end?.(row);
+  const recoveryMs = await recovery(row, trouble, trouble.end ? performance.now() : begunMs);
 
   if (!failsOver) {
     expect(server).toBe(row.holder);
@@ -67,8 +68,7 @@ async function connectMeanwhile(site: Site, failsOver: boolean): Promise<string>
   return await (failsOver ? vi.waitFor(attempt, patiently) : attempt());
 }
 
-async function recovery(row: Row, trouble: Trouble): Promise<number> {
-  const endedMs = performance.now();
+async function recovery(row: Row, trouble: Trouble, sinceMs: number): Promise<number> {
   let advisedMs: number | undefined;
   await vi.waitFor(async () => {
     const status = await row.site.status(row.observer);
@@ -76,7 +76,7 @@ async function recovery(row: Row, trouble: Trouble): Promise<number> {
     if (advisedMs === undefined && (await trouble.remedy?.(row, status))) advisedMs = answeredMs;
     expect(status.health, `after the trouble: ${JSON.stringify(status.findings)}`).toBe("healthy");
   }, patiently);
-  return Math.round((advisedMs ?? performance.now()) - endedMs);
+  return Math.round((advisedMs ?? performance.now()) - sinceMs);
 }
 
 /** Shows that "healthy" is true: a remap keeps the connections that began during the trouble, and completes. */

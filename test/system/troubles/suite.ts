@@ -23,7 +23,7 @@ export function describeTroubles(controlHosts: 1 | 3, extent: "ci" | "soak"): vo
     afterAll(() => site?.[Symbol.asyncDispose]());
 
     for (const trouble of troubles)
-      for (const role of (trouble.order ?? roles).filter((one) => extent === "soak" || one === trouble.roleInCi))
+      for (const role of (trouble.roles ?? roles).filter((one) => extent === "soak" || one === trouble.roleInCi))
         it(`${trouble.name} at the ${role}`, async () => {
           site ??= await Site.start(controlHosts);
           const recoveryMs = await runRow(site, trouble, role).catch(async (error: unknown) => {

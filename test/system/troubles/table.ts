@@ -1,6 +1,7 @@
-/** The troubles from which a cluster must recover. Each runs at every role. */
+/** The troubles from which a cluster must recover. */
 
 import { bootWithFullDisk, fullDisk, unseenFullDisk } from "./kinds/full-disk.ts";
+import { hungJetStream, pausedNats } from "./kinds/hung-nats.ts";
 import { offForAMonth } from "./kinds/off-for-a-month.ts";
 import { partition } from "./kinds/partition.ts";
 import { pause } from "./kinds/pause.ts";
@@ -19,5 +20,7 @@ export const troubles: readonly Trouble[] = [
   clockAhead,
   clockBehind,
   pause,
+  pausedNats,
+  hungJetStream,
   partition,
 ];

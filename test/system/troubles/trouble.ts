@@ -21,8 +21,8 @@ export interface Trouble {
   readonly name: string;
   /** The role of the row that CI runs. Without it, only the soak runs this trouble. */
   readonly roleInCi?: Role;
-  /** All roles, if their order matters. */
-  readonly order?: readonly Role[];
+  /** The roles that it hits, in this order. Default: all. */
+  readonly roles?: readonly Role[];
   /** The host answers nobody. If it is the only control host, the holder is the observer. */
   readonly silencesHost?: true;
   begin(row: Row): Promise<void>;
@@ -30,7 +30,8 @@ export interface Trouble {
   cause(row: Row): RegExp;
   /** Further steps and checks, after status has named the cause. */
   meanwhile?(row: Row): Promise<void>;
-  end(row: Row): Promise<void>;
+  /** Without it, baton must end the trouble, and the time of the recovery counts from its beginning. */
+  end?(row: Row): Promise<void>;
   /** If the status gives the one command that is needed, types it and returns true. It is then not called again. */
   remedy?(row: Row, status: Status): Promise<boolean>;
   /** Further checks, when the cluster is healthy again. */

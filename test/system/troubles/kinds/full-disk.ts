@@ -26,7 +26,7 @@ export const unseenFullDisk: Trouble = diskTrouble({
   async end(row) {
     const service = row.role === "control host" ? "coordinator" : "agent";
     await row.site.cluster.stop(row.host, service);
-    await filled.end(row);
+    await filled.end?.(row);
     await row.site.cluster.restart(row.host, service);
   },
 });

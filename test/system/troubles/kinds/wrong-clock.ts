@@ -19,7 +19,7 @@ export const clockAhead: Trouble = {
   name: "clock ahead",
   roleInCi: "control host",
   // The control host gives itself certificates that are also valid by the wrong clock. An agent would then accept them.
-  order: ["holder", "standby", "control host"],
+  roles: ["holder", "standby", "control host"],
   async meanwhile({ site, role, host }) {
     if (role === "control host") return;
     // An agent that starts with this clock refuses every coordinator.
