@@ -195,7 +195,7 @@ function ownConnectionsOf({ kernel }: Surroundings, listings: HostListings): Own
   return new OwnConnections({
     kernel,
     sweepEntries: (address) => listings.sweepEntries(address),
-    boundPorts: (address) => listings.boundPorts(address),
+    boundPorts: () => listings.boundPorts(),
     sockets: (address) => listings.sockets(address),
   });
 }

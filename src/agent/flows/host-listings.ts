@@ -96,10 +96,11 @@ export class HostListings implements Listings, Disposable {
     });
   }
 
-  /** Ports with a listener bound to exactly this address. */
-  boundPorts(local: IpAddress): readonly number[] {
-    const listeners = listTcpListeners(this.#sockets).filter((listener) => listener.local === local);
-    return [...new Set(listeners.map((listener) => listener.localPort))].sort((left, right) => left - right);
+  /** For each address, the ports with a listener bound to exactly that address. */
+  boundPorts(): ReadonlyMap<IpAddress, readonly number[]> {
+    const listeners = listTcpListeners(this.#sockets).sort((left, right) => left.localPort - right.localPort);
+    const groups = [...Map.groupBy(listeners, ({ local }) => local)];
+    return new Map(groups.map(([local, group]) => [local, [...new Set(group.map(({ localPort }) => localPort))]]));
   }
 
   /** Resets a connection. False if it no longer existed. @throws Error if the kernel does not support it */

@@ -12,8 +12,8 @@ import type { KernelState } from "../kernel/kernel-state.ts";
 
 export interface OwnConnectionsParts {
   readonly kernel: Pick<KernelState, "run" | "changeSets">;
-  /** Ports with a listener bound to exactly this address. */
-  boundPorts(address: IpAddress): readonly number[];
+  /** For each address, the ports with a listener bound to exactly that address. */
+  boundPorts(): ReadonlyMap<IpAddress, readonly number[]>;
   /** Connections of this address, with any peer. */
   sockets(address: IpAddress): readonly SocketSighting[];
   /** Deletes the tracking entries of this address's TCP connections that have ended. Returns the open translated ones. */
@@ -45,14 +45,16 @@ export class OwnConnections {
 
   /** Updates the kernel's sets of ports that have a listener. */
   syncBoundPorts(state: AgentState): void {
-    for (const { private: own } of state.addresses) {
-      const commands = setBoundPorts(own, this.#parts.boundPorts(own));
+    const addresses = new Set(state.addresses.map((address) => address.private));
+    for (const own of this.#bound.keys()) if (!addresses.has(own)) this.#bound.delete(own);
+    if (addresses.size === 0) return;
+    const ports = this.#parts.boundPorts();
+    for (const own of addresses) {
+      const commands = setBoundPorts(own, ports.get(own) ?? []);
       if (this.#bound.get(own) === commands) continue;
       this.#parts.kernel.run(commands);
       this.#bound.set(own, commands);
     }
-    for (const own of this.#bound.keys())
-      if (!state.addresses.some((address) => address.private === own)) this.#bound.delete(own);
   }
 
   /** Called when the kernel has lost the sets. */

@@ -24,7 +24,7 @@ import { isInstalled, isLoaded } from "../../host/kernel/kernel-module.ts";
 import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
 import { hasNeighbour, replaceNeighbour } from "../../host/kernel/routing/neighbour.ts";
 import { isOwn } from "../../host/kernel/routing/ownership.ts";
-import { missingRoutes, reconcileRoutes, replaceRoute } from "../../host/kernel/routing/route.ts";
+import { missingRoutes, type Route, reconcileRoutes, replaceRoute } from "../../host/kernel/routing/route.ts";
 import {
   addRule,
   listAllRules,
@@ -91,13 +91,20 @@ export function missingRouting({ routes: socket, wireguard }: RoutingSockets, ro
     ...routing.neighbours
       .filter((neighbour) => !hasNeighbour(socket, neighbour))
       .map(({ device, address }) => `neighbour ${address} of interface ${device}`),
-    ...routing.routes
-      .flatMap((route) => missingRoutes(socket, route.table, [route], route.family))
-      .map(({ table, destination }) => `route to ${destination} in table ${table}`),
+    ...lostRoutes(socket, routing).map(({ table, destination }) => `route to ${destination} in table ${table}`),
     ...missingRules(rules, placeRules(rules, routing.rules)).map(
       ({ preference, table }) => `routing rule ${preference} for table ${table}`,
     ),
   ];
+}
+
+/** Lists each table once, because one table has a route for every address on the host. */
+function lostRoutes(socket: NetlinkSocket, { routes }: Routing): readonly Route[] {
+  return [...Map.groupBy(routes, ({ family }) => family)].flatMap(([family, ofFamily]) =>
+    [...Map.groupBy(ofFamily, ({ table }) => table)].flatMap(([table, wanted]) =>
+      missingRoutes(socket, table, wanted, family),
+    ),
+  );
 }
 
 /**

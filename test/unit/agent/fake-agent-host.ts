@@ -103,7 +103,7 @@ export class FakeAgentHost {
       kernel: this.kernel,
       own: new OwnConnections({
         kernel: { run: step("write bound ports"), changeSets: step("keep own connections") },
-        boundPorts: () => [],
+        boundPorts: () => new Map(),
         sockets: () => [],
         sweepEntries: () => [],
       }),

@@ -27,7 +27,10 @@ export function segmentDevice<T extends AddressedDevice>(
 ): T | undefined {
   const usable = devices.filter(({ name, up }) => up && name !== "lo");
   const usual = usable.filter(({ addresses }) => addresses.some((own) => own.address === hostAddress));
+  // The addresses that baton adds have no neighbours, and a device may have a thousand of them.
+  const hostLength = familyOf(address) === 4 ? 32 : 128;
   const isNeighbour = ({ address: own, prefixLength }: T["addresses"][number]): boolean =>
+    prefixLength < hostLength &&
     own !== address &&
     familyOf(own) === familyOf(address) &&
     networkOf(own, prefixLength) === networkOf(address, prefixLength);
