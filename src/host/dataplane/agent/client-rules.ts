@@ -26,6 +26,8 @@ export type ClientSet = "asked" | "answered" | "refused" | "unreachable" | "pend
 const notedSeconds = 300;
 const servedSeconds = 86_400;
 const pendingMax = 256;
+/** The kernel sizes a new hash table by the low 16 bits of this number. With 65,535, every reading would walk a megabyte of buckets. */
+const portsMax = 65_536;
 
 const suffixOf = ({ address, generation }: ClientWatch): string => `${addressKey(address)}_${generation}`;
 export const clientSetName = (kind: ClientSet, watch: ClientWatch): string => `${kind}_ports_${suffixOf(watch)}`;
@@ -53,13 +55,13 @@ export function clientCounters(scope: RuleScope): string[] {
 }
 
 export function clientSets(scope: RuleScope): [name: string, definition: string][] {
-  const ofPorts = "type inet_proto . inet_service; size 65535";
+  const ofPorts = `type inet_proto . inet_service; size ${portsMax}`;
   const keys: Readonly<Record<ClientSet, string>> = {
     asked: ofPorts,
     answered: ofPorts,
     refused: ofPorts,
     served: ofPorts,
-    unreachable: `typeof ${quotedDestinationPort(scope.family)}; size 65535`,
+    unreachable: `typeof ${quotedDestinationPort(scope.family)}; size ${portsMax}`,
     pending: `type ${scope.words.addressType} . inet_service . inet_service; size ${pendingMax}`,
   };
   return watchedIn(scope).flatMap(({ watch }) =>
