@@ -90,7 +90,7 @@ export const parts: readonly Part[] = [
     ...packetsAndRemaps,
     environment: { BATON_TRACKING: "on-demand", BATON_CONNTRACK_WATCH_MS: "1000" },
   },
-  folder("load", "many flows and remaps, and a full table"),
+  folder("load", "many flows, remaps and addresses, and a full table"),
   { name: "figures", about: "gossip and placement in large simulated clusters", paths: ["test/soak/figures.ts"] },
   folder("simulation", "the control plane in simulated time"),
   {
