@@ -56,13 +56,14 @@ type KeyField = "address" | "inet_service" | "inet_proto" | "nf_proto";
 
 interface SetKind {
   readonly key: readonly KeyField[];
-  readonly options: string;
+  readonly options?: string;
 }
 
 const tuple = ["address", "inet_service", "inet_service"] as const;
 
 export function definitionOf({ key, options }: SetKind, { addressType }: FamilyWords): string {
-  return `type ${key.map((field) => (field === "address" ? addressType : field)).join(" . ")}; ${options}`;
+  const type = `type ${key.map((field) => (field === "address" ? addressType : field)).join(" . ")}`;
+  return options === undefined ? type : `${type}; ${options}`;
 }
 
 /**
@@ -93,8 +94,11 @@ export const followSets = [
   { name: "opened", key: tuple, options: `size ${followEntriesMax}; flags dynamic,timeout` },
   /** Addresses that the owner has sent UDP questions to during its drain. Their answers go to the owner. */
   { name: "asked", key: tuple, options: `size ${askedEntriesMax}; flags dynamic,timeout; timeout ${askedSeconds}s` },
-  /** Connections that the holder had when it started to follow. Only the agent changes this set. */
-  { name: "own", key: tuple, options: `size ${followEntriesMax}` },
+  /**
+   * Connections that the holder had when it started to follow. Only the agent changes this set, so the host's sockets bound it.
+   * With a size, the kernel would allocate 16 MB of buckets at once.
+   */
+  { name: "own", key: tuple },
   /** Connections of the holder that connection tracking has known. They stay here if their entries vanish. */
   { name: "own_tracked", key: tuple, options: `size ${followEntriesMax}; flags dynamic,timeout` },
   /** UDP flows that the tracker knows. Only the agent changes this set. */
