@@ -69,8 +69,8 @@ export async function writeServicesBundle(): Promise<void> {
       format: "esm",
       target: "node20",
       logLevel: "warning",
-      // These packages have native code.
-      external: ["classic-level", "koffi"],
+      // These packages load native code. Both are direct dependencies, so every package manager lets the bundle find them.
+      external: ["level", "koffi"],
       banner: { js: 'const require = process.getBuiltinModule("node:module").createRequire(import.meta.url);' },
       minifyWhitespace: true,
       lineLimit: 200,
