@@ -4,7 +4,7 @@ import { run, type Step, write } from "./step.ts";
 
 const clone = run("git clone --quiet /srv/baton.git /srv/checkout && cd /srv/checkout");
 const project = (name: string): Step => run(`mkdir /srv/${name} && cd /srv/${name} && echo {} >package.json`);
-const help = run("node_modules/.bin/baton --help", /baton remap/);
+const help = run("node_modules/.bin/baton --help", /baton drain/);
 
 export const building: Readonly<Record<string, readonly Step[]>> = {
   "build the Debian package, and complete commands in three shells": [

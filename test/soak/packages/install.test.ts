@@ -40,7 +40,7 @@ describe("an installed baton", () => {
 
   /** Moves an address in a lab of this installation. */
   async function expectRemap(version: string, baton: string): Promise<void> {
-    expect(await withNode(version, baton, "--help")).toContain("baton remap");
+    expect(await withNode(version, baton, "--help")).toContain("baton drain");
     const lab = ["--name", "baton-t-install"];
     try {
       await withNode(version, baton, "lab", "up", "--instances", "2", "--trackers", "1", ...lab);
