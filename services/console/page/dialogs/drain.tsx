@@ -4,10 +4,10 @@ import { optionWords } from "../../model/command-line.ts";
 import { outageText } from "../../model/fleet.ts";
 import { useCall, useCluster } from "../cluster.ts";
 import { Command } from "../parts/command.tsx";
-import { Answered, Notice, sentence } from "../parts/layout.tsx";
+import { Notice, sentence } from "../parts/layout.tsx";
 import { ask } from "../server.ts";
 import { Dialog, Field, useFields, useIdempotencyKey } from "./dialog.tsx";
-import { PlanPreview, previewEveryMs } from "./move.tsx";
+import { PlanSection, previewEveryMs } from "./move.tsx";
 
 export function DrainDialog({ source, resume }: { readonly source: string; readonly resume: boolean }): JSX.Element {
   const { tables, notes } = useCluster();
@@ -49,11 +49,7 @@ export function DrainDialog({ source, resume }: { readonly source: string; reado
         {!resume && <Field label="Reset what is left after" hint="such as 10m" {...field("cutAfter")} />}
         <Field label="Ports that need no server" hint="such as tcp/9100" {...field("ignorePorts")} />
       </div>
-      <section aria-label="Preview">
-        <Answered answer={answer} what="the plan">
-          {(plan) => <PlanPreview plan={plan} />}
-        </Answered>
-      </section>
+      <PlanSection answer={answer} />
     </Dialog>
   );
 }

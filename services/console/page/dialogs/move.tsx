@@ -11,7 +11,7 @@ import { Advice, Command } from "../parts/command.tsx";
 import { Answered, Facts, FaultNotice, Notice, type Parent, sentence, Warnings } from "../parts/layout.tsx";
 import { stateLooks } from "../parts/names.tsx";
 import { type Column, Table } from "../parts/table.tsx";
-import { ask, type InputOf, type OutputOf } from "../server.ts";
+import { type Answer, ask, type InputOf, type OutputOf } from "../server.ts";
 import { Dialog, Field, useIdempotencyKey } from "./dialog.tsx";
 import { breaksConnections, Effect, usePolicyFields } from "./policy-fields.tsx";
 
@@ -152,16 +152,22 @@ function PlanDialog({ source, to, undo, children }: Parent & Omit<InputOf<"plan"
     >
       {children}
       {policyFields}
-      <section aria-label="Preview">
-        <Answered answer={answer} what="the plan">
-          {(plan) => <PlanPreview plan={plan} />}
-        </Answered>
-      </section>
+      <PlanSection answer={answer} />
     </Dialog>
   );
 }
 
-export function PlanPreview({ plan }: { readonly plan: OutputOf<"plan"> }): JSX.Element {
+export function PlanSection({ answer }: { readonly answer: Answer<OutputOf<"plan">> | undefined }): JSX.Element {
+  return (
+    <section aria-label="Preview">
+      <Answered answer={answer} what="the plan">
+        {(plan) => <PlanPreview plan={plan} />}
+      </Answered>
+    </section>
+  );
+}
+
+function PlanPreview({ plan }: { readonly plan: OutputOf<"plan"> }): JSX.Element {
   const { source, undo, moves, policy, emptied, warnings, previewed, flows } = plan;
   const { connections } = useCluster().tables;
   const open = moves
