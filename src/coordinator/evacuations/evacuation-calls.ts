@@ -3,8 +3,9 @@
 import type { EvacuationApi } from "../../cluster/rpc/server/evacuation-server.ts";
 import { Refusal } from "../../cluster/rpc/server/handler.ts";
 import type { DetailedError } from "../../core/api/error.ts";
-import { type Evacuation, isOpen } from "../../core/api/evacuation.ts";
-import { accept, type Result } from "../../core/api/result.ts";
+import { type Evacuation, type EvacuationQuery, isOpen } from "../../core/api/evacuation.ts";
+import { accept, type Failure, type Result } from "../../core/api/result.ts";
+import { impossible } from "../../core/evacuation/plan.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Leader } from "../leader.ts";
 import { type AwaitedNodes, nodesOfEvacuation } from "../nodes/arrivals.ts";
@@ -23,10 +24,14 @@ const noNodes: AwaitedNodes = { names: () => [] };
 
 export function evacuationCalls(access: LeaderAccess): EvacuationApi {
   return {
-    plan: (query) => access.ledWith(nodesOfEvacuation(query), async ({ evacuations }) => evacuations.plan(query)),
+    plan: (query) =>
+      access.ledWith(
+        nodesOfEvacuation(query),
+        async (leader) => (await silenceRefusal(query, leader)) ?? leader.evacuations.plan(query),
+      ),
     start: (order) =>
       access.ledWith(nodesOfEvacuation(order), async (leader) => {
-        const started = await leader.evacuations.start(order);
+        const started = (await silenceRefusal(order, leader)) ?? (await leader.evacuations.start(order));
         // A cordon ends the instance's turns as a standby.
         if (order.drain !== undefined && access.leader() === leader) leader.failovers.refresh();
         return started;
@@ -36,6 +41,12 @@ export function evacuationCalls(access: LeaderAccess): EvacuationApi {
     stop: (id, by) => access.ledWith(noNodes, ({ evacuations }) => evacuations.stop(id, by)),
     watch: (id, signal) => watch(access, id, signal),
   };
+}
+
+/** A resume relies on the agent's last report of its servers. That report may be from before a reboot (SPEC V10). */
+async function silenceRefusal({ source, drain, undo }: EvacuationQuery, leader: Leader): Promise<Failure | undefined> {
+  if (drain === undefined || !undo || !(await leader.owners.isSilent(source))) return undefined;
+  return impossible("INSTANCE_DOWN", `the agent of ${source} does not answer`, "start it, and try again");
 }
 
 async function* watch(access: LeaderAccess, id: string, signal: AbortSignal): AsyncGenerator<Evacuation, void> {

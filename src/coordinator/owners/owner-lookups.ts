@@ -48,6 +48,13 @@ export class OwnerLookups {
     }
   }
 
+  /** Whether a connected agent leaves a query unanswered. The stream of a host that has lost its power stays open for some seconds. */
+  async isSilent(name: string): Promise<boolean> {
+    const { session, hello } = this.#cluster.nodes.get(name) ?? {};
+    if (session?.askOwners === undefined || !hello?.features?.includes("owners")) return false;
+    return await this.#queriesOf(name, session).isSilent();
+  }
+
   async #answers({ keys, fresh }: OwnerQuery, trackers: Trackers, signal: AbortSignal): Promise<OwnerAnswer[]> {
     const tracked = fresh ? [] : await trackers.lookup(keys, [], { signal, deadlineMs: answerMsMax });
     const addresses = new Set(keys.map(({ address }) => address));
@@ -87,8 +94,12 @@ export class OwnerLookups {
         kind: "unknown",
         reason: `the version of baton at ${name} gives no fresh answers: upgrade it, or set fresh to false`,
       };
+    return await this.#queriesOf(name, session).ask(key, signal);
+  }
+
+  #queriesOf(name: string, session: NodeSession): AgentQueries {
     const agent = this.#agents.get(session) ?? new AgentQueries(name, session, this.#clock);
     this.#agents.set(session, agent);
-    return await agent.ask(key, signal);
+    return agent;
   }
 }

@@ -54,7 +54,11 @@ export async function rebootEachHost(kind: Kind): Promise<void> {
     expect(output.includes("the only control host")).toBe(host === "vm-a" && kind !== "pair");
 
     await site.stopServer(host);
-    await site.reboot(host);
+    await site.reboot(host, async () => {
+      // The leader has not noticed the power cut yet, and the host's last report may still list its server.
+      if (host === "vm-b" && kind !== "pair")
+        expect(await typed("vm-a", "resume vm-b --deadline 1s", 3)).toMatch(/vm-b (does not answer|is not connected)/);
+    });
     // The exit code differs while the coordinator starts.
     await vi.waitFor(
       async () => expect(await typed(host, "resume --deadline 1s", 3)).toMatch(/listen.* at tcp/),

@@ -61,10 +61,11 @@ export class Site implements AsyncDisposable {
   }
 
   /** Cuts the power, and starts what systemd would, except for the server. */
-  async reboot(host: Host): Promise<void> {
+  async reboot(host: Host, whileOff: () => Promise<void>): Promise<void> {
     const { lab } = this;
     const services = ["nats", "coordinator", "tracker", "agent"].filter((service) => lab.isRunning(host, service));
     await lab.powerOff(host);
+    await whileOff();
     await lab.powerOn(host);
     if (this.addresses.includes(mapped))
       await this.#exec(host, "nft", "-f", join(repositoryRoot, "packaging/systemd/agent-gate.nft"));

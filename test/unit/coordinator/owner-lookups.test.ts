@@ -34,7 +34,7 @@ function leaderOf(...hosts: readonly Behaviour[]) {
     const result = await lookups.lookUp({ keys: [key], fresh: true }, { lookup: async () => [] }, signal);
     return result.ok ? result.value[0] : result.error.code;
   };
-  return { clock, queries, ask };
+  return { clock, queries, ask, lookups };
 }
 
 test.each<[readonly Behaviour[], object]>([
@@ -48,6 +48,13 @@ test.each<[readonly Behaviour[], object]>([
   [[], { kind: "unknown-address" }],
 ])("hosts that answer %j give %j without a wait (L8)", async (hosts, expected) => {
   expect(await leaderOf(...hosts).ask()).toMatchObject(expected);
+});
+
+test("only an agent that can be asked and does not answer is silent (V10)", async () => {
+  const { clock, lookups } = leaderOf(absent, "silent", "old", "gone");
+  const verdicts = Promise.all(["lb1", "lb2", "lb3", "lb4"].map((name) => lookups.isSilent(name)));
+  await clock.advance(2_001);
+  expect(await verdicts).toEqual([false, true, false, false]);
 });
 
 test("a look-up never takes the answer to an earlier query (L8)", async () => {
