@@ -1,20 +1,24 @@
 /** Decides which gaps may exist, and what baton can't know about a connection. Pure. */
 import { keyText, type Log, type LoggedConnection, overlaps, type Period } from "../truth/log.ts";
-import { type Difference, deliveryMs, type Gap, noticedMs, periodOf } from "./reports.ts";
+import { type Difference, deliveryMs, type Gap, noticedMs, periodOf, type Reports } from "./reports.ts";
 
 /** A gap begins at the agent's last checkpoint, and ends when the next agent has listed its connections. */
 const aroundOutageMs = 15_000;
+const leadersGapMs = 20_000;
 
 export class Excuses {
   /** The gaps that have no reason. They excuse nothing. */
   readonly wrongGaps: readonly Difference[];
   readonly #log: Log;
+  readonly #events: Reports["events"];
   readonly #ofOutages: readonly Gap[];
   /** These excuse only the translated connections that have lost their entries. */
   readonly #ofTranslated: readonly Gap[];
 
-  constructor(log: Log, gaps: readonly Gap[]) {
+  constructor(log: Log, events: Reports["events"]) {
     this.#log = log;
+    this.#events = events;
+    const gaps = events.filter((event) => event.event === "gap");
     const { outage = [], translated = [], none = [] } = Object.groupBy(gaps, (gap) => this.#reasonOf(gap));
     this.#ofOutages = outage;
     this.#ofTranslated = translated;
@@ -64,6 +68,13 @@ export class Excuses {
     return gaps.filter(({ instance }) => instance === connection.instance).map(periodOf);
   }
 
+  #lastEventMs({ instance }: Gap, beforeMs: number): number {
+    const times = this.#events
+      .filter((event) => event.instance === instance)
+      .map((event) => Date.parse(event.event === "gap" ? event.to : event.at));
+    return times.findLast((atMs) => atMs <= beforeMs - deliveryMs) ?? beforeMs - 2 * leadersGapMs;
+  }
+
   #reasonOf(gap: Gap): "outage" | "translated" | "none" {
     const { startedMs, outages, connections } = this.#log;
     const [fromMs, toMs] = periodOf(gap);
@@ -72,6 +83,10 @@ export class Excuses {
     if (!gap.translatedOnly && covers([0, startedMs])) return "outage";
     const ofInstance = outages.filter(({ instance }) => instance === gap.instance);
     if (gap.cause === "agent-down" && ofInstance.some(({ period }) => covers(period))) return "outage";
+    // The leader reports a long outage too. It can't know what the agent had left to publish, so it begins at the last event.
+    const isOfLeader = ({ period: [beganMs, endedMs] }: { readonly period: Period }): boolean =>
+      toMs >= beganMs + leadersGapMs && toMs <= endedMs + aroundOutageMs && fromMs >= this.#lastEventMs(gap, beganMs);
+    if (gap.cause === "agent-down" && ofInstance.some(isOfLeader)) return "outage";
     const explains = (connection: LoggedConnection): boolean =>
       connection.instance === gap.instance &&
       connection.isTranslated &&

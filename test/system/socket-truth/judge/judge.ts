@@ -20,10 +20,7 @@ const synEntryMs = 120_000;
 
 /** Returns the differences that no gap excuses, and the gaps that have no reason. All connections must have ended. */
 export function judge(log: Log, { events, listings }: Reports): Difference[] {
-  const excuses = new Excuses(
-    log,
-    events.filter((event) => event.event === "gap"),
-  );
+  const excuses = new Excuses(log, events);
   const placeOf = (key: Key, instance: string): string => `${keyText(key)} of ${instance}`;
   const logged = Map.groupBy(log.connections, ({ key, instance }) => placeOf(key, instance));
   const reported = Map.groupBy(
