@@ -5,6 +5,7 @@
 import { monitorEventLoopDelay } from "node:perf_hooks";
 import { KernelNotices } from "../host/kernel/notices.ts";
 import { nextPulseMs, systemClock } from "../runtime/clock.ts";
+import { processorMs } from "../runtime/processor-budget.ts";
 import { nextPulse } from "../runtime/pulse.ts";
 import { sleep } from "../runtime/retry.ts";
 import type { Agent } from "./agent.ts";
@@ -28,6 +29,11 @@ const pauseMaxMs = 1_000;
  */
 export function pauseAfterStateMs(links: number, tookMs: number): number {
   return links < manyLinks ? 0 : Math.min(tookMs, pauseMaxMs);
+}
+
+/** With hundreds of addresses, ticks would otherwise leave the remaps too little processor time. */
+function pauseAfterTickMs(costMs: number): number {
+  return Math.min(Math.max(tickMs, 3 * costMs), pauseMaxMs);
 }
 
 export class Pace {
@@ -67,8 +73,9 @@ export class Pace {
         await sleep(checkMs, signal);
         if (performance.now() < dueMs) agent.restore();
         else {
+          const beforeMs = processorMs();
           agent.tick();
-          dueMs = performance.now() + tickMs;
+          dueMs = performance.now() + pauseAfterTickMs(processorMs() - beforeMs);
         }
       }
     } finally {

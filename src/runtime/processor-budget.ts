@@ -15,7 +15,8 @@ export interface Account {
   measure(): Disposable;
 }
 
-function processorMs(): number {
+/** The processor time that this process has used. */
+export function processorMs(): number {
   const { user, system } = process.cpuUsage();
   return (user + system) / 1_000;
 }

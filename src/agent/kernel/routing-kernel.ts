@@ -54,7 +54,10 @@ export function addRouting({ routes: socket, wireguard }: RoutingSockets, routin
     ensureHostAddress(socket, device.name, device.address);
   }
   for (const neighbour of routing.neighbours) replaceNeighbour(socket, neighbour);
-  for (const route of routing.routes) replaceRoute(socket, route);
+  const { local = [], others = [] } = Object.groupBy(routing.routes, ({ table }) =>
+    table === localTable ? "local" : "others",
+  );
+  for (const route of [...others, ...lostRoutes(socket, local)]) replaceRoute(socket, route);
   // Rules of version 0.1.0 have another preference. removeRouting replaces them after the nftables rules were written, which
   // clear the marks of a tunnel's own packets.
   const listed = listAllRules(socket);
@@ -91,7 +94,7 @@ export function missingRouting({ routes: socket, wireguard }: RoutingSockets, ro
     ...routing.neighbours
       .filter((neighbour) => !hasNeighbour(socket, neighbour))
       .map(({ device, address }) => `neighbour ${address} of interface ${device}`),
-    ...lostRoutes(socket, routing).map(({ table, destination }) => `route to ${destination} in table ${table}`),
+    ...lostRoutes(socket, routing.routes).map(({ table, destination }) => `route to ${destination} in table ${table}`),
     ...missingRules(rules, placeRules(rules, routing.rules)).map(
       ({ preference, table }) => `routing rule ${preference} for table ${table}`,
     ),
@@ -99,7 +102,7 @@ export function missingRouting({ routes: socket, wireguard }: RoutingSockets, ro
 }
 
 /** Lists each table once, because one table has a route for every address on the host. */
-function lostRoutes(socket: NetlinkSocket, { routes }: Routing): readonly Route[] {
+function lostRoutes(socket: NetlinkSocket, routes: readonly Route[]): readonly Route[] {
   return [...Map.groupBy(routes, ({ family }) => family)].flatMap(([family, ofFamily]) =>
     [...Map.groupBy(ofFamily, ({ table }) => table)].flatMap(([table, wanted]) =>
       missingRoutes(socket, table, wanted, family),

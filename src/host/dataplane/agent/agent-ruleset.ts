@@ -1,8 +1,8 @@
 /**
  * Renders the agent's nftables table from its desired state, as one transaction.
  *
- * This file defines the hooks; holder-rules.ts and owner-rules.ts define the decisions that are made there. Every
- * transaction rewrites all chains, but it keeps the wanted sets and counters, so that nothing is lost that the kernel
+ * This file defines the hooks; holder-rules.ts and owner-rules.ts define the decisions that are made there. A
+ * transaction rewrites the changed chains, but it keeps the wanted sets and counters, so that nothing is lost that the kernel
  * has learnt (invariant D6). Followed packets are translated statelessly before connection tracking sees them, so no
  * NAT entry can outlive a remap and affect a later connection.
  */
@@ -17,6 +17,7 @@ import {
   servedAtPeer,
 } from "../../../core/node/state.ts";
 import { decideErrors, errorsToClients, errorsToOwners, errorToSender, smallerPaths } from "../nft/icmp-errors.ts";
+import { splitLongChain } from "../nft/long-chains.ts";
 import { arrivedMark, formatMark, packetMark } from "../nft/mark.ts";
 import {
   addressSets,
@@ -129,7 +130,7 @@ export function renderAgentRuleset(state: AgentState, host: AgentHost, present: 
     ...strictFilterChains(whole),
     trackingChain(whole),
   ];
-  const content = { chains: [...chains, ...ofHost], sets, counters };
+  const content = { chains: [...chains, ...ofHost].flatMap(splitLongChain), sets, counters };
   return { text: renderUpdate(tableName, content, present), objects: objectsOf(content) };
 }
 

@@ -27,12 +27,21 @@ export function segmentDevice<T extends AddressedDevice>(
 ): T | undefined {
   const usable = devices.filter(({ name, up }) => up && name !== "lo");
   const usual = usable.filter(({ addresses }) => addresses.some((own) => own.address === hostAddress));
-  // The addresses that baton adds have no neighbours, and a device may have a thousand of them.
-  const hostLength = familyOf(address) === 4 ? 32 : 128;
   const isNeighbour = ({ address: own, prefixLength }: T["addresses"][number]): boolean =>
-    prefixLength < hostLength &&
     own !== address &&
     familyOf(own) === familyOf(address) &&
     networkOf(own, prefixLength) === networkOf(address, prefixLength);
-  return [...usual, ...usable].find(({ addresses }) => addresses.some(isNeighbour)) ?? usual[0];
+  return [...usual, ...usable].find(({ addresses }) => withNeighbours(addresses).some(isNeighbour)) ?? usual[0];
+}
+
+type Addresses = AddressedDevice["addresses"];
+
+/** The addresses that baton adds have no neighbours. A device may have a thousand of them, and each asks for its segment. */
+const filtered = new WeakMap<Addresses, Addresses>();
+
+function withNeighbours(all: Addresses): Addresses {
+  const some =
+    filtered.get(all) ?? all.filter(({ address, prefixLength }) => prefixLength < (familyOf(address) === 4 ? 32 : 128));
+  filtered.set(all, some);
+  return some;
 }

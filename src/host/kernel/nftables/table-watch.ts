@@ -7,6 +7,7 @@
  * caller's function.
  */
 
+import { processorMs } from "../../../runtime/processor-budget.ts";
 import { KernelError } from "../kernel-error.ts";
 import { decodeAttributes } from "../netlink/attributes.ts";
 import { NetlinkSocket, netlinkFamily } from "../netlink/netlink.ts";
@@ -23,6 +24,8 @@ const listed = [
 ] as const;
 /** Checks between writing the rules and listing the table, so that the listing delays no series of changes. */
 const quietChecks = 10;
+/** A large table must also stay unchanged for this many times as long as its last listing took. */
+const quietFactor = 5;
 /** Checks until a doubtful table counts as changed, so that a busy program does not cause a rewrite at every check. */
 const doubtChecks = 20;
 
@@ -39,6 +42,8 @@ export class TableWatch implements Disposable {
   /** Listing of the table as this process has written it; undefined if it was not taken yet. */
   #written: string | undefined;
   #quiet = 0;
+  #listingMs = 0;
+  #listingDueMs = 0;
   /** Checks left until the accepted table counts as changed; infinite if nothing is in doubt. */
   #trustedChecks = Number.POSITIVE_INFINITY;
   #wasDisturbed = false;
@@ -99,6 +104,7 @@ export class TableWatch implements Disposable {
     this.#written = undefined;
     this.#damaged = false;
     this.#quiet = 0;
+    this.#listingDueMs = performance.now() + quietFactor * this.#listingMs;
   }
 
   /**
@@ -135,8 +141,11 @@ export class TableWatch implements Disposable {
     if (disturbed)
       this.#damaged ||= this.#written === undefined || this.#written !== this.#list() || !this.#hasElements();
     else this.#quiet++;
-    if (!this.#damaged && this.#written === undefined && this.#quiet >= quietChecks) {
+    const isQuiet = this.#quiet >= quietChecks && performance.now() >= this.#listingDueMs;
+    if (!this.#damaged && this.#written === undefined && isQuiet) {
+      const beforeMs = processorMs();
       const listing = this.#list();
+      this.#listingMs = processorMs() - beforeMs;
       if (this.#read() === generation) this.#written = listing;
     }
     return this.#damaged;
