@@ -2,6 +2,7 @@
 import { hasCause } from "../../../src/cluster/rpc/client/failover.ts";
 import type { DrainRequest, EvacuationPlan } from "../../../src/core/api/evacuation.ts";
 import { counted } from "../../../src/core/api/units.ts";
+import { drainingMin } from "../../../src/core/evacuation/throttle.ts";
 import { layoutOf } from "../../../src/core/status/layout.ts";
 import { outageOf } from "../../../src/core/status/outage.ts";
 import { CommandDeadline } from "../command-deadline.ts";
@@ -95,7 +96,9 @@ class InstanceDrain implements Alongside {
     const { shell, coordinators, name } = this.#instance;
     const { id } = await coordinators.drain({ ...requestOf(this.#instance), idempotencyKey: shell.idempotencyKey });
     this.#id = id;
-    await untilSwitched(this.#instance, id, this.#view);
+    // The addresses of a large drain may wait for the connections of others.
+    using limit = this.#plan.moves.length + this.#plan.underWay.length > drainingMin ? this.#startLimit() : undefined;
+    await untilSwitched({ ...this.#instance, shell: limit?.shell ?? shell }, id, this.#view);
     const { failed } = this.#view;
     if (failed === 0) return;
     const next = "remove the cause, and repeat the command";
@@ -107,15 +110,21 @@ class InstanceDrain implements Alongside {
 
   async untilFree(): Promise<void> {
     const { shell, options, coordinators, name, isInPair } = this.#instance;
-    const { deadline, onDeadline = "fail" } = options;
-    const leftMs = Math.max(0, this.#beganMs + (deadline ?? 0) - shell.clock.monotonicMs());
-    using limit = new CommandDeadline(shell, deadline === undefined ? {} : { deadline: leftMs, onDeadline });
-    limit.start("wait longer, or reset the connections with --on-deadline cut");
+    using limit = this.#startLimit();
     await followEvacuation(coordinators, { id: this.#id ?? "", goal: "completed" }, this.#view, limit.shell.signal);
     if (this.#shards !== undefined) await awaitShards(shell, options, name, this.#shards);
     // The host itself knows better than the leader whether its floating addresses are in use.
     await expectFree(coordinators, name, { withFloating: !isInPair });
     await warnIfOffline(shell, coordinators, name);
+  }
+
+  #startLimit(): CommandDeadline {
+    const { shell, options } = this.#instance;
+    const { deadline, onDeadline = "fail" } = options;
+    const leftMs = Math.max(0, this.#beganMs + (deadline ?? 0) - shell.clock.monotonicMs());
+    const limit = new CommandDeadline(shell, deadline === undefined ? {} : { deadline: leftMs, onDeadline });
+    limit.start("wait longer, or reset the connections with --on-deadline cut");
+    return limit;
   }
 
   stateText(): string | undefined {

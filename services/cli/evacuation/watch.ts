@@ -6,7 +6,7 @@ import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import { expectFree, expectFreeSources, warnIfOffline } from "../free.ts";
 import type { Shell } from "../shell.ts";
-import { type Followed, follow } from "./follow.ts";
+import { type Followed, type Follower, follow } from "./follow.ts";
 import { ProgressView, phaseLine } from "./view.ts";
 
 export type WatchOptions = Followed & {
@@ -52,7 +52,8 @@ export async function followEvacuation(
   signal: AbortSignal,
 ): Promise<void> {
   using _shown = view.open();
-  const stopReason = await follow(coordinators, followed, followed.goal, (progress) => view.show(progress), signal);
+  const follower: Follower = { onProgress: (progress) => view.show(progress), onWarning: (text) => view.warn(text) };
+  const stopReason = await follow(coordinators, followed, followed.goal, follower, signal);
   if (stopReason === undefined) return;
   const message = `the evacuation ended before ${view.count("waiting")} of its ${view.moves.length} remaps had started: ${stopReason}`;
   throw new CommandFailed(exitCodes.failed, message, "see all evacuations: baton evacuations");

@@ -88,7 +88,7 @@ export class Evacuations {
     this.#drains = new Drains(options);
     for (const record of stored) this.#keep(record);
     for (const record of this.#open()) {
-      const reason = reasonNotToResume(observe(record, this.#facts), stored, options.clock.nowMs());
+      const reason = reasonNotToResume(observe(record, this.#facts), stored, options.clock.nowMs(), this.#facts);
       if (reason !== undefined) void this.#turns.take(() => this.#stop(record, reason, "coordinator"));
     }
   }
@@ -237,7 +237,7 @@ export class Evacuations {
   /** A move waits for nodes that may be about to connect, instead of being refused (SPEC R18). */
   #startable(record: EvacuationRecord): readonly EvacuationMove[] {
     const { policy } = record;
-    return dueMoves(record).filter(
+    return dueMoves(record, this.#facts).filter(
       (move) => reasonToWait(nodesOfRemap({ ...move, policy }), this.#options) === undefined,
     );
   }

@@ -6,6 +6,7 @@ import type { Remap } from "../../core/api/remap.ts";
 import { usesOf } from "../../core/api/use.ts";
 import type { PlanFacts } from "../../core/evacuation/plan.ts";
 import type { ProgressFacts } from "../../core/evacuation/progress.ts";
+import { isThrottled, throttleWarning } from "../../core/evacuation/throttle.ts";
 import { type IpAddress, sortedIpAddresses } from "../../core/flow/address.ts";
 import { type PortRange, portsOutside } from "../../core/flow/port-range.ts";
 import { choosePrivate } from "../../core/inventory/inventory.ts";
@@ -100,13 +101,12 @@ export function progressFacts({ cluster, inventory }: FactSources): ProgressFact
 
 const warningsMax = 20;
 
-export function warningsOf(
-  { moves }: Pick<Evacuation, "moves">,
-  { cluster }: FactSources,
-): Pick<Evacuation, "warnings"> {
-  const all = moves.flatMap(({ remap }) => {
+export function warningsOf(evacuation: Evacuation, sources: FactSources): Pick<Evacuation, "warnings"> {
+  const { cluster } = sources;
+  const ofRemaps = evacuation.moves.flatMap(({ remap }) => {
     const state = remap === undefined ? undefined : cluster.remaps.get(remap);
     return state?.live.warnings ?? state?.record.warnings ?? [];
   });
+  const all = isThrottled(evacuation, progressFacts(sources)) ? [throttleWarning, ...ofRemaps] : ofRemaps;
   return all.length === 0 ? {} : { warnings: [...new Set(all)].slice(0, warningsMax) };
 }

@@ -23,6 +23,7 @@ import type { IpAddress } from "../flow/address.ts";
 import type { Port } from "../flow/port.ts";
 import type { PortRange } from "../flow/port-range.ts";
 import { isBeforeFlip, isLeaving, obstacleAt } from "./plan.ts";
+import { isThrottled } from "./throttle.ts";
 
 export interface EvacuationRecord extends Omit<Evacuation, "warnings" | "inUseCause"> {
   /** Version of this record, from 1. It is part of the key in the store. */
@@ -179,8 +180,8 @@ export function concluded(record: EvacuationRecord, facts: ProgressFacts): Evacu
 }
 
 /** The waiting moves whose turn has come. */
-export function dueMoves(record: Evacuation): readonly EvacuationMove[] {
-  if (record.phase !== "moving") return [];
+export function dueMoves(record: Evacuation, facts: ProgressFacts): readonly EvacuationMove[] {
+  if (record.phase !== "moving" || isThrottled(record, facts)) return [];
   return movesIn("waiting", record).slice(0, Math.max(0, record.parallel - movesIn("switching", record).length));
 }
 
@@ -235,12 +236,13 @@ export function reasonNotToResume(
   record: EvacuationRecord,
   all: readonly EvacuationRecord[],
   nowMs: number,
+  facts: ProgressFacts,
 ): string | undefined {
   if (!hasWaitingMoves(record)) return undefined;
   const next = all.find(({ replaces }) => replaces === record.id);
   if (next !== undefined) return replacedBy(next);
   const isIdle = movesIn("switching", record).length === 0 && nowMs - record.storedAtMs > idleMaxMs;
-  return isIdle ? "no coordinator has worked on it for more than an hour" : undefined;
+  return isIdle && !isThrottled(record, facts) ? "no coordinator has worked on it for more than an hour" : undefined;
 }
 
 function phaseOf(moves: readonly EvacuationMove[]): EvacuationPhase {

@@ -1,20 +1,23 @@
-/** A drain of many addresses, with real agents. Each address keeps a connection, so all remaps are open at once. */
+/**
+ * One drain of many addresses, with real agents. Each address has a connection. All stay open until the drain starts no further
+ * remap. From then on, each connection ends after it has survived the move of its address.
+ */
 import { expect, test } from "vitest";
 import { runBaton } from "../../../../services/lab/demo/baton.ts";
 import type { KindSummary } from "../../../../services/lab/traffic/protocol.ts";
-import { movesIn } from "../../../../src/core/api/evacuation.ts";
+import { movesIn, movesMax, type PlannedMove } from "../../../../src/core/api/evacuation.ts";
+import { throttleWarning } from "../../../../src/core/evacuation/throttle.ts";
 import { until } from "../../../support/until.ts";
 import { OperatedLab, withinMs } from "../../../system/operated-lab.ts";
 
-/** baton accepts 1,000, but its agents are too slow for so many: see docs/internals/limits.md. */
-const count = Number(process.env["DRAIN_ADDRESSES"] ?? 100);
+const count = Number(process.env["DRAIN_ADDRESSES"] ?? movesMax);
 const timeout = 2 * withinMs + count * 3_000;
 /** Each call waits a second for another host that has the address. */
 const addedAtOnce = 50;
 /** The lab's own subnet is too small. */
 const subnet = "10.78.0.0/22";
 
-test(`a host drains ${count} addresses at once, and no connection breaks`, {
+test(`one drain moves ${count} addresses, and no connection breaks (V11)`, {
   timeout: timeout + withinMs,
 }, async () => {
   const signal = AbortSignal.timeout(timeout);
@@ -31,48 +34,42 @@ test(`a host drains ${count} addresses at once, and no connection breaks`, {
     (await fixture.exec("vm-a", "ip", "-br", "address", "show", "eth0")).includes(` ${added.at(-1)}/`),
   );
   const client = fixture.client();
-  const connect = async (group: string, intervalMs: number): Promise<void> => {
-    for (const to of [lab.address, ...added]) await client.open({ group, kind: "echo", to, count: 1, intervalMs });
-  };
-  await connect("old", 2_000);
-  const expectOldAlive = async () => expect(serversOf(await client.ping("old"), "open")).toEqual({ "vm-a": count });
-  await expectOldAlive();
+  const all = [lab.address, ...added];
+  for (const to of all) await client.open({ group: to, kind: "echo", to, count: 1, intervalMs: 2_000 });
   await until(
     "the tracker knows a flow of each address",
     withinMs,
     async () => (await calls.countFlows()).counts.length >= count,
   );
+  const finished = new Set<string>();
+  const finish = async ({ address: to, target }: PlannedMove): Promise<void> => {
+    finished.add(to);
+    expectOne(await client.open({ group: `new ${to}`, kind: "echo", to, count: 1 }), "open", target);
+    expectOne(await client.ping(to), "open", "vm-a");
+    expectOne(await client.close(to), "closed", "vm-a");
+  };
 
   const startMs = performance.now();
   const { id } = await calls.drain({ source: "vm-a" });
+  let heldAtOnce = 0;
   for await (const drain of calls.watchEvacuation(id, { signal })) {
-    const failed = movesIn("failed", drain);
-    if (drain.phase === "moving" && failed.length === 0) continue;
-    await expectOldAlive();
-    expect(failed).toEqual([]);
-    expect(movesIn("draining", drain)).toHaveLength(count);
-    break;
+    expect(movesIn("failed", drain)).toEqual([]);
+    const draining = movesIn("draining", drain);
+    const hasPaused = drain.phase !== "moving" || drain.warnings?.includes(throttleWarning);
+    if (hasPaused && movesIn("switching", drain).length === 0) heldAtOnce ||= draining.length;
+    if (heldAtOnce > 0) await Promise.all(draining.filter(({ address }) => !finished.has(address)).map(finish));
   }
-  const movedMs = performance.now();
-  await connect("new", 0);
-  expect(serversOf(await client.ping("new"), "open")).not.toHaveProperty("vm-a");
-  await expectOldAlive();
-
-  serversOf(await client.close("old"), "closed");
-  const closedMs = performance.now();
+  expect(finished.size).toBe(count);
   const ended = await runBaton(fixture.lab, ["drain", "vm-a"], { signal });
   expect(ended.json.at(-1), ended.stderr).toMatchObject({ free: true });
-  serversOf(await client.ping("new"), "open");
+  for (const to of all) expect(await client.ping(`new ${to}`)).toMatchObject([{ states: { open: 1 } }]);
   console.log(
-    `moved in ${Math.round(movedMs - startMs)} ms, free ${Math.round(performance.now() - closedMs)} ms after the last connection`,
+    `paused with ${heldAtOnce} open remaps; free after ${Math.round((performance.now() - startMs) / 1_000)} s`,
   );
 });
 
-/** Expects all connections in that state, and returns their number at each server. */
-function serversOf([summary]: readonly KindSummary[], state: "open" | "closed"): KindSummary["servers"] | undefined {
-  expect({ states: summary?.states, failures: summary?.failures }).toEqual({
-    states: { [state]: count },
-    failures: {},
-  });
-  return summary?.servers;
+function expectOne(summaries: readonly KindSummary[], state: "open" | "closed", server: string): void {
+  expect(summaries.map(({ states, servers, failures }) => ({ states, servers, failures }))).toEqual([
+    { states: { [state]: 1 }, servers: { [server]: 1 }, failures: {} },
+  ]);
 }
