@@ -35,7 +35,7 @@ export const catalogue = {
   users: { summary: "users who have a certificate of the cluster" },
   gossip: { summary: "the key that encrypts the gossip between members" },
   backup: { summary: "save the running cluster in one file" },
-  restore: { summary: "make this empty host the control host of the cluster in a backup" },
+  restore: { summary: "restore a cluster from a backup, with this host as control host" },
   reconnect: { summary: "point this member at a control host that was restored with another address" },
   doctor: { summary: "check whether this host meets baton's requirements" },
   config: { summary: "write a configuration of a service for this host" },

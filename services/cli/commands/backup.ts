@@ -34,7 +34,8 @@ export function registerBackup(program: Command, host: Host): void {
     {
       usage: "restore",
       summary: catalogue.restore.summary,
-      details: "Members continue without joining again. The command refuses while the saved cluster still runs.",
+      details:
+        "Run it on a new host, in place of `baton init`. The cluster's other hosts need not join again. The command refuses while the old control host still runs.",
       examples: [{ command: "baton restore baton.backup", what: "best on a host with the address of the lost one" }],
     },
     restore,

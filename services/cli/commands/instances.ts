@@ -28,8 +28,10 @@ function addCordon(group: Command, host: Host, usage: "cordon" | "uncordon", sum
     usage,
     summary,
     details:
-      "This command moves no address. " +
-      "To move the instance's addresses away or back as well, use `baton drain` or `baton resume`.",
+      "When baton itself picks the new host for an address, it never picks a cordoned instance. " +
+      (usage === "cordon"
+        ? "The instance keeps the addresses that it has. `baton drain` also moves them away."
+        : "This command ends the cordon, but moves no address. `baton resume` also brings the instance's addresses back."),
     examples: [{ command: `baton instances ${usage} vm-a`, what: `${usage} vm-a` }],
   })
     .argument("<name>", "name of the instance")

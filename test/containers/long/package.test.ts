@@ -29,7 +29,7 @@ describe("baton/testing", () => {
     const program = await installed.compile("first-remap.ts", "docs/testing.md");
     expect(await installed.run(process.execPath, [program])).toEqual({
       code: 0,
-      stdout: "first connection: vm-a\nfirst connection: vm-a\nnew connection: vm-b\n",
+      stdout: "{ first: 'vm-a', new: 'vm-b' }\n",
       stderr: "",
     });
     expect(await leftovers()).toEqual([]);
