@@ -54,9 +54,9 @@ export function addRouting({ routes: socket, wireguard }: RoutingSockets, routin
     ensureHostAddress(socket, device.name, device.address);
   }
   for (const neighbour of routing.neighbours) replaceNeighbour(socket, neighbour);
-  const { local = [], others = [] } = Object.groupBy(routing.routes, ({ table }) =>
-    table === localTable ? "local" : "others",
-  );
+  // The local table has a route for every address, and nearly all of them exist already.
+  const local = routing.routes.filter(({ table }) => table === localTable);
+  const others = routing.routes.filter(({ table }) => table !== localTable);
   for (const route of [...others, ...lostRoutes(socket, local)]) replaceRoute(socket, route);
   // Rules of version 0.1.0 have another preference. removeRouting replaces them after the nftables rules were written, which
   // clear the marks of a tunnel's own packets.
