@@ -94,7 +94,8 @@ const calls = {
         absentFrom: (set, flows) => kernel?.absentFrom(set, flows) ?? [],
         changeSets(changes) {
           kernel?.changeSets(changes);
-          for (const { peerPort } of changes.flatMap(({ flows }) => flows))
+          const added = changes.filter(({ action, set }) => action === "add" && set === "follow_5");
+          for (const { peerPort } of added.flatMap(({ flows }) => flows))
             timesMs.push(performance.now() - (sentMs[peerPort - firstPacket.sourcePort] ?? Number.NaN));
         },
       },
