@@ -2,8 +2,7 @@
 import { expect, it } from "vitest";
 import { pageAt, pages, proseOf } from "./pages.ts";
 
-/** The page of performance names the version that each figure was measured with. */
-const exempt = ["docs/upgrading.md", "docs/reference/performance.md"];
+const exempt = ["docs/upgrading.md"];
 const usersPage = /^(?:README|docs\/(?:reference\/)?[^/]+)\.md$/;
 /** Not a part of an IP address or of a file's name. */
 const version = /(?<![\w.-])\d+\.\d+\.\d+(?!\.?\w)/g;
