@@ -36,7 +36,7 @@ export const catalogue = {
   gossip: { summary: "the key that encrypts the gossip between members" },
   backup: { summary: "save the running cluster in one file" },
   restore: { summary: "restore a cluster from a backup, with this host as control host" },
-  reconnect: { summary: "point this member at a control host that was restored with another address" },
+  reconnect: { summary: "tell this host the new IP address of a restored control host" },
   doctor: { summary: "check whether this host meets baton's requirements" },
   config: { summary: "write a configuration of a service for this host" },
   completion: { summary: "print a completion script for a shell" },

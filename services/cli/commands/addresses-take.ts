@@ -14,7 +14,7 @@ export function addTake(group: Command, host: Host): void {
       "When a coordinator leads again, it records the move. " +
       "If the address does not belong to the cluster, the coordinator removes it from this host.\n\n" +
       "The command has a second use with BGP. " +
-      "After a reboot, a host announces an address that has standbys only when a coordinator confirms that it still holds it. " +
+      "After a reboot, a host announces an address that has standbys only when a coordinator confirms that no standby has taken it. " +
       "If no coordinator runs, this command lets the host announce the address.",
     examples: [{ command: "baton addresses take 10.0.1.100", what: "its holder and the coordinator are dead" }],
   })

@@ -42,7 +42,8 @@ export function registerAddresses(program: Command, host: Host): void {
     {
       usage: "list",
       summary: "list the public addresses and the instances that they are mapped to",
-      details: "Floating addresses follow in a table of their own. The JSON has them only with --floating.",
+      details:
+        "Floating addresses follow in a table of their own. With --json, they appear only if you add --floating.",
       examples: [
         { command: "baton addresses list --json", what: "print the mapped addresses as JSON" },
         { command: "baton addresses list --floating --json", what: "print the floating addresses as JSON" },

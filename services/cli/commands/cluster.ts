@@ -62,7 +62,7 @@ export function registerCluster(program: Command, host: Host): void {
     summary: "resume updates to agents and gateways after the cluster has lost data",
     details:
       "If the cluster has lost data, an agent or gateway may have a configuration that the coordinators don't know. " +
-      "They then hold it back: they send it no updates. " +
+      'The coordinators then send it no updates, and call it "held back". ' +
       "This command makes them send updates again.\n\n" +
       "Check first that `baton addresses` is correct. " +
       "Afterwards, agents and gateways forward packets only for the addresses in that list and for the stored remaps.",

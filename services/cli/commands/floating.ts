@@ -51,7 +51,7 @@ export function registerFloating(program: Command, host: Host): void {
 
   command({
     usage: "rm",
-    summary: "remove a floating address; the last one leaves the host as it was",
+    summary: "remove a floating address; removing the last undoes baton's changes",
     examples: [{ command: "baton floating rm 10.0.1.100", what: "the address itself stays where it is" }],
   })
     .aliases(removeAliases)

@@ -30,7 +30,7 @@ function addCordon(group: Command, host: Host, usage: "cordon" | "uncordon", sum
     details:
       "When baton itself picks the new host for an address, it never picks a cordoned instance. " +
       (usage === "cordon"
-        ? "The instance keeps the addresses that it has. `baton drain` also moves them away."
+        ? "The instance keeps the addresses that it has. To move them away too, use `baton drain`."
         : "This command ends the cordon, but moves no address. `baton resume` also brings the instance's addresses back."),
     examples: [{ command: `baton instances ${usage} vm-a`, what: `${usage} vm-a` }],
   })
