@@ -65,8 +65,8 @@ export function registerRemap(program: Command, host: Host): void {
       "On a terminal, baton first shows what will happen and asks. " +
       "Without a terminal, it starts at once and needs no --yes, even if you give --no-follow, which breaks the open connections.",
     exitCodes:
-      "0 started or reached the phase of --wait (with --wait completed: the source serves no connection of what has moved), 1 failed or " +
-      "aborted or not confirmed or the address is back at the source, 3 refused (with --dry-run: would be refused), 130 " +
+      "0 the remap has started (with --wait: it has reached that phase; after completed, the old host has none of its connections), 1 the remap failed or was " +
+      "aborted, the address is back at the old host, or you did not confirm, 3 refused (with --dry-run: would be refused), 130 " +
       "stopped by Ctrl-C (a remap that has started continues)",
     examples,
   })
