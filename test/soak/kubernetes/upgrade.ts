@@ -13,7 +13,7 @@ import { drain } from "./events.ts";
 
 /** For a build of the image, and for four rollouts. */
 const timeoutMs = 900_000;
-const commit = releases["0.4.0"];
+const commit = releases["0.5.0"];
 const oldImage = `baton:${commit}`;
 const chart = "packaging/helm/baton";
 const oldChart = `~/${chart}`;
