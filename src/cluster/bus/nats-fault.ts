@@ -57,7 +57,11 @@ export async function translated<T>(what: string, work: Promise<T>, unanswered =
   }
 }
 
+/** baton itself has found that NATS has too little room. */
+export class StorageLacking extends BusError {}
+
 export function lacksStorage(error: unknown): boolean {
+  if (error instanceof StorageLacking) return true;
   return error instanceof BusError && error.cause instanceof NatsError && isStorageError(error.cause);
 }
 

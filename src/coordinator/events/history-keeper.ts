@@ -3,7 +3,6 @@
  * when other streams or the store have none. It grows only when all others exist, because their settings may ask for much.
  */
 import type { NatsConnection, StreamInfo } from "nats";
-import { BusError } from "../../cluster/bus/bus.ts";
 import {
   chosenLimit,
   chosenLimitText,
@@ -13,7 +12,7 @@ import {
   isChosenLimit,
 } from "../../cluster/bus/history-size.ts";
 import type { NatsBus } from "../../cluster/bus/nats.ts";
-import { lacksStorage, noStorage, translated } from "../../cluster/bus/nats-fault.ts";
+import { lacksStorage, noStorage, StorageLacking, translated } from "../../cluster/bus/nats-fault.ts";
 import { findStream, managerOf } from "../../cluster/bus/nats-streams.ts";
 import { firstWithRoom } from "../../cluster/bus/stream-room.ts";
 import { newStreamBytesMax } from "../../cluster/bus/stream-sizes.ts";
@@ -113,7 +112,7 @@ export class HistoryKeeper {
       ...larger,
       { maxBytes: least, roomBytes: least + spareBytes },
     ]);
-    if (found === undefined) throw new BusError(`could not create the stream ${name}: ${noStorage}`);
+    if (found === undefined) throw new StorageLacking(`could not create the stream ${name}: ${noStorage}`);
     return found.maxBytes;
   }
 

@@ -112,6 +112,11 @@ describe.each([
     }
   });
 
+  it("names the history if only that has no room (T11)", async () => {
+    const services = startServices((await startServer(program, 600)).servers);
+    await expect.poll(() => services.publishing.trouble, soon).toContain(`NATS has no room for ${history}`);
+  });
+
   it("a stream without room stops no other, and is named (T11)", async () => {
     const nats = await startServer(program, 4_000);
     const audit = { name: "BATON_AUDIT", subjects: ["baton.audit.*"], max_bytes: 64 * mebibyte };

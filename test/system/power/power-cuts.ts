@@ -83,7 +83,7 @@ export class PowerCuts implements AsyncDisposable {
     for (const group of [old, fresh])
       for (const kind of await this.#client.close(group)) expect(kind.failures).toEqual({});
     const end = await this.#follow(id, /completed|aborted/);
-    expect(end).toMatchObject(
+    expect(end, JSON.stringify(end)).toMatchObject(
       moment === "aborting" ? { phase: "aborted" } : { outcome: "completed", flows: { lost: 0, cut: 0 } },
     );
     this.#holder = moment === "aborting" ? source : target;
