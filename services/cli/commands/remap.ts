@@ -65,7 +65,7 @@ export function registerRemap(program: Command, host: Host): void {
       "On a terminal, baton first shows what will happen and asks. " +
       "Without a terminal, it starts at once and needs no --yes, even if you give --no-follow, which breaks the open connections.",
     exitCodes:
-      "0 the remap has started (with --wait: it has reached that phase; after completed, the old host has none of its connections), 1 the remap failed or was " +
+      "0 the remap has started (with --wait: it has reached that phase; with --wait completed: the old connections have ended), 1 the remap failed or was " +
       "aborted, the address is back at the old host, or you did not confirm, 3 refused (with --dry-run: would be refused), 130 " +
       "stopped by Ctrl-C (a remap that has started continues)",
     examples,

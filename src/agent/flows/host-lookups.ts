@@ -1,4 +1,5 @@
 /** Reads single sockets and tracking entries of this host, and scans its sockets. */
+
 import type { ConntrackRecord, SocketEnds, SocketSighting, Tuple } from "../../core/flow/observe.ts";
 import {
   createConntrack,
@@ -9,6 +10,7 @@ import {
 } from "../../host/kernel/conntrack/conntrack.ts";
 import { openSockDiag } from "../../host/kernel/sockets/sock-diag.ts";
 import { findTcpSocket, scanTcpSockets } from "../../host/kernel/sockets/socket-scan.ts";
+import { processorMs } from "../../runtime/processor-budget.ts";
 import type { Lookups } from "./listings.ts";
 
 /** The kernel leaves out the others, of which a busy host has many more. */
@@ -59,8 +61,7 @@ export class HostLookups implements Lookups, Disposable {
   }
 
   processorMs(): number {
-    const { user, system } = process.cpuUsage();
-    return (user + system) / 1_000;
+    return processorMs();
   }
 
   [Symbol.dispose](): void {
