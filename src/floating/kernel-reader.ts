@@ -7,7 +7,7 @@ import { type HostSet, type PeerSet, peerSet, restingSet, sharedDevicesSet } fro
 import { openConntrack } from "../host/kernel/conntrack/conntrack.ts";
 import { listDevices, type NetworkDevice } from "../host/kernel/devices/device.ts";
 import { viewOf } from "../host/kernel/netlink/attributes.ts";
-import { streamSetElements, streamSetKeys } from "../host/kernel/nftables/set-elements.ts";
+import { streamSetElements } from "../host/kernel/nftables/set-elements.ts";
 import { isLocal } from "../host/kernel/routing/route.ts";
 import { addressFromRaw, openRouteSocket } from "../host/kernel/routing/rtnetlink.ts";
 import { openSockDiag } from "../host/kernel/sockets/sock-diag.ts";
@@ -102,18 +102,13 @@ export class FloatingKernelReader implements Disposable {
 
   /** Only the addresses that a rule has noted within this time. */
   recentOfPeer(kind: PeerSet, peer: IpAddress, withinMs: number): ReadonlySet<IpAddress> | undefined {
-    try {
-      const elements = [...streamSetElements(this.netfilter, floatingTable(familyOf(peer)), peerSet(kind, peer))];
-      return new Set(elements.filter(({ ageMs }) => ageMs <= withinMs).flatMap(({ key }) => addressFromRaw(key) ?? []));
-    } catch (error) {
-      if (isMissing(error)) return undefined;
-      throw error;
-    }
+    const keys = this.keysIn(familyOf(peer), peerSet(kind, peer), withinMs);
+    return keys && new Set(keys.flatMap((key) => addressFromRaw(key) ?? []));
   }
 
   /** The elements of a set of acknowledgement numbers. */
-  numbersOfPeer(kind: PeerSet, peer: IpAddress): number[] {
-    return this.keysIn(familyOf(peer), peerSet(kind, peer))?.map((key) => viewOf(key).getUint32(0)) ?? [];
+  numbersOfPeer(kind: PeerSet, peer: IpAddress, withinMs?: number): number[] {
+    return this.keysIn(familyOf(peer), peerSet(kind, peer), withinMs)?.map((key) => viewOf(key).getUint32(0)) ?? [];
   }
 
   /** Whether the rules leave the address's clients alone, because no drain is planned. */
@@ -141,10 +136,13 @@ export class FloatingKernelReader implements Disposable {
       .filter(({ address, peers }) => peers.some((peer) => this.ofPeer("holding", peer)?.has(address)));
   }
 
-  /** Undefined if the kernel lacks the set. */
-  keysIn(family: AddressFamily, set: string): Uint8Array[] | undefined {
+  /** The keys that a rule has noted within this time. Undefined if the kernel lacks the set. */
+  keysIn(family: AddressFamily, set: string, withinMs: number = Infinity): Uint8Array[] | undefined {
     try {
-      return Array.from(streamSetKeys(this.netfilter, floatingTable(family), set), (key) => key.slice());
+      const keys: Uint8Array[] = [];
+      for (const { key, ageMs } of streamSetElements(this.netfilter, floatingTable(family), set))
+        if (ageMs <= withinMs) keys.push(key.slice());
+      return keys;
     } catch (error) {
       if (isMissing(error)) return undefined;
       throw error;

@@ -13,7 +13,7 @@ import type { FloatingKernelReader } from "../kernel-reader.ts";
 import { pathToPeer, type Trouble } from "../peer-paths.ts";
 import { readHostNetwork } from "../peers.ts";
 import { surveyPeers } from "../survey.ts";
-import { type DrainRequest, prioritiesPort, type Service } from "./drain-request.ts";
+import { ageMsOf, type DrainRequest, prioritiesPort, type Service } from "./drain-request.ts";
 import { answerOf, lateAnswerOf, leftOutAnswerOf } from "./questions.ts";
 
 export interface PeerReadiness {
@@ -63,6 +63,8 @@ export function readReadiness(
     // The order matters: the peer's drain request must be read last.
     const kinds = ["prepared", "holding", "released", "negotiates", "leaves"] as const;
     const [prepared, holding, released, negotiates, leaves] = kinds.map((kind) => kernelReader.ofPeer(kind, peer));
+    // The answers to an earlier request stay in the kernel for a moment, and a server may have started or stopped since.
+    const fresh = new Set(kernelReader.numbersOfPeer("answers", peer, ageMsOf(drainRequest)));
     const answers = new Set(kernelReader.numbersOfPeer("answers", peer));
     const knowsPublishedUdp = drainRequest.services.some(
       (each) => each.port === prioritiesPort && answers.has(answerOf(each, true)),
@@ -70,7 +72,7 @@ export function readReadiness(
     const lacks = (service: Service): boolean =>
       service.port !== prioritiesPort &&
       (knowsPublishedUdp || !service.isPublishedUdp) &&
-      answers.has(answerOf(service, false)) &&
+      fresh.has(answerOf(service, false)) &&
       !answers.has(lateAnswerOf(service));
     const path = pathToPeer(peer, addresses, host);
     return sharedWith(peer, addresses).map((address): PeerReadiness => {
@@ -91,7 +93,7 @@ export function readReadiness(
         missing: own.filter(lacks),
         late: own.filter((service) => answers.has(lateAnswerOf(service))),
         leftOut: kept.filter((service) => answers.has(leftOutAnswerOf(service))),
-        unanswered: own.filter((service) => ![true, false].some((listens) => answers.has(answerOf(service, listens)))),
+        unanswered: own.filter((service) => ![true, false].some((listens) => fresh.has(answerOf(service, listens)))),
         ...(trouble && { trouble }),
       };
     });

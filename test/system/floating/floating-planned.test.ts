@@ -1,4 +1,5 @@
 /** What the hosts of a floating address tell each other for a planned drain, and `--keep planned`. */
+import { uptime } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it, vi } from "vitest";
 import { serverProgram } from "../../../services/lab/traffic/driver.ts";
@@ -52,7 +53,12 @@ describe.concurrent("a planned drain", { timeout: 240_000 }, () => {
 
       const at = (tcp: number, udp = tcp): Service[] =>
         (["tcp", "udp"] as const).map((protocol) => ({ address, protocol, port: { tcp, udp }[protocol] }));
-      drainRequests(lan, "lb1").announce({ held: [address], services: [...at(7000, 7003), ...at(65_535)] });
+      const services = [...at(7000, 7003), ...at(65_535)];
+      drainRequests(lan, "lb1").announce({ held: [address], services });
+      await untilReadiness(lan, "lb1", { peers: [{ unanswered: [] }] });
+      // The kernel still has these answers, and they say nothing about a later request.
+      const later = { sinceUptimeMs: uptime() * 1_000 + withinMs };
+      await untilReadiness(lan, "lb1", { peers: [{ missing: [], unanswered: services }] }, later);
       await untilReadiness(lan, "lb1", {
         ...ready,
         peers: [{ ...ready.peers[0], missing: at(65_535), unanswered: [] }],

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { expect, vi } from "vitest";
 import { type FloatingConfig, floatingConfigSchema } from "../../../src/floating/config.ts";
 import { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
-import { DrainRequestFile } from "../../../src/floating/planned/drain-request.ts";
+import { type DrainRequest, DrainRequestFile } from "../../../src/floating/planned/drain-request.ts";
 import { readReadiness } from "../../../src/floating/planned/readiness.ts";
 import { loadConfig } from "../../../src/runtime/config.ts";
 import { within } from "../../bench/cost/system-calls.ts";
@@ -16,12 +16,17 @@ export function configOf(site: Site, host: string): FloatingConfig {
   return loaded.value;
 }
 
-export async function untilReadiness(site: Site, host: string, expected: object): Promise<void> {
+export async function untilReadiness(
+  site: Site,
+  host: string,
+  expected: object,
+  changes: Partial<DrainRequest> = {},
+): Promise<void> {
   const config = configOf(site, host);
   const drainRequest = new DrainRequestFile(config).read();
   using kernelReader = within(site.inside(host).at(-1) ?? "", () => new FloatingKernelReader());
   await vi.waitFor(() => {
-    const readiness = drainRequest && readReadiness(kernelReader, config.floating, drainRequest);
+    const readiness = drainRequest && readReadiness(kernelReader, config.floating, { ...drainRequest, ...changes });
     expect(readiness, JSON.stringify(readiness)).toMatchObject(expected);
   }, patiently);
 }
