@@ -53,10 +53,10 @@ async function moveWithoutAgents(subject: Subject) {
 
 /** Each begins with the group "old" at the source, which has the address. */
 const faults: Record<string, (subject: Subject) => Promise<void>> = {
-  async "a lost probe"(subject) {
+  async "lost probes"(subject) {
     await moveWithoutAgents(subject);
     subject.source.unplug();
-    await provokeProbe(subject);
+    await Promise.all(subject.lostProbesMs.map((atMs) => pass(atMs).then(() => provokeProbe(subject))));
     subject.source.plugIn();
     expect(doubtsPeer(subject.target)).toBe(true);
     await pass(faultMs);

@@ -15,6 +15,8 @@ export interface Subject {
    * keep their UDP flows in those tables, and take such a datagram for a new flow.
    */
   readonly robustProtocols: readonly ("tcp" | "udp")[];
+  /** When the probes leave that may all be lost. Floating addresses need probes only without an agent, and forgive one. */
+  readonly lostProbesMs: readonly number[];
   moveTo(host: "source" | "target"): void;
   /** Waits until the target would ask the source about unknown packets. */
   untilReady(): Promise<void>;
@@ -39,6 +41,7 @@ export async function floatingAddress(resources: AsyncDisposableStack): Promise<
     source: lan.machine("source"),
     target: lan.machine("target"),
     robustProtocols: ["tcp"],
+    lostProbesMs: [0],
     moveTo: (host) => lan.move(host),
     untilReady: () => lan.untilHealthy("target"),
     async killAgents() {
@@ -63,6 +66,7 @@ export async function service(resources: AsyncDisposableStack): Promise<Subject>
     source: nodes.source.host,
     target: nodes.target.host,
     robustProtocols: ["tcp", "udp"],
+    lostProbesMs: [0, 200],
     moveTo: (host) => site.announce(nodes[host]),
     untilReady: () => site.knows(nodes.target, 1),
     async killAgents() {

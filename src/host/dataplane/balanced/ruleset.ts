@@ -234,8 +234,8 @@ function probing(scope: Scope): Chain[] {
   const [from, to] = portsOf(scope.local);
   const probe = [
     `${isFin} return`,
-    `${unanswered.has} ${missed.lacks} ${awaited.note} ${missed.note}`,
-    `${unanswered.lacks} ${prompt.note}`,
+    `${unanswered.has} ${missed.lacks} ${awaited.lacks} ${awaited.note} ${missed.note}`,
+    `${unanswered.lacks} ${prompt.note} ${awaited.note}`,
     `${probed.note} ${unanswered.note} ${send(scope, "probe")}`,
   ];
   const answer = [

@@ -28,9 +28,10 @@ const noted = {
   probed: ["claim", peerTimeoutsMs.probed],
   unanswered: ["claim", peerTimeoutsMs.unanswered],
   prompt: ["claim", tunnelAnswerMs],
-  /** A second probe has left without an answer, and has started the timer `awaited`. One lost probe proves nothing. */
-  missed: ["claim", peerTimeoutsMs.missed],
+  /** The first unanswered probe starts this timer. */
   awaited: ["claim", 1_000],
+  /** A probe has left after that time, and has started the timer again. Probes that are lost within a moment prove nothing. */
+  missed: ["claim", peerTimeoutsMs.missed],
 
   undelivered: ["address", peerTimeoutsMs.undelivered],
   delivering: ["address", peerTimeoutsMs.delivering],
