@@ -319,6 +319,20 @@ it.each([
   },
 );
 
+it("a short connection has both events if the entry that hides its handshake is removed before its data (T1)", async () => {
+  const agent = new ModelAgent("mapped");
+  const send = (...packets: `${Sender} ${Segment}`[]): void => {
+    for (const packet of packets) agent.kernel.packet(7, ...(packet.split(" ") as [Sender, Segment]), 40);
+  };
+  agent.start();
+  await agent.clock.advance(1_000);
+  send("client fin", "server ack", "client syn", "server syn-ack", "client ack");
+  agent.kernel.drop(7, "flushed");
+  send("client ack", "server ack", "client ack", "client fin", "server fin", "client ack");
+  await agent.clock.advance(30_000);
+  expect([agent.ports, agent.events]).toMatchObject([[], [{ found: true, direction: "in" }, { end: "closed" }]]);
+});
+
 it("a connection that is half-closed when the agent starts has both events (T1)", async () => {
   const agent = new ModelAgent("mapped");
   agent.kernel.setSocket(7, "CLOSE_WAIT");

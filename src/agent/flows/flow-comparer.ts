@@ -21,6 +21,7 @@ import {
   judgeLook,
   type KnownFlow,
   type Look,
+  removesHandshake,
   showsHiddenConnection,
   standingAfter,
   unsureMs,
@@ -202,13 +203,16 @@ export class FlowComparer {
   #findHidden(change: ObservedChange, record: ConntrackRecord): void {
     const { table, publish, clock } = this.#parts;
     const { key, generation } = change;
-    if (showsHiddenConnection(change, record)) {
+    const doubt = this.#doubts.get(key);
+    if (removesHandshake(change, record)) {
+      const nowMs = clock.monotonicMs();
+      this.#doubts.add({ key, eventMs: nowMs, followsRemoval: true }, nowMs);
+      this.#schedule(nowMs);
+    } else if (showsHiddenConnection(change, record, doubt?.followsRemoval === true)) {
       const nowMs = clock.monotonicMs();
       this.#doubts.add({ key, eventMs: nowMs, hiddenAtMs: record.atMs ?? clock.nowMs() }, nowMs);
-    } else if (record.isPickedUp === true && isEndedConnection(record)) {
-      const hiddenAtMs = this.#doubts.get(key)?.hiddenAtMs;
-      if (hiddenAtMs === undefined) return;
-      publish(key.address, table.applyListed({ key, state: "open", generation, forgotten: false }, hiddenAtMs));
+    } else if (doubt?.hiddenAtMs !== undefined && record.isPickedUp === true && isEndedConnection(record)) {
+      publish(key.address, table.applyListed({ key, state: "open", generation, forgotten: false }, doubt.hiddenAtMs));
     }
   }
 

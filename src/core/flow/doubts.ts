@@ -13,6 +13,8 @@ export interface Doubt {
   ending?: ConntrackRecord | undefined;
   /** Wall-clock time at which the entry has shown a connection whose handshake it had hidden. */
   readonly hiddenAtMs?: number | undefined;
+  /** An entry that may have hidden a handshake is gone. */
+  readonly followsRemoval?: boolean | undefined;
 }
 
 /** Times between two looks. */
@@ -45,7 +47,7 @@ export class Doubts {
   }
 
   /** An event replaces the flow's earlier doubt, and a comparison does not. */
-  add({ key, eventMs, ending, hiddenAtMs }: Doubt, nowMs: number): void {
+  add({ key, eventMs, ending, hiddenAtMs, followsRemoval }: Doubt, nowMs: number): void {
     const name = flowKeyText(key);
     const earlier = this.#byName.get(name);
     if (earlier === undefined ? this.#byName.size >= doubtsMax : eventMs === undefined) return;
@@ -55,6 +57,7 @@ export class Doubts {
       eventMs,
       ending,
       hiddenAtMs: hiddenAtMs ?? earlier?.hiddenAtMs,
+      followsRemoval: followsRemoval ?? earlier?.followsRemoval,
       name,
       looks: 0,
       dueMs: nowMs,

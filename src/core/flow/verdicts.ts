@@ -78,9 +78,20 @@ function completesHandshake({ event, tcpState, isRequested }: ConntrackRecord): 
 /**
  * Whether this event of an unknown flow shows a connection whose handshake the entry has hidden. The host's answer to a late FIN
  * makes an entry, which takes the peer's next SYN for an invalid packet. It only reports that both ends send.
+ * @param followsRemoval see {@link removesHandshake}
  */
-export function showsHiddenConnection({ state, direction }: ObservedChange, record: ConntrackRecord): boolean {
-  return state === "open" && direction === "out" && record.tcpState === undefined && record.isRequested !== true;
+export function showsHiddenConnection(
+  change: ObservedChange,
+  record: ConntrackRecord,
+  followsRemoval: boolean,
+): boolean {
+  const bothSend = change.state === "open" && record.tcpState === undefined && record.isRequested !== true;
+  return bothSend && (change.direction === "out" || followsRemoval);
+}
+
+/** Whether a program has removed such an entry after the peer's packet. If that was a handshake, the next entry shows the connection. */
+export function removesHandshake({ forgotten, direction }: ObservedChange, record: ConntrackRecord): boolean {
+  return forgotten && direction === "out" && record.isRequested === true && !isUnanswered(record) && !isAssured(record);
 }
 
 /** True for a repeated packet of the flow's own handshake, and for an event that a listing has overtaken. */
