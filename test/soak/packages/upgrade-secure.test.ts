@@ -87,8 +87,9 @@ describe("a secure cluster of version 0.4.0 with a takeover, a group, a standby,
     await steps.baton("remap", taken, "--to", "vm-b", ...quickly, "--wait", "draining");
     await cluster.expectAlive("taken", "vm-a");
     await endDrain(cluster, "c1", "taken");
-    const { takenOverAt, ...knownBefore } = await takeOver("taken again");
+    const { takenOverAt, clients, ...knownBefore } = await takeOver("taken again");
     expect(takenOverAt).toBeDefined();
+    expect(clients).toBeDefined();
     takeover = knownBefore;
     await using program = startProgram(released, "10.77.0.113");
     await program.expectWorking();
