@@ -14,7 +14,7 @@ export async function runPool(jobs: readonly Job[], jobsMax: number, run: (job: 
   let hasRoom = false;
   try {
     while (waiting.size + running.size > 0) {
-      const mayStart = running.size < Math.min(jobsMax, hasRoom ? jobsMax : availableParallelism() + 1);
+      const mayStart = running.size < Math.min(jobsMax, hasRoom ? jobsMax : availableParallelism());
       const job = mayStart ? nextJob([...waiting], [...running.keys()], availableParallelism()) : undefined;
       if (job === undefined) hasRoom = await staysIdle(Promise.race(running.values()));
       else {
