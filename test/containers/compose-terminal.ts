@@ -2,7 +2,7 @@
 import { run } from "../walkthrough/step.ts";
 import { Terminal } from "../walkthrough/terminal.ts";
 
-/** docker-compose 1.29 lacks `up --wait`, and its `exec` needs to be told that there is no terminal. */
+/** docker-compose 1.29 lacks `up --wait`, its `exec` needs to be told that there is no terminal, and its `logs` prints a heading. */
 const fallback = `
 command docker compose version || docker() {
   [ "$1" = compose ] || { command docker "$@"; return; }
@@ -14,6 +14,7 @@ command docker compose version || docker() {
       while [ -n "$(docker ps --quiet --filter health=starting)" ]; do sleep 1; done
       ! docker ps --filter health=unhealthy --format '{{.Names}} is unhealthy' | grep . ;;
     exec*) shift; $earlier exec -T "$@" ;;
+    logs*) shift; $earlier logs --no-color "$@" | grep -v '^Attaching to ' ;;
     *) $earlier "$@" ;;
   esac
 }`;
