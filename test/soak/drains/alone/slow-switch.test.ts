@@ -1,10 +1,10 @@
-/** Remaps whose nodes get their orders at different times, as on overloaded hosts. */
+/** Remaps whose nodes get their orders at different times, as on overloaded hosts. The slow node needs a processor for its 30 ms. */
 import { setTimeout as delay } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
-import { serviceOf } from "../../../services/lab/lab.ts";
-import { pauseService, resumeService } from "../../../services/lab/services.ts";
-import { LabFixture, publicAddress } from "../../system/lab-fixture.ts";
-import { inFull } from "../extent.ts";
+import { serviceOf } from "../../../../services/lab/lab.ts";
+import { pauseService, resumeService } from "../../../../services/lab/services.ts";
+import { LabFixture, publicAddress } from "../../../system/lab-fixture.ts";
+import { inFull } from "../../extent.ts";
 
 const pauseMs = 450;
 const runMs = 30;
