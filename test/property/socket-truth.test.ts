@@ -283,6 +283,22 @@ it("a client that waits for a full queue is one connection, also after a restart
   expect([agent.ports.sort(), agent.events]).toEqual([[withCookie, withRequest], []]);
 });
 
+it("a waiting client gets no second id if it is served while the agent recovers its last run (T2)", async () => {
+  const agent = new ModelAgent("mapped");
+  const { kernel, clock, log } = agent;
+  kernel.isSubscribed = true;
+  for (const packet of ["client syn", "server syn-ack", "client ack", "client ack"])
+    kernel.packet(7, ...(packet.split(" ") as [Sender, Segment]), 40);
+  kernel.takeEvents();
+  log.mode = "recovering";
+  agent.start();
+  await clock.advance(1_000);
+  kernel.packet(7, "server", "ack", 1_000);
+  kernel.packet(7, "server", "rst", 40);
+  await clock.advance(1_000);
+  expect([agent.ports, agent.events]).toEqual([[], []]);
+});
+
 it.each(["mapped", "floating"] as const)(
   "a client that began to wait in a gap has both events: %s (T1)",
   async (kind) => {

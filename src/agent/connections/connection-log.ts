@@ -68,10 +68,12 @@ export class ConnectionLog implements LifecycleListener {
     return { openedAtMs, steadyMs, direction: shown ?? directions.of(key) };
   }
 
-  opened(key: FlowKey, { openedAtMs, direction }: Beginning, isFound: boolean): boolean {
+  opened(key: FlowKey, { openedAtMs, direction }: Beginning, isFound: boolean, standing?: EntryStanding): boolean {
     // When an address returns, the connections that its source has opened enter the flow table.
     this.#side.take(key);
-    if (this.mode === "off" || (this.mode === "recovering" && (isFound || key.protocol === "udp"))) return false;
+    // A listing shows a client that waits for a full accept queue as a handshake.
+    const mayHaveId = isFound || key.protocol === "udp" || standing === "unheard" || standing === "heard";
+    if (this.mode === "off" || (this.mode === "recovering" && mayHaveId)) return false;
     this.#open(describe(this.#parts.instance, { key, openedAtMs, direction }), isFound);
     return true;
   }

@@ -247,7 +247,7 @@ export class FlowTable {
     if (entry.end === undefined && provesConnection(from, to, record)) {
       const isFound =
         from !== "half-open" && (from !== undefined || record === undefined || record.isRequested === true);
-      if (this.#listener?.opened(key, entry, isFound)) entry.end = "unknown";
+      if (this.#listener?.opened(key, entry, isFound, entry.standing)) entry.end = "unknown";
     }
     if (entry.end === undefined || to.state !== "closed") return;
     const end = record === undefined ? entry.end : endOf(record);

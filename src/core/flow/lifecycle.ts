@@ -30,7 +30,7 @@ export interface LifecycleListener {
   /** For a flow that enters the table now. `direction`: absent unless the kernel has shown it. */
   begin(key: FlowKey, atMs: number, direction: FlowDirection | undefined): Beginning;
   /** `isFound`: no event has shown its beginning. After false, the next listing calls it again. */
-  opened(key: FlowKey, beginning: Beginning, isFound: boolean): boolean;
+  opened(key: FlowKey, beginning: Beginning, isFound: boolean, standing?: EntryStanding): boolean;
   closed(key: FlowKey, beginning: Beginning, end: FlowEnd, record?: ConntrackRecord, standing?: EntryStanding): void;
 }
 
