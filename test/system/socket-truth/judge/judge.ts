@@ -1,5 +1,5 @@
 /** Compares what baton has said with the log of the sockets. Pure. */
-import { type Key, keyText, type Log, type LoggedConnection, overlaps } from "../truth/log.ts";
+import { type Key, keyText, type Log, type LoggedConnection, overlaps, type Traffic } from "../truth/log.ts";
 import { Excuses } from "./excuses.ts";
 import { closedFaults, directionOf, openedFaults } from "./fields.ts";
 import {
@@ -64,13 +64,20 @@ function* pairings(
     yield* pairings(logged.slice(1), reported, excuses);
   const [opened, closed, ...more] = reported[0] ?? [];
   if (opened?.event !== "opened" || closed?.event !== "closed" || more.length > 0) return;
-  // If one connection ends in a gap and the next begins in it, they may have one pair of events.
+  // If one connection ends in a gap and the next begins in it, they may have one pair of events, which counts the bytes of both.
   for (const [index, last] of logged.entries()) {
-    const faults = [...openedFaults(opened, first, excuses), ...closedFaults(closed, opened, last, excuses)];
+    const merged = logged.slice(0, index + 1);
+    const whole = { ...last, inward: totalOf(merged, "inward"), outward: totalOf(merged, "outward") };
+    const faults = [...openedFaults(opened, first, excuses), ...closedFaults(closed, opened, whole, excuses)];
     for (const rest of pairings(logged.slice(index + 1), reported.slice(1), excuses)) yield [...faults, ...rest];
     const next = logged[index + 1];
     if (next === undefined || !excuses.isInGap(last, last.closing) || !excuses.isInGap(next, next.opening)) return;
   }
+}
+
+function totalOf(connections: readonly LoggedConnection[], way: "inward" | "outward"): Traffic {
+  const sum = (field: keyof Traffic): number => connections.reduce((total, each) => total + each[way][field], 0);
+  return { deliveredBytes: sum("deliveredBytes"), sentBytes: sum("sentBytes"), sentSegments: sum("sentSegments") };
 }
 
 /** Returns the first difference of each source and key. */
