@@ -89,7 +89,7 @@ export function showsHiddenConnection(
   return bothSend && (change.direction === "out" || followsRemoval);
 }
 
-/** Whether a program has removed such an entry after the peer's packet. If that was a handshake, the next entry shows the connection. */
+/** Whether a program has removed an entry that may have hidden a handshake. Only the next entry can then show the connection. */
 export function removesHandshake({ forgotten, direction }: ObservedChange, record: ConntrackRecord): boolean {
   return forgotten && direction === "out" && record.isRequested === true && !isUnanswered(record) && !isAssured(record);
 }
