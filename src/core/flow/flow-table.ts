@@ -23,7 +23,7 @@ import { KeyDigest, SlotDigests } from "./key-digest.ts";
 import {
   type Beginning,
   type EntryStanding,
-  endOf,
+  endAfter,
   type FlowEnd,
   type LifecycleListener,
   provesConnection,
@@ -250,7 +250,7 @@ export class FlowTable {
       if (this.#listener?.opened(key, entry, isFound, entry.standing)) entry.end = "unknown";
     }
     if (entry.end === undefined || to.state !== "closed") return;
-    const end = record === undefined ? entry.end : endOf(record);
+    const end = record === undefined ? entry.end : endAfter(from, record);
     this.#listener?.closed(key, entry, end, record, entry.standing);
     entry.end = undefined;
   }

@@ -1,6 +1,6 @@
 /** Decides which changes of a flow are the beginning and the end of a connection. */
 import type { FlowDirection, FlowKey, LiveFlowState } from "./flow.ts";
-import { type ConntrackRecord, isAssured, isTranslated, type ObservedChange } from "./observe.ts";
+import { type ConntrackRecord, isAssured, isTranslated, isUnanswered, type ObservedChange } from "./observe.ts";
 
 /** How a flow has ended, as far as its own host can tell. */
 export type FlowEnd = "closed" | "reset" | "timed-out" | "cut" | "unknown";
@@ -74,4 +74,14 @@ export function endOf({ event, tcpState, isRequested, timeoutSeconds = 0 }: Conn
   if (isRequested && event === "update") return "cut";
   if (tcpState === "CLOSE") return "reset";
   return isRequested || timeoutSeconds > 0 ? "unknown" : "timed-out";
+}
+
+/**
+ * Like {@link endOf}, for a flow whose state was `before`. After a normal close, a host answers a repeated ACK with a reset.
+ * An entry that may have missed a FIN can't tell that from a reset of the connection.
+ */
+export function endAfter(before: LiveFlowState | undefined, record: ConntrackRecord): FlowEnd {
+  const end = endOf(record);
+  const mayHaveClosed = before === "closing" && (record.isPickedUp === true || isUnanswered(record));
+  return end === "reset" && mayHaveClosed ? "unknown" : end;
 }

@@ -45,13 +45,16 @@ const isSyn = (record: ConntrackRecord | undefined): boolean =>
 /**
  * After a server's reset, the kernel uses the entry again for the next connection with the same ports, and reports no new one.
  * So ESTABLISHED is the only sign of that connection, and stays unless the event before it, `first`, is its SYN.
+ * The FIN of an entry that began in the middle stays too, because it decides what a later reset means.
  */
 function supersedes(
   later: ConntrackRecord,
   earlier: ConntrackRecord | undefined,
   first: ConntrackRecord | undefined,
 ): boolean {
-  const isOpen = (earlier?.tcpState === "ESTABLISHED" && isSyn(first)) || earlier?.tcpState === "FIN_WAIT";
+  const isOpen =
+    (earlier?.tcpState === "ESTABLISHED" && isSyn(first)) ||
+    (earlier?.tcpState === "FIN_WAIT" && earlier.isPickedUp !== true);
   return isOpen && earlier.event === "update" && later.tcpState !== "ESTABLISHED" && continues(later, earlier);
 }
 

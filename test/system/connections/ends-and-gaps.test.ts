@@ -3,6 +3,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { serviceOf } from "../../../services/lab/lab.ts";
 import { pauseService, resumeService } from "../../../services/lab/services.ts";
 import { clientAddress } from "../lab-fixture.ts";
+import { flushEntries } from "../socket-truth/truth/tracking-table.ts";
 import { agentMetric } from "../tracking/table.ts";
 import { type EventLab, echoPort, eventually, portsFrom, startEventLab } from "./event-lab.ts";
 
@@ -48,6 +49,20 @@ describe("connection events", { timeout: 180_000 }, () => {
       await expect(site.client.call("open", site.lab.address, echoPort + 2, [20_012])).rejects.toThrow(/ECONNRESET/);
     await site.expectHistories([20_012], { "opened reset": 20 });
     for (const { bytesIn = 0 } of await site.closed(20_012)) expect(bytesIn).toBeLessThan(2_000);
+  });
+
+  it("report no reset when the host answers a repeated last ACK after a flush (T1)", async () => {
+    const atClient = (script: string) => site.lab.fixture.exec("client1", "sh", "-c", script);
+    const treatAcks = (action: string) =>
+      atClient(`nft "table ip acks; flush table ip acks; table ip acks { chain out { type filter hook output priority 0
+        tcp sport 20015 tcp flags == ack ${action}; }; }"`);
+    await site.open([20_015]);
+    await site.expectHistories([20_015], { opened: 1 });
+    await treatAcks("drop");
+    await site.client.call("end", [20_015], "close");
+    flushEntries(site.lab.fixture.namespace("vm-a"));
+    await treatAcks(`dup to ${site.lab.address}`);
+    await site.expectHistories([20_015], { "opened unknown": 1 });
   });
 
   it("end a silent UDP flow as timed out, but not a TCP connection whose entry expires", async () => {

@@ -74,10 +74,17 @@ describe("connection events", () => {
   });
 });
 
-/** Upper case: an event of the kernel, with "?" before the end of the handshake. Lower case: what a listing finds. */
+/**
+ * Upper case: an event of the kernel. "?" marks an entry without an answer, and "~" one that began in the middle.
+ * Lower case: what a listing finds.
+ */
 it.each([
   ["SYN_SENT? ESTABLISHED open FIN_WAIT TIME_WAIT", "opened closed"],
   ["SYN_SENT? CLOSE", "opened reset"],
+  ["SYN_SENT? ESTABLISHED FIN_WAIT CLOSE", "opened reset"],
+  ["SYN_SENT? ESTABLISHED CLOSE~", "opened reset"],
+  ["SYN_SENT? ESTABLISHED FIN_WAIT~ CLOSE~", "opened unknown"],
+  ["SYN_SENT? ESTABLISHED FIN_WAIT CLOSE?", "opened unknown"],
   ["SYN_SENT? CLOSE?", ""],
   ["SYN_SENT? closed", ""],
   ["ESTABLISHED? CLOSE?", ""],
@@ -99,8 +106,9 @@ it.each([
       listing.note({ ...flow(1, 0, step as FlowState), forgotten: false });
       Array.from(listing.finish(atMs));
     } else {
-      const tcpState = step.replace("?", "") as ConntrackTcpState;
-      const record: ConntrackRecord = { ...entry, tcpState, status: step.endsWith("?") ? 0 : 6 };
+      const tcpState = step.replace(/[?~]/, "") as ConntrackTcpState;
+      const status = step.endsWith("?") ? 0 : 6;
+      const record: ConntrackRecord = { ...entry, tcpState, status, isPickedUp: step.endsWith("~") };
       table.apply({ ...flow(1, 0, flowStateOfConntrack(record)), forgotten: false }, atMs, record);
     }
   }

@@ -21,6 +21,10 @@ describe("a batch of connection events", () => {
     expect(withoutSuperseded(records)).toEqual({ records, brief: new Map() });
   });
 
+  it("keeps the FIN of an entry that began in the middle", () => {
+    expect(states(event("FIN_WAIT", { isPickedUp: true }), event("CLOSE"))).toEqual(["FIN_WAIT", "CLOSE"]);
+  });
+
   it("keeps an end before the same entry opens again", () => {
     expect(states(event("CLOSE"), event("ESTABLISHED"))).toEqual(["CLOSE", "ESTABLISHED"]);
   });
