@@ -1,4 +1,4 @@
-/** One case for each driver. test/soak/networks/edge-drivers.test.ts has the others. */
+/** One case for each driver. test/soak/networks/alone/edge-drivers.test.ts has the others. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { RemapJson } from "../../../services/lab/demo/baton.ts";
 import { LabFixture, privateOf, until } from "../lab-fixture.ts";

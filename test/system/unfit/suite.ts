@@ -11,8 +11,9 @@ const patiently = { timeout: withinMs, interval: 200 };
 const cellTimeoutMs = 360_000;
 
 /** The cells of one kind of site share it. The cell after a failed one gets a new site. */
-export function describeUnfitTargets(extent: "ci" | "soak"): void {
-  const cells = (Object.entries(ways) as [WayName, Way][]).flatMap(([name, way]) =>
+export function describeUnfitTargets(extent: "ci" | "soak", isWanted: (kind: SiteKind) => boolean = () => true): void {
+  const wanted = (Object.entries(ways) as [WayName, Way][]).filter(([, way]) => isWanted(way.site));
+  const cells = wanted.flatMap(([name, way]) =>
     rows
       .filter((row) => !way.needsServer || row.bindsLate)
       .filter((row) => (row.appliesTo?.(way, name) ?? true) && row.inCi.includes(name) === (extent === "ci"))

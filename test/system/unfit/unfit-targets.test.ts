@@ -1,4 +1,4 @@
-/** Each kind of unfit target once. test/soak/remaps/unfit-targets.test.ts has the other cells of the table. */
+/** Each kind of unfit target once. test/soak/remaps has the other cells of the table. */
 import { describeUnfitTargets } from "./suite.ts";
 
 describeUnfitTargets("ci");

@@ -25,7 +25,7 @@ import { pageAt, pages } from "./pages.ts";
 
 const [twoMachines, drivers] = [
   "test/system/basic/edge-two-machines.test.ts",
-  "test/soak/networks/edge-drivers.test.ts",
+  "test/soak/networks/alone/edge-drivers.test.ts",
 ];
 
 /** Commands outside the walkthroughs: the file that runs each, and the code that does so. */

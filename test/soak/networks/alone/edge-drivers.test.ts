@@ -2,15 +2,15 @@
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
-import type { RemapJson } from "../../../services/lab/demo/baton.ts";
-import { serviceOf, untilReady } from "../../../services/lab/lab.ts";
-import { batonProgram } from "../../../services/lab/program-kind.ts";
-import { killService, startService } from "../../../services/lab/services.ts";
-import { expectProgress, LiveTraffic, runLiveSuite } from "../../system/edges/live-suite.ts";
-import { holderAt, provider, strictKnobs } from "../../system/edges/provider.ts";
-import { rehearsed } from "../../system/edges/rehearsed.ts";
-import { LabFixture, until } from "../../system/lab-fixture.ts";
-import { inFull } from "../extent.ts";
+import type { RemapJson } from "../../../../services/lab/demo/baton.ts";
+import { serviceOf, untilReady } from "../../../../services/lab/lab.ts";
+import { batonProgram } from "../../../../services/lab/program-kind.ts";
+import { killService, startService } from "../../../../services/lab/services.ts";
+import { expectProgress, LiveTraffic, runLiveSuite } from "../../../system/edges/live-suite.ts";
+import { holderAt, provider, strictKnobs } from "../../../system/edges/provider.ts";
+import { rehearsed } from "../../../system/edges/rehearsed.ts";
+import { LabFixture, until } from "../../../system/lab-fixture.ts";
+import { inFull } from "../../extent.ts";
 
 const [elastic, floating, secondary] = ["203.0.113.10", "203.0.113.11", "10.77.0.100"];
 const waiting = { timeout: 120_000, interval: 1_000 };

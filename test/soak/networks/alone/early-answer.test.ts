@@ -1,10 +1,10 @@
 /** The variants of late-provider.test.ts. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
-import type { RemapJson } from "../../../services/lab/demo/baton.ts";
-import { defaultKnobs } from "../../../services/lab/provider/cloud.ts";
-import { expectProgress, LiveTraffic } from "../../system/edges/live-suite.ts";
-import { provider } from "../../system/edges/provider.ts";
-import { LabFixture } from "../../system/lab-fixture.ts";
+import type { RemapJson } from "../../../../services/lab/demo/baton.ts";
+import { defaultKnobs } from "../../../../services/lab/provider/cloud.ts";
+import { expectProgress, LiveTraffic } from "../../../system/edges/live-suite.ts";
+import { provider } from "../../../system/edges/provider.ts";
+import { LabFixture } from "../../../system/lab-fixture.ts";
 
 const [elastic, floating, secondary] = ["203.0.113.10", "203.0.113.11", "10.77.0.100"];
 const waiting = { timeout: 120_000, interval: 1_000 };
