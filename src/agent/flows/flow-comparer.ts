@@ -50,8 +50,8 @@ export interface ComparerParts {
 const looksPerRound = 256;
 /** Each round reads the kernel's events, which costs less in batches. */
 const roundPauseMs = 20;
-/** The kernel reports a reset before the socket gets it. A socket that outlasts this time has refused the reset. */
-const resetMs = 200;
+/** The kernel reports an end before the socket ends. If the socket outlasts this time, the report was wrong. */
+const endingMs = 200;
 /** The agent has read an event by then. */
 const readingMs = 1_500;
 /** The kernel reports an expired entry up to this much later. */
@@ -113,7 +113,7 @@ export class FlowComparer {
     return this.#doubts.size > 0;
   }
 
-  /** The entry of a reset connection is gone, mostly because the next connection has its ends. */
+  /** The entry of an ended connection is gone, mostly because the next connection has its ends. */
   onRemoved(key: FlowKey): void {
     if (this.#doubts.get(key)?.ending === undefined) return;
     const cookie = this.#parts.table.known(key)?.cookie ?? 0;
@@ -290,11 +290,11 @@ export class FlowComparer {
     const flow = table.known(key);
     const verdict = judgeLook(flow, look, clock.nowMs());
     if (verdict.kind === "take") {
-      const isReset = ending !== undefined;
-      if (isReset && lookedMs - eventMs < resetMs) return true;
+      const hasEnding = ending !== undefined;
+      if (hasEnding && lookedMs - eventMs < endingMs) return true;
       // The socket has outlasted the event, so the event is not its end.
       doubt.ending = undefined;
-      if (flow !== undefined && isReset) flow.standing = "partial";
+      if (flow !== undefined && hasEnding) flow.standing = "partial";
       publish(key.address, table.applyListed(verdict.change, clock.nowMs()));
       const isOpen = verdict.change.state === "open";
       if (isOpen && look.entry !== undefined && isReversed(table.known(key), look)) sights.reverseEntry(look.entry);

@@ -9,7 +9,7 @@ export interface Doubt {
   readonly key: FlowKey;
   /** Monotonic time of the event that has caused it. Undefined if a comparison has found a difference. */
   readonly eventMs: number | undefined;
-  /** The reset that is the flow's end if its socket is gone. */
+  /** The event that is the flow's end if its socket is gone. */
   ending?: ConntrackRecord | undefined;
   /** Wall-clock time at which the entry has shown a connection whose handshake it had hidden. */
   readonly hiddenAtMs?: number | undefined;

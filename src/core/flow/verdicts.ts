@@ -1,11 +1,11 @@
 /**
  * Decides what the kernel's news means for a TCP flow. Sockets are the truth, and tracking entries say when to look at them.
  *
- * An entry proves only what it has seen both ends do: a handshake, and two FINs. Its other events are reasons to look at the
- * socket. A translated connection has no socket, so its entry is the only witness, and without one its fate is unknown.
+ * An entry proves only a handshake. Its other events are reasons to look at the socket.
+ * A translated connection has no socket, so its entry is the only witness, and without one its fate is unknown.
  */
 import type { FlowDirection, FlowState, LiveFlowState } from "./flow.ts";
-import { type EntryStanding, endOf, wasEstablished } from "./lifecycle.ts";
+import { type EntryStanding, endOf, type FlowEnd, wasEstablished } from "./lifecycle.ts";
 import {
   type ConntrackRecord,
   isAssured,
@@ -30,7 +30,7 @@ export interface KnownFlow {
 /**
  * - `take`: the event is true. `take-and-look`: the entry may miss what follows.
  * - `replace`: a new connection has the flow's ends.
- * - `look`: only the socket can tell. `look-for-end`: likewise, and if the socket is gone, this reset is the end.
+ * - `look`: only the socket can tell. `look-for-end`: likewise, and if the socket is gone, this event is the end.
  * - `lose`: a translated connection has lost its witness.
  */
 export type EventVerdict = "ignore" | "take" | "take-and-look" | "replace" | "look" | "look-for-end" | "lose";
@@ -101,15 +101,30 @@ function isEarlierHandshake(flow: KnownFlow, record: ConntrackRecord, context: E
 }
 
 function endOfUnknown(record: ConntrackRecord): EventVerdict {
-  return isEndedConnection(record) ? "take" : "ignore";
+  return isEndedConnection(record) ? takeEnd(record) : "ignore";
+}
+
+function takeEnd(record: ConntrackRecord): EventVerdict {
+  return isResetInMiddle(record) && record.isRequested !== true ? "take-and-look" : "take";
+}
+
+/**
+ * Whether the entry began in the middle of a local connection, and has seen a reset. If it began with the host's packet, it
+ * ignores the peer's further handshakes, and each such connection renews its timeout.
+ */
+function isResetInMiddle(entry: ConntrackRecord): boolean {
+  return entry.tcpState === "CLOSE" && entry.isPickedUp === true && witnessOf(entry) === "socket";
+}
+
+/** An entry accepts resets that the socket refuses. It also takes a repeated FIN for that of the other end. */
+function mayOutlast(flow: KnownFlow, end: FlowEnd, context: EventContext): boolean {
+  if (flow.witness !== "socket" || flow.state === "half-open" || end === "cut") return false;
+  const socket = context.socket();
+  return continues(flow, socket) && (end === "reset" || socket?.isHalfClosed === true);
 }
 
 function judgeEnd(flow: KnownFlow, record: ConntrackRecord, context: EventContext): EventVerdict {
-  if (isEndedConnection(record)) {
-    // An entry accepts resets that the socket refuses.
-    const mayContinue = endOf(record) === "reset" && flow.witness === "socket" && flow.state !== "half-open";
-    return mayContinue && continues(flow, context.socket()) ? "look-for-end" : "take";
-  }
+  if (isEndedConnection(record)) return mayOutlast(flow, endOf(record), context) ? "look-for-end" : takeEnd(record);
   const isRemoved = record.isRequested === true;
   if (flow.witness === "socket") return flow.state === "half-open" && !isRemoved ? "take" : "look";
   // IPVS with direct routing: the entry sees one direction, and says nothing about the connection.
@@ -154,8 +169,11 @@ export type LookVerdict =
  * Whether the entry has outlived its connection, and would hide the handshake of the next one with these ends. It does if it began
  * in the middle, or reports no events. Without a socket, only a flow's end shows that the connection was local.
  */
-export function isLeftOver(flow: KnownFlow | undefined, { socket, entry }: Look, verdict: LookVerdict): boolean {
-  if (entry === undefined || isEndedConnection(entry) || witnessOf(entry) !== "socket") return false;
+export function isLeftOver(flow: KnownFlow | undefined, look: Look, verdict: LookVerdict): boolean {
+  const { socket, entry, isFromPeer } = look;
+  if (entry === undefined || witnessOf(entry) !== "socket") return false;
+  if (isEndedConnection(entry))
+    return isResetInMiddle(entry) && !isFromPeer && (socket?.state ?? "closed") === "closed";
   if (entry.isPickedUp !== true && flow?.standing !== "unheard") return false;
   return socket === undefined ? verdict.kind === "end" : socket.state === "closed";
 }
@@ -166,7 +184,7 @@ export function isLeftOver(flow: KnownFlow | undefined, { socket, entry }: Look,
  */
 export function isReversed(flow: KnownFlow | undefined, { entry, isFromPeer }: Look): boolean {
   if (flow?.direction !== "in" || entry?.isPickedUp !== true || isFromPeer) return false;
-  return entry.tcpState === "ESTABLISHED" && witnessOf(entry) === "socket";
+  return isResetInMiddle(entry) || (entry.tcpState === "ESTABLISHED" && witnessOf(entry) === "socket");
 }
 
 /** Whether {@link judgeLook} needs the entry, which costs more to read than the socket. */

@@ -61,10 +61,16 @@ function firstDifference(
     const mayLack = isInGap(logged, "opening", gaps) && isInGap(logged, "closing", gaps);
     const matched = [...counts].filter((count) => matches(logged, reported[count] ?? [], gaps));
     if (!mayLack && matched.length === 0)
-      return `the client has ${JSON.stringify(logged)}, and the events are ${nextReported()}`;
+      return `the client has ${JSON.stringify(logged)}, and the nearest events are ${JSON.stringify(near(logged, reported))}`;
     counts = new Set([...(mayLack ? counts : []), ...matched.map((count) => count + 1)]);
   }
   return counts.has(reported.length) ? undefined : `the client has no connection for ${nextReported()}`;
+}
+
+/** The last three connections that opened before the logged one, and the next three. */
+function near({ opening }: Logged, reported: readonly Reported[]): readonly Reported[] {
+  const before = reported.filter(([first]) => Date.parse(first?.at ?? "") < opening[0]).length;
+  return reported.slice(Math.max(0, before - 3), before + 3);
 }
 
 function matches(logged: Logged, [opened, closed, ...more]: Reported, gaps: readonly ConnectionGap[]): boolean {

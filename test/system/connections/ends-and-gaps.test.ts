@@ -12,6 +12,13 @@ describe("connection events", { timeout: 180_000 }, () => {
   let site: EventLab;
   const atHolder = (script: string) => site.lab.fixture.exec("vm-a", "sh", "-c", script);
   const set = (setting: string) => atHolder(`sysctl -w net.netfilter.nf_conntrack_${setting}`);
+  const entryOf = (port: number) => atHolder(`grep port=${port} /proc/net/nf_conntrack || true`);
+  const treatAcks = (port: number, action: string) =>
+    site.lab.fixture.nft(
+      "client1",
+      `table ip acks; flush table ip acks
+      table ip acks { chain out { type filter hook output priority 0; tcp sport ${port} tcp flags == ack ${action}; }; }`,
+    );
 
   beforeAll(async () => {
     site = await startEventLab("event-ends", { BATON_BOUNDS_SOURCE_LOST_MS: "5000" }, resources);
@@ -52,17 +59,46 @@ describe("connection events", { timeout: 180_000 }, () => {
   });
 
   it("report no reset when the host answers a repeated last ACK after a flush (T1)", async () => {
-    const atClient = (script: string) => site.lab.fixture.exec("client1", "sh", "-c", script);
-    const treatAcks = (action: string) =>
-      atClient(`nft "table ip acks; flush table ip acks; table ip acks { chain out { type filter hook output priority 0
-        tcp sport 20015 tcp flags == ack ${action}; }; }"`);
     await site.open([20_015]);
     await site.expectHistories([20_015], { opened: 1 });
-    await treatAcks("drop");
+    await treatAcks(20_015, "drop");
     await site.client.call("end", [20_015], "close");
     flushEntries(site.lab.fixture.namespace("vm-a"));
-    await treatAcks(`dup to ${site.lab.address}`);
+    await treatAcks(20_015, `dup to ${site.lab.address}`);
     await site.expectHistories([20_015], { "opened unknown": 1 });
+  });
+
+  it("leave a half-closed connection open whose entry takes a repeated FIN for the second one (T1)", async () => {
+    await site.open([20_016]);
+    await site.expectHistories([20_016], { opened: 1 });
+    await treatAcks(20_016, "drop");
+    await site.servers.get("vm-a")?.call("sendFin", 20_016);
+    await eventually(() => entryOf(20_016)).toContain("LAST_ACK");
+    await treatAcks(20_016, "accept");
+    await eventually(() => entryOf(20_016)).toContain("TIME_WAIT");
+    await site.open([20_017], "close");
+    await site.expectHistories([20_017], { "opened closed": 1 });
+    expect(await site.closed(20_016)).toEqual([]);
+    await site.client.call("end", [20_016], "close");
+    await eventually(() => site.closed(20_016)).toHaveLength(1);
+  });
+
+  it("continue at a port whose entry began with the server's packet and ended with a reset (T1)", async () => {
+    const { lab } = site.lab.fixture;
+    // Each further connection would renew the entry's time.
+    await set("tcp_timeout_close=600");
+    await site.open([20_018]);
+    await site.expectHistories([20_018], { opened: 1 });
+    await pauseService(lab, serviceOf(lab, "agent-vm-a"), AbortSignal.timeout(60_000));
+    flushEntries(site.lab.fixture.namespace("vm-a"));
+    await site.servers.get("vm-a")?.call("sendByte", 20_018);
+    await eventually(() => entryOf(20_018)).toMatch(/ESTABLISHED(?!.*UNREPLIED)/);
+    await site.client.call("end", [20_018], "reset");
+    resumeService(lab, serviceOf(lab, "agent-vm-a"));
+    await eventually(() => entryOf(20_018)).toBe("");
+    await site.open(Array(5).fill(20_018), "reset");
+    await site.expectHistories([20_018], { "opened reset": 6 });
+    await set("tcp_timeout_close=10");
   });
 
   it("end a silent UDP flow as timed out, but not a TCP connection whose entry expires", async () => {

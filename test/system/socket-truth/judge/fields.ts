@@ -61,7 +61,11 @@ export function* closedFaults(
 ): Generator<Fault> {
   const { opening, closing, end } = connection;
   // No packet shows that a socket has timed out.
-  const isUnseen = end === "timed-out" || excuses.mayHaveLostEntry(connection) || excuses.isInGap(connection, closing);
+  const isUnseen =
+    end === "timed-out" ||
+    connection.hasRepeatedFin === true ||
+    excuses.mayHaveLostEntry(connection) ||
+    excuses.isInGap(connection, closing);
   if (event.end !== end && !(isUnseen && event.end === "unknown")) yield ["end", `the end is ${event.end}, not ${end}`];
   const dueMs = isUnseen ? excuses.noticedBy(connection, closing[1]) : closing[1] + deliveryMs;
   yield* timeFaults(event, closing, dueMs, excuses.noticedBy(connection, closing[1]));

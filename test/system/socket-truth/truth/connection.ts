@@ -25,6 +25,7 @@ export class Connection {
   readonly #log: Log;
   #activeMs: number;
   #longestSilenceMs = 0;
+  #hasRepeatedFin = (): boolean => false;
 
   constructor(sockets: Readonly<Record<Side, TcpSocket>>, beginning: Beginning, log: Log) {
     this.host = sockets.host;
@@ -52,6 +53,8 @@ export class Connection {
   /** Returns when the other side has read the FIN. */
   async halfClose(side: Side, how: "sendFin" | "close" = "sendFin"): Promise<void> {
     const beganMs = Date.now();
+    const { repeatedSegments } = this[side].facts;
+    this.#hasRepeatedFin = () => this[side].facts.repeatedSegments > repeatedSegments;
     this[side][how]();
     const other = this[otherSide[side]];
     await waitFor(`the FIN of the ${side}`, () => {
@@ -97,6 +100,7 @@ export class Connection {
       ...this.beginning,
       closing: [fromMs, Date.now()],
       end,
+      hasRepeatedFin: this.#hasRepeatedFin(),
       longestSilenceMs: this.#longestSilenceMs,
       inward: traffic(this.peer, this.host),
       outward: traffic(this.host, this.peer),

@@ -33,6 +33,8 @@ export interface LoggedConnection {
   readonly closing: Period;
   /** As the socket at the instance has ended. */
   readonly end: Ending;
+  /** The side that closed first has sent its FIN again. A tracking entry takes that for the second FIN. */
+  readonly hasRepeatedFin?: boolean;
   /** An upper bound. */
   readonly longestSilenceMs: number;
   readonly inward: Traffic;

@@ -40,6 +40,7 @@ export interface SocketFacts {
   readonly isAllAcknowledged: boolean;
   readonly sentBytes: number;
   readonly sentSegments: number;
+  readonly repeatedSegments: number;
 }
 
 export class TcpSocket implements Disposable {
@@ -123,6 +124,7 @@ export class TcpSocket implements Disposable {
       isAllAcknowledged: info.readUInt32LE(24) === 0 && info.readUInt32LE(144) === 0,
       sentBytes: Number(info.readBigUInt64LE(200)),
       sentSegments: info.readUInt32LE(136),
+      repeatedSegments: info.readUInt32LE(100),
     };
   }
 
