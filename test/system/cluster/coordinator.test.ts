@@ -134,7 +134,9 @@ class Bench implements AsyncDisposable {
   async ready(): Promise<void> {
     await this.wait("all nodes to have a state, and the first address to be mapped", async () => {
       const mapped = this.gateways.every(({ gatewayState }) => gatewayState?.mappings.length === 1);
-      return mapped && this.agents.every(({ agentState }) => agentState !== undefined);
+      if (!mapped || this.agents.some(({ agentState }) => agentState === undefined)) return false;
+      // An agent can get its first state before the inventory has it.
+      return (await this.calls.listInstances()).length === this.agents.length;
     });
   }
 
