@@ -24,8 +24,10 @@ export class EventsOff extends Error {
   override readonly name = "EventsOff";
 }
 
-/** Shorter than the window of flow changes, so that the trackers seldom forget a flow before it has its `closed`. */
+/** Shorter than the window of flow changes, so that those seldom wait for {@link EventSender.untilStored}. */
 const gatherMs = 25;
+/** Remaps need the flow changes even if NATS stores no connection events. */
+const holdMsMax = 250;
 const retryMs = 250;
 /** A coordinator that starts, or that finds NATS empty, creates the stream within this time. */
 const missingMsMax = 10_000;
@@ -36,6 +38,9 @@ export class EventSender {
   readonly #run = randomUUID();
   #woken = Promise.withResolvers<void>();
   #isWoken = false;
+  /** Resolves when the events of the last wake are stored. Undefined if the sender does not run. */
+  #pending: Promise<void> | undefined;
+  #nextFlush: PromiseWithResolvers<void> | undefined;
   #batches = 0;
   #sequence = 0n;
   #stored = 0;
@@ -52,16 +57,34 @@ export class EventSender {
   wake(): void {
     if (!this.#isWoken) this.#woken.resolve();
     this.#isWoken = true;
+    this.#pending = this.#nextFlush?.promise;
+  }
+
+  /** Waits until NATS has stored the events so far, but only briefly. Never rejects. */
+  async untilStored(): Promise<void> {
+    if (this.#pending === undefined || this.#fault !== undefined) return;
+    const late = Promise.withResolvers<void>();
+    using _limit = this.#parts.clock.after(holdMsMax, late.resolve);
+    await Promise.race([this.#pending, late.promise]);
   }
 
   /** Throws {@link EventsOff} or the abort reason. */
   async run(signal: AbortSignal): Promise<never> {
-    for (;;) {
-      await abortable(this.#woken.promise, signal);
-      await this.#parts.clock.sleep(gatherMs, signal);
-      this.#woken = Promise.withResolvers();
-      this.#isWoken = false;
-      await this.flush(signal);
+    this.#nextFlush = Promise.withResolvers();
+    try {
+      for (;;) {
+        await abortable(this.#woken.promise, signal);
+        await this.#parts.clock.sleep(gatherMs, signal);
+        const flushed = this.#nextFlush;
+        this.#nextFlush = Promise.withResolvers();
+        this.#woken = Promise.withResolvers();
+        this.#isWoken = false;
+        await this.flush(signal);
+        flushed.resolve();
+      }
+    } finally {
+      this.#nextFlush = undefined;
+      this.#pending = undefined;
     }
   }
 

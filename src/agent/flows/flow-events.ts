@@ -61,6 +61,8 @@ export function openFlowEvents(parts: FlowEventsParts, resources: AsyncDisposabl
       layouts,
       boot,
       hold: () => connections.lastRun.hold,
+      // After a crash, the next run can report only the ends of flows that the trackers still have.
+      beforeEnds: () => connections.sender.untilStored(),
       flush: config.events,
       bufferedMax: config.events.waitingMax,
       digestOf: (shard) => observer.digestOf(shard),

@@ -43,6 +43,8 @@ export interface FlowPublisherOptions {
   readonly bufferedMax?: number;
   /** No message is sent before this promise resolves. */
   readonly hold?: () => Promise<void> | undefined;
+  /** A message with the end of a flow also waits for this. */
+  readonly beforeEnds?: () => Promise<void>;
   /** Returns the digest of all flows of the shard, including the last change passed to this publisher. */
   readonly digestOf?: (shard: number) => Digest;
   readonly tickMs?: number;
@@ -341,6 +343,9 @@ export class FlowPublisher implements AsyncDisposable {
     const { signal } = this.#closed;
     const hold = this.#options.hold?.();
     if (hold !== undefined) await abortable(hold, signal);
+    const { body } = batch;
+    if (body.kind === "changes" && body.rows.some(({ state }) => state === "closed"))
+      await this.#options.beforeEnds?.();
     const data = encodeFlowEventBatch(batch);
     const messageId = `${batch.instance} ${this.#boot} ${batch.shard} ${batch.sequence}`;
     return await retry(() => this.#options.bus.publish(flowSubject(batch.shard), data, { messageId, signal }), {

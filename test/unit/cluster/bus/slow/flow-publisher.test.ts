@@ -98,6 +98,19 @@ describe("the flow publisher", () => {
     ]);
   });
 
+  test("lets only the ends of flows wait for their connection events (T2)", async () => {
+    const stored = Promise.withResolvers<void>();
+    const beforeEnds = vi.fn(() => stored.promise);
+    start({ beforeEnds });
+    publisher.change(rowOf(1));
+    await read(1);
+    publisher.change({ ...rowOf(1), state: "closed" });
+    await vi.waitFor(() => expect(beforeEnds).toHaveBeenCalledOnce(), 30_000);
+    expect(await allPublished()).toHaveLength(1);
+    stored.resolve();
+    expect(await read(2)).toHaveLength(2);
+  });
+
   test("publishes a flow that outlasts the longest window while a message is in flight, and counts a brief one (E8)", async () => {
     const outage = Promise.withResolvers<void>();
     start({ hold: () => outage.promise });
