@@ -14,6 +14,14 @@ const tour = "test/system/tour";
 const basic = "test/system/{kernel,basic}";
 /** These tests judge steady traffic. Another lab would take the processors from their clients. */
 const alone = "test/system/**/alone/*.test.ts";
+/** These further tests use less than 0.4 processors. They run one after another, beside the others. */
+const waiting = [
+  "test/system/balanced/balanced.test.ts",
+  "test/system/cluster/stream-copies.test.ts",
+  "test/system/connections/floating-events.test.ts",
+  "test/system/floating/floating-{handover,moves,sessions}.test.ts",
+  "test/system/history/stream-room.test.ts",
+];
 
 /** Unit tests that take seconds, because they simulate hours, start processes or wait for real timers. */
 const slowUnits = ["test/**/slow/**", "test/simulation/**"];
@@ -64,8 +72,9 @@ export default defineConfig(({ mode }) => ({
       system("system-traffic", 1, { include: [`${basic}/**/alone/*.test.ts`] }),
       system("system-further", 2, {
         include: ["test/system/**/*.test.ts"],
-        exclude: [`${tour}/**`, `${basic}/**`, alone],
+        exclude: [`${tour}/**`, `${basic}/**`, alone, ...waiting],
       }),
+      system("system-further-waiting", 1, { include: waiting }),
       system("system-further-traffic", 1, { include: [alone], exclude: [`${tour}/**`, `${basic}/**`] }),
       { test: { name: "containers-tour", include: ["test/containers/tour/*.test.ts"], ...inContainers } },
       { test: { name: "containers", include: ["test/containers/*.test.ts"], ...inContainers } },

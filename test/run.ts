@@ -82,7 +82,11 @@ async function runFurther(): Promise<Tally> {
     await stage("basic system tests", suite("system", needs.system)),
     await stage("container tests", suite("containers", needs.engine)),
     await stage("further system tests with traffic", suite("system-further-traffic", needs.system)),
-    await stage("further system tests", suite("system-further", needs.system)),
+    await stage(
+      "further system tests",
+      suite("system-further", needs.system),
+      suite("system-further-waiting", needs.system),
+    ),
   ]);
 }
 
