@@ -3,7 +3,7 @@
  *
  * The holder asks the peer to confirm a packet now and then. The peer sends a copy back when the packet has passed its routing
  * and its firewall. After three checks without a confirmation the holder lets go: it treats the flow as if it had no peer.
- * A peer that does not confirm, because its agent is older or does not run, gets probes instead.
+ * A peer that does not confirm, because its agent is older, does not run or has not seen the move yet, gets probes instead.
  */
 
 import { isFin, when } from "../nft/matches.ts";
@@ -48,6 +48,8 @@ export function deliveryRules(scope: Scope): FeatureRules {
     probeReturned: (peer) => [
       ...ifFailing(peer, peer.sets.probe_back.note),
       `${peer.sets.confirms.lacks} ${endChecks(peer)} ${peer.sets.confirmed.note}`,
+      // The probe leaves before its datagram. If the peer does not know the flow, the datagram's return undoes this.
+      `${peer.sets.confirms.lacks} meta l4proto udp ${peer.sets.kept.note}`,
     ],
     leaving: peers.flatMap((peer) =>
       ifFailing(peer, peer.sets.probe_left.note).map(
