@@ -1,11 +1,11 @@
 /** Drains of a floating address in which connections make no progress. */
 import { describe, expect, it, vi } from "vitest";
-import { type Client, serverProgram } from "../../../services/lab/traffic/driver.ts";
-import { until } from "../lab-fixture.ts";
-import { patiently } from "./databases.ts";
-import { Lan } from "./lan.ts";
-import { withinMs } from "./site.ts";
-import { Traffic } from "./traffic.ts";
+import { type Client, serverProgram } from "../../../../services/lab/traffic/driver.ts";
+import { until } from "../../lab-fixture.ts";
+import { patiently } from "../databases.ts";
+import { Lan } from "../lan.ts";
+import { withinMs } from "../site.ts";
+import { Traffic } from "../traffic.ts";
 
 const count = 3;
 const rerouted = "now go through the holder";
