@@ -10,6 +10,7 @@ it.each([
   { version: "0.3.0", family: 4, channel: "vxlan", hasFirewall: false, first: "lb2", second: "lb1" },
   { version: "0.4.0", family: 4, channel: "direct", hasFirewall: true, first: "lb2", second: "lb1" },
   { version: "0.4.0", family: 6, channel: "vxlan", hasFirewall: false, first: "lb1", second: "lb2" },
+  { version: "0.5.0", family: 4, channel: "direct", hasFirewall: true, first: "lb2", second: "lb1" },
   { version: "0.5.0", family: 6, channel: "vxlan", hasFirewall: false, first: "lb1", second: "lb2" },
 ] as const)(
   "a pair keeps connections through an upgrade from $version and back: IP version $family, $channel, firewall $hasFirewall (Z1, Z5)",

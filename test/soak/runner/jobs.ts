@@ -1,5 +1,6 @@
 /** The jobs of a soak, and which of them may run at the same time. */
-import { globSync } from "node:fs";
+import { globSync, readFileSync } from "node:fs";
+import { join } from "node:path";
 import { repositoryRoot } from "../../check/files.ts";
 import type { Part } from "./parts.ts";
 
@@ -10,7 +11,12 @@ export interface Job {
 
 export function jobsOf(part: Part, isFull: boolean): Job[] {
   const patterns = [...part.paths, ...(isFull ? (part.fullPaths ?? []) : [])];
-  return [...new Set(globSync(patterns, { cwd: repositoryRoot }))].sort().map((path) => ({ part, path }));
+  const isWanted = (path: string): boolean =>
+    part.containing === undefined || readFileSync(join(repositoryRoot, path), "utf8").includes(part.containing);
+  return [...new Set(globSync(patterns, { cwd: repositoryRoot }))]
+    .filter(isWanted)
+    .sort()
+    .map((path) => ({ part, path }));
 }
 
 /** Most jobs wait for most of their time. */

@@ -7,6 +7,8 @@ export interface Part {
   readonly project?: string;
   /** Patterns of paths. Each file or folder that matches is one job. */
   readonly paths: readonly string[];
+  /** Only files with this text are jobs. */
+  readonly containing?: string;
   /** Further patterns for the full soak. */
   readonly fullPaths?: readonly string[];
   readonly environment?: Readonly<Record<string, string>>;
@@ -77,6 +79,14 @@ export const parts: readonly Part[] = [
   },
   folder("gossip", "members, invalid datagrams and removed rules"),
   folder("remaps", "remaps with every option and channel"),
+  {
+    name: "variants",
+    about: "system tests with the cases that CI leaves out",
+    project: "system*",
+    paths: ["test/system/**/*.test.ts"],
+    containing: "/support/variants.ts",
+    environment: { TEST_VARIANTS: "true" },
+  },
   {
     name: "normal-way",
     about: "packets and remaps without the fast paths",

@@ -16,6 +16,7 @@ import { GrpcNode } from "../../support/grpc-node.ts";
 import { startNatsServer, type TestNatsServer } from "../../support/nats-server.ts";
 import { brokenInvariants } from "../../support/packet-invariants.ts";
 import { ServiceProcess } from "../../support/service-process.ts";
+import { inSoak } from "../../support/variants.ts";
 
 const timeoutMs = 30_000;
 const signal = new AbortController().signal;
@@ -258,7 +259,7 @@ describe("coordinators on NATS", () => {
     for await (const flows of bench.calls.listFlows({ address: publicA, limit: 10 })) expect(flows).toEqual([]);
   });
 
-  it.each(["preparing", "arming", "switching"] as const)(
+  it.each([...inSoak("preparing", "arming"), "switching"] as const)(
     "continue a remap after the leader was killed in phase %s",
     async (phase) => {
       await open(2);

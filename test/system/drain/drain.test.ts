@@ -1,5 +1,6 @@
 /** Runs the suite of drains for a remap and for floating addresses. */
 import { describe, expect } from "vitest";
+import { inSoak } from "../../support/variants.ts";
 import { Lan } from "../floating/lan.ts";
 import { Routed } from "../floating/routed.ts";
 import type { Site } from "../floating/site.ts";
@@ -61,19 +62,18 @@ function floating(site: Site, move: () => Promise<void>): Drained {
   };
 }
 
-describe.each([
-  [4, "runs"],
-  [6, "has died"],
-] as const)("the drain of a floating IPv%i address whose agent %s", (family, agent) =>
-  drainSuite(async (resources) => {
-    const lan = resources.use(new Lan(family));
-    lan.move("lb1");
-    await lan.install();
-    return floating(lan, async () => {
-      lan.move("lb2");
-      if (agent === "has died") await lan.kill("agent-lb1", "SIGKILL");
-    });
-  }),
+describe.each([...inSoak([4, "runs"]), [6, "has died"]] as const)(
+  "the drain of a floating IPv%i address whose agent %s",
+  (family, agent) =>
+    drainSuite(async (resources) => {
+      const lan = resources.use(new Lan(family));
+      lan.move("lb1");
+      await lan.install();
+      return floating(lan, async () => {
+        lan.move("lb2");
+        if (agent === "has died") await lan.kill("agent-lb1", "SIGKILL");
+      });
+    }),
 );
 
 describe("the drain of a floating address behind routers that check sources", () =>

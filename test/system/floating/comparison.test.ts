@@ -4,6 +4,10 @@ import { compare, thisBaton } from "../../comparison/compare.ts";
 import { kinds } from "../../comparison/kinds.ts";
 import { reportOf } from "../../comparison/report.ts";
 import { draw } from "../../comparison/scenario.ts";
+import { inSoak } from "../../support/variants.ts";
+
+/** In CI, the kinds take turns with the two families. */
+const familiesOf = (index: number): (4 | 6)[] => (index % 2 === 0 ? [4, ...inSoak(6)] : [6, ...inSoak(4)]);
 
 const cases = [
   {
@@ -36,8 +40,8 @@ const cases = [
   },
   ...[1, 2, 3].map((seed) => ({ name: `with seed ${seed}`, scenario: draw(seed) })),
   ...Object.entries(kinds)
-    .flatMap(([kind, rest]) =>
-      ([4, 6] as const).map((family) => ({ name: `in IPv${family} when ${kind}`, scenario: { family, ...rest } })),
+    .flatMap(([kind, rest], index) =>
+      familiesOf(index).map((family) => ({ name: `in IPv${family} when ${kind}`, scenario: { family, ...rest } })),
     )
     // Long scenarios begin first.
     .toSorted((one, two) => two.scenario.events.length - one.scenario.events.length),

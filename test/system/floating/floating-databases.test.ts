@@ -1,10 +1,11 @@
 /** Servers with one writer at a floating address. */
 import { describe, expect, it } from "vitest";
+import { inSoak } from "../../support/variants.ts";
 import { alertedDatabases, asNobody, listen, patiently, redis, startPackagedAgent } from "./databases.ts";
 import { Lan } from "./lan.ts";
 import { Traffic } from "./traffic.ts";
 
-describe.each([4, 6] as const)("a database at a floating IPv%i address", { timeout: 180_000 }, (family) => {
+describe.each([4, ...inSoak(6)] as const)("a database at a floating IPv%i address", { timeout: 180_000 }, (family) => {
   it("causes warnings if it starts later, until its port is left out", async () => {
     await using lan = new Lan(family);
     const add = () => lan.floating("lb1", "add", lan.address, "--peer", lan.own("lb2"));

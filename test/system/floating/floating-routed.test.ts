@@ -1,5 +1,6 @@
 /** BIRD moves a floating address between hosts on different networks, under live connections. */
 import { describe, expect, it } from "vitest";
+import { inSoak } from "../../support/variants.ts";
 import { Actor } from "../kernel/actor.ts";
 import type { PeerCalls } from "../kernel/peer.script.ts";
 import { until } from "../lab-fixture.ts";
@@ -8,7 +9,7 @@ import { Routed } from "./routed.ts";
 import { withinMs } from "./site.ts";
 import { Traffic } from "./traffic.ts";
 
-describe.each([4, 6] as const)("when BGP moves an IPv%i address", { timeout: 180_000 }, (family) => {
+describe.each([...inSoak(4), 6] as const)("when BGP moves an IPv%i address", { timeout: 180_000 }, (family) => {
   it("connections survive while the routers disagree and check source addresses (Z1, Z2, Z8)", async () => {
     await using site = new Routed(family);
     const traffic = await site.begin({ checksSources: true });
@@ -31,7 +32,7 @@ describe.each([4, 6] as const)("when BGP moves an IPv%i address", { timeout: 180
     for (const kind of await silent.close("down")) expectWhole(kind, "closed", "lb1");
   });
 
-  it.each([[["lb2"]], [["lb1", "lb2"]]])(
+  it.each([...inSoak([["lb2"]]), [["lb1", "lb2"]]])(
     "clients that only receive survive a return without the agents of %j (Z1, Z8)",
     async (hosts) => {
       await using site = new Routed(family);

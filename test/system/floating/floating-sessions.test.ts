@@ -5,6 +5,7 @@ import { describe, expect, it } from "vitest";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { floatingTable } from "../../../src/host/dataplane/floating/layout.ts";
 import { type PeerSet, peerSet } from "../../../src/host/dataplane/floating/sets.ts";
+import { inSoak } from "../../support/variants.ts";
 import { until } from "../lab-fixture.ts";
 import { Lan } from "./lan.ts";
 import { withinMs } from "./site.ts";
@@ -52,7 +53,7 @@ async function expectFault(lan: Lan, host: string, fault: string): Promise<void>
   await expect.poll(output, { timeout: withinMs }).toContain(fault);
 }
 
-describe.each([4, 6] as const)("a pair with a floating IPv%i address", { timeout: 180_000 }, (family) => {
+describe.each([4, ...inSoak(6)] as const)("a pair with a floating IPv%i address", { timeout: 180_000 }, (family) => {
   it("serves the TCP and UDP ports at which only the old host listens", async () => {
     await using lan = new Lan(family);
     const traffic = await start(lan, ["lb1"]);

@@ -2,19 +2,9 @@
 import { expect, it } from "vitest";
 import { startDrain } from "./draining.ts";
 import { Lan } from "./lan.ts";
-import { current, startPairOf, upgradeDrainingHost, upgradePairAndBack, useRelease } from "./versions.ts";
+import { current, startPairOf, upgradeDrainingHost, useRelease } from "./versions.ts";
 
 const lastRelease = useRelease("0.5.0");
-
-it("a pair with a firewall keeps connections through an upgrade from 0.5.0 and back (Z1, Z5)", () =>
-  upgradePairAndBack(lastRelease(), {
-    version: "0.5.0",
-    family: 4,
-    channel: "direct",
-    hasFirewall: true,
-    first: "lb2",
-    second: "lb1",
-  }));
 
 it("continues a drain of version 0.5.0 with its history, and drains to a peer of that version (Z1, Z5)", () =>
   upgradeDrainingHost(lastRelease()));

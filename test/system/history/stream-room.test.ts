@@ -20,6 +20,7 @@ import { streamField, streamLimits } from "../../../src/tracker/setup.ts";
 import { freePort } from "../../support/free-port.ts";
 import { newNatsServer, startNatsServer } from "../../support/nats-server.ts";
 import { temporaryDirectory } from "../../support/tracker.ts";
+import { inSoak } from "../../support/variants.ts";
 
 const mebibyte = 1_048_576;
 const soon = { timeout: 60_000, interval: 100 };
@@ -96,98 +97,101 @@ function startServices(
   return { publishing, audit, stop: () => stack.disposeAsync() };
 }
 
-describe.each([
-  ["the oldest", undefined],
-  ["a new", newNatsServer],
-])("at %s nats-server", (_name, program) => {
-  it("the first start and a later one need no more room than the manual's 704 MiB (T11)", async () => {
-    const nats = await startServer(program, 704);
-    for (const starts of [1, 2]) {
-      const services = startServices(nats.servers);
-      services.audit();
-      await expect.poll(nats.limits, soon).toEqual(all);
-      await expect.poll(() => nats.messages("BATON_AUDIT"), soon).toBe(starts);
-      await expect.poll(() => services.publishing.trouble, soon).toBeUndefined();
-      await services.stop();
-    }
-  });
-
-  it("names the history if only that has no room (T11)", async () => {
-    const services = startServices((await startServer(program, 600)).servers);
-    await expect.poll(() => services.publishing.trouble, soon).toContain(`NATS has no room for ${history}`);
-  });
-
-  it("a stream without room stops no other, and is named (T11)", async () => {
-    const nats = await startServer(program, 4_000);
-    const audit = { name: "BATON_AUDIT", subjects: ["baton.audit.*"], max_bytes: 64 * mebibyte };
-    await nats.streams.add(audit);
-    // Neither the higher limit of the audit nor the stream of remaps fits.
-    const services = startServices(nats.servers, {
-      connectionEvents: true,
-      store: { streamBytesMax: 5_000 * mebibyte },
+describe.each([["the oldest", undefined], ...inSoak(["a new", newNatsServer])])(
+  "at %s nats-server",
+  (_name, program) => {
+    it("the first start and a later one need no more room than the manual's 704 MiB (T11)", async () => {
+      const nats = await startServer(program, 704);
+      for (const starts of [1, 2]) {
+        const services = startServices(nats.servers);
+        services.audit();
+        await expect.poll(nats.limits, soon).toEqual(all);
+        await expect.poll(() => nats.messages("BATON_AUDIT"), soon).toBe(starts);
+        await expect.poll(() => services.publishing.trouble, soon).toBeUndefined();
+        await services.stop();
+      }
     });
-    for (let count = 0; count < 3; count++) services.audit();
-    await expect
-      .poll(nats.limits, soon)
-      .toEqual({ BATON_AUDIT: 64, BATON_CLUSTER: 64, BATON_CONNECTIONS: 256, BATON_FLOWS: 256 });
-    await expect.poll(() => nats.messages("BATON_AUDIT"), soon).toBe(3);
-    await expect.poll(() => services.publishing.trouble, soon).toMatch(/NATS has no room for BATON_/);
-  });
 
-  it("the history grows only when the stream of flow events exists, into the room that is left", async () => {
-    const nats = await startServer(program, 4_000);
-    const { BATON_FLOWS: _later, ...first } = all;
-    // Its subjects keep the stream of flow events from being created.
-    await nats.streams.add({ name: "TAKEN", subjects: [flowSubjects] });
-    startServices(nats.servers);
-    await expect.poll(nats.limits, soon).toEqual(first);
-    await nats.streams.update("TAKEN", { subjects: ["taken"], max_bytes: 2_000 * mebibyte });
-    await expect.poll(nats.limits, soon).toEqual({ ...all, TAKEN: 2_000, [history]: 512 });
-  });
+    it("names the history if only that has no room (T11)", async () => {
+      const services = startServices((await startServer(program, 600)).servers);
+      await expect.poll(() => services.publishing.trouble, soon).toContain(`NATS has no room for ${history}`);
+    });
 
-  it("the history of an earlier version keeps its events, and grows with the room", async () => {
-    const nats = await startServer(program, 4_000);
-    await nats.streams.add({ name: history, subjects: [connectionSubjects], max_bytes: 256 * mebibyte });
-    await nats.streams.add({ name: roomTrialStream, max_bytes: 3_000 * mebibyte });
-    await nats.connection.jetstream().publish(subject, "{}");
-    const first = startServices(nats.servers);
-    await expect.poll(nats.limits, soon).toEqual({ ...all, [history]: 1_024 });
-    expect((await nats.streams.info(history)).config.compression).toBe(program && "s2");
-    await first.stop();
+    it("a stream without room stops no other, and is named (T11)", async () => {
+      const nats = await startServer(program, 4_000);
+      const audit = { name: "BATON_AUDIT", subjects: ["baton.audit.*"], max_bytes: 64 * mebibyte };
+      await nats.streams.add(audit);
+      // Neither the higher limit of the audit nor the stream of remaps fits.
+      const services = startServices(nats.servers, {
+        connectionEvents: true,
+        store: { streamBytesMax: 5_000 * mebibyte },
+      });
+      for (let count = 0; count < 3; count++) services.audit();
+      await expect
+        .poll(nats.limits, soon)
+        .toEqual({ BATON_AUDIT: 64, BATON_CLUSTER: 64, BATON_CONNECTIONS: 256, BATON_FLOWS: 256 });
+      await expect.poll(() => nats.messages("BATON_AUDIT"), soon).toBe(3);
+      await expect.poll(() => services.publishing.trouble, soon).toMatch(/NATS has no room for BATON_/);
+    });
 
-    // A coordinator without the setting adapts the limit too.
-    startServices(nats.servers, {});
-    await nats.restart(100_000);
-    await expect.poll(nats.limits, soon).toEqual({ ...all, [history]: 8_192 });
-    expect(await nats.messages(history)).toBe(1);
-  });
+    it("the history grows only when the stream of flow events exists, into the room that is left", async () => {
+      const nats = await startServer(program, 4_000);
+      const { BATON_FLOWS: _later, ...first } = all;
+      // Its subjects keep the stream of flow events from being created.
+      await nats.streams.add({ name: "TAKEN", subjects: [flowSubjects] });
+      startServices(nats.servers);
+      await expect.poll(nats.limits, soon).toEqual(first);
+      await nats.streams.update("TAKEN", { subjects: ["taken"], max_bytes: 2_000 * mebibyte });
+      await expect.poll(nats.limits, soon).toEqual({ ...all, TAKEN: 2_000, [history]: 512 });
+    });
 
-  it("a configured size wins, until the setting is removed", async () => {
-    const nats = await startServer(program, 4_000);
-    for (const size of [undefined, 2, 2_000, 4, undefined]) {
-      const connectionRetention = size && { maxBytes: size * mebibyte };
-      const services = startServices(nats.servers, { connectionEvents: true, connectionRetention });
-      await expect.poll(nats.limits, soon).toEqual({ ...all, [history]: size ?? 1_024 });
-      expect((await nats.streams.info(history)).config.description === undefined).toBe(size !== undefined);
-      await services.stop();
-    }
-  });
+    it("the history of an earlier version keeps its events, and grows with the room", async () => {
+      const nats = await startServer(program, 4_000);
+      await nats.streams.add({ name: history, subjects: [connectionSubjects], max_bytes: 256 * mebibyte });
+      await nats.streams.add({ name: roomTrialStream, max_bytes: 3_000 * mebibyte });
+      await nats.connection.jetstream().publish(subject, "{}");
+      const first = startServices(nats.servers);
+      await expect.poll(nats.limits, soon).toEqual({ ...all, [history]: 1_024 });
+      expect((await nats.streams.info(history)).config.compression).toBe(program && "s2");
+      await first.stop();
 
-  it.each([750, 1_300])("all streams work after a restart with %i MiB instead of 4,000 (T11)", async (roomMiB) => {
-    const nats = await startServer(program, 4_000);
-    const first = startServices(nats.servers);
-    await expect.poll(nats.limits, soon).toEqual({ ...all, [history]: 1_024 });
-    await nats.connection.jetstream().publish(subject, "{}");
-    await first.stop();
-    await nats.restart(roomMiB);
-    const services = startServices(nats.servers);
-    services.audit();
-    await expect.poll(async () => Object.keys(await nats.limits()).sort(), soon).toEqual(Object.keys(all));
-    await expect.poll(() => nats.messages("BATON_AUDIT"), soon).toBe(1);
-    await expect.poll(() => services.publishing.trouble, soon).toBeUndefined();
-    expect(await nats.messages(history)).toBe(1);
-  });
-});
+      // A coordinator without the setting adapts the limit too.
+      startServices(nats.servers, {});
+      await nats.restart(100_000);
+      await expect.poll(nats.limits, soon).toEqual({ ...all, [history]: 8_192 });
+      expect(await nats.messages(history)).toBe(1);
+    });
+
+    it("a configured size wins, until the setting is removed", async () => {
+      const nats = await startServer(program, 4_000);
+      for (const size of [undefined, 2, 2_000, 4, undefined]) {
+        const connectionRetention = size && { maxBytes: size * mebibyte };
+        const services = startServices(nats.servers, { connectionEvents: true, connectionRetention });
+        await expect.poll(nats.limits, soon).toEqual({ ...all, [history]: size ?? 1_024 });
+        expect((await nats.streams.info(history)).config.description === undefined).toBe(size !== undefined);
+        await services.stop();
+      }
+    });
+
+    it.each([750, ...inSoak(1_300)])(
+      "all streams work after a restart with %i MiB instead of 4,000 (T11)",
+      async (roomMiB) => {
+        const nats = await startServer(program, 4_000);
+        const first = startServices(nats.servers);
+        await expect.poll(nats.limits, soon).toEqual({ ...all, [history]: 1_024 });
+        await nats.connection.jetstream().publish(subject, "{}");
+        await first.stop();
+        await nats.restart(roomMiB);
+        const services = startServices(nats.servers);
+        services.audit();
+        await expect.poll(async () => Object.keys(await nats.limits()).sort(), soon).toEqual(Object.keys(all));
+        await expect.poll(() => nats.messages("BATON_AUDIT"), soon).toBe(1);
+        await expect.poll(() => services.publishing.trouble, soon).toBeUndefined();
+        expect(await nats.messages(history)).toBe(1);
+      },
+    );
+  },
+);
 
 describe.skipIf(!newNatsServer)("a history that is larger than the room", () => {
   it("gives way to the store, and keeps its newest events (T11)", async () => {

@@ -7,6 +7,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { fileURLToPath } from "node:url";
+import { saveCompiledCode } from "../../../src/runtime/compile-cache.ts";
 import { killed } from "../../support/killed.ts";
 import type { Namespace } from "./namespace.ts";
 
@@ -90,5 +91,6 @@ export function serveCalls(calls: Calls): void {
     }
   });
   process.once("disconnect", () => process.exit(0));
+  saveCompiledCode();
   answer({ id: 0, ok: true, value: "ready" });
 }

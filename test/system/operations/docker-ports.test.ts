@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { protocols } from "../../../src/core/flow/flow.ts";
 import { defaultMarkMask, formatMark } from "../../../src/host/dataplane/nft/mark.ts";
+import { inSoak } from "../../support/variants.ts";
 import { publishPort } from "../docker/published-port.ts";
 import { DualLab, instances } from "../dual-lab.ts";
 import {
@@ -19,7 +20,7 @@ const setUpMs = 240_000;
 /** The exception that baton names for Docker's firewall, which drops other forwarded packets. */
 const exception = `-I FORWARD -m mark ! --mark 0/${formatMark(defaultMarkMask)} -j ACCEPT`;
 
-describe.each([true, false])("Docker's published ports with --userland-proxy=%s", (proxy) => {
+describe.each([true, ...inSoak(false)])("Docker's published ports with --userland-proxy=%s", (proxy) => {
   const resources = new AsyncDisposableStack();
   const backends = new Map<string, Ends>();
   let lab: DualLab;

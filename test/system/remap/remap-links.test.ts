@@ -3,6 +3,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vites
 import type { RemapJson } from "../../../services/lab/demo/baton.ts";
 import { serviceOf } from "../../../services/lab/lab.ts";
 import { pauseService, resumeService } from "../../../services/lab/services.ts";
+import { inSoak } from "../../support/variants.ts";
 import { soon } from "../dual-lab.ts";
 import { addressesOf, LabFixture } from "../lab-fixture.ts";
 import {
@@ -88,7 +89,7 @@ describe("a direct channel", () => {
 
 describe.each([
   { lost: "ipv6", other: "ipv4", source: "vm-a", target: "vm-b", prefix: "/64 nodad" },
-  { lost: "ipv4", other: "ipv6", source: "vm-b", target: "vm-a", prefix: "/24" },
+  ...inSoak({ lost: "ipv4", other: "ipv6", source: "vm-b", target: "vm-a", prefix: "/24" }),
 ] as const)("a host that loses its $lost address", ({ lost, other, source, target, prefix }) => {
   const [address, own] = [addressesOf[lost].publicAddress, addressesOf[lost].privateOf[source]];
   const move = (moved: string, to: string, ...options: string[]) =>

@@ -7,6 +7,7 @@ import { serviceOf } from "../../../services/lab/lab.ts";
 import { killService, startService } from "../../../services/lab/services.ts";
 import type { Client } from "../../../services/lab/traffic/driver.ts";
 import { ports } from "../../../services/lab/traffic/protocol.ts";
+import { inSoak } from "../../support/variants.ts";
 import { forgetFollowed, setEntries } from "../kernel-state.ts";
 import { LabFixture, publicAddress, until } from "../lab-fixture.ts";
 import { expectWhole } from "../live-remap.ts";
@@ -21,7 +22,7 @@ const withoutEvents = `table inet without_events {
   }
 }`;
 
-describe.each(["channel", "direct"] as const)(
+describe.each(["channel", ...inSoak("direct")] as const)(
   "reused ports in remaps to and fro, with return %s",
   { timeout: 180_000 },
   (way) => {

@@ -35,6 +35,13 @@ describe("the parts of the soak", () => {
     );
   });
 
+  it("have every file that leaves cases out of CI", () => {
+    const search = ["grep", "-lE", "^import .*(inSoak|hasVariants)", "test"];
+    const users = spawnSync("git", search, { cwd: repositoryRoot, encoding: "utf8" }).stdout.trim().split("\n");
+    const jobs = parts.filter(({ name }) => name === "variants").flatMap((part) => jobsOf(part, false));
+    expect(jobs.map(({ path }) => path)).toEqual(users.sort());
+  });
+
   it("have no pattern without a file", () => {
     const patterns = parts.flatMap(({ paths }) => paths);
     expect(patterns.filter((pattern) => globSync(pattern, { cwd: repositoryRoot }).length === 0)).toEqual([]);

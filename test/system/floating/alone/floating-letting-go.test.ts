@@ -1,6 +1,7 @@
 /** Drains of a floating address in which connections make no progress. */
 import { describe, expect, it, vi } from "vitest";
 import { type Client, serverProgram } from "../../../../services/lab/traffic/driver.ts";
+import { inSoak } from "../../../support/variants.ts";
 import { until } from "../../lab-fixture.ts";
 import { patiently } from "../databases.ts";
 import { Lan } from "../lan.ts";
@@ -41,7 +42,7 @@ const faults = [
   ["peer-filter", "lb1", "input", ""],
 ] as const;
 
-describe.concurrent.each([4, 6] as const)("a drain over IPv%i", { timeout: 240_000 }, (family) => {
+describe.concurrent.each([4, ...inSoak(6)] as const)("a drain over IPv%i", { timeout: 240_000 }, (family) => {
   it("takes waiting clients from a hung server, and ends UDP flows with their socket", async () => {
     await using lan = new Lan(family);
     await using cleanUp = new AsyncDisposableStack();

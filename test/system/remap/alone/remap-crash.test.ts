@@ -7,6 +7,7 @@ import { serviceOf, untilReady } from "../../../../services/lab/lab.ts";
 import { killService, startService, stopService } from "../../../../services/lab/services.ts";
 import type { Client } from "../../../../services/lab/traffic/driver.ts";
 import { none } from "../../../support/none.ts";
+import { inSoak } from "../../../support/variants.ts";
 import { LabFixture, publicAddress, until } from "../../lab-fixture.ts";
 
 const readyTimeoutMs = 30_000;
@@ -68,7 +69,7 @@ describe("a drain during crashes", () => {
     },
   );
 
-  it.each(["agent-vm-a", "agent-vm-b", "gateway-gw1"])(
+  it.each([...inSoak("agent-vm-a"), "agent-vm-b", ...inSoak("gateway-gw1")])(
     "continues while %s is stopped, and after it has restarted",
     async (name) => {
       await stopService(fixture.lab, serviceOf(fixture.lab, name), AbortSignal.timeout(readyTimeoutMs));

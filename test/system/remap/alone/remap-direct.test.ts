@@ -10,6 +10,7 @@ import { serviceOf, untilReady } from "../../../../services/lab/lab.ts";
 import { killService, startService } from "../../../../services/lab/services.ts";
 import type { Client } from "../../../../services/lab/traffic/driver.ts";
 import { ports } from "../../../../services/lab/traffic/protocol.ts";
+import { hasVariants, inSoak } from "../../../support/variants.ts";
 import { Capture } from "../../capture.ts";
 import { kernelState } from "../../kernel-state.ts";
 import { clientAddress, LabFixture, privateOf, publicAddress, until } from "../../lab-fixture.ts";
@@ -119,7 +120,7 @@ describe("a remap with a direct return path", () => {
     expectFlipped(await client.rest(), remap.switchMs);
   });
 
-  it.each(["agent-vm-a", "agent-vm-b", "gateway-gw1"])(
+  it.each([...inSoak("agent-vm-a", "agent-vm-b"), "gateway-gw1"])(
     "continues while %s is down, and after it has restarted",
     async (name) => {
       const service = serviceOf(fixture.lab, name);
@@ -180,37 +181,38 @@ describe("a remap with a direct return path", () => {
   }
 });
 
-describe("a remap through a VXLAN tunnel with a direct return path", () => {
-  let fixture: LabFixture;
-  let client: Client;
+if (hasVariants)
+  describe("a remap through a VXLAN tunnel with a direct return path", () => {
+    let fixture: LabFixture;
+    let client: Client;
 
-  beforeAll(async () => {
-    fixture = await LabFixture.start("directvxlan", { mtu: 1600 });
-    client = fixture.client();
-    const to = publicAddress;
-    await client.open({ group: "old", kind: "push", to, count: 20, intervalMs: 20 });
-    await client.open({ group: "old", kind: "download", to, count: 2 });
-    await client.open({ group: "old", kind: "upload", to, count: 2 });
-    await startCardWatch(fixture.namespace("client1"), "10.77.0.0/24");
-  });
+    beforeAll(async () => {
+      fixture = await LabFixture.start("directvxlan", { mtu: 1600 });
+      client = fixture.client();
+      const to = publicAddress;
+      await client.open({ group: "old", kind: "push", to, count: 20, intervalMs: 20 });
+      await client.open({ group: "old", kind: "download", to, count: 2 });
+      await client.open({ group: "old", kind: "upload", to, count: 2 });
+      await startCardWatch(fixture.namespace("client1"), "10.77.0.0/24");
+    });
 
-  afterAll(async () => {
-    await fixture?.[Symbol.asyncDispose]();
-  });
+    afterAll(async () => {
+      await fixture?.[Symbol.asyncDispose]();
+    });
 
-  it("keeps every connection until it ends, and leaves nothing behind", async () => {
-    const before = await kernelState(fixture, "vm-a");
-    const remap = await fixture.remap("vm-b", "draining", "--channel", "vxlan", "--return", "direct");
-    expect(remap.channel).toMatchObject({ kind: "vxlan", provenMtu: 1500 });
-    await expectTransfers(client);
-    for (const kind of await client.ping("old")) expectWhole(kind, "open", "vm-a");
-    for (const kind of await client.close("old")) expectWhole(kind, "closed", "vm-a");
-    await fixture.follow(remap.id, (now) => now.phase === "completed");
-    expect(await readCardWatch(fixture.namespace("client1"))).toEqual({ privateSource: 0, resets: 0 });
-    const after = await kernelState(fixture, "vm-a");
-    for (const part of ["rules", "routes", "links", "sysctls"] as const) expect(after[part]).toBe(before[part]);
+    it("keeps every connection until it ends, and leaves nothing behind", async () => {
+      const before = await kernelState(fixture, "vm-a");
+      const remap = await fixture.remap("vm-b", "draining", "--channel", "vxlan", "--return", "direct");
+      expect(remap.channel).toMatchObject({ kind: "vxlan", provenMtu: 1500 });
+      await expectTransfers(client);
+      for (const kind of await client.ping("old")) expectWhole(kind, "open", "vm-a");
+      for (const kind of await client.close("old")) expectWhole(kind, "closed", "vm-a");
+      await fixture.follow(remap.id, (now) => now.phase === "completed");
+      expect(await readCardWatch(fixture.namespace("client1"))).toEqual({ privateSource: 0, resets: 0 });
+      const after = await kernelState(fixture, "vm-a");
+      for (const part of ["rules", "routes", "links", "sysctls"] as const) expect(after[part]).toBe(before[part]);
+    });
   });
-});
 
 async function expectTransfers(client: Client): Promise<void> {
   const transfers = async () =>

@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { RemapJson } from "../../../../../services/lab/demo/baton.ts";
 import type { Client } from "../../../../../services/lab/traffic/driver.ts";
+import { inSoak } from "../../../../support/variants.ts";
 import { Capture } from "../../../capture.ts";
 import { addressesOf, LabFixture, until } from "../../../lab-fixture.ts";
 import { expectWhole, OriginalKernels, UnwantedPackets } from "../../../live-remap.ts";
@@ -39,8 +40,10 @@ describe("a cluster without IPv4", () => {
 
   describe.each([
     { group: "--channel direct", source: "vm-a", target: "vm-b" },
-    { group: "--channel vxlan", source: "vm-b", target: "vm-a" },
-    { group: "--return direct", source: "vm-a", target: "vm-b" },
+    ...inSoak(
+      { group: "--channel vxlan", source: "vm-b", target: "vm-a" },
+      { group: "--return direct", source: "vm-a", target: "vm-b" },
+    ),
   ])("in a remap with $group", ({ group, source, target }) => {
     let remap: RemapJson;
 
