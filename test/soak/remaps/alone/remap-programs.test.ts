@@ -63,6 +63,11 @@ describe.each(["ipv4", ...inFull("ipv6")] as const)("programs that use UDP over 
     );
   };
   const received = (name: string): string => readFileSync(join(directory, client, name, "who"), "utf8");
+  /** The source also gets a client that has an old flow's port (U1), or whose server at the target has exited (U4). */
+  const expectAtTarget = async (name: string): Promise<void> => {
+    const state = await fixture.exec("vm-b", "sh", "-c", "ss -lnu; nft list counters; nft list sets");
+    expect(received(name), `${state}\n${fixture.logs()}`).toBe("vm-b\n");
+  };
   /** From the first packet of the request's stream to the last one, by the client's log. */
   const requestMs = (name: string): number => {
     const log = readFileSync(join(directory, client, name, "qlog"), "utf8");
@@ -140,7 +145,7 @@ describe.each(["ipv4", ...inFull("ipv6")] as const)("programs that use UDP over 
   it("HTTP/3: a new connection is served by the target", async () => {
     clients.set("new", http3("new"));
     await result("new");
-    expect(received("new")).toBe("vm-b\n");
+    await expectAtTarget("new");
   });
 
   it("OpenVPN: the tunnel stays at its server and loses no packet", async () => {
@@ -150,7 +155,8 @@ describe.each(["ipv4", ...inFull("ipv6")] as const)("programs that use UDP over 
   it("iperf3: a stream of datagrams stays at its server and loses none", async () => {
     const { end } = JSON.parse(await result("stream")) as { end: { sum: { packets: number; lost_packets: number } } };
     expect(end.sum.packets).toBeGreaterThan(1_000);
-    expect(end.sum.lost_packets).toBe(0);
+    const overflows = await fixture.exec("vm-a", "nstat", "-asz", "Udp*RcvbufErrors");
+    expect(end.sum.lost_packets, overflows).toBe(0);
   });
 
   it("SIP and RTP: a phone call continues, and its sound returns", async () => {
@@ -181,7 +187,7 @@ describe.each(["ipv4", ...inFull("ipv6")] as const)("programs that use UDP over 
     const request = async (name: string, ...options: readonly string[]): Promise<number> => {
       clients.set(name, http3(name, "--delay-stream=1s", ...options));
       await result(name);
-      expect(received(name)).toBe("vm-b\n");
+      await expectAtTarget(name);
       return requestMs(name);
     };
     const times = {
