@@ -14,13 +14,14 @@ const tour = "test/system/tour";
 const basic = "test/system/{kernel,basic}";
 /** These tests judge steady traffic. Another lab would take the processors from their clients. */
 const alone = "test/system/**/alone/*.test.ts";
-/** These further tests use less than 0.4 processors. They run one after another, beside the others. */
+/** These further tests mostly wait. They run one after another, beside the others. */
 const waiting = [
   "test/system/balanced/balanced.test.ts",
   "test/system/cluster/stream-copies.test.ts",
   "test/system/connections/floating-events.test.ts",
-  "test/system/floating/floating-{handover,moves,sessions}.test.ts",
+  "test/system/floating/floating-{changes,fast-path,handover,history,init,link-changes,moves,sessions}.test.ts",
   "test/system/history/stream-room.test.ts",
+  "test/system/peers/peer-faults.test.ts",
 ];
 
 /** Unit tests that take seconds, because they simulate hours, start processes or wait for real timers. */

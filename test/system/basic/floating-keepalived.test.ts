@@ -1,14 +1,11 @@
 /** An unchanged keepalived moves a floating address under live connections. test/system/tour has the common case. */
 import { describe, expect, it } from "vitest";
+import { inSoak } from "../../support/variants.ts";
 import { expectKeptInEveryMove, started } from "../floating/keepalived-moves.ts";
 import { Lan } from "../floating/lan.ts";
 
 describe("when keepalived moves an address", { timeout: 180_000 }, () => {
-  it.each([
-    [6, ""],
-    [4, "use_vmac"],
-    [6, "use_vmac"],
-  ] as const)(
+  it.each([[6, ""], [4, "use_vmac"], ...inSoak([6, "use_vmac"])] as const)(
     "connections over IPv%i survive a stop, preemption, a priority and a track script %s (Z1, Z2)",
     expectKeptInEveryMove,
   );

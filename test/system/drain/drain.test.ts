@@ -1,6 +1,6 @@
 /** Runs the suite of drains for a remap and for floating addresses. */
 import { describe, expect } from "vitest";
-import { inSoak } from "../../support/variants.ts";
+import { hasVariants, inSoak } from "../../support/variants.ts";
 import { Lan } from "../floating/lan.ts";
 import { Routed } from "../floating/routed.ts";
 import type { Site } from "../floating/site.ts";
@@ -76,15 +76,16 @@ describe.each([...inSoak([4, "runs"]), [6, "has died"]] as const)(
     }),
 );
 
-describe("the drain of a floating address behind routers that check sources", () =>
-  drainSuite(async (resources) => {
-    const site = resources.use(new Routed(4));
-    site.hold("lb1", true);
-    site.startBgp({ checksSources: true });
-    await Promise.all([site.install(), site.untilRouted("lb1", "lb1")]);
-    return floating(site, async () => {
-      site.hold("lb2", true);
-      site.hold("lb1", false);
-      await site.untilRouted("lb2", "lb2");
-    });
-  }));
+if (hasVariants)
+  describe("the drain of a floating address behind routers that check sources", () =>
+    drainSuite(async (resources) => {
+      const site = resources.use(new Routed(4));
+      site.hold("lb1", true);
+      site.startBgp({ checksSources: true });
+      await Promise.all([site.install(), site.untilRouted("lb1", "lb1")]);
+      return floating(site, async () => {
+        site.hold("lb2", true);
+        site.hold("lb1", false);
+        await site.untilRouted("lb2", "lb2");
+      });
+    }));

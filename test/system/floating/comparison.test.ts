@@ -4,10 +4,11 @@ import { compare, thisBaton } from "../../comparison/compare.ts";
 import { kinds } from "../../comparison/kinds.ts";
 import { reportOf } from "../../comparison/report.ts";
 import { draw } from "../../comparison/scenario.ts";
-import { inSoak } from "../../support/variants.ts";
+import { hasVariants } from "../../support/variants.ts";
 
-/** In CI, the kinds take turns with the two families. */
-const familiesOf = (index: number): (4 | 6)[] => (index % 2 === 0 ? [4, ...inSoak(6)] : [6, ...inSoak(4)]);
+/** CI runs the kinds in which the hosts are not the servers. */
+const inCi: Record<string, (4 | 6)[]> = { "the hosts are NAT routers": [4], "the hosts are transparent proxies": [6] };
+const familiesOf = (kind: string): (4 | 6)[] => (hasVariants ? [4, 6] : (inCi[kind] ?? []));
 
 const cases = [
   {
@@ -40,8 +41,8 @@ const cases = [
   },
   ...[1, 2, 3].map((seed) => ({ name: `with seed ${seed}`, scenario: draw(seed) })),
   ...Object.entries(kinds)
-    .flatMap(([kind, rest], index) =>
-      familiesOf(index).map((family) => ({ name: `in IPv${family} when ${kind}`, scenario: { family, ...rest } })),
+    .flatMap(([kind, rest]) =>
+      familiesOf(kind).map((family) => ({ name: `in IPv${family} when ${kind}`, scenario: { family, ...rest } })),
     )
     // Long scenarios begin first.
     .toSorted((one, two) => two.scenario.events.length - one.scenario.events.length),

@@ -6,6 +6,7 @@ import { serverProgram } from "../../../services/lab/traffic/driver.ts";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { DrainRequestFile, type Service } from "../../../src/floating/planned/drain-request.ts";
 import { repositoryRoot } from "../../check/files.ts";
+import { inSoak } from "../../support/variants.ts";
 import { until } from "../lab-fixture.ts";
 import { patiently } from "./databases.ts";
 import { Lan } from "./lan.ts";
@@ -26,10 +27,7 @@ async function needsGate(lan: Lan, host: string): Promise<boolean> {
 }
 
 describe.concurrent("a planned drain", { timeout: 240_000 }, () => {
-  it.each([
-    { family: 4, channel: "direct" },
-    { family: 6, channel: "vxlan" },
-  ] as const)(
+  it.each([{ family: 4, channel: "direct" }, ...inSoak({ family: 6, channel: "vxlan" })] as const)(
     "is the only time in which --keep planned has rules for clients: IP version $family, $channel (Z11)",
     async ({ family, channel }) => {
       await using lan = new Lan(family);

@@ -1,6 +1,6 @@
 /** BIRD moves a floating address between hosts on different networks, under live connections. */
 import { describe, expect, it } from "vitest";
-import { inSoak } from "../../support/variants.ts";
+import { hasVariants, inSoak } from "../../support/variants.ts";
 import { Actor } from "../kernel/actor.ts";
 import type { PeerCalls } from "../kernel/peer.script.ts";
 import { until } from "../lab-fixture.ts";
@@ -49,38 +49,40 @@ describe.each([...inSoak(4), 6] as const)("when BGP moves an IPv%i address", { t
     },
   );
 
-  it("a one-way UDP stream survives a return from a peer without its agent (Z1, Z8)", async () => {
-    await using site = new Routed(family);
-    await site.begin({ checksSources: true });
-    const start = (name: string) => Actor.start<PeerCalls>({ name: site.inside(name).at(-1) ?? "" }, "peer.script.ts");
-    await using server = await start("lb1");
-    await using client = await start("far");
-    const ends = { server: [site.address, 5_004], client: [site.at(22, 2), 5_006] } as const;
-    const sending = await server.call("associate", ends.server, ends.client);
-    const receiving = await client.call("associate", ends.client, ends.server);
-    const arrives = (text: string) =>
-      until(`the datagram "${text}"`, withinMs, async () => {
-        await server.call("send", sending, text);
-        return (await client.call("receive", receiving)) === text;
-      });
-    await arrives("before");
-    site.hold("lb2", true);
-    site.hold("lb1", false);
-    await site.untilRouted("lb2", "lb2");
-    await client.call("send", receiving, "keep-alive");
-    await expect.poll(() => server.call("receive", sending), { timeout: withinMs }).toBe("keep-alive");
-    await arrives("moved");
-    await site.kill("agent-lb2", "SIGKILL");
-    await until(
-      "lb1 to miss the reports",
-      withinMs,
-      () => !site.sh("lb1", "nft list sets").match(/holding_\S+ \{[^}]*expires/),
-    );
-    site.hold("lb1", true);
-    site.hold("lb2", false);
-    await site.untilRouted("lb1", "lb1");
-    await arrives("returned");
-  });
+  if (hasVariants)
+    it("a one-way UDP stream survives a return from a peer without its agent (Z1, Z8)", async () => {
+      await using site = new Routed(family);
+      await site.begin({ checksSources: true });
+      const start = (name: string) =>
+        Actor.start<PeerCalls>({ name: site.inside(name).at(-1) ?? "" }, "peer.script.ts");
+      await using server = await start("lb1");
+      await using client = await start("far");
+      const ends = { server: [site.address, 5_004], client: [site.at(22, 2), 5_006] } as const;
+      const sending = await server.call("associate", ends.server, ends.client);
+      const receiving = await client.call("associate", ends.client, ends.server);
+      const arrives = (text: string) =>
+        until(`the datagram "${text}"`, withinMs, async () => {
+          await server.call("send", sending, text);
+          return (await client.call("receive", receiving)) === text;
+        });
+      await arrives("before");
+      site.hold("lb2", true);
+      site.hold("lb1", false);
+      await site.untilRouted("lb2", "lb2");
+      await client.call("send", receiving, "keep-alive");
+      await expect.poll(() => server.call("receive", sending), { timeout: withinMs }).toBe("keep-alive");
+      await arrives("moved");
+      await site.kill("agent-lb2", "SIGKILL");
+      await until(
+        "lb1 to miss the reports",
+        withinMs,
+        () => !site.sh("lb1", "nft list sets").match(/holding_\S+ \{[^}]*expires/),
+      );
+      site.hold("lb1", true);
+      site.hold("lb2", false);
+      await site.untilRouted("lb1", "lb1");
+      await arrives("returned");
+    });
 
   it("connections from before baton's start survive, although their segments exceed the tunnel's room (Z1)", async () => {
     await using site = new Routed(family);
@@ -100,20 +102,21 @@ describe.each([...inSoak(4), 6] as const)("when BGP moves an IPv%i address", { t
     for (const kind of await client.close("old")) expectWhole(kind, "closed", "lb1");
   });
 
-  it("containers behind NAT and the hosts' own clients keep their connections (Z1, Z8)", async () => {
-    await using site = new Routed(family);
-    for (const host of site.hosts) await site.serveInContainer(host);
-    site.hold("lb1", true);
-    site.startBgp({ checksSources: true });
-    await Promise.all([site.install(), site.untilRouted("lb1", "lb1")]);
-    const traffic = new Traffic(site, { from: ["far", "lb2"], udp: false });
-    const datagrams = new Traffic(site, { from: ["near"] });
-    for (const each of [traffic, datagrams]) await each.open("old", "lb1");
-    site.hold("lb2", true);
-    site.hold("lb1", false);
-    await site.untilRouted("lb2", "lb2");
-    for (const each of [traffic, datagrams]) await each.close("old");
-  });
+  if (hasVariants)
+    it("containers behind NAT and the hosts' own clients keep their connections (Z1, Z8)", async () => {
+      await using site = new Routed(family);
+      for (const host of site.hosts) await site.serveInContainer(host);
+      site.hold("lb1", true);
+      site.startBgp({ checksSources: true });
+      await Promise.all([site.install(), site.untilRouted("lb1", "lb1")]);
+      const traffic = new Traffic(site, { from: ["far", "lb2"], udp: false });
+      const datagrams = new Traffic(site, { from: ["near"] });
+      for (const each of [traffic, datagrams]) await each.open("old", "lb1");
+      site.hold("lb2", true);
+      site.hold("lb1", false);
+      await site.untilRouted("lb2", "lb2");
+      for (const each of [traffic, datagrams]) await each.close("old");
+    });
 });
 
 describe("when BGP moves an address", { timeout: 180_000 }, () => {
@@ -140,16 +143,17 @@ describe("when BGP moves an address", { timeout: 180_000 }, () => {
     for (const group of ["old", "new"]) await traffic.close(group);
   });
 
-  it("connections survive if both hosts keep the address, and only the announcement moves (Z1, Z8)", async () => {
-    await using site = new Routed(4);
-    const traffic = await site.begin({ checksSources: true, whenBoth: "prefer lb2" });
-    site.hold("lb2", true);
-    await site.untilRouted("lb2", "lb2");
-    await traffic.open("new", "lb2");
-    await site.announce("lb2", false);
-    await site.untilRouted("lb1", "lb1");
-    for (const group of ["old", "new"]) await traffic.close(group);
-  });
+  if (hasVariants)
+    it("connections survive if both hosts keep the address, and only the announcement moves (Z1, Z8)", async () => {
+      await using site = new Routed(4);
+      const traffic = await site.begin({ checksSources: true, whenBoth: "prefer lb2" });
+      site.hold("lb2", true);
+      await site.untilRouted("lb2", "lb2");
+      await traffic.open("new", "lb2");
+      await site.announce("lb2", false);
+      await site.untilRouted("lb1", "lb1");
+      for (const group of ["old", "new"]) await traffic.close(group);
+    });
 
   it("the agent names a tunnel whose packets a reverse-path filter like firewalld's drops (Z7)", async () => {
     await using site = new Routed(6);

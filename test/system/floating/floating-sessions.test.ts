@@ -5,7 +5,7 @@ import { describe, expect, it } from "vitest";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { floatingTable } from "../../../src/host/dataplane/floating/layout.ts";
 import { type PeerSet, peerSet } from "../../../src/host/dataplane/floating/sets.ts";
-import { inSoak } from "../../support/variants.ts";
+import { hasVariants, inSoak } from "../../support/variants.ts";
 import { until } from "../lab-fixture.ts";
 import { Lan } from "./lan.ts";
 import { withinMs } from "./site.ts";
@@ -75,27 +75,28 @@ describe.each([4, ...inSoak(6)] as const)("a pair with a floating IPv%i address"
     await other.close("new");
   });
 
-  it("lets masqueraded containers of a standby and of a draining host reach the holder (Z2)", async () => {
-    await using lan = new Lan(family);
-    for (const host of lan.hosts) {
-      lan.add(`in-${host}`);
-      lan.behind(host, `in-${host}`, 9);
-      // After one hop, this time to live equals a code of the hosts.
-      lan.sh(`in-${host}`, "sysctl -qw net.ipv4.ip_default_ttl=255 net.ipv6.conf.eth0.hop_limit=255");
-      addChain(lan, host, "type nat hook postrouting priority srcnat; iifname eth1 oifname eth0 masquerade");
-    }
-    const traffic = await start(lan, lan.hosts);
-    const ofStandby = new Traffic(lan, { from: ["in-lb2"] });
-    await ofStandby.open("standby", "lb1");
-    await ofStandby.close("standby");
-    await drain(lan);
-    const ofDraining = new Traffic(lan, { from: ["in-lb1"] });
-    await ofDraining.open("draining", "lb2");
-    // The set may be full, and a firewall's reload empties it.
-    lan.sh("lb1", `nft flush set ${floatingTable(family)} passing`);
-    await ofDraining.close("draining");
-    await traffic.close("old");
-  });
+  if (hasVariants)
+    it("lets masqueraded containers of a standby and of a draining host reach the holder (Z2)", async () => {
+      await using lan = new Lan(family);
+      for (const host of lan.hosts) {
+        lan.add(`in-${host}`);
+        lan.behind(host, `in-${host}`, 9);
+        // After one hop, this time to live equals a code of the hosts.
+        lan.sh(`in-${host}`, "sysctl -qw net.ipv4.ip_default_ttl=255 net.ipv6.conf.eth0.hop_limit=255");
+        addChain(lan, host, "type nat hook postrouting priority srcnat; iifname eth1 oifname eth0 masquerade");
+      }
+      const traffic = await start(lan, lan.hosts);
+      const ofStandby = new Traffic(lan, { from: ["in-lb2"] });
+      await ofStandby.open("standby", "lb1");
+      await ofStandby.close("standby");
+      await drain(lan);
+      const ofDraining = new Traffic(lan, { from: ["in-lb1"] });
+      await ofDraining.open("draining", "lb2");
+      // The set may be full, and a firewall's reload empties it.
+      lan.sh("lb1", `nft flush set ${floatingTable(family)} passing`);
+      await ofDraining.close("draining");
+      await traffic.close("old");
+    });
 
   it("names firewalls that would drop clients' packets, before a move (Z7)", async () => {
     await using lan = new CabledPair(family);

@@ -8,6 +8,7 @@ import { beforeEach, expect, test } from "vitest";
 import { stringify } from "yaml";
 import { repositoryRoot } from "../../check/files.ts";
 import { unpackCheckout } from "../../support/checkout.ts";
+import { hasVariants } from "../../support/variants.ts";
 import { runToEnd, Service } from "../bad-service.ts";
 import { Namespace } from "../kernel/namespace.ts";
 import { until } from "../lab-fixture.ts";
@@ -102,17 +103,18 @@ test("an agent gives way to another user who may configure the network (F5)", as
   expect(await runToEnd(inside(), ...floatingAgent())).toMatchObject(refused);
 });
 
-test("this version and 0.4.0 exclude each other, and a killed agent leaves no lock (F5)", async () => {
-  using released = await unpackCheckout("8daa5462");
-  const [old, current] = [join(released.root, "bin/baton"), join(repositoryRoot, "bin/baton")];
-  const args = floatingAgent();
-  for (const [first, second] of [
-    [current, old],
-    [old, current],
-    [current, current],
-  ] as const) {
-    await using _ = await launch(first, ...args);
-    for (const prefix of [[], container])
-      expect(() => host.exec("timeout", "60", ...prefix, second, ...args)).toThrow(/already manages/);
-  }
-});
+if (hasVariants)
+  test("this version and 0.4.0 exclude each other, and a killed agent leaves no lock (F5)", async () => {
+    using released = await unpackCheckout("8daa5462");
+    const [old, current] = [join(released.root, "bin/baton"), join(repositoryRoot, "bin/baton")];
+    const args = floatingAgent();
+    for (const [first, second] of [
+      [current, old],
+      [old, current],
+      [current, current],
+    ] as const) {
+      await using _ = await launch(first, ...args);
+      for (const prefix of [[], container])
+        expect(() => host.exec("timeout", "60", ...prefix, second, ...args)).toThrow(/already manages/);
+    }
+  });

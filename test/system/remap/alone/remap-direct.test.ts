@@ -120,7 +120,8 @@ describe("a remap with a direct return path", () => {
     expectFlipped(await client.rest(), remap.switchMs);
   });
 
-  it.each([...inSoak("agent-vm-a", "agent-vm-b"), "gateway-gw1"])(
+  // The source's agent has seen another program's NAT. Only its restart brings back the sysctls that a later test expects.
+  it.each(["agent-vm-a", ...inSoak("agent-vm-b"), "gateway-gw1"])(
     "continues while %s is down, and after it has restarted",
     async (name) => {
       const service = serviceOf(fixture.lab, name);
