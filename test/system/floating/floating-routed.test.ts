@@ -32,7 +32,7 @@ describe.each([...inSoak(4), 6] as const)("when BGP moves an IPv%i address", { t
     for (const kind of await silent.close("down")) expectWhole(kind, "closed", "lb1");
   });
 
-  it.each([...inSoak([["lb2"]]), [["lb1", "lb2"]]])(
+  it.each([...inSoak([["lb2"]]), [["lb1", "lb2"]]] as const)(
     "clients that only receive survive a return without the agents of %j (Z1, Z8)",
     async (hosts) => {
       await using site = new Routed(family);

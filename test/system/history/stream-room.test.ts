@@ -97,7 +97,7 @@ function startServices(
   return { publishing, audit, stop: () => stack.disposeAsync() };
 }
 
-describe.each([["the oldest", undefined], ...inSoak(["a new", newNatsServer])])(
+describe.each([["the oldest", undefined], ...inSoak(["a new", newNatsServer])] as const)(
   "at %s nats-server",
   (_name, program) => {
     it("the first start and a later one need no more room than the manual's 704 MiB (T11)", async () => {
