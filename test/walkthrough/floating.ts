@@ -15,7 +15,7 @@ export const floating = {
 
 const drainsAtShutdown = /^This host drains at shutdown, for at most 5m\. A power-off waits at most 30\.0 s,/m;
 
-/** test/soak/debian/debian-shutdown.test.ts types these. */
+/** test/soak/debian/alone/debian-shutdown.test.ts types these. */
 export const draining = {
   add: run("baton floating add 10.0.1.100 --peer 10.0.1.12 --drain-at-shutdown 5m", drainsAtShutdown),
   drain: run("baton floating drain", isFree),

@@ -44,7 +44,7 @@ export const parts: readonly Part[] = [
     name: "debian-13",
     about: "floating and LAN addresses on Debian 13; only by name, or with --full",
     project: "soak",
-    paths: ["test/soak/debian/debian-{floating,floating-ipvs,floating-tunnels,shutdown,lan}.test.ts"],
+    paths: ["test/soak/debian/{,alone/}debian-{floating,floating-ipvs,floating-tunnels,shutdown,lan}.test.ts"],
     fullPaths: ["test/soak/debian/{debian,debian-bonds,debian-ipvs,full/debian-table}.test.ts"],
     environment: { DEBIAN_VERSION: "13" },
     lock: "qemu",

@@ -45,7 +45,7 @@ const elsewhere: readonly (readonly [command: string, file: string, code: string
   ],
   ['eval "$(npx --no baton lab env)"', "test/system/operations/package.test.ts", 'lab("env")'],
   ["node move-and-follow.mjs", "test/system/operations/package.test.ts", '"move-and-follow.mjs", "README.md"'],
-  ["systemctl reboot", "test/soak/debian/debian-shutdown.test.ts", 'run("systemctl reboot")'],
+  ["systemctl reboot", "test/soak/debian/alone/debian-shutdown.test.ts", 'run("systemctl reboot")'],
   ["systemctl stop keepalived", "test/soak/debian/debian-floating.test.ts", 'run("systemctl stop keepalived")'],
   [
     "baton addresses --floating --json",

@@ -1,17 +1,17 @@
 /** A plain reboot of a load balancer with Debian's kernel, systemd, keepalived and HAProxy, and baton's package. */
 import { writeFileSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
-import type { Client } from "../../../services/lab/traffic/driver.ts";
-import type { Kind } from "../../../services/lab/traffic/protocol.ts";
-import { until } from "../../system/lab-fixture.ts";
-import { expectWhole } from "../../system/live-remap.ts";
-import { draining } from "../../walkthrough/floating.ts";
-import { inFull, isFull } from "../extent.ts";
-import { type Application, FloatingPair } from "./floating-pair.ts";
-import { explainFailures } from "./journal.ts";
-import { stepMs } from "./machine.ts";
-import { systemUnderTest } from "./system.ts";
-import { moveVirtualServer } from "./virtual-server.ts";
+import type { Client } from "../../../../services/lab/traffic/driver.ts";
+import type { Kind } from "../../../../services/lab/traffic/protocol.ts";
+import { until } from "../../../system/lab-fixture.ts";
+import { expectWhole } from "../../../system/live-remap.ts";
+import { draining } from "../../../walkthrough/floating.ts";
+import { inFull, isFull } from "../../extent.ts";
+import { type Application, FloatingPair } from "../floating-pair.ts";
+import { explainFailures } from "../journal.ts";
+import { stepMs } from "../machine.ts";
+import { systemUnderTest } from "../system.ts";
+import { moveVirtualServer } from "../virtual-server.ts";
 
 vi.setConfig({ testTimeout: 3 * stepMs, hookTimeout: 6 * stepMs });
 
