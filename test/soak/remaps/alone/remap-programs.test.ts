@@ -152,11 +152,13 @@ describe.each(["ipv4", ...inFull("ipv6")] as const)("programs that use UDP over 
     expect(await result("ping")).toMatch(/ 0% packet loss/);
   });
 
-  it("iperf3: a stream of datagrams stays at its server and loses none", async () => {
+  it("iperf3: a stream of datagrams stays at its server and loses none on the way", async () => {
     const { end } = JSON.parse(await result("stream")) as { end: { sum: { packets: number; lost_packets: number } } };
     expect(end.sum.packets).toBeGreaterThan(1_000);
-    const overflows = await fixture.exec("vm-a", "nstat", "-asz", "Udp*RcvbufErrors");
-    expect(end.sum.lost_packets, overflows).toBe(0);
+    // The server's socket overflows if the server gets no processor for a moment. Those datagrams have arrived.
+    const counter = family === "ipv4" ? "UdpRcvbufErrors" : "Udp6RcvbufErrors";
+    const overflows = /Errors\s+(\d+)/.exec(await fixture.exec("vm-a", "nstat", "-asz", counter))?.[1];
+    expect(end.sum.lost_packets).toBe(Number(overflows));
   });
 
   it("SIP and RTP: a phone call continues, and its sound returns", async () => {
