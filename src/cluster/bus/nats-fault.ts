@@ -11,6 +11,7 @@ export const apiCodes = {
   messageNotFound: 10037,
   /** The server has reached the limit of its storage. */
   insufficientResources: 10023,
+  subjectsOverlap: 10065,
   wrongLastSequence: 10071,
 } as const;
 

@@ -49,7 +49,12 @@ export class NatsKvBucket implements KvBucket {
   static async open(connection: NatsConnection, replicas: number, name: string = bucketName): Promise<NatsKvBucket> {
     const jetstream = connection.jetstream({ timeout: requestTimeoutMs });
     const copies = await replicasAt(connection, replicas);
-    const opened = jetstream.views.kv(name, { history: 1, replicas: copies });
+    const findOrCreate = (): Promise<KV> => jetstream.views.kv(name, { history: 1, replicas: copies });
+    const opened = findOrCreate().catch((error: unknown) => {
+      // The server also reports an overlap if another coordinator creates this bucket at the same moment.
+      if (apiCode(error) !== apiCodes.subjectsOverlap) throw error;
+      return findOrCreate();
+    });
     const bucket = new NatsKvBucket(await translated("open the key-value bucket", opened), connection, name);
     await raiseReplicas(connection, bucket.#stream, copies);
     await raiseConsumerLimit(connection, bucket.#stream);
