@@ -299,6 +299,55 @@ it("a waiting client gets no second id if it is served while the agent recovers 
   expect([agent.ports, agent.events]).toEqual([[], []]);
 });
 
+it.each<[string, string[], string[], string[], string]>([
+  ["reset", ["client ack"], ["server rst"], [], "reset"],
+  ["closed", ["client ack"], ["client fin", "server fin", "client ack"], [], "closed"],
+  ["half-closed", ["client ack"], ["client fin"], ["server fin", "client ack"], "closed"],
+  ["half-closed, and in no listing", [], ["client fin"], ["server fin", "client ack"], "closed"],
+])(
+  "a waiting client keeps its id if the restarted agent has not read yet that it is %s (T2)",
+  async (_, request, unread, later, end) => {
+    const agent = new ModelAgent("floating");
+    const { kernel, clock, observer, log, address } = agent;
+    const send = (packets: string[]) => {
+      for (const packet of packets) kernel.packet(7, ...(packet.split(" ") as [Sender, Segment]), 40);
+    };
+    const beginning = { openedAtMs: clock.nowMs(), steadyMs: clock.monotonicMs(), direction: "in" } as const;
+    kernel.isSubscribed = true;
+    send(["client syn", "server syn-ack", "client ack", ...request]);
+    kernel.takeEvents();
+    log.mode = "recovering";
+    agent.start();
+    await clock.advance(3_000);
+    send(["server ack", ...unread]);
+    if (later.length > 0) kernel.setSocket(7, "CLOSE_WAIT");
+    const key = { address, protocol: "tcp", port: 80, peer: ip("198.51.100.2"), peerPort: 7 } as const;
+    expect(observer.resume(key, beginning)).toBe(true);
+    log.mode = "on";
+    await clock.advance(1_000);
+    send(later);
+    kernel.setSocket(7, undefined);
+    await clock.advance(30_000);
+    expect([agent.ports, agent.events]).toMatchObject([[], [{ event: "closed", end }]]);
+  },
+);
+
+it.each([
+  ["unfinished", ["client syn", "server syn-ack"], []],
+  ["refused", ["client syn"], ["server rst"]],
+])("a restarted agent takes no %s handshake for a connection of its last run (T2)", async (_, listed, unread) => {
+  const agent = new ModelAgent("mapped");
+  const { kernel, clock, observer, log, address } = agent;
+  const beginning = { openedAtMs: clock.nowMs(), steadyMs: clock.monotonicMs(), direction: "in" } as const;
+  for (const packet of listed) kernel.packet(7, ...(packet.split(" ") as [Sender, Segment]), 40);
+  log.mode = "recovering";
+  agent.start();
+  await clock.advance(3_000);
+  for (const packet of unread) kernel.packet(7, ...(packet.split(" ") as [Sender, Segment]), 40);
+  const key = { address, protocol: "tcp", port: 80, peer: ip("198.51.100.2"), peerPort: 7 } as const;
+  expect([agent.ports, observer.resume(key, beginning)]).toEqual([[7], false]);
+});
+
 it.each(["mapped", "floating"] as const)(
   "a client that began to wait in a gap has both events: %s (T1)",
   async (kind) => {

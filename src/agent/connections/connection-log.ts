@@ -15,6 +15,7 @@ import {
   type EntryStanding,
   endOf,
   type FlowEnd,
+  isFromListing,
   type LifecycleListener,
   wasEstablished,
 } from "../../core/flow/lifecycle.ts";
@@ -72,7 +73,7 @@ export class ConnectionLog implements LifecycleListener {
     // When an address returns, the connections that its source has opened enter the flow table.
     this.#side.take(key);
     // A listing shows a client that waits for a full accept queue as a handshake.
-    const mayHaveId = isFound || key.protocol === "udp" || standing === "unheard" || standing === "heard";
+    const mayHaveId = isFound || key.protocol === "udp" || isFromListing(standing);
     if (this.mode === "off" || (this.mode === "recovering" && mayHaveId)) return false;
     this.#open(describe(this.#parts.instance, { key, openedAtMs, direction }), isFound);
     return true;

@@ -10,6 +10,7 @@ import { ComparisonBudget, comparisonLimits } from "../../core/flow/comparison-b
 import { type Doubt, Doubts } from "../../core/flow/doubts.ts";
 import type { FlowKey } from "../../core/flow/flow.ts";
 import type { FlowTable } from "../../core/flow/flow-table.ts";
+import { isFromListing } from "../../core/flow/lifecycle.ts";
 import { LostFlows } from "../../core/flow/lost-flows.ts";
 import { type ConntrackRecord, isEndedConnection, type ObservedChange } from "../../core/flow/observe.ts";
 import type { Applied } from "../../core/flow/reconciliation.ts";
@@ -25,7 +26,7 @@ import {
   showsHiddenConnection,
   standingAfter,
   unsureMs,
-  waitsForAccept,
+  waitedForAccept,
 } from "../../core/flow/verdicts.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
@@ -97,13 +98,14 @@ export class FlowComparer {
     this.#end(key, ending);
   }
 
-  /** Puts a connection of the agent's last run into the table if it still waits for its socket. The caller publishes it. */
+  /** Puts a connection of the agent's last run into the table if it had no socket yet during the listing. The caller publishes it. */
   restoreWaiting(key: FlowKey, openedAtMs: number): void {
     const { table, sights, clock } = this.#parts;
     const flow = table.known(key);
-    if (flow !== undefined && (flow.state !== "half-open" || flow.standing !== "unheard")) return;
+    if (flow !== undefined && (flow.state !== "half-open" || !isFromListing(flow.standing))) return;
     const generation = sights.generationOf(key);
-    if (generation === undefined || !waitsForAccept(openedAtMs, sights.look(key, undefined), clock.nowMs())) return;
+    const look = sights.look(key, undefined);
+    if (generation === undefined || !waitedForAccept(flow, openedAtMs, look, clock.nowMs())) return;
     table.end(key, clock.nowMs());
     table.applyListed({ key, state: "open", generation, forgotten: false }, clock.nowMs());
   }

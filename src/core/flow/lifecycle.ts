@@ -15,6 +15,10 @@ export type FlowEnd = "closed" | "reset" | "timed-out" | "cut" | "unknown";
  */
 export type EntryStanding = "own" | "partial" | "unheard" | "heard" | "lost";
 
+export function isFromListing(standing: EntryStanding | undefined): boolean {
+  return standing === "unheard" || standing === "heard";
+}
+
 export interface Beginning {
   /** By the wall clock. The connection's id contains it. */
   readonly openedAtMs: number;

@@ -203,9 +203,16 @@ export function judgeLook(flow: KnownFlow | undefined, look: Look, nowMs: number
   return { kind: flow.cookie === 0 && nowMs - flow.openedAtMs < patienceMs(flow, look) ? "wait" : "end" };
 }
 
-/** Whether a connection that no listing shows may be that of a client who waits for a full accept queue, or has just left it. */
-export function waitsForAccept(openedAtMs: number, look: Look, nowMs: number): boolean {
-  if (look.entry?.tcpState !== "ESTABLISHED" || witnessOf(look.entry) !== "socket") return false;
+/**
+ * Whether a connection may have waited for a full accept queue during the last listing, which then shows a handshake or nothing.
+ * The look is newer than the table: the connection may have ended, and the events that are not read yet will say how.
+ * @param listed what the table has for the connection's ends
+ */
+export function waitedForAccept(listed: KnownFlow | undefined, openedAtMs: number, look: Look, nowMs: number): boolean {
+  const { entry } = look;
+  if (entry === undefined || witnessOf(entry) !== "socket") return false;
+  if (entry.tcpState !== "ESTABLISHED" && !wasEstablished(entry)) return false;
+  if (listed !== undefined) return true;
   const flow: KnownFlow = { state: "open", openedAtMs, direction: "in", witness: "socket", cookie: 0, standing: "own" };
   return judgeLook(flow, look, nowMs).kind !== "end";
 }
