@@ -3,7 +3,6 @@
 import { CheckRunner } from "../../src/agent/checks/check-runner.ts";
 import { Daemons } from "../../src/agent/checks/daemons.ts";
 import type { Listeners } from "../../src/agent/checks/listeners.ts";
-import { type ProbeHost, probe } from "../../src/agent/checks/probes.ts";
 import { ServiceWatch } from "../../src/agent/checks/service-watch.ts";
 import { ClaimKeeper } from "../../src/agent/claims/claim-keeper.ts";
 import { ClientWatcher } from "../../src/agent/clients/client-watcher.ts";
@@ -16,6 +15,7 @@ import type { KernelState } from "../../src/agent/kernel/kernel-state.ts";
 import { ownIdentity } from "../../src/cluster/authority/own-identity.ts";
 import type { TrackerClient } from "../../src/cluster/rpc/client/tracker-client.ts";
 import { servedPorts } from "../../src/core/serving/judge.ts";
+import { type ProbeHost, probe } from "../../src/host/checks/probes.ts";
 import { EchoSocket } from "../../src/host/kernel/sockets/echo-socket.ts";
 import { RawIpSocket } from "../../src/host/kernel/sockets/raw-socket.ts";
 import { HostWatch } from "../../src/host/proof/host-watch.ts";

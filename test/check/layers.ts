@@ -32,6 +32,7 @@ export const folderOrder = [
   "src/host/dataplane",
   "src/host/kernel",
   "src/host/connections",
+  "src/host/checks",
   "src/host/databases",
   "src/host/proof",
   "src/host/rehearsal",

@@ -4,11 +4,11 @@ import { isFailing, stateOfCheck } from "../../core/api/check.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { CheckRequest } from "../../core/node/state.ts";
 import type { CheckReport } from "../../core/node/status.ts";
+import type { Finding } from "../../host/checks/probes.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { isAbort } from "../../runtime/retry.ts";
 import { Deferral } from "./deferral.ts";
-import type { Finding } from "./probes.ts";
 
 export interface CheckRunnerParts {
   probe(request: CheckRequest, signal: AbortSignal): Promise<Finding>;

@@ -4,6 +4,7 @@ import { listenersMax, type Port, partsOfPort, sortedPorts } from "../../core/fl
 import type { Listener } from "../../core/node/status.ts";
 import { everyPort, type HostPorts } from "../../core/serving/judge.ts";
 import { isHousekeepingPort } from "../../core/serving/server-ports.ts";
+import type { CheckedHost } from "../../host/checks/check-end.ts";
 import { findLateServers, latePortsOf } from "../../host/connections/late-servers.ts";
 import {
   type HostListener,
@@ -16,7 +17,6 @@ import { openConntrack } from "../../host/kernel/conntrack/conntrack.ts";
 import { rulesetGeneration } from "../../host/kernel/nftables/forward-filters.ts";
 import { type NatRule, publishedBy, readNatRules } from "../../host/kernel/nftables/published-ports.ts";
 import { listTcpListeners, openSockDiag } from "../../host/kernel/sockets/sock-diag.ts";
-import type { CheckedHost } from "./check-end.ts";
 
 /** A remap changes the ruleset all the time. The agent waits this many times as long as its last reading of the rules took. */
 const rulesPauseFactor = 200;

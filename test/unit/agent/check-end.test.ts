@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { type CheckedHost, checkEndOf } from "../../../src/agent/checks/check-end.ts";
+import { type CheckedHost, checkEndOf } from "../../../src/host/checks/check-end.ts";
 import type { HostListener } from "../../../src/host/connections/listeners.ts";
 import { ip } from "../cluster/rpc/remap-samples.ts";
 

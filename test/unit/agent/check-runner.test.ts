@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { CheckRunner } from "../../../src/agent/checks/check-runner.ts";
-import { type ProbeHost, probe } from "../../../src/agent/checks/probes.ts";
+import { type ProbeHost, probe } from "../../../src/host/checks/probes.ts";
 import { SimulatedClock } from "../../support/simulated-clock.ts";
 import { quietLog } from "../../support/tracker.ts";
 import { ip } from "../cluster/rpc/remap-samples.ts";

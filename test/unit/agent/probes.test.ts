@@ -5,7 +5,7 @@ import { createServer, type Server } from "node:http";
 import { createServer as createTlsServer } from "node:https";
 import type { AddressInfo } from "node:net";
 import { expect, onTestFinished, test } from "vitest";
-import { type Finding, probe } from "../../../src/agent/checks/probes.ts";
+import { type Finding, probe } from "../../../src/host/checks/probes.ts";
 import { ip } from "../cluster/rpc/remap-samples.ts";
 
 async function check(form: string, server: Server): Promise<Finding> {

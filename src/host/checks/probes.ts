@@ -7,8 +7,8 @@ import type { CheckRequest } from "../../core/node/state.ts";
 import { systemClock } from "../../runtime/clock.ts";
 import { get } from "../../runtime/http.ts";
 import { failureText, runProgram } from "../../runtime/program.ts";
-import { loopbackOf } from "../kernel/check-routes.ts";
 import { type CheckedHost, checkEndOf } from "./check-end.ts";
+import { loopbackOf } from "./check-routes.ts";
 
 export type Finding = Omit<CheckResult, "check">;
 

@@ -3,12 +3,12 @@
  * find the route, so the host answers no neighbour, and its other programs still reach the holder.
  */
 import { type AddressFamily, addressFamilies, familyOf, type IpAddress } from "../../core/flow/address.ts";
-import { checksDevice, checkTable } from "../../host/dataplane/agent/on-host-routing.ts";
-import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
-import { isLocal, type Route, reconcileRoutes } from "../../host/kernel/routing/route.ts";
-import { listAllRules, reconcileRules } from "../../host/kernel/routing/rule.ts";
-import { keepSourceRoutes, sourceRouteSysctls } from "../../host/kernel/routing/source-routes.ts";
-import type { Sysctl } from "../../host/kernel/sysctl.ts";
+import { checksDevice, checkTable } from "../dataplane/agent/on-host-routing.ts";
+import type { NetlinkSocket } from "../kernel/netlink/netlink.ts";
+import { isLocal, type Route, reconcileRoutes } from "../kernel/routing/route.ts";
+import { listAllRules, reconcileRules } from "../kernel/routing/rule.ts";
+import { keepSourceRoutes, sourceRouteSysctls } from "../kernel/routing/source-routes.ts";
+import type { Sysctl } from "../kernel/sysctl.ts";
 
 export const loopbackOf = (family: AddressFamily): IpAddress => (family === 4 ? "127.0.0.1" : "::1") as IpAddress;
 

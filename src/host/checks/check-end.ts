@@ -2,8 +2,8 @@
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { CheckRequest } from "../../core/node/state.ts";
 import { verdictAt } from "../../core/serving/judge.ts";
-import { type HostListener, listenerOf, listensAt } from "../../host/connections/listeners.ts";
-import type { NatRule } from "../../host/kernel/nftables/published-ports.ts";
+import { type HostListener, listenerOf, listensAt } from "../connections/listeners.ts";
+import type { NatRule } from "../kernel/nftables/published-ports.ts";
 
 export interface CheckedHost {
   readonly listeners: readonly HostListener[];
