@@ -14,7 +14,7 @@ import { keepalivedMover, setVrrpRules } from "../movers/keepalived.ts";
 import type { Mover } from "../movers/mover.ts";
 import type { Trouble } from "../peer-paths.ts";
 import { DrainRequestFile, prioritiesPort, type Service, servicesMax } from "../planned/drain-request.ts";
-import { floorsOf } from "../planned/priorities.ts";
+import { type Advertised, floorsOf } from "../planned/priorities.ts";
 import { answerOf } from "../planned/questions.ts";
 import { type PeerReadiness, readReadiness } from "../planned/readiness.ts";
 import { findStopped, floorsInForce, withoutIgnored } from "./own-servers.ts";
@@ -85,6 +85,7 @@ export class Handover implements Disposable {
   #late: readonly Service[] = [];
   /** The servers at the announcement. */
   #announced: readonly Service[] = [];
+  #advertised: readonly Advertised[] = [];
 
   constructor(settings: HandoverSettings, context: Context) {
     this.file = new HandoverFile(settings);
@@ -146,7 +147,9 @@ export class Handover implements Disposable {
   /** Returns why this host must not give up its addresses. */
   async untilReady(warn: (text: string) => void): Promise<Trouble | undefined> {
     using inspection = this.mover.inspect(this.#addresses.map(({ address }) => address));
-    return (await this.#untilPeersAreReady(warn)) ?? (await inspection?.finish(this.#context));
+    const trouble = (await this.#untilPeersAreReady(warn)) ?? (await inspection?.finish(this.#context));
+    this.#advertised = inspection?.advertised ?? [];
+    return trouble;
   }
 
   async #untilPeersAreReady(warn: (text: string) => void): Promise<Trouble | undefined> {
@@ -304,10 +307,14 @@ export class Handover implements Disposable {
     const answers = new Map(
       peersOf(this.#addresses).map((peer) => [peer, new Set(this.#kernelReader.numbersOfPeer("answers", peer))]),
     );
-    const { floors, unknown } = floorsOf(this.mover.instances(), ({ advertised }) => {
-      const entry = this.#addresses.find(({ address }) => advertised.includes(address)) ?? this.#addresses[0];
-      return entry?.peers.flatMap((peer) => answers.get(peer) ?? []) ?? [];
-    });
+    const { floors, unknown } = floorsOf(
+      this.mover.instances(),
+      ({ advertised }) => {
+        const entry = this.#addresses.find(({ address }) => advertised.includes(address)) ?? this.#addresses[0];
+        return entry?.peers.flatMap((peer) => answers.get(peer) ?? []) ?? [];
+      },
+      this.#advertised,
+    );
     if (unknown.length > 0)
       warn(
         `baton can't tell whether the checks of ${unknown.join(", ")} succeed at a peer, whose agent is older, does not run or can't read keepalived's configuration`,

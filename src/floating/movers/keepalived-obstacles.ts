@@ -8,6 +8,7 @@ import { readDurableFile } from "../../runtime/durable-file.ts";
 import type { KeepalivedAddresses } from "../keepalived/addresses.ts";
 import { ownerPriority } from "../keepalived/instances.ts";
 import type { Trouble } from "../peer-paths.ts";
+import { type Advertised, advertisedOf, gainOf } from "../planned/priorities.ts";
 import type { Inspection, Obstacle } from "./mover.ts";
 
 const authenticationHeader = 51;
@@ -55,25 +56,35 @@ export function keepalivedObstacles({ instances, faults }: KeepalivedAddresses, 
   return obstacles;
 }
 
-/** keepalived may run with another configuration than its files have now. Without readable files, this waits for a packet. */
+/**
+ * keepalived may run with another configuration than its files have now. This waits for a packet if the files are not readable, and
+ * for one of each instance whose checks raise its priority.
+ */
 export function inspectAdvertisements(config: KeepalivedAddresses, floating: readonly IpAddress[]): Inspection {
   using routes = openRouteSocket();
   const own = new Set(listAddresses(routes).map(({ address }) => address));
   const isUnknown = config.faults.length > 0 || config.instances.length === 0;
-  const waitMs = isUnknown && rawProtocols().includes(vrrpProtocol) ? advertisementWaitMs : 0;
+  const waitMs = rawProtocols().includes(vrrpProtocol) ? advertisementWaitMs : 0;
+  const raised = config.instances.filter((instance) => gainOf(instance) > 0);
+  const advertised: Advertised[] = [];
   const socket = new VrrpSocket();
   return {
+    advertised,
     async finish({ clock, signal }) {
       const beganMs = clock.monotonicMs();
       for (;;) {
-        const seen = [...socket.receive()].filter(
+        const all = [...socket.receive()];
+        for (const { source, addresses, priority } of all)
+          if (priority > 1) advertised.push({ addresses, priority, isOwn: own.has(source) });
+        const seen = all.filter(
           ({ source, addresses }) => own.has(source) || addresses.some((address) => floating.includes(address)),
         );
         for (const { source, priority, isSigned } of seen) {
           if (isSigned) return signs(`keepalived at ${source}`);
           if (priority === ownerPriority && own.has(source)) return owns("an instance of the running keepalived");
         }
-        if (seen.length > 0 || clock.monotonicMs() - beganMs >= waitMs) return undefined;
+        const isComplete = isUnknown ? seen.length > 0 : raised.every((each) => advertisedOf(each, advertised));
+        if (isComplete || clock.monotonicMs() - beganMs >= waitMs) return undefined;
         await clock.sleep(pollMs, signal);
       }
     },

@@ -4,6 +4,7 @@ import type { PriorityFloor } from "../../host/dataplane/floating/vrrp-rules.ts"
 import type { Clock } from "../../runtime/clock.ts";
 import type { Instance } from "../keepalived/instances.ts";
 import type { Trouble } from "../peer-paths.ts";
+import type { Advertised } from "../planned/priorities.ts";
 
 export const moverKinds = ["keepalived", "commands"] as const;
 
@@ -17,6 +18,8 @@ export interface Obstacle extends Trouble {
 /** Watches the running mover for an obstacle, and changes nothing. */
 export interface Inspection extends Disposable {
   finish(context: { readonly clock: Clock; readonly signal: AbortSignal }): Promise<Trouble | undefined>;
+  /** What {@link finish} has seen. */
+  readonly advertised: readonly Advertised[];
 }
 
 export interface Mover {

@@ -2,6 +2,8 @@
  * A check with a weight shows only in keepalived's priority. So a peer tells which priority each of its instances has while all
  * checks succeed, and the host that drains gives way only to that. Pure.
  */
+
+import type { IpAddress } from "../../core/flow/address.ts";
 import { fnv1a32 } from "../../core/flow/shard.ts";
 import type { PriorityFloor } from "../../host/dataplane/floating/vrrp-rules.ts";
 import { type Instance, ownerPriority } from "../keepalived/instances.ts";
@@ -31,17 +33,44 @@ export interface Floors {
   readonly unknown: readonly string[];
 }
 
+/** The priority that the master of an instance has advertised before the drain. */
+export interface Advertised {
+  readonly addresses: readonly IpAddress[];
+  readonly priority: number;
+  readonly isOwn: boolean;
+}
+
+/** What the configuration adds to the priority for succeeding checks. */
+export const gainOf = ({ priority, healthyPriority = priority }: Instance): number =>
+  Math.max(0, healthyPriority - priority) || 0;
+
+export const advertisedOf = ({ advertised }: Instance, seen: readonly Advertised[]): Advertised | undefined =>
+  seen.findLast(({ addresses }) => addresses.toSorted().join() === advertised.join());
+
+/**
+ * keepalived disables a check whose program is missing or insecure, and never adds its weight. So a peer need not have a gain that
+ * the master lacks while it serves the clients.
+ */
+function missingGainOf(instance: Instance, peersPriority: number, seen: readonly Advertised[]): number {
+  const master = advertisedOf(instance, seen);
+  if (master === undefined || gainOf(instance) === 0) return 0;
+  const expected = master.isOwn ? instance.priority + gainOf(instance) : peersPriority;
+  return Math.min(gainOf(instance), Math.max(0, expected - master.priority));
+}
+
 /** @param answersFor the answers of each peer that may take part in an instance */
 export function floorsOf(
   instances: readonly Instance[],
   answersFor: (instance: Instance) => readonly ReadonlySet<number>[],
+  seen: readonly Advertised[] = [],
 ): Floors {
   const floors: PriorityFloor[] = [];
   const unknown: string[] = [];
   for (const instance of instances.filter(({ routerId }) => Number.isInteger(routerId))) {
     const standings = answersFor(instance).map((answers) => standingIn(answers, instance));
     if (standings.includes(undefined) && instance.healthyPriority !== undefined) unknown.push(instance.name);
-    const priority = Math.min(...standings.map((standing) => standing?.healthyPriority ?? 0));
+    const configured = Math.min(...standings.map((standing) => standing?.healthyPriority ?? 0));
+    const priority = configured - missingGainOf(instance, configured, seen);
     if (priority <= 1 || standings.length === 0) continue;
     const ofPair = standings[0]?.preempts ? "one-preempting" : "one";
     const { routerId, advertised } = instance;
