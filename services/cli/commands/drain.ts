@@ -5,6 +5,8 @@ import { action, addCommand, durationArgument, type Host } from "../command.ts";
 import type { HostOptions } from "../drain/options.ts";
 import { drainOptions } from "../floating/drain-options.ts";
 import { ignorePortsOption } from "../floating/port-options.ts";
+import { checkOption } from "../policy-options.ts";
+import { ignoreOption } from "../shared-options.ts";
 
 export function registerDrain(program: Command, host: Host): void {
   const drain = addCommand(program, {
@@ -49,6 +51,10 @@ function addShared(command: Command, host: Host, run: "drainHost" | "resumeHost"
   command
     .argument("[instance]", "an instance of the cluster (default: this host)")
     .addOption(ignorePortsOption())
+    .addOption(ignoreOption())
+    .addOption(checkOption("a check that must pass at the host that gets the clients"))
+    .option("--skip-checks", "in a cluster, leave out the checks that the addresses have from `baton addresses set`")
+    .option("--skip-segment-proof", "in a cluster, leave out the test that the target is on the address's LAN")
     .option("--dry-run", "only show the plan")
     .addOption(new Option("--directory <directory>", "where this host's configuration is").env("BATON_DIRECTORY"))
     .action(

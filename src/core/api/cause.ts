@@ -36,6 +36,16 @@ export const causes = {
   "address-in-use": "Clients of a mapped address depend on it.",
   "floating-in-use": "Only clients of floating addresses depend on it.",
 
+  // Further reasons why a host may not be switched off, or is not in service.
+  "clients-at-source": "New clients still arrive at the host that the address has left.",
+  shards: "The host has yet to hand over shards.",
+  majority: "The cluster would have no leader without the host, because other control hosts are drained or don't work.",
+  "control-service": "The host's coordinator, tracker or NATS server is not ready.",
+  mover: "The program that moves addresses could not take one over.",
+  offline: "The host's agent is not connected.",
+  drained: "The host is drained.",
+  deadline: "The deadline of the drain or the resume has passed.",
+
   // Troubles of a node.
   "node-fault": "The node has refused its desired state, or could not apply a part of it.",
   "flows-unpublished": "The agent can't publish flow events.",

@@ -1,0 +1,54 @@
+/** Taking a host out of service and bringing it back: the evidence and the verdict. */
+import type { Port } from "../flow/port.ts";
+import type { Cause, Explanation } from "./cause.ts";
+
+/**
+ * - `none`: no new client has come.
+ * - `unknown`: an agent does not report its clients.
+ * - `pending`: clients have come, and it is too early to judge.
+ * - `at-source`: new clients still arrive at the host that the address has left.
+ */
+export const clientOutcomes = ["served", "none", "unknown", "pending", "refused", "unanswered", "at-source"] as const;
+
+/** What the new clients of an address have met since it moved to `target`. */
+export interface ClientEvidence {
+  readonly address: string;
+  readonly target: string;
+  readonly outcome: (typeof clientOutcomes)[number];
+  /** The ports at which they fail. */
+  readonly ports: readonly Port[];
+}
+
+/** An operator may accept these. Nothing overrides an address or a connection that needs the host. */
+export const ignorableCauses = [
+  "clients-unserved",
+  "clients-at-source",
+  "shards",
+  "majority",
+  "control-service",
+  "mover",
+] as const satisfies readonly Cause[];
+export type IgnorableCause = (typeof ignorableCauses)[number];
+
+export function isIgnorable(word: string): word is IgnorableCause {
+  return ignorableCauses.some((cause) => cause === word);
+}
+
+export interface Reason extends Explanation {
+  /**
+   * What a drain or a resume does about it.
+   * - `wait`: its own work ends the reason.
+   * - `refuse`: it moves no address while the reason holds, and its dry run fails.
+   * - `undo`: its move harms clients, so it moves the addresses back.
+   */
+  readonly action: "wait" | "refuse" | "undo";
+  /** What the operator can do. */
+  readonly next: string;
+}
+
+export interface Verdict {
+  /** Why the answer is no, the most urgent one first. Empty: the answer is yes. */
+  readonly reasons: readonly Reason[];
+  /** Sentences that the operator should read in either case. */
+  readonly notices: readonly string[];
+}

@@ -1,0 +1,29 @@
+/** What an operator should know before switching a host off, although it does not forbid that. */
+import { counted } from "../api/units.ts";
+import type { HostFacts } from "./facts.ts";
+
+export function outageNotice({ host, control }: HostFacts): string[] {
+  if (control?.need !== "only" && control?.need !== "irreplaceable") return [];
+  const role = control.need === "only" ? "the only control host" : "a control host that the others can't replace now";
+  return [
+    `${host} is ${role}. While it is off, clients are still served.`,
+    "But commands and connection events stop, and only addresses on a LAN can fail over.",
+  ];
+}
+
+export function keptShardsNotice({ host, shards }: HostFacts): string[] {
+  if (shards === undefined || shards.staying === 0) return [];
+  return [`No other member accepts shards, so ${host} keeps ${counted(shards.staying, "shard")}.`];
+}
+
+/** A host can take an address over without a leader, and only its agent reports that. */
+export function offlineNotice({ host, isOffline }: HostFacts): string[] {
+  return isOffline ? [`The agent of ${host} is offline, so its host may hold an address that baton can't see.`] : [];
+}
+
+export function noClientsNotice({ clients = [] }: HostFacts): string[] {
+  const [first, ...others] = clients.filter(({ outcome }) => outcome === "none");
+  if (first === undefined) return [];
+  const addresses = others.length === 0 ? first.address : `${others.length + 1} of the addresses`;
+  return [`No new client has come to ${addresses} since the move.`];
+}

@@ -1,0 +1,109 @@
+/** The reasons why a host may not be switched off, or is not in service. verdict.ts lists which count for each question. */
+import type { Cause } from "../api/cause.ts";
+import type { ClientEvidence, Reason } from "../api/maintenance.ts";
+import { counted } from "../api/units.ts";
+import { useCause, useText } from "../api/use.ts";
+import type { Fault, HostFacts } from "./facts.ts";
+
+const portsNamedMax = 5;
+
+export function inUse({ uses = [] }: HostFacts): Reason[] {
+  return uses.map((use) => {
+    const cause = useCause(use);
+    const next =
+      cause === "floating-in-use"
+        ? `run baton floating on ${use.instance}`
+        : `see what has changed: baton remaps --address ${use.address}`;
+    return { cause, action: "wait", text: useText(use), next };
+  });
+}
+
+export function remoteFloating({ host, remoteFloating: address }: HostFacts): Reason[] {
+  if (address === undefined) return [];
+  const found = `${host} also has the floating address ${address}, which only the host itself can give up`;
+  return refusal("floating-in-use", { found, next: `run  baton drain  as root on ${host}` });
+}
+
+export function failingClients({ clients = [] }: HostFacts): Reason[] {
+  return clients.flatMap((evidence) => {
+    const failure = failureOf(evidence);
+    return failure === undefined ? [] : { ...failure, action: "undo" };
+  });
+}
+
+function failureOf({ address, target, outcome, ports }: ClientEvidence): Omit<Reason, "action"> | undefined {
+  const more = ports.length > portsNamedMax ? ` and ${ports.length - portsNamedMax} more` : "";
+  const named = `${ports.slice(0, portsNamedMax).join(", ")}${more}`;
+  const failures: Partial<Record<typeof outcome, Omit<Reason, "action">>> = {
+    refused: {
+      cause: "clients-unserved",
+      text: `${target} refuses new clients of ${address} at ${named}`,
+      next: `check the server and the firewall of ${target}`,
+    },
+    unanswered: {
+      cause: "clients-unserved",
+      text: `new clients of ${address} get no answer from ${target} at ${named}`,
+      next: `check the firewall and the routes of ${target}`,
+    },
+    "at-source": {
+      cause: "clients-at-source",
+      text: `new clients of ${address} still arrive at its old host, and not at ${target}`,
+      next: `check that the switches and routers accept the announcements of ${target}`,
+    },
+  };
+  return failures[outcome];
+}
+
+export function pendingClients({ clients = [] }: HostFacts): Reason[] {
+  return clients
+    .filter(({ outcome }) => outcome === "pending")
+    .map(({ address, target }) => ({
+      cause: "clients-unserved",
+      action: "wait",
+      text: `baton can't tell yet whether ${target} serves the new clients of ${address}`,
+      next: "wait longer",
+    }));
+}
+
+export function leavingShards({ host, shards }: HostFacts): Reason[] {
+  if (shards === undefined || shards.leaving === 0) return [];
+  const text = `${host} has yet to hand over ${counted(shards.leaving, "shard")}`;
+  const next = `check with  baton cluster members  that ${host} is draining and that another member is ready`;
+  return [{ cause: "shards", action: "wait", text, next }];
+}
+
+export function neededForMajority({ host, control }: HostFacts): Reason[] {
+  if (control?.need !== "majority") return [];
+  const states = control.absent.map((one) => `${one.host} ${one.isDrained ? "is drained" : "does not work fully"}`);
+  const first = control.absent.find(({ isDrained }) => isDrained);
+  return refusal("majority", {
+    found: `the cluster would have no leader without ${host}, because ${states.join(" and ") || "its store lacks copies"}`,
+    next: first === undefined ? "mend what  baton status  names" : `run  baton resume ${first.host}  first`,
+  });
+}
+
+export function stoppedControlServices({ host, control }: HostFacts): Reason[] {
+  return (control?.stopped ?? []).flatMap((service) =>
+    refusal("control-service", {
+      found: `the ${service} of ${host} is not ready`,
+      next: "start it, or read its log if it runs",
+    }),
+  );
+}
+
+export function offline({ host, isOffline }: HostFacts): Reason[] {
+  if (!isOffline) return [];
+  return refusal("offline", { found: `the agent of ${host} is not connected`, next: "start it, and try again" });
+}
+
+export function drained({ host, isDrained }: HostFacts): Reason[] {
+  return isDrained ? [{ cause: "drained", action: "wait", text: `${host} is drained`, next: "run  baton resume" }] : [];
+}
+
+export const stoppedServers = (facts: HostFacts): Reason[] => refusal("no-server", facts.servers);
+export const ownMover = (facts: HostFacts): Reason[] => refusal("mover", facts.mover);
+export const peersMover = (facts: HostFacts): Reason[] => refusal("mover", facts.peersMover);
+
+function refusal(cause: Cause, fault: Fault | undefined): Reason[] {
+  return fault === undefined ? [] : [{ cause, action: "refuse", text: fault.found, next: fault.next }];
+}
