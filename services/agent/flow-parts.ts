@@ -1,5 +1,6 @@
 /** Creates the agent's parts that find and publish this host's flows, and those that count and cut them in a drain. */
 
+import { ClientPorts } from "../../src/agent/checks/client-ports.ts";
 import { Listeners } from "../../src/agent/checks/listeners.ts";
 import { DatagramFlows } from "../../src/agent/drain/datagram-flows.ts";
 import { DrainWatch } from "../../src/agent/drain/drain-watch.ts";
@@ -74,7 +75,12 @@ export function openFlows(
   const listed = floating.flows(listings);
   // Connection events ask `tracking`, which needs their observer and is therefore created later.
   const host = connectionHost(surroundings, { tracking: () => tracking, health }, resources);
-  const flowEvents = openFlowEvents({ listings, listed, trackers, config, boot, host, log }, resources);
+  const clientPorts: ClientPorts = new ClientPorts({
+    flowsOf: (address) => observer.flowsOf(address),
+    clock: systemClock,
+  });
+  const onClientEnded = (key: FlowKey): void => clientPorts.onEnded(key);
+  const flowEvents = openFlowEvents({ onClientEnded, listings, listed, trackers, config, boot, host, log }, resources);
   const { observer, connections } = flowEvents;
   const ipvsEntries = resources.use(new IpvsEntries(kernel, systemClock, log));
   const datagrams = resources.use(new DatagramFlows(kernel, observer, ipvsEntries));
@@ -84,7 +90,7 @@ export function openFlows(
     log,
   });
   const translatedResets = translatedResetsOf(surroundings, resources);
-  const listeners = resources.use(new Listeners());
+  const listeners = resources.use(new Listeners(clientPorts));
   const tracking: Tracking = resources.use(
     trackingOf({ config, kernel, observer, connections, listings, listeners, fail, log }),
   );

@@ -2,21 +2,23 @@
 
 import { listenersMax, type Port, partsOfPort, sortedPorts } from "../../core/flow/port.ts";
 import type { Listener } from "../../core/node/status.ts";
-import { everyPort, type HostPorts } from "../../core/serving/judge.ts";
+import { accepts, everyPort, type HostPorts } from "../../core/serving/judge.ts";
 import { isHousekeepingPort } from "../../core/serving/server-ports.ts";
 import type { CheckedHost } from "../../host/checks/check-end.ts";
 import { findLateServers, latePortsOf } from "../../host/connections/late-servers.ts";
 import {
+  describerOf,
   type HostListener,
-  listenerOf,
   listenersOfSockets,
   listListeners,
   readEphemeralPorts,
+  sorterOf,
 } from "../../host/connections/listeners.ts";
 import { openConntrack } from "../../host/kernel/conntrack/conntrack.ts";
 import { rulesetGeneration } from "../../host/kernel/nftables/forward-filters.ts";
 import { type NatRule, publishedBy, readNatRules } from "../../host/kernel/nftables/published-ports.ts";
 import { listTcpListeners, openSockDiag } from "../../host/kernel/sockets/sock-diag.ts";
+import type { Arrival, ClientPorts } from "./client-ports.ts";
 
 /** A remap changes the ruleset all the time. The agent waits this many times as long as its last reading of the rules took. */
 const rulesPauseFactor = 200;
@@ -36,6 +38,11 @@ export class Listeners implements Disposable {
     dueMs: 0,
   };
   #udpPorts: readonly Port[] = [];
+  readonly #clients: ClientPorts;
+
+  constructor(clients: ClientPorts) {
+    this.#clients = clients;
+  }
 
   /** Empty before the first listing, and if there are too many listeners. */
   get report(): HostPorts {
@@ -57,17 +64,17 @@ export class Listeners implements Disposable {
   }
 
   /** Lists again. Returns whether the report has changed. */
-  check(): boolean {
+  check(arrivals: readonly Arrival[]): boolean {
     const before = JSON.stringify(this.report);
     const listed = listListeners(this.#sockets, publishedBy(this.#natRules()));
     this.#withoutSocket = listed.filter(({ via }) => via !== "socket");
-    const found = listed.filter(({ port }) => port !== everyPort).map(listenerOf);
+    const found = this.#describe(listed, arrivals);
     const isEphemeral = readEphemeralPorts();
     const all = new Map(found.map((listener) => [`${listener.port} ${listener.address}`, listener]));
     // Clients such as resolvers open many short-lived UDP sockets.
-    const lasting = [...all].filter(([key, { port }]) => {
+    const lasting = [...all].filter(([key, { port, clientsAt }]) => {
       const { protocol, number } = partsOfPort(port);
-      return protocol === "tcp" || !isEphemeral(protocol, number) || this.#seen.has(key);
+      return protocol === "tcp" || !isEphemeral(protocol, number) || this.#seen.has(key) || clientsAt !== undefined;
     });
     this.#seen = new Set(all.keys());
     this.#udpPorts = sortedPorts(lasting.flatMap(([, { port }]) => (partsOfPort(port).protocol === "udp" ? port : [])));
@@ -79,6 +86,18 @@ export class Listeners implements Disposable {
 
   [Symbol.dispose](): void {
     this.#resources.dispose();
+  }
+
+  #describe(listed: readonly HostListener[], arrivals: readonly Arrival[]): Listener[] {
+    const sort = sorterOf(listed);
+    const used = this.#clients.update(arrivals, (destination) => sort(destination).needingClients);
+    return listed
+      .filter(({ port }) => port !== everyPort)
+      .map(describerOf(listed))
+      .map((listener) => {
+        const clientsAt = used.get(listener.port)?.filter((address) => accepts(listener.address, address)) ?? [];
+        return clientsAt.length === 0 ? listener : { ...listener, clientsAt };
+      });
   }
 
   /** The search reads a file of each process, so the tunnel of a remap or a client's socket does not start one. */

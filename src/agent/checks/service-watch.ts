@@ -10,6 +10,7 @@ import type { Clock } from "../../runtime/clock.ts";
 import type { FlowSummaryWatch } from "../drain/flow-summary-watch.ts";
 import type { KernelState } from "../kernel/kernel-state.ts";
 import type { CheckRunner } from "./check-runner.ts";
+import type { Arrival } from "./client-ports.ts";
 import type { Daemons } from "./daemons.ts";
 import type { Listeners } from "./listeners.ts";
 
@@ -25,6 +26,13 @@ export interface ServiceWatchParts {
 
 // Slightly less than the period of an idle agent, so that none of its ticks comes too early.
 const listenersMs = 1_900;
+
+function arrivalsOf(state: AgentState | undefined): Arrival[] {
+  return (state?.addresses ?? []).map(({ address, private: own }) => ({
+    address,
+    destination: { address: own, isPublic: own === address },
+  }));
+}
 
 export class ServiceWatch {
   readonly #parts: ServiceWatchParts;
@@ -50,7 +58,7 @@ export class ServiceWatch {
     if (state.links.length === 0) return;
     this.#listenersDueMs = 0;
     // A remap could flip before the next tick.
-    if (hasNewLink) this.#parts.listeners.check();
+    if (hasNewLink) this.#parts.listeners.check(arrivalsOf(state));
     const isOnHost = state.links.some(({ hostAddress }) => hostAddress !== undefined);
     if (isOnHost && this.#parts.daemons.report.bgpSessions === undefined)
       this.#checkDaemons(state, this.#parts.clock.monotonicMs());
@@ -83,7 +91,11 @@ export class ServiceWatch {
     const lists = nowMs >= this.#listenersDueMs;
     if (lists) this.#listenersDueMs = nowMs + listenersMs;
     if (state !== undefined) summaries.count(state);
-    return [hosts.tick(nowMs), lists && listeners.check(), lists && this.#checkDaemons(state, nowMs)].includes(true);
+    return [
+      hosts.tick(nowMs),
+      lists && listeners.check(arrivalsOf(state)),
+      lists && this.#checkDaemons(state, nowMs),
+    ].includes(true);
   }
 
   /** Reads the counters of answers. Returns whether they have changed. */

@@ -20,7 +20,7 @@ import type { FlowSights } from "./flow-sights.ts";
 import type { KeptDatagrams } from "./kept-datagrams.ts";
 import type { ObserverParts } from "./observer-parts.ts";
 
-export interface IntakeParts extends Pick<ObserverParts, "connections" | "listed"> {
+export interface IntakeParts extends Pick<ObserverParts, "connections" | "listed" | "onClientEnded"> {
   readonly table: FlowTable;
   readonly comparer: FlowComparer;
   readonly sights: FlowSights;
@@ -93,6 +93,7 @@ export class EventIntake {
     const { key, state, forgotten } = change;
     const { connections, comparer, table, kept, apply } = this.#parts;
     const log = connections?.log;
+    if (record.tcpState === "TIME_WAIT" && change.direction === "in") this.#parts.onClientEnded?.(key);
     // A side flow may end after its address has returned, and before a listing has found it.
     if (state === "closed" && !forgotten) log?.sideChange(change, record);
     if (first !== undefined) {

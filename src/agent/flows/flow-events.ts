@@ -1,4 +1,5 @@
 /** Creates the parts that publish an agent's flow events (bus, publisher, observer), and their metrics. */
+
 import { Gauge, type Registry } from "prom-client";
 import { FlowPublisher } from "../../cluster/bus/flow-publisher.ts";
 import { connectBus, type NatsBus } from "../../cluster/bus/nats.ts";
@@ -16,6 +17,7 @@ import { FlowObserver } from "./flow-observer.ts";
 import type { HostListings } from "./host-listings.ts";
 import { HostLookups } from "./host-lookups.ts";
 import type { ListedFlows } from "./listings.ts";
+import type { ObserverParts } from "./observer-parts.ts";
 
 export interface FlowEvents {
   readonly bus: Pick<NatsBus, "trouble" | "publish">;
@@ -24,7 +26,7 @@ export interface FlowEvents {
   readonly connections: ConnectionEvents;
 }
 
-export interface FlowEventsParts {
+export interface FlowEventsParts extends Required<Pick<ObserverParts, "onClientEnded">> {
   readonly config: AgentConfig;
   readonly boot: Uint8Array;
   readonly listings: HostListings;
@@ -83,6 +85,7 @@ export function openFlowEvents(parts: FlowEventsParts, resources: AsyncDisposabl
     listed,
     visitSent,
     sink: publisher,
+    onClientEnded: parts.onClientEnded,
     connections,
     clock: systemClock,
     log,

@@ -3,7 +3,7 @@
 import type { GapCause } from "../../core/api/connection-events.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { Forward } from "../../core/flow/events.ts";
-import type { Flow } from "../../core/flow/flow.ts";
+import type { Flow, FlowKey } from "../../core/flow/flow.ts";
 import type { Layout } from "../../core/flow/layout.ts";
 import type { Layouts } from "../../core/flow/layouts.ts";
 import type { FlowChange } from "../../core/flow/sequencer.ts";
@@ -58,6 +58,8 @@ export interface ObserverParts {
   readonly listed?: ListedFlows | undefined;
   readonly visitSent?: VisitSent;
   readonly sink: FlowSink;
+  /** Gets each TCP connection of a client that has ended in order. */
+  readonly onClientEnded?: (key: FlowKey) => void;
   readonly connections?: ConnectionSink;
   readonly clock: Clock;
   readonly log: Logger;

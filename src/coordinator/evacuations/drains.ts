@@ -1,4 +1,5 @@
 /** What the leader does for a drain or a resume besides its evacuation. See src/core/evacuation/drain.ts. */
+
 import type { DrainTerms, EvacuationOrder, EvacuationPlan, PlannedMove } from "../../core/api/evacuation.ts";
 import { accept, type Failure, type Result } from "../../core/api/result.ts";
 import { cutOrderOf, drainRefusal, hasChangedCordonInVain, type MoveOutlook } from "../../core/evacuation/drain.ts";
@@ -6,6 +7,7 @@ import type { EvacuationRecord } from "../../core/evacuation/progress.ts";
 import { type Port, sortedPorts } from "../../core/flow/port.ts";
 import { portsOutside } from "../../core/flow/port-range.ts";
 import { destinationOf, judge, servedPorts } from "../../core/serving/judge.ts";
+import { isConfiguredServer } from "../../core/serving/server-ports.ts";
 import type { RemapRequests } from "../requests/remap-requests.ts";
 import type { FactSources } from "./facts.ts";
 
@@ -31,7 +33,7 @@ export class Drains {
         connected: cluster.nodes.get(plan.source)?.connected === true,
         cordoned: cluster.inventory.cordoned.has(plan.source),
       },
-      serverPorts: this.#serverPortsOf(plan.source),
+      serverPorts: this.#serverPortsOf(plan.source, () => true),
       holderOf: (address) => inventory.address(address)?.instance,
       outlookOf: (move) => this.#outlookOf(move, plan, waysOut.get(move.address)),
     });
@@ -43,7 +45,8 @@ export class Drains {
     if (drain === undefined) return accept({});
     const { cluster, inventory, remaps } = this.#parts;
     const changedCordon = cluster.inventory.cordoned.has(source) === (undo === true);
-    const serverPorts = undo ? [] : portsOutside(drain.ignorePorts, this.#serverPortsOf(source));
+    // The remaps store the ports that matter only with clients.
+    const serverPorts = undo ? [] : portsOutside(drain.ignorePorts, this.#serverPortsOf(source, isConfiguredServer));
     // The plan of a resume accepts that the instance lacks ports which only the present holders serve.
     const accepted = undo ? plan.moves.flatMap((move) => this.#outlookOf(move, plan, undefined).lacking) : [];
     const ignorePorts = [...new Set([...drain.ignorePorts, ...accepted])];
@@ -64,11 +67,11 @@ export class Drains {
   }
 
   /** Empty until the agent has listed its servers. */
-  #serverPortsOf(instance: string): readonly Port[] {
+  #serverPortsOf(instance: string, counts: typeof isConfiguredServer): readonly Port[] {
     const { world, inventory } = this.#parts.cluster;
     const status = world.agents.get(instance)?.status;
     const own = inventory.nodes.get(instance)?.privateAddresses ?? [];
-    return sortedPorts(own.flatMap((address) => servedPorts(status, { address, isPublic: false }) ?? []));
+    return sortedPorts(own.flatMap((address) => servedPorts(status, { address, isPublic: false }, counts) ?? []));
   }
 
   /** `wayOut`: the remap with which the address has left the target. The target must listen where it did then. */

@@ -143,6 +143,10 @@ export interface Listener {
   readonly address: IpAddress;
   /** An IPVS service whose real servers reply to the clients themselves. */
   readonly directRouting?: true;
+  /** It matters for a move only with clients. Absent: the port's number decides (src/core/serving/server-ports.ts). */
+  readonly needsClients?: boolean;
+  /** The addresses at which clients have lately come to a listener that would not matter otherwise. */
+  readonly clientsAt?: readonly IpAddress[];
 }
 
 /** A port of a server with one writer. */

@@ -7,16 +7,11 @@ import type { AddressEdge } from "../api/edge.ts";
 import { familyOf, type IpAddress } from "../flow/address.ts";
 import { type Port, partsOfPort, sortedPorts } from "../flow/port.ts";
 import type { Listener, NodeStatus } from "../node/status.ts";
-import { firstEphemeralPort, isBatonPort, isHousekeepingPort } from "./server-ports.ts";
+import { type Destination, everyPort, firstRegisteredPort, isServer } from "./server-ports.ts";
+
+export { type Destination, everyPort };
 
 export type HostPorts = Pick<NodeStatus, "listeners" | "latePorts">;
-
-/** The destination address of the clients' packets when they arrive at a host. */
-export interface Destination {
-  readonly address: IpAddress;
-  /** It is the public address, which the host has only while it is the holder. Otherwise it is a private address. */
-  readonly isPublic: boolean;
-}
 
 /**
  * - `late`: a server runs that binds the address when its host gets it. The move must confirm that.
@@ -27,9 +22,6 @@ export type Verdict = "serves" | "late" | "unknown" | "lacking";
 /** The ports with each verdict except `serves`. */
 export type Fitness = Readonly<Record<Exclude<Verdict, "serves">, readonly Port[]>>;
 
-/** A service of IPVS with this port takes all ports. */
-export const everyPort = 0;
-const firstRegisteredPort = 1_024;
 const deferralWeight = 2 ** 30;
 
 /** `edge`: undefined for the gateways. */
@@ -46,18 +38,15 @@ export function accepts(bound: IpAddress, address: IpAddress): boolean {
   return bound === address || bound === (familyOf(address) === 4 ? "0.0.0.0" : "::");
 }
 
-/**
- * The ports at which the host serves clients; undefined without a report. The host's and baton's own ports count only if the
- * listener names the public address.
- */
-export function servedPorts(host: HostPorts | undefined, destination: Destination): readonly Port[] | undefined {
-  const isServer = ({ port, address }: Listener): boolean => {
-    const { protocol, number } = partsOfPort(port);
-    if (number === everyPort || number >= firstEphemeralPort) return false;
-    const isNamed = destination.isPublic && address === destination.address;
-    return !isHousekeepingPort(protocol, number) && (isNamed || !isBatonPort(number));
-  };
-  const servers = host?.listeners?.filter((one) => accepts(one.address, destination.address) && isServer(one));
+/** The ports at which the host serves clients; undefined without a report. */
+export function servedPorts(
+  host: HostPorts | undefined,
+  destination: Destination,
+  counts: typeof isServer = isServer,
+): readonly Port[] | undefined {
+  const servers = host?.listeners?.filter(
+    (one) => accepts(one.address, destination.address) && counts(one, destination),
+  );
   return servers && sortedPorts(servers.map(({ port }) => port));
 }
 

@@ -1,6 +1,7 @@
 /** The steps in which this host hands its floating addresses to its peers, and takes them back. */
 
 import { familyOf, type IpAddress } from "../../core/flow/address.ts";
+import type { FlowKey } from "../../core/flow/flow.ts";
 import type { PortRange } from "../../core/flow/port-range.ts";
 import { type FloatingAddress, peersOf, sharedWith } from "../../host/dataplane/floating/layout.ts";
 import { justFailedMs, type PriorityFloor } from "../../host/dataplane/floating/vrrp-rules.ts";
@@ -19,7 +20,7 @@ import { answerOf } from "../planned/questions.ts";
 import { type PeerReadiness, readReadiness } from "../planned/readiness.ts";
 import { findStopped, floorsInForce, withoutIgnored } from "./own-servers.ts";
 import { HandoverFile } from "./record.ts";
-import { distinctServices, findServices, withConnections } from "./services.ts";
+import { distinctServices, findServices, watchUnsurePorts, withConnections } from "./services.ts";
 import {
   hasHealthyPeers,
   lacksAll,
@@ -120,8 +121,14 @@ export class Handover implements Disposable {
     return [...new Set(findStopped(this.#kernelReader, this.#recordedServers()).map(portOf))];
   }
 
+  /** Returns the clients that {@link announce} could not find in the kernel's tables. */
+  watchPorts(): Promise<FlowKey[]> {
+    const held = this.#atShutdown ? [] : this.held();
+    return watchUnsurePorts(this.#kernelReader, held, this.#overrides.ignorePorts ?? [], this.#context);
+  }
+
   /** Tells the peers that this host wants to drain. */
-  announce(warn: (text: string) => void): void {
+  announce(warn: (text: string) => void, watched: readonly FlowKey[] = []): void {
     const held = this.held();
     const asked = new Set(peersOf(this.#addresses).flatMap((peer) => sharedWith(peer, this.#addresses).slice(0, 1)));
     const services = [
@@ -129,6 +136,7 @@ export class Handover implements Disposable {
       ...findServices(this.#kernelReader, held, {
         ignored: this.#overrides.ignorePorts ?? [],
         onlyServers: this.#atShutdown,
+        watched,
       }),
     ];
     if (services.length > servicesMax)
@@ -136,7 +144,8 @@ export class Handover implements Disposable {
         `baton asks the peers about only ${servicesMax - asked.size} of this host's ${services.length - asked.size} ports`,
       );
     const search = { ignored: this.#overrides.ignorePorts ?? [], onlyServers: true };
-    if (!this.#atShutdown) this.#announced = findServices(this.#kernelReader, this.#addresses, search);
+    if (!this.#atShutdown)
+      this.#announced = [...findServices(this.#kernelReader, this.#addresses, search), ...services.slice(asked.size)];
     this.file.update({ atShutdown: this.#atShutdown });
     this.#drainRequests.announce({
       held: held.map(({ address }) => address),

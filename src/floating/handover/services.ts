@@ -1,28 +1,30 @@
 /** Finds the ports at which this host serves clients of its floating addresses. */
 
+import type { IpAddress } from "../../core/flow/address.ts";
+import type { FlowKey } from "../../core/flow/flow.ts";
 import { includesPort, type PortRange } from "../../core/flow/port-range.ts";
-import { everyPort } from "../../core/serving/judge.ts";
-import { isBatonPort } from "../../core/serving/server-ports.ts";
-import { type HostListener, listensAt, listListeners, serversAmong } from "../../host/connections/listeners.ts";
+import { firstEphemeralPort } from "../../core/serving/server-ports.ts";
+import {
+  type HostListener,
+  listensAt,
+  listListeners,
+  readEphemeralPorts,
+  type SortedListeners,
+  sorterOf,
+} from "../../host/connections/listeners.ts";
 import type { FloatingAddress } from "../../host/dataplane/floating/layout.ts";
 import { isFollowed } from "../../host/dataplane/floating/ports.ts";
-import { isTunnelPort } from "../../host/dataplane/floating/tunnel.ts";
 import { conntrackUsage } from "../../host/kernel/conntrack/conntrack.ts";
 import { readDurableFile } from "../../runtime/durable-file.ts";
 import type { FloatingKernelReader } from "../kernel-reader.ts";
 import type { Service } from "../planned/drain-request.ts";
+import { watchArrivals } from "../ports/arrival-watch.ts";
+import { findClientPorts } from "../ports/client-ports.ts";
 
 /** DNS and DHCP have no lasting flows. */
 const flowlessUdpPorts = [53, 67, 547];
 /** On a host with more sockets and tracking entries, a listing would delay the handover. */
 const listedMax = 1_000;
-
-/** baton's own services and tunnels differ from host to host. */
-const mayBeBatons = ({ via, protocol, port }: HostListener): boolean =>
-  via === "socket" && (isBatonPort(port) || (protocol === "udp" && isTunnelPort(port)));
-
-const serversOf = (listeners: readonly HostListener[]): HostListener[] =>
-  serversAmong(listeners).filter((listener) => !mayBeBatons(listener));
 
 function isBusyHost(): boolean {
   const text = ["sockstat", "sockstat6"].map((name) => readDurableFile(`/proc/self/net/${name}`) ?? "").join("");
@@ -37,55 +39,80 @@ function isBusyHost(): boolean {
 export function mayHaveConnections(kernelReader: FloatingKernelReader, addresses: readonly FloatingAddress[]): boolean {
   const held = addresses.filter(({ address }) => kernelReader.holds(address));
   if (held.length > 0 && isBusyHost()) return true;
-  const servers = serversOf(listListeners(kernelReader));
+  const listeners = listListeners(kernelReader);
+  const sort = sorterOf(listeners);
   const mayHaveFlows = (entry: FloatingAddress, server: HostListener): boolean =>
     entry.keep === "planned" &&
     server.protocol === "udp" &&
     !flowlessUdpPorts.includes(server.port) &&
     isFollowed(entry, "udp", server.port);
   return (
-    held.some((entry) =>
-      servers.some(
-        (server) => listensAt(server, entry.address) && (server.via === "ipvs" || mayHaveFlows(entry, server)),
-      ),
+    held.some(
+      (entry) =>
+        listeners.some((each) => each.via === "ipvs" && listensAt(each, entry.address)) ||
+        sort({ address: entry.address, isPublic: true }).configured.some((server) => mayHaveFlows(entry, server)),
     ) || [...kernelReader.count(addresses).values()].some(({ total }) => total > 0)
   );
 }
 
 interface Search {
   readonly ignored: readonly PortRange[];
-  /** Leaves out the other listeners, and so needs no listing of the connections. */
+  /** Leaves out the listeners that matter only with clients, and so needs no listing of the connections. */
   readonly onlyServers: boolean;
+  /** What {@link watchUnsurePorts} has returned. */
+  readonly watched?: readonly FlowKey[];
+}
+
+function sortListeners(
+  kernelReader: FloatingKernelReader,
+  addresses: readonly FloatingAddress[],
+  ignored: readonly PortRange[],
+): (SortedListeners & { readonly address: IpAddress })[] {
+  const sort = sorterOf(
+    listListeners(kernelReader).filter(({ protocol, port }) => !includesPort(ignored, protocol, port)),
+  );
+  return addresses.map(({ address }) => ({ address, ...sort({ address, isPublic: true }) }));
+}
+
+/** Watches for clients at the ports that the kernel may have chosen. Returns at once if this host has no such listener. */
+export function watchUnsurePorts(
+  kernelReader: FloatingKernelReader,
+  held: readonly FloatingAddress[],
+  ignored: readonly PortRange[],
+  context: Parameters<typeof watchArrivals>[2],
+): Promise<FlowKey[]> {
+  const isEphemeral = readEphemeralPorts();
+  const unsure = sortListeners(kernelReader, held, ignored).flatMap(({ address, needingClients }) =>
+    needingClients
+      .filter(({ protocol, port }) => port >= firstEphemeralPort || isEphemeral(protocol, port))
+      .map(({ protocol, port }) => ({ address, protocol, port })),
+  );
+  return watchArrivals(kernelReader.netfilter, distinctServices(unsure), context);
 }
 
 /**
- * The ports of all servers, also those that baton leaves out. Another TCP listener, such as one at an ephemeral port, counts if it has
- * a connection. Each port comes once before any comes for a second address.
+ * The ports that matter (src/core/serving/server-ports.ts), also those whose connections baton does not keep. Each port comes once
+ * before any comes for a second address.
  */
 export function findServices(
   kernelReader: FloatingKernelReader,
   addresses: readonly FloatingAddress[],
-  { ignored, onlyServers }: Search,
+  { ignored, onlyServers, watched }: Search,
 ): Service[] {
-  const listeners = listListeners(kernelReader).filter(
-    ({ protocol, port }) => port !== everyPort && !includesPort(ignored, protocol, port),
-  );
-  const servicesOf = (some: readonly HostListener[]): Service[] =>
-    addresses.flatMap(({ address }) =>
-      some
-        .filter((listener) => listensAt(listener, address))
-        .map(({ via, protocol, port }) => ({
-          address,
-          protocol,
-          port,
-          ...(via === "dnat" && protocol === "udp" && { isPublishedUdp: true }),
-        })),
+  const sorted = sortListeners(kernelReader, addresses, ignored);
+  const unsure = new Map(sorted.map(({ address, needingClients }) => [address, onlyServers ? [] : needingClients]));
+  const used = findClientPorts(kernelReader, unsure, watched);
+  const all = sorted.flatMap(({ address, configured, needingClients }) => {
+    const proven = needingClients.filter(({ protocol, port }) => used.get(address)?.includes(`${protocol}/${port}`));
+    return [...configured, ...proven].map(
+      ({ via, protocol, port }): Service => ({
+        address,
+        protocol,
+        port,
+        ...(via === "dnat" && protocol === "udp" && { isPublishedUdp: true }),
+      }),
     );
-  const servers = new Set(serversOf(listeners));
-  const others = onlyServers
-    ? []
-    : listeners.filter((listener) => listener.protocol === "tcp" && !servers.has(listener));
-  const all = [...servicesOf([...servers]), ...withConnections(kernelReader, servicesOf(others))];
+  });
   return [...Map.groupBy(distinctServices(all), ({ protocol, port }) => `${protocol} ${port}`).values()]
     .flatMap((ofPort) => ofPort.map((service, rank) => ({ service, rank })))
     .sort((one, other) => one.rank - other.rank || one.service.port - other.service.port)

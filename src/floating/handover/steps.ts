@@ -32,7 +32,7 @@ export async function drainHost(handover: Handover, caller: DrainCaller): Promis
   };
   using guard = staysDrained ? undefined : caller.guard();
   try {
-    handover.announce(warn);
+    handover.announce(warn, await handover.watchPorts());
     caller.say("Asking the peers whether they are ready.");
     const objection = await handover.untilReady(warn);
     if (objection !== undefined) throw caller.errorOf("refused", objection);

@@ -2,8 +2,7 @@
 
 import type { IpAddress } from "../../core/flow/address.ts";
 import { type Port, partsOfPort } from "../../core/flow/port.ts";
-import { everyPort } from "../../core/serving/judge.ts";
-import { listensAt, listListeners, serversAmong } from "../../host/connections/listeners.ts";
+import { listListeners, sorterOf } from "../../host/connections/listeners.ts";
 import type { FloatingAddress } from "../../host/dataplane/floating/layout.ts";
 import { isFollowed } from "../../host/dataplane/floating/ports.ts";
 import type { FloatingKernelReader } from "../kernel-reader.ts";
@@ -33,13 +32,12 @@ export function forecastDrain(
   held: readonly FloatingAddress[],
 ): Forecast[] {
   const counts = countAllPorts(kernelReader, served);
-  const udpServers = serversAmong(listListeners(kernelReader)).filter(
-    ({ protocol, port }) => protocol === "udp" && port !== dnsPort && port !== everyPort,
-  );
+  const sort = sorterOf(listListeners(kernelReader));
   return served.map((entry) => {
     const moves = held.some(({ address }) => address === entry.address);
     const open = [...(counts.get(entry.address) ?? [])];
-    const listeners = moves ? udpServers.filter((each) => listensAt(each, entry.address)) : [];
+    const servers = moves ? sort({ address: entry.address, isPublic: true }).configured : [];
+    const listeners = servers.filter(({ protocol, port }) => protocol === "udp" && port !== dnsPort);
     const udp = [...new Set(listeners.map(({ port }): Port => `udp/${port}`))];
     return {
       entry,

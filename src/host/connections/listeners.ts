@@ -5,7 +5,14 @@ import type { Protocol } from "../../core/flow/flow.ts";
 import type { ListenersByPort } from "../../core/flow/interruptions.ts";
 import type { Listener } from "../../core/node/status.ts";
 import { accepts, everyPort } from "../../core/serving/judge.ts";
-import { firstEphemeralPort, isHousekeepingPort } from "../../core/serving/server-ports.ts";
+import {
+  type Destination,
+  firstEphemeralPort,
+  isConfiguredServer,
+  lastEphemeralPort,
+  needsClientsAmong,
+  usuallyNeedsClients,
+} from "../../core/serving/server-ports.ts";
 import { routesDirectly } from "../dataplane/nft/virtual-services.ts";
 import { listIpvsServices } from "../kernel/ipvs.ts";
 import { KernelError } from "../kernel/kernel-error.ts";
@@ -26,7 +33,7 @@ export interface ServicePort {
 /** Its address may be one of the {@link wildcards}. Only a service of IPVS has the port {@link everyPort}. */
 export type HostListener = ServicePort &
   (
-    | { readonly via: "socket"; readonly inode: number }
+    | { readonly via: "socket"; readonly inode: number; readonly backlog?: number | undefined }
     | { readonly via: "dnat"; readonly target: IpAddress; readonly targetPort: number }
     | { readonly via: "ipvs"; readonly directRouting: boolean }
   );
@@ -36,7 +43,7 @@ export const wildcards: Readonly<Record<AddressFamily, IpAddress>> = {
   6: "::" as IpAddress,
 };
 
-const defaultEphemeral = { first: firstEphemeralPort, last: 60_999 } as const;
+const defaultEphemeral = { first: firstEphemeralPort, last: lastEphemeralPort } as const;
 
 /**
  * Leaves out loopback addresses. A port appears once for each socket, rule and address family.
@@ -83,13 +90,30 @@ export function readEphemeralPorts(): (protocol: Protocol, port: number) => bool
   return (protocol, port) => port >= first && port <= last && (protocol === "udp" || port >= defaultEphemeral.first);
 }
 
-/** Leaves out sockets at housekeeping ports and at ephemeral ports, which differ from host to host. */
-export function serversAmong(listeners: readonly HostListener[]): HostListener[] {
-  const isEphemeral = readEphemeralPorts();
-  return listeners.filter(
-    ({ via, protocol, port }) =>
-      via !== "socket" || !(isHousekeepingPort(protocol, port) || isEphemeral(protocol, port)),
-  );
+/** Returns {@link listenerOf} for these listeners, with what only this host can tell about their ports. */
+export function describerOf(listeners: readonly HostListener[]): (listener: HostListener) => Listener {
+  const test = needsClientsAmong(listeners, readEphemeralPorts());
+  return (listener) => {
+    const needsClients = test(listener);
+    const isUsual = needsClients === usuallyNeedsClients(listener.protocol, listener.port);
+    return { ...listenerOf(listener), ...(!isUsual && { needsClients }) };
+  };
+}
+
+export interface SortedListeners {
+  /** They matter for a move also without clients. */
+  readonly configured: readonly HostListener[];
+  readonly needingClients: readonly HostListener[];
+}
+
+/** Returns a function that sorts the listeners of a destination. It leaves out services of IPVS that take every port. */
+export function sorterOf(listeners: readonly HostListener[]): (destination: Destination) => SortedListeners {
+  const describe = describerOf(listeners);
+  return (destination) => {
+    const own = listeners.filter((each) => each.port !== everyPort && listensAt(each, destination.address));
+    const groups = Map.groupBy(own, (each) => isConfiguredServer(describe(each), destination));
+    return { configured: groups.get(true) ?? [], needingClients: groups.get(false) ?? [] };
+  };
 }
 
 export function listenersOfSockets(
@@ -98,9 +122,16 @@ export function listenersOfSockets(
 ): Extract<HostListener, { via: "socket" }>[] {
   return sockets
     .filter(({ localPort }) => localPort > 0)
-    .flatMap(({ local, localPort, isWildcard, families, inode }) => {
+    .flatMap(({ local, localPort, isWildcard, families, inode, backlog }) => {
       const addresses = isWildcard ? families.map((family) => wildcards[family]) : [local];
-      return addresses.map((address) => ({ via: "socket" as const, protocol, address, port: localPort, inode }));
+      return addresses.map((address) => ({
+        via: "socket" as const,
+        protocol,
+        address,
+        port: localPort,
+        inode,
+        backlog,
+      }));
     });
 }
 

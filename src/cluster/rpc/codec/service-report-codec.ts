@@ -26,7 +26,7 @@ export function serviceReportsToProto(status: NodeStatus): Pick<proto.NodeStatus
   return {
     checks: checks.map(({ address, ...result }) => ({ address, result })),
     listeners: listeners && {
-      listeners: listeners.map((each) => ({ directRouting: false, ...each })),
+      listeners: listeners.map((each) => ({ directRouting: false, ...each, clientsAt: [...(each.clientsAt ?? [])] })),
       late: latePorts && { ports: [...latePorts] },
     },
     censuses: censuses.map((summary) => ({ address: summary.address, groups: groupsToProto(summary) })),
@@ -52,6 +52,10 @@ export function readServiceReports(message: proto.NodeStatus): Pick<NodeStatus, 
     ...addressOf(report, field),
     port: readServicePort(report.port, `${field}.port`),
     ...(report.directRouting && { directRouting: true as const }),
+    ...(report.needsClients !== undefined && { needsClients: report.needsClients }),
+    ...(report.clientsAt.length > 0 && {
+      clientsAt: readList(`${field}.clients_at`, report.clientsAt, addressesMax, (text, at) => readAddress(at, text)),
+    }),
   }));
   const databases = readList("databases", message.databases, listenersMax, (report, field) => ({
     ...addressOf(report, field),

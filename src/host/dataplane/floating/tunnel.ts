@@ -1,7 +1,9 @@
 /** Tunnels between the hosts of a floating address. Each end computes its tunnel from the two hosts' addresses alone. */
+
 import { type AddressFamily, familyOf, type IpAddress, ipAddressFromBytes } from "../../../core/flow/address.ts";
 import { fnv1a32 } from "../../../core/flow/shard.ts";
 import { overheadBytes } from "../../../core/remap/channel.ts";
+import { floatingVxlanPort } from "../../../core/serving/server-ports.ts";
 
 export const tunnelKinds = ["vxlan", "gre", "ipip", "wireguard"] as const;
 export type TunnelKind = (typeof tunnelKinds)[number];
@@ -35,14 +37,11 @@ const udpPort = (port: number): string => `UDP port ${port}`;
 
 /** The ports are outside Linux's range of ephemeral ports. Each WireGuard device needs its own. */
 const kinds: Readonly<Record<TunnelKind, Kind>> = {
-  vxlan: { fragments: [4], port: () => 7_430, traffic: udpPort },
+  vxlan: { fragments: [4], port: () => floatingVxlanPort, traffic: udpPort },
   gre: { fragments: [], port: () => 0, traffic: () => "IP protocol 47" },
   ipip: { fragments: [], port: () => 0, traffic: (_, family) => `IP protocol ${family === 4 ? 4 : 41}` },
   wireguard: { fragments: [4, 6], port: (id) => 61_000 + (id % 4_096), traffic: udpPort },
 };
-
-/** Whether a tunnel may listen at this UDP port. */
-export const isTunnelPort = (port: number): boolean => port === kinds.vxlan.port(0) || port >= kinds.wireguard.port(0);
 
 const ethernetMtu = 1_500;
 const devicePrefix = "baton-f-";

@@ -226,6 +226,11 @@ export function decodeSocket(payload: Uint8Array): TcpSocket | undefined {
   };
 }
 
+/** The length of the accept queue, for the answer about a TCP listener. */
+export function decodeBacklog(payload: Uint8Array): number {
+  return viewOf(payload).getUint32(answerField.unsent, true);
+}
+
 /** The id of the cgroup (version 2) in which the socket was created. Undefined before Linux 5.8. */
 export function decodeCgroup(payload: Uint8Array): bigint | undefined {
   const id = decodeAttributes(payload.subarray(answerBytes))?.bytes(attributeNumber.cgroup);

@@ -10,6 +10,7 @@ import { type ErrnoName, KernelError } from "../kernel-error.ts";
 import type { NetlinkMessage } from "../netlink/attributes.ts";
 import { NetlinkSocket, netlinkFamily } from "../netlink/netlink.ts";
 import {
+  decodeBacklog,
   decodeCgroup,
   decodeSocket,
   destroyRequest,
@@ -55,6 +56,8 @@ export interface TcpListener {
   readonly inode: number;
   readonly uid: number;
   readonly cgroup?: bigint | undefined;
+  /** The length of a TCP listener's accept queue. */
+  readonly backlog?: number | undefined;
 }
 
 export type DestroyOutcome =
@@ -133,7 +136,8 @@ function listenersOf(messages: Iterable<NetlinkMessage>): TcpListener[] {
     const { local, localPort, inode, uid } = socket;
     const isWildcard = local === "0.0.0.0" || local === "::";
     const cgroup = decodeCgroup(message.payload);
-    listeners.push({ local, localPort, isWildcard, families: familiesOf(socket), inode, uid, cgroup });
+    const backlog = socket.state === "LISTEN" ? decodeBacklog(message.payload) : undefined;
+    listeners.push({ local, localPort, isWildcard, families: familiesOf(socket), inode, uid, cgroup, backlog });
   }
   return listeners;
 }

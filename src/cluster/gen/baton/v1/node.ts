@@ -778,6 +778,12 @@ export interface Listener {
   address: string;
   /** An IPVS service whose real servers reply to the clients themselves. */
   directRouting: boolean;
+  /** It matters for a move only with clients. Absent: the port's number decides. */
+  needsClients?:
+    | boolean
+    | undefined;
+  /** The addresses at which clients have lately come to a listener that would not matter otherwise. */
+  clientsAt: string[];
 }
 
 export interface CensusReport {
@@ -6113,7 +6119,7 @@ export const LatePorts: MessageFns<LatePorts> = {
 };
 
 function createBaseListener(): Listener {
-  return { port: "", address: "", directRouting: false };
+  return { port: "", address: "", directRouting: false, needsClients: undefined, clientsAt: [] };
 }
 
 export const Listener: MessageFns<Listener> = {
@@ -6126,6 +6132,12 @@ export const Listener: MessageFns<Listener> = {
     }
     if (message.directRouting !== false) {
       writer.uint32(24).bool(message.directRouting);
+    }
+    if (message.needsClients !== undefined) {
+      writer.uint32(32).bool(message.needsClients);
+    }
+    for (const v of message.clientsAt) {
+      writer.uint32(42).string(v!);
     }
     return writer;
   },
@@ -6167,6 +6179,22 @@ export const Listener: MessageFns<Listener> = {
             message.directRouting = reader.bool();
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.needsClients = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.clientsAt.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -6187,6 +6215,8 @@ export const Listener: MessageFns<Listener> = {
     message.port = object.port ?? "";
     message.address = object.address ?? "";
     message.directRouting = object.directRouting ?? false;
+    message.needsClients = object.needsClients ?? undefined;
+    message.clientsAt = object.clientsAt?.map((e) => e) || [];
     return message;
   },
 };
