@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { ConnectionClosed, ConnectionEnd, ConnectionOpened } from "../../src/core/api/connection-events.ts";
 import { type AddressKind, ModelAgent } from "../support/model-agent.ts";
-import { firstTranslatedPort, type Segment, type Sender } from "../support/model-kernel.ts";
+import { firstTranslatedPort, type Packet, type Segment, type Sender } from "../support/model-kernel.ts";
 import { ip } from "../unit/host/dataplane/agent-states.ts";
 
 const senders = fc.constantFrom<Sender>("client", "server");
@@ -151,8 +151,8 @@ function expectMatch([opened, closed]: ReturnType<typeof pairsOf>[number], truth
 async function withoutEntry(kind: AddressKind, cause: "flushed" | "expired", isOld = false) {
   const agent = new ModelAgent(kind);
   const { kernel, clock } = agent;
-  const send = (...packets: `${Sender} ${Segment}`[]): void => {
-    for (const packet of packets) kernel.packet(firstTranslatedPort, ...(packet.split(" ") as [Sender, Segment]), 40);
+  const send = (...packets: Packet[]): void => {
+    kernel.send(firstTranslatedPort, ...packets);
   };
   if (!isOld) agent.start();
   send("client syn", "server syn-ack", "client ack");
@@ -213,7 +213,7 @@ describe.each(["mapped", "floating"] as const)("the connections of a %s address"
       await agent.clock.advance(180_000);
       send("client fin", "server ack", "server fin", "client ack");
       await agent.clock.advance(1_000);
-      expect(told()).toEqual(["opened", "closed"]);
+      expect([told(), agent.kernel.changedEntries]).toEqual([["opened", "closed"], []]);
       expect(agent.events.slice(eventsBefore)).toEqual([expect.not.objectContaining({ bytesIn: expect.anything() })]);
     },
   );
@@ -265,9 +265,7 @@ it("a client that waits for a full queue is one connection, also after a restart
   const { kernel, clock, observer, log, address } = agent;
   const [withCookie, withRequest, ended] = [7, 8, 9];
   const beginning = { openedAtMs: clock.nowMs(), steadyMs: clock.monotonicMs(), direction: "in" } as const;
-  for (const port of [withCookie, withRequest, ended])
-    for (const packet of ["client syn", "server syn-ack", "client ack"])
-      kernel.packet(port, ...(packet.split(" ") as [Sender, Segment]), 40);
+  for (const port of [withCookie, withRequest, ended]) kernel.send(port, "client syn", "server syn-ack", "client ack");
   kernel.setSocket(withRequest, "SYN_RECV");
   kernel.packet(ended, "server", "ack", 1_000);
   log.mode = "recovering";
@@ -287,8 +285,7 @@ it("a waiting client gets no second id if it is served while the agent recovers 
   const agent = new ModelAgent("mapped");
   const { kernel, clock, log } = agent;
   kernel.isSubscribed = true;
-  for (const packet of ["client syn", "server syn-ack", "client ack", "client ack"])
-    kernel.packet(7, ...(packet.split(" ") as [Sender, Segment]), 40);
+  kernel.send(7, "client syn", "server syn-ack", "client ack", "client ack");
   kernel.takeEvents();
   log.mode = "recovering";
   agent.start();
@@ -299,7 +296,7 @@ it("a waiting client gets no second id if it is served while the agent recovers 
   expect([agent.ports, agent.events]).toEqual([[], []]);
 });
 
-it.each<[string, string[], string[], string[], string]>([
+it.each<[string, Packet[], Packet[], Packet[], string]>([
   ["reset", ["client ack"], ["server rst"], [], "reset"],
   ["closed", ["client ack"], ["client fin", "server fin", "client ack"], [], "closed"],
   ["half-closed", ["client ack"], ["client fin"], ["server fin", "client ack"], "closed"],
@@ -309,8 +306,8 @@ it.each<[string, string[], string[], string[], string]>([
   async (_, request, unread, later, end) => {
     const agent = new ModelAgent("floating");
     const { kernel, clock, observer, log, address } = agent;
-    const send = (packets: string[]) => {
-      for (const packet of packets) kernel.packet(7, ...(packet.split(" ") as [Sender, Segment]), 40);
+    const send = (packets: Packet[]) => {
+      kernel.send(7, ...packets);
     };
     const beginning = { openedAtMs: clock.nowMs(), steadyMs: clock.monotonicMs(), direction: "in" } as const;
     kernel.isSubscribed = true;
@@ -332,18 +329,18 @@ it.each<[string, string[], string[], string[], string]>([
   },
 );
 
-it.each([
+it.each<[string, Packet[], Packet[]]>([
   ["unfinished", ["client syn", "server syn-ack"], []],
   ["refused", ["client syn"], ["server rst"]],
 ])("a restarted agent takes no %s handshake for a connection of its last run (T2)", async (_, listed, unread) => {
   const agent = new ModelAgent("mapped");
   const { kernel, clock, observer, log, address } = agent;
   const beginning = { openedAtMs: clock.nowMs(), steadyMs: clock.monotonicMs(), direction: "in" } as const;
-  for (const packet of listed) kernel.packet(7, ...(packet.split(" ") as [Sender, Segment]), 40);
+  kernel.send(7, ...listed);
   log.mode = "recovering";
   agent.start();
   await clock.advance(3_000);
-  for (const packet of unread) kernel.packet(7, ...(packet.split(" ") as [Sender, Segment]), 40);
+  kernel.send(7, ...unread);
   const key = { address, protocol: "tcp", port: 80, peer: ip("198.51.100.2"), peerPort: 7 } as const;
   expect([agent.ports, observer.resume(key, beginning)]).toEqual([[7], false]);
 });
@@ -354,8 +351,7 @@ it.each(["mapped", "floating"] as const)(
     const agent = new ModelAgent(kind);
     const { kernel, clock } = agent;
     kernel.isSubscribed = true;
-    for (const packet of ["client syn", "server syn-ack", "client ack", "client ack"])
-      kernel.packet(7, ...(packet.split(" ") as [Sender, Segment]), 40);
+    kernel.send(7, "client syn", "server syn-ack", "client ack", "client ack");
     kernel.takeEvents();
     agent.start();
     await clock.advance(8_000);
@@ -366,7 +362,7 @@ it.each(["mapped", "floating"] as const)(
   },
 );
 
-it.each([
+it.each<[string, Packet[]]>([
   ["closed", ["client fin", "server fin", "client ack"]],
   ["reset", ["server rst"]],
 ])(
@@ -375,9 +371,8 @@ it.each([
     const agent = new ModelAgent("mapped");
     agent.start();
     await agent.clock.advance(1_000);
-    const late = ["client fin", "server ack"];
-    for (const packet of [...late, "client syn", "server syn-ack", "client ack", "client ack", ...last])
-      agent.kernel.packet(7, ...(packet.split(" ") as [Sender, Segment]), 40);
+    const late: Packet[] = ["client fin", "server ack"];
+    agent.kernel.send(7, ...late, "client syn", "server syn-ack", "client ack", "client ack", ...last);
     await agent.clock.advance(30_000);
     expect([agent.ports, agent.events]).toMatchObject([[], [{ found: true, direction: "in" }, { end }]]);
     expect(agent.events[1]).not.toHaveProperty("bytesIn");
@@ -386,8 +381,8 @@ it.each([
 
 it("a short connection has both events if the entry that hides its handshake is removed before its data (T1)", async () => {
   const agent = new ModelAgent("mapped");
-  const send = (...packets: `${Sender} ${Segment}`[]): void => {
-    for (const packet of packets) agent.kernel.packet(7, ...(packet.split(" ") as [Sender, Segment]), 40);
+  const send = (...packets: Packet[]): void => {
+    agent.kernel.send(7, ...packets);
   };
   agent.start();
   await agent.clock.advance(1_000);

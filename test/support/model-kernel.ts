@@ -17,6 +17,7 @@ import type { Clock } from "../../src/runtime/clock.ts";
 
 export type Sender = "client" | "server";
 export type Segment = "syn" | "syn-ack" | "ack" | "fin" | "rst";
+export type Packet = `${Sender} ${Segment}`;
 
 interface Entry {
   readonly opener: Sender;
@@ -48,6 +49,10 @@ export class ModelKernel implements Lookups {
   /** Whether a scan or a listing misses this socket, as a real one does when the kernel's table changes. */
   misses: () => boolean = () => false;
   looks = 0;
+  /** The next call of this method throws. */
+  failing: "socket" | "entry" | undefined;
+  /** The ports of the entries that the agent has removed or reversed. */
+  readonly changedEntries: number[] = [];
   readonly #own: IpAddress;
   readonly #clock: Clock;
   readonly #sockets = new Map<number, { state: TcpSocketState; readonly cookie: bigint }>();
@@ -55,15 +60,16 @@ export class ModelKernel implements Lookups {
   #events: ConntrackRecord[] = [];
   #cookies = 0n;
   #processorMs = 0;
+  #race: { readonly looks: number; readonly action: () => void } | undefined;
 
   constructor(own: IpAddress, clock: Clock) {
     this.#own = own;
     this.#clock = clock;
   }
 
-  /** Without a state, the socket is gone. A translated connection has none here. */
+  /** Without a state, the socket is gone. */
   setSocket(port: number, state?: TcpSocketState): void {
-    if (state === undefined || port >= firstTranslatedPort) this.#sockets.delete(port);
+    if (state === undefined) this.#sockets.delete(port);
     else this.#sockets.set(port, { state, cookie: this.#sockets.get(port)?.cookie ?? ++this.#cookies });
   }
 
@@ -72,6 +78,20 @@ export class ModelKernel implements Lookups {
     if (entry?.state === "TIME_WAIT" && segment === "syn") this.drop(port, "expired");
     if (entry === undefined || !this.#entries.has(port)) this.#begin(port, from, segment, bytes);
     else this.#continue(port, entry, from, segment, bytes);
+  }
+
+  /** Sends packets without data. */
+  send(port: number, ...packets: Packet[]): void {
+    for (const packet of packets) this.packet(port, ...(packet.split(" ") as [Sender, Segment]), 40);
+  }
+
+  /** Runs `action` between the agent's next lookup of a socket and its reading of the events. If it throws, that reading fails. */
+  afterNextLookup(action: () => void): void {
+    this.#race = { looks: this.looks, action };
+  }
+
+  useProcessor(ms: number): void {
+    this.#processorMs += ms;
   }
 
   drop(port: number, cause: "flushed" | "expired"): void {
@@ -92,6 +112,11 @@ export class ModelKernel implements Lookups {
   }
 
   takeEvents(): ConntrackRecord[] {
+    const race = this.#race;
+    if (race !== undefined && this.looks > race.looks) {
+      this.#race = undefined;
+      race.action();
+    }
     return this.#events.splice(0);
   }
 
@@ -102,21 +127,25 @@ export class ModelKernel implements Lookups {
 
   socket({ remotePort }: SocketEnds): TcpSocket | undefined {
     this.looks++;
+    this.#mayFail("socket");
     return this.#socketAt(remotePort);
   }
 
   entry({ source, sourcePort, destinationPort }: Tuple): ConntrackRecord | undefined {
+    this.#mayFail("entry");
     const port = source === client ? sourcePort : destinationPort;
     const entry = this.#entries.get(port);
     return entry && this.#listed(port, entry);
   }
 
   removeEntry({ id }: ConntrackRecord): void {
+    this.changedEntries.push(id);
     this.drop(id, "flushed");
   }
 
   reverseEntry({ id }: ConntrackRecord): void {
     const entry = { ...(this.#entries.get(id) as Entry), opener: "client", status: seenReply | assured } as const;
+    this.changedEntries.push(id);
     this.drop(id, "flushed");
     this.#entries.set(id, entry);
     this.#emit(entry, { ...this.#record(id, entry), event: "new", isRequested: true });
@@ -136,6 +165,12 @@ export class ModelKernel implements Lookups {
 
   processorMs(): number {
     return this.#processorMs;
+  }
+
+  #mayFail(call: ModelKernel["failing"]): void {
+    if (this.failing !== call) return;
+    this.failing = undefined;
+    throw new Error("ENOBUFS");
   }
 
   #begin(port: number, from: Sender, segment: Segment, bytes: number): void {

@@ -267,8 +267,11 @@ export class FlowComparer {
     try {
       const looks = due.map((doubt) => ({ doubt, look: sights.look(doubt.key, table.known(doubt.key)) }));
       costMs += sights.processorMs();
-      await readEvents();
-      costMs -= sights.processorMs();
+      try {
+        await readEvents();
+      } finally {
+        costMs -= sights.processorMs();
+      }
       for (const { doubt, look } of looks) {
         if (!this.#doubts.isCurrent(doubt)) continue;
         if (this.#conclude(doubt, look, lookedMs)) this.#doubts.looked(doubt, clock.monotonicMs());
