@@ -7,7 +7,7 @@ import type { FlowObserver } from "./flows/flow-observer.ts";
 
 export interface OwnedFlowsParts {
   readonly instance: string;
-  readonly observer: Pick<FlowObserver, "look" | "known" | "wireEnds">;
+  readonly observer: Pick<FlowObserver, "lookUp" | "known" | "wireEnds">;
   readonly host: Pick<ConnectionHost, "readEntry" | "isTracking" | "isSubscribed"> & {
     /** Whether IPVS serves connections that have neither a socket nor a tracking entry. */
     isBypassed(): boolean;
@@ -40,11 +40,11 @@ export function ownedFlows(keys: readonly FlowKey[], parts: OwnedFlowsParts): Ow
 }
 
 function tcpState(key: FlowKey, { observer }: OwnedFlowsParts): FlowState | "starting" | undefined {
-  const look = observer.look(key);
-  if (look === undefined) return "starting";
+  const lookup = observer.lookUp(key);
+  if (lookup === undefined) return "starting";
   const known = observer.known(key);
   // A listing leaves out the sockets that this host has opened since the address moved away.
-  return (look.listed ?? look.socket)?.state ?? (known?.witness === "ipvs" ? known.state : undefined);
+  return (lookup.listed ?? lookup.socket)?.state ?? (known?.evidence === "ipvs" ? known.state : undefined);
 }
 
 function udpState(key: FlowKey, { observer, host, keepsDatagrams }: OwnedFlowsParts): FlowState | undefined {

@@ -173,7 +173,7 @@ describe.each(["mapped", "floating"] as const)("the connections of a %s address"
     const scenario = fc.tuple(fc.array(fc.array(life, { minLength: 1, maxLength: 3 }), { maxLength: 6 }), fc.nat(3));
     const run = async ([ports, old]: [Life[][], number]): Promise<void> => {
       const agent = new ModelAgent(kind);
-      let sightings = 0;
+      let visits = 0;
       const clients = ports.map((_, index) => new Client(agent, 1_000 + index));
       const lives = ports.map(async (each, index) => {
         if (index >= old) await agent.clock.sleep(1_500 + index, signal);
@@ -181,7 +181,7 @@ describe.each(["mapped", "floating"] as const)("the connections of a %s address"
       });
       agent.start();
       await agent.clock.advance(1_200);
-      agent.kernel.misses = () => ++sightings % 7 === 0;
+      agent.kernel.misses = () => ++visits % 7 === 0;
       let isOver = false;
       void Promise.all(lives).then(() => {
         isOver = true;
@@ -417,13 +417,13 @@ describe("the comparison with the sockets", () => {
     return agent;
   }
 
-  it("keeps to its share of a processor, and looks at no quiet flow (T8)", async () => {
+  it("keeps to its share of a processor, and rechecks no quiet flow (T8)", async () => {
     const { clock, kernel } = await quiet(100, 1.5);
     const beforeMs = kernel.processorMs();
     await clock.advance(300_000);
     expect((kernel.processorMs() - beforeMs) / 300_000).toBeGreaterThan(0.008);
     expect((kernel.processorMs() - beforeMs) / 300_000).toBeLessThanOrEqual(0.0105);
-    expect(kernel.looks).toBe(0);
+    expect(kernel.lookups).toBe(0);
   });
 
   it("finds a silent end within 30 s although other programs' sockets make a scan slow (T8)", async () => {
@@ -445,7 +445,7 @@ describe("the comparison with the sockets", () => {
     expect([agent.ports, agent.events]).toEqual([[], []]);
   });
 
-  it("looks at a doubted flow before the next scan (T8)", async () => {
+  it("rechecks a flow with a new entry before the next scan (T8)", async () => {
     const agent = await quiet(100, 10);
     agent.kernel.packet(7, "client", "ack", 40);
     agent.kernel.setSocket(7);

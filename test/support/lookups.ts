@@ -1,8 +1,8 @@
 /** The kernel's single sockets for a flow observer under test. It has no tracking entries. */
 import type { Lookups } from "../../src/agent/flows/listings.ts";
-import { type SocketSighting, socketEnds } from "../../src/core/flow/observe.ts";
+import { type SocketRecord, socketEnds } from "../../src/core/flow/observe.ts";
 
-export function lookupsOf(sockets: () => readonly SocketSighting[] = () => []): Lookups {
+export function lookupsOf(sockets: () => readonly SocketRecord[] = () => []): Lookups {
   return {
     socket: (ends) => sockets().find((socket) => socketEnds(socket) === socketEnds(ends)),
     entry: () => undefined,

@@ -48,7 +48,7 @@ export class ModelKernel implements Lookups {
   scanMsPerSocket = 0;
   /** Whether a scan or a listing misses this socket, as a real one does when the kernel's table changes. */
   misses: () => boolean = () => false;
-  looks = 0;
+  lookups = 0;
   /** The next call of this method throws. */
   failing: "socket" | "entry" | undefined;
   /** The ports of the entries that the agent has removed or reversed. */
@@ -60,7 +60,7 @@ export class ModelKernel implements Lookups {
   #events: ConntrackRecord[] = [];
   #cookies = 0n;
   #processorMs = 0;
-  #race: { readonly looks: number; readonly action: () => void } | undefined;
+  #race: { readonly lookups: number; readonly action: () => void } | undefined;
 
   constructor(own: IpAddress, clock: Clock) {
     this.#own = own;
@@ -85,9 +85,9 @@ export class ModelKernel implements Lookups {
     for (const packet of packets) this.packet(port, ...(packet.split(" ") as [Sender, Segment]), 40);
   }
 
-  /** Runs `action` between the agent's next lookup of a socket and its reading of the events. If it throws, that reading fails. */
+  /** Runs `action` between the agent's next look-up of a socket and its reading of the events. If it throws, that reading fails. */
   afterNextLookup(action: () => void): void {
-    this.#race = { looks: this.looks, action };
+    this.#race = { lookups: this.lookups, action };
   }
 
   useProcessor(ms: number): void {
@@ -113,7 +113,7 @@ export class ModelKernel implements Lookups {
 
   takeEvents(): ConntrackRecord[] {
     const race = this.#race;
-    if (race !== undefined && this.looks > race.looks) {
+    if (race !== undefined && this.lookups > race.lookups) {
       this.#race = undefined;
       race.action();
     }
@@ -126,7 +126,7 @@ export class ModelKernel implements Lookups {
   }
 
   socket({ remotePort }: SocketEnds): TcpSocket | undefined {
-    this.looks++;
+    this.lookups++;
     this.#mayFail("socket");
     return this.#socketAt(remotePort);
   }

@@ -12,14 +12,13 @@ import type { IpAddress } from "../../core/flow/address.ts";
 import type { FlowDirection, FlowKey } from "../../core/flow/flow.ts";
 import {
   type Beginning,
-  type EntryStanding,
   endOf,
   type FlowEnd,
-  isFromListing,
   type LifecycleListener,
   wasEstablished,
 } from "../../core/flow/lifecycle.ts";
 import { type ConntrackRecord, directionOfEntry, type ObservedChange } from "../../core/flow/observe.ts";
+import { isFromListing, type TrackingState } from "../../core/flow/tracking-state.ts";
 import type { AgentState } from "../../core/node/state.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { DatagramCounts } from "./datagram-counts.ts";
@@ -69,11 +68,11 @@ export class ConnectionLog implements LifecycleListener {
     return { openedAtMs, steadyMs, direction: shown ?? directions.of(key) };
   }
 
-  opened(key: FlowKey, { openedAtMs, direction }: Beginning, isFound: boolean, standing?: EntryStanding): boolean {
+  opened(key: FlowKey, { openedAtMs, direction }: Beginning, isFound: boolean, tracking?: TrackingState): boolean {
     // When an address returns, the connections that its source has opened enter the flow table.
     this.#side.take(key);
     // A listing shows a client that waits for a full accept queue as a handshake.
-    const mayHaveId = isFound || key.protocol === "udp" || isFromListing(standing);
+    const mayHaveId = isFound || key.protocol === "udp" || isFromListing(tracking);
     if (this.mode === "off" || (this.mode === "recovering" && mayHaveId)) return false;
     this.#open(describe(this.#parts.instance, { key, openedAtMs, direction }), isFound);
     return true;
@@ -84,10 +83,10 @@ export class ConnectionLog implements LifecycleListener {
     { openedAtMs, steadyMs, direction }: Beginning,
     end: FlowEnd,
     record?: ConntrackRecord,
-    standing?: EntryStanding,
+    tracking?: TrackingState,
   ): void {
     if (this.mode !== "off")
-      this.#close(describe(this.#parts.instance, { key, openedAtMs, direction }), steadyMs, end, record, standing);
+      this.#close(describe(this.#parts.instance, { key, openedAtMs, direction }), steadyMs, end, record, tracking);
   }
 
   /** A TCP connection that began and ended within one reading, and so never enters the flow table. */
@@ -164,7 +163,7 @@ export class ConnectionLog implements LifecycleListener {
     beganMs: number,
     end: ConnectionEnd,
     record?: ConntrackRecord,
-    standing: EntryStanding = "own",
+    tracking: TrackingState = "complete",
   ): void {
     const { queue, traffic, datagrams, clock, clockHistory, onEvent } = this.#parts;
     const { key } = connection;
@@ -180,7 +179,7 @@ export class ConnectionLog implements LifecycleListener {
       if (record?.event === "destroy") datagrams.onRemoved(key, record, true);
       datagrams.count(key, beganMs, add);
     } else if (record === undefined || !traffic.isCounted) add();
-    else traffic.count(connection, record, standing, add);
+    else traffic.count(connection, record, tracking, add);
     onEvent();
   }
 }

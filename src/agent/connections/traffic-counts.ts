@@ -9,8 +9,8 @@
 import type { Connection } from "../../core/connections/connection-id.ts";
 import type { Traffic } from "../../core/connections/event-text.ts";
 import type { FlowKey } from "../../core/flow/flow.ts";
-import type { EntryStanding } from "../../core/flow/lifecycle.ts";
 import { type ConntrackRecord, type EntryCounters, isEndedConnection } from "../../core/flow/observe.ts";
+import type { TrackingState } from "../../core/flow/tracking-state.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 
 /** Returns the present entries with the ends of these records, in any order. */
@@ -52,10 +52,10 @@ export class TrafficCounts {
   count(
     { key, openedAtMs }: Connection,
     record: ConntrackRecord,
-    standing: EntryStanding,
+    tracking: TrackingState,
     done: Waiting["done"],
   ): void {
-    if (standing === "partial" || standing === "lost" || record.isPickedUp === true || this.#reset.has(record.id)) {
+    if (tracking === "partial" || tracking === "lost" || record.isPickedUp === true || this.#reset.has(record.id)) {
       const earlier = this.#waiting.get(record.id);
       if (earlier !== undefined) this.#end(earlier, undefined);
       done(undefined);
@@ -65,7 +65,7 @@ export class TrafficCounts {
     if (this.#reset.size === resetMax) this.#reset.clear();
     if (record.tcpState === "CLOSE") this.#reset.add(record.id);
     const canWait = record.event !== "destroy" && this.#waiting.size < waitingMax && !this.#waiting.has(record.id);
-    const startMs = standing === "own" || key.protocol === "udp" ? undefined : openedAtMs;
+    const startMs = tracking === "complete" || key.protocol === "udp" ? undefined : openedAtMs;
     const waiting = { key, record, done, startMs };
     if (canWait) this.#waiting.set(record.id, waiting);
     else done(trafficOf(key, record, countersOf(waiting, record)));

@@ -29,7 +29,7 @@ export class ComparisonRounds {
   readonly #sockets = new ComparisonBudget(comparisonLimits.sockets);
   readonly #entries = new ComparisonBudget(comparisonLimits.entries);
   readonly #soon = new Map<IpAddress, number>();
-  #unheard: ReadonlySet<IpAddress> = new Set();
+  #needListing: ReadonlySet<IpAddress> = new Set();
   #scannedMs: number;
   /** Processor time of all rounds, and the number of scans. */
   readonly counts = { processorMs: 0, scans: 0 };
@@ -54,14 +54,14 @@ export class ComparisonRounds {
       if (dueMs <= nowMs && this.#soon.delete(address)) void list(address, false);
     if (!compares) return;
     if (nowMs >= this.#sockets.dueMs && (flows() > 0 || nowMs - this.#scannedMs >= emptyPauseMs)) this.#scan();
-    if (this.#unheard.size > 0) void this.listIfDue(async () => undefined);
+    if (this.#needListing.size > 0) void this.listIfDue(async () => undefined);
   }
 
   /** Runs a further listing with those that are wanted, unless their budget is spent. Rejects if that one fails. */
   listIfDue(further: () => Promise<void>): Promise<void> | undefined {
     if (this.#parts.clock.monotonicMs() < this.#entries.dueMs) return undefined;
-    const addresses = this.#unheard;
-    this.#unheard = new Set();
+    const addresses = this.#needListing;
+    this.#needListing = new Set();
     return this.#within(this.#entries, async () => {
       for (const address of addresses) await this.#parts.list(address, true);
       await further();
@@ -73,7 +73,7 @@ export class ComparisonRounds {
     this.#scannedMs = clock.monotonicMs();
     this.#sockets.dueMs = Infinity;
     const work = async (): Promise<void> => {
-      this.#unheard = await scan();
+      this.#needListing = await scan();
       this.counts.scans++;
     };
     inTurn(() => this.#within(this.#sockets, work)).catch((error: unknown) =>

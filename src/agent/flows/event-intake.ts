@@ -16,14 +16,14 @@ import {
 } from "../../core/flow/observe.ts";
 import type { EventBatch } from "../../core/flow/superseded.ts";
 import type { FlowComparer } from "./flow-comparer.ts";
-import type { FlowSights } from "./flow-sights.ts";
 import type { KeptDatagrams } from "./kept-datagrams.ts";
+import type { KernelFlows } from "./kernel-flows.ts";
 import type { ObserverParts } from "./observer-parts.ts";
 
 export interface IntakeParts extends Pick<ObserverParts, "connections" | "listed" | "onClientEnded"> {
   readonly table: FlowTable;
   readonly comparer: FlowComparer;
-  readonly sights: FlowSights;
+  readonly kernel: KernelFlows;
   readonly kept: KeptDatagrams;
   flowScope(): FlowScope;
   /** False until the agent has a state. */
@@ -55,7 +55,7 @@ export class EventIntake {
     const observeSide = watched?.sideObserver?.();
     for (const record of records) {
       const isRemoval = record.counters !== undefined && isEndedConnection(record) && !isUnanswered(record);
-      const isNeeded = !isRemoval || comparer.hasDoubts;
+      const isNeeded = !isRemoval || comparer.hasRechecks;
       const change = isNeeded ? (observeEvent(record, flowScope) ?? observeListed?.(record)) : undefined;
       if (isRemoval) {
         if (change !== undefined) comparer.onRemoved(change.key);
@@ -86,7 +86,7 @@ export class EventIntake {
   }
 
   #hasSocket(key: FlowKey): boolean {
-    return (this.#parts.sights.socket(key)?.state ?? "closed") !== "closed";
+    return (this.#parts.kernel.socket(key)?.state ?? "closed") !== "closed";
   }
 
   #onChange(change: ObservedChange, record: ConntrackRecord, first: ConntrackRecord | undefined): void {
@@ -97,7 +97,7 @@ export class EventIntake {
     // A side flow may end after its address has returned, and before a listing has found it.
     if (state === "closed" && !forgotten) log?.sideChange(change, record);
     if (first !== undefined) {
-      if (comparer.hasDoubts || table.known(key) !== undefined) comparer.endEarlier(key);
+      if (comparer.hasRechecks || table.known(key) !== undefined) comparer.endEarlier(key);
       apply(change, undefined, true);
       log?.brief(key, first, record);
     } else if (key.protocol === "tcp") {

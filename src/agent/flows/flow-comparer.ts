@@ -1,41 +1,40 @@
 /**
  * Keeps the TCP flows of the table equal to the sockets, for mapped and floating addresses alike.
  *
- * It judges each event of connection tracking, looks at the sockets of doubted flows first, and scans all sockets regularly.
- * A scan only raises doubts, because it can miss a socket. A look counts only if no event about its flow was waiting.
+ * It judges each event of connection tracking, rechecks single flows by a look-up of their sockets, and scans all sockets regularly.
+ * A scan only queues rechecks, because it can miss a socket. A look-up counts only if no event about its flow was waiting.
  * src/core/flow/verdicts.ts decides.
  */
 import type { IpAddress } from "../../core/flow/address.ts";
 import { ComparisonBudget, comparisonLimits } from "../../core/flow/comparison-budget.ts";
-import { type Doubt, Doubts } from "../../core/flow/doubts.ts";
 import type { FlowKey } from "../../core/flow/flow.ts";
 import type { FlowTable } from "../../core/flow/flow-table.ts";
-import { isFromListing } from "../../core/flow/lifecycle.ts";
+import type { KnownFlow } from "../../core/flow/known-flow.ts";
 import { LostFlows } from "../../core/flow/lost-flows.ts";
 import { type ConntrackRecord, isEndedConnection, type ObservedChange } from "../../core/flow/observe.ts";
+import { type Recheck, RecheckQueue } from "../../core/flow/rechecks.ts";
 import type { Applied } from "../../core/flow/reconciliation.ts";
+import { isFromListing, trackingChangeOf } from "../../core/flow/tracking-state.ts";
 import {
   type EventContext,
   isLeftOver,
   isReversed,
   judgeEvent,
-  judgeLook,
-  type KnownFlow,
-  type Look,
+  judgeLookup,
+  type Lookup,
   removesHandshake,
   showsHiddenConnection,
-  standingAfter,
   unsureMs,
   waitedForAccept,
 } from "../../core/flow/verdicts.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
-import type { FlowSights } from "./flow-sights.ts";
+import type { KernelFlows } from "./kernel-flows.ts";
 
 export interface ComparerParts {
   readonly table: FlowTable;
-  readonly sights: FlowSights;
+  readonly kernel: KernelFlows;
   /** Applies an event of the kernel to the table, and publishes the change. */
   take(change: ObservedChange, record: ConntrackRecord): void;
   publish(address: IpAddress, applied: Applied): void;
@@ -47,8 +46,8 @@ export interface ComparerParts {
   readonly log: Logger;
 }
 
-/** They take about 4 ms. */
-const looksPerRound = 256;
+/** So many look-ups take about 4 ms. */
+const lookupsPerRound = 256;
 /** Each round reads the kernel's events, which costs less in batches. */
 const roundPauseMs = 20;
 /** The kernel reports an end before the socket ends. If the socket outlasts this time, the report was wrong. */
@@ -61,10 +60,10 @@ const reviewMs = 1_000;
 
 export class FlowComparer {
   readonly #parts: ComparerParts;
-  readonly #doubts = new Doubts();
+  readonly #rechecks = new RecheckQueue();
   readonly #lost = new LostFlows();
-  readonly #budget = new ComparisonBudget(comparisonLimits.doubts);
-  /** Cookies of the sockets that are no flows, so that they get one look and not one for each scan. */
+  readonly #budget = new ComparisonBudget(comparisonLimits.rechecks);
+  /** Cookies of the sockets that are no flows, so that they get one look-up and not one for each scan. */
   #dismissed = new Set<number>();
   #round: { readonly dueMs: number; readonly timer?: Disposable } | undefined;
   #reviewedMs = -Infinity;
@@ -82,49 +81,49 @@ export class FlowComparer {
     if (verdict === "replace") this.endEarlier(key);
     else if (flow !== undefined && verdict === "lose") this.#lose(key, flow, record.isRequested === true);
     // An event that ends a flow says nothing new about the counters of its entry.
-    else if (flow !== undefined && !isEndedConnection(record)) flow.standing = standingAfter(flow, record);
-    if (verdict === "take" || verdict === "take-and-look" || verdict === "replace") {
-      this.#doubts.settle(key);
+    else if (flow !== undefined && !isEndedConnection(record)) flow.changeTracking(trackingChangeOf(record));
+    if (verdict === "take" || verdict === "take-and-recheck" || verdict === "replace") {
+      this.#rechecks.settle(key);
       take(change, record);
     }
-    if (verdict === "look" || verdict === "take-and-look") this.doubt(key);
-    else if (verdict === "look-for-end") this.doubt(key, record);
+    if (verdict === "recheck" || verdict === "take-and-recheck") this.recheck(key);
+    else if (verdict === "recheck-end") this.recheck(key, record);
   }
 
   /** A new connection has these ends. So the flow that the table has for them is over. */
   endEarlier(key: FlowKey): void {
-    const ending = this.#doubts.get(key)?.ending;
-    this.#doubts.settle(key);
+    const ending = this.#rechecks.get(key)?.ending;
+    this.#rechecks.settle(key);
     this.#end(key, ending);
   }
 
   /** Puts a connection of the agent's last run into the table if it had no socket yet during the listing. The caller publishes it. */
   restoreWaiting(key: FlowKey, openedAtMs: number): void {
-    const { table, sights, clock } = this.#parts;
+    const { table, kernel, clock } = this.#parts;
     const flow = table.known(key);
-    if (flow !== undefined && (flow.state !== "half-open" || !isFromListing(flow.standing))) return;
-    const generation = sights.generationOf(key);
-    const look = sights.look(key, undefined);
-    if (generation === undefined || !waitedForAccept(flow, openedAtMs, look, clock.nowMs())) return;
+    if (flow !== undefined && (flow.state !== "half-open" || !isFromListing(flow.tracking))) return;
+    const generation = kernel.generationOf(key);
+    const lookup = kernel.lookUp(key, undefined);
+    if (generation === undefined || !waitedForAccept(flow, openedAtMs, lookup, clock.nowMs())) return;
     table.end(key, clock.nowMs());
     table.applyListed({ key, state: "open", generation, forgotten: false }, clock.nowMs());
   }
 
-  /** Whether a flow waits for a look. */
-  get hasDoubts(): boolean {
-    return this.#doubts.size > 0;
+  /** Whether a flow waits for a look-up. */
+  get hasRechecks(): boolean {
+    return this.#rechecks.size > 0;
   }
 
   /** The entry of an ended connection is gone, mostly because the next connection has its ends. */
   onRemoved(key: FlowKey): void {
-    if (this.#doubts.get(key)?.ending === undefined) return;
-    const cookie = this.#parts.table.known(key)?.cookie ?? 0;
-    if (cookie <= 0 || cookie !== this.#parts.sights.socket(key)?.cookie) this.endEarlier(key);
+    if (this.#rechecks.get(key)?.ending === undefined) return;
+    const cookie = this.#parts.table.known(key)?.cookie;
+    if (cookie === undefined || cookie !== this.#parts.kernel.socket(key)?.cookie) this.endEarlier(key);
   }
 
-  doubt(key: FlowKey, ending?: ConntrackRecord): void {
+  recheck(key: FlowKey, ending?: ConntrackRecord): void {
     const nowMs = this.#parts.clock.monotonicMs();
-    this.#doubts.add({ key, eventMs: nowMs, ending }, nowMs);
+    this.#rechecks.add({ key, eventMs: nowMs, ending }, nowMs);
     this.#schedule(nowMs);
   }
 
@@ -133,26 +132,26 @@ export class FlowComparer {
    * @param isRegular the last listing is recent. An entry that is gone has then hardly had the time to end and expire.
    */
   stays(key: FlowKey, flow: KnownFlow, isRegular: boolean): boolean {
-    if (flow.standing === "lost" || (isRegular && this.#isHandshaking(flow))) return true;
+    if (flow.tracking === "lost" || (isRegular && this.#isHandshaking(flow))) return true;
     // The listing of a floating address has the table of IPVS, whose tracking entries outlive their connections.
-    if (flow.witness === "ipvs") return false;
-    const { sights, clock } = this.#parts;
-    const look = sights.look(key, flow);
-    const verdict = judgeLook(flow, look, clock.nowMs());
+    if (flow.evidence === "ipvs") return false;
+    const { kernel, clock } = this.#parts;
+    const lookup = kernel.lookUp(key, flow);
+    const verdict = judgeLookup(flow, lookup, clock.nowMs());
     if (verdict.kind === "lose" && !isRegular) return false;
     if (verdict.kind === "lose") this.#lose(key, flow, false);
-    // The look at a doubted flow knows more about its end.
-    if (verdict.kind !== "end" || this.#doubts.get(key) !== undefined) return true;
-    if (look.entry !== undefined && isLeftOver(flow, look, verdict)) sights.removeEntry(look.entry);
+    // A queued recheck knows more about the flow's end.
+    if (verdict.kind !== "end" || this.#rechecks.get(key) !== undefined) return true;
+    if (lookup.entry !== undefined && isLeftOver(flow, lookup, verdict)) kernel.removeEntry(lookup.entry);
     return false;
   }
 
   /**
-   * Compares the flows of these addresses with all sockets, and doubts those that differ. No listing may run meanwhile.
+   * Compares the flows of these addresses with all sockets, and queues a recheck of those that differ. No listing may run meanwhile.
    * Returns the addresses that have flows which only a listing can check.
    */
   async scan(addresses: readonly IpAddress[]): Promise<ReadonlySet<IpAddress>> {
-    const { table, sights, readEvents, clock } = this.#parts;
+    const { table, kernel, readEvents, clock } = this.#parts;
     const slices = { sliceMs: 4, clock };
     using open = new DisposableStack();
     const each = new Map(
@@ -164,21 +163,21 @@ export class FlowComparer {
         dismissed.add(socket.cookie);
       else each.get(socket.key.address)?.note(socket);
     };
-    await eachInSlices(sights.scan(note), () => undefined, slices);
+    await eachInSlices(kernel.scan(note), () => undefined, slices);
     this.#dismissed = dismissed;
     await readEvents();
-    const unheard = new Set(addresses.filter((address) => table.hasUnheardDatagrams(address)));
+    const needListing = new Set(addresses.filter((address) => table.hasFoundDatagrams(address)));
     for (const [address, reconciliation] of each) {
       const isSuspect = (flow: KnownFlow): boolean => {
-        if (flow.witness !== "socket" && flow.standing === "unheard") unheard.add(address);
-        return flow.witness === "socket" && !this.#isHandshaking(flow);
+        if (flow.evidence !== "socket" && flow.tracking === "found") needListing.add(address);
+        return flow.evidence === "socket" && !this.#isHandshaking(flow);
       };
-      const doubt = (key: FlowKey | undefined): void =>
-        key && this.#doubts.add({ key, eventMs: undefined }, clock.monotonicMs());
-      await eachInSlices(reconciliation.differences(isSuspect), doubt, { ...slices, itemsPerLook: 256 });
+      const recheck = (key: FlowKey | undefined): void =>
+        key && this.#rechecks.add({ key, eventMs: undefined }, clock.monotonicMs());
+      await eachInSlices(reconciliation.differences(isSuspect), recheck, { ...slices, itemsPerLook: 256 });
     }
-    this.#schedule(this.#doubts.dueMs);
-    return unheard;
+    this.#schedule(this.#rechecks.dueMs);
+    return needListing;
   }
 
   /** A drain has found no connection of the address. */
@@ -201,31 +200,31 @@ export class FlowComparer {
     this.#round = { dueMs: -Infinity };
   }
 
-  /** A connection with a hidden handshake may end before the look at its socket. It then enters the table just before its end. */
+  /** A connection with a hidden handshake may end before the look-up of its socket. It then enters the table just before its end. */
   #findHidden(change: ObservedChange, record: ConntrackRecord): void {
     const { table, publish, clock } = this.#parts;
     const { key, generation } = change;
-    const doubt = this.#doubts.get(key);
+    const recheck = this.#rechecks.get(key);
     if (removesHandshake(change, record)) {
       const nowMs = clock.monotonicMs();
-      this.#doubts.add({ key, eventMs: nowMs, followsRemoval: true }, nowMs);
+      this.#rechecks.add({ key, eventMs: nowMs, followsRemoval: true }, nowMs);
       this.#schedule(nowMs);
-    } else if (showsHiddenConnection(change, record, doubt?.followsRemoval === true)) {
+    } else if (showsHiddenConnection(change, record, recheck?.followsRemoval === true)) {
       const nowMs = clock.monotonicMs();
-      this.#doubts.add({ key, eventMs: nowMs, hiddenAtMs: record.atMs ?? clock.nowMs() }, nowMs);
-    } else if (doubt?.hiddenAtMs !== undefined && record.isPickedUp === true && isEndedConnection(record)) {
-      publish(key.address, table.applyListed({ key, state: "open", generation, forgotten: false }, doubt.hiddenAtMs));
+      this.#rechecks.add({ key, eventMs: nowMs, hiddenAtMs: record.atMs ?? clock.nowMs() }, nowMs);
+    } else if (recheck?.hiddenAtMs !== undefined && record.isPickedUp === true && isEndedConnection(record)) {
+      publish(key.address, table.applyListed({ key, state: "open", generation, forgotten: false }, recheck.hiddenAtMs));
     }
   }
 
   #contextOf(key: FlowKey): EventContext {
-    const { sights, clock } = this.#parts;
-    return { socket: () => sights.socket(key), timeouts: () => sights.timeouts(), nowMs: () => clock.nowMs() };
+    const { kernel, clock } = this.#parts;
+    return { socket: () => kernel.socket(key), timeouts: () => kernel.timeouts(), nowMs: () => clock.nowMs() };
   }
 
-  /** Its entry reports how a handshake ends, and a flood of them should cause few looks. */
-  #isHandshaking({ state, standing, openedAtMs }: KnownFlow): boolean {
-    return state === "half-open" && standing === "own" && this.#parts.clock.nowMs() - openedAtMs < unsureMs;
+  /** Its entry reports how a handshake ends, and a flood of them should cause few look-ups. */
+  #isHandshaking({ state, tracking, openedAtMs }: KnownFlow): boolean {
+    return state === "half-open" && tracking === "complete" && this.#parts.clock.nowMs() - openedAtMs < unsureMs;
   }
 
   #lose(key: FlowKey, flow: KnownFlow, isNoticedAtOnce: boolean): void {
@@ -249,66 +248,68 @@ export class FlowComparer {
     const run = async (): Promise<void> => {
       const running = { dueMs: -Infinity };
       this.#round = running;
-      await this.#lookAtDue().catch((error: unknown) => log.warn({ error }, "could not look at the sockets of flows"));
+      await this.#recheckDue().catch((error: unknown) => log.warn({ error }, "could not look at the sockets of flows"));
       if (this.#round !== running) return;
       this.#round = undefined;
-      this.#schedule(this.#doubts.dueMs);
+      this.#schedule(this.#rechecks.dueMs);
     };
     this.#round?.timer?.[Symbol.dispose]();
     this.#round = { dueMs, timer: clock.after(Math.max(0, dueMs - clock.monotonicMs()), () => void run()) };
   }
 
-  async #lookAtDue(): Promise<void> {
-    const { table, sights, readEvents, clock } = this.#parts;
-    const due = this.#doubts.due(clock.monotonicMs(), looksPerRound);
+  async #recheckDue(): Promise<void> {
+    const { table, kernel, readEvents, clock } = this.#parts;
+    const due = this.#rechecks.due(clock.monotonicMs(), lookupsPerRound);
     if (due.length === 0) return;
-    const lookedMs = clock.monotonicMs();
-    let costMs = -sights.processorMs();
+    const lookupMs = clock.monotonicMs();
+    let costMs = -kernel.processorMs();
     try {
-      const looks = due.map((doubt) => ({ doubt, look: sights.look(doubt.key, table.known(doubt.key)) }));
-      costMs += sights.processorMs();
+      const lookups = due.map((recheck) => ({ recheck, lookup: kernel.lookUp(recheck.key, table.known(recheck.key)) }));
+      // The agent reads the events anyway, so that time does not count.
+      costMs += kernel.processorMs();
       try {
         await readEvents();
       } finally {
-        costMs -= sights.processorMs();
+        costMs -= kernel.processorMs();
       }
-      for (const { doubt, look } of looks) {
-        if (!this.#doubts.isCurrent(doubt)) continue;
-        if (this.#conclude(doubt, look, lookedMs)) this.#doubts.looked(doubt, clock.monotonicMs());
-        else this.#doubts.settle(doubt.key);
+      for (const { recheck, lookup } of lookups) {
+        if (!this.#rechecks.isCurrent(recheck)) continue;
+        if (this.#conclude(recheck, lookup, lookupMs)) this.#rechecks.reschedule(recheck, clock.monotonicMs());
+        else this.#rechecks.settle(recheck.key);
       }
     } catch (error) {
       // The next scan finds these flows again.
-      for (const { key } of due) this.#doubts.settle(key);
+      for (const { key } of due) this.#rechecks.settle(key);
       throw error;
     } finally {
-      costMs += sights.processorMs();
-      const pauseMs = Math.max(costMs, roundPauseMs * comparisonLimits.doubts.share);
+      costMs += kernel.processorMs();
+      const pauseMs = Math.max(costMs, roundPauseMs * comparisonLimits.rechecks.share);
       this.#budget.spend(pauseMs, table.size, clock.monotonicMs());
     }
   }
 
-  /** Returns whether the flow needs another look. */
-  #conclude(doubt: Doubt, look: Look, lookedMs: number): boolean {
-    const { table, sights, publish, clock } = this.#parts;
-    const { key, ending, eventMs = -Infinity } = doubt;
+  /** Returns whether the flow needs another look-up. */
+  #conclude(recheck: Recheck, lookup: Lookup, lookupMs: number): boolean {
+    const { table, kernel, publish, clock } = this.#parts;
+    const { key, ending, eventMs = -Infinity } = recheck;
     const flow = table.known(key);
-    const verdict = judgeLook(flow, look, clock.nowMs());
+    const verdict = judgeLookup(flow, lookup, clock.nowMs());
     if (verdict.kind === "take") {
       const hasEnding = ending !== undefined;
-      if (hasEnding && lookedMs - eventMs < endingMs) return true;
+      if (hasEnding && lookupMs - eventMs < endingMs) return true;
       // The socket has outlasted the event, so the event is not its end.
-      doubt.ending = undefined;
-      if (flow !== undefined && hasEnding) flow.standing = "partial";
+      recheck.ending = undefined;
+      if (hasEnding) flow?.changeTracking("diverged");
       publish(key.address, table.applyListed(verdict.change, clock.nowMs()));
       const isOpen = verdict.change.state === "open";
-      if (isOpen && look.entry !== undefined && isReversed(table.known(key), look)) sights.reverseEntry(look.entry);
+      if (isOpen && lookup.entry !== undefined && isReversed(table.known(key), lookup))
+        kernel.reverseEntry(lookup.entry);
       return !isOpen;
     }
     if (verdict.kind === "end") this.#end(key, ending);
     else if (verdict.kind === "lose" && flow !== undefined) this.#lose(key, flow, false);
-    else if (verdict.kind === "dismiss") this.#dismissed.add(look.socket?.cookie ?? 0);
-    if (look.entry !== undefined && isLeftOver(flow, look, verdict)) sights.removeEntry(look.entry);
+    else if (verdict.kind === "dismiss") this.#dismissed.add(lookup.socket?.cookie ?? 0);
+    if (lookup.entry !== undefined && isLeftOver(flow, lookup, verdict)) kernel.removeEntry(lookup.entry);
     return verdict.kind === "wait";
   }
 }

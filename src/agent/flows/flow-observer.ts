@@ -11,6 +11,7 @@ import type { Forward } from "../../core/flow/events.ts";
 import type { Flow, FlowKey, FlowState, Protocol } from "../../core/flow/flow.ts";
 import { FlowTable } from "../../core/flow/flow-table.ts";
 import { type Digest, KeyDigest } from "../../core/flow/key-digest.ts";
+import type { KnownFlow } from "../../core/flow/known-flow.ts";
 import { belongsTo, isNewerLayout, type Layout, oneBucket } from "../../core/flow/layout.ts";
 import type { Beginning, FlowEnd } from "../../core/flow/lifecycle.ts";
 import {
@@ -19,12 +20,12 @@ import {
   type FlowScope,
   type ObservedChange,
   observeSocket,
-  type SocketSighting,
+  type SocketRecord,
   type Tuple,
 } from "../../core/flow/observe.ts";
 import type { Applied } from "../../core/flow/reconciliation.ts";
 import type { EventBatch } from "../../core/flow/superseded.ts";
-import type { KnownFlow, Look } from "../../core/flow/verdicts.ts";
+import type { Lookup } from "../../core/flow/verdicts.ts";
 import type { AgentState, BarrierRequest } from "../../core/node/state.ts";
 import type { BarrierReport } from "../../core/node/status.ts";
 import { publicAddressOf } from "../../host/connections/served-address.ts";
@@ -33,8 +34,8 @@ import { forwardsByShard } from "../follow/forwards.ts";
 import { ComparisonRounds } from "./comparison-rounds.ts";
 import { EventIntake } from "./event-intake.ts";
 import { FlowComparer } from "./flow-comparer.ts";
-import { FlowSights } from "./flow-sights.ts";
 import { KeptDatagrams } from "./kept-datagrams.ts";
+import { KernelFlows } from "./kernel-flows.ts";
 import type { ObserverParts } from "./observer-parts.ts";
 import { type ListingKind, TableListings } from "./table-listings.ts";
 
@@ -51,7 +52,7 @@ export class FlowObserver implements Disposable {
   readonly #opened = new Map<IpAddress, number>();
   readonly #comparer: FlowComparer;
   readonly #rounds: ComparisonRounds;
-  readonly #sights: FlowSights;
+  readonly #kernel: KernelFlows;
   readonly #kept: KeptDatagrams;
   readonly #intake: EventIntake;
   readonly #listings: TableListings;
@@ -76,10 +77,10 @@ export class FlowObserver implements Disposable {
     this.#parts = parts;
     this.#table = new FlowTable(parts.instance, parts.flowsMax, parts.connections?.log);
     const { connections, listed, lookups, clock, log } = parts;
-    const sights = new FlowSights(lookups, () => (listed ? [this.#flowScope, listed.scope] : [this.#flowScope]));
+    const kernel = new KernelFlows(lookups, () => (listed ? [this.#flowScope, listed.scope] : [this.#flowScope]));
     this.#comparer = new FlowComparer({
       table: this.#table,
-      sights,
+      kernel,
       take: (change, record) => this.#apply(change, record),
       publish: (address, applied) => this.#publish(address, applied),
       readEvents: async () => connections?.readEvents(),
@@ -96,7 +97,7 @@ export class FlowObserver implements Disposable {
       clock,
       log,
     });
-    this.#sights = sights;
+    this.#kernel = kernel;
     this.#kept = new KeptDatagrams(parts.visitSent);
     const common = {
       ...parts,
@@ -107,7 +108,7 @@ export class FlowObserver implements Disposable {
     };
     this.#intake = new EventIntake({
       ...common,
-      sights,
+      kernel,
       isWatching: () => this.#watching,
       apply: (change, record, isBrief) => this.#apply(change, record, isBrief),
     });
@@ -233,16 +234,16 @@ export class FlowObserver implements Disposable {
   }
 
   /** For a connection without a tracking entry, whose end no event shows. */
-  expectCut(socket: SocketSighting): void {
+  expectCut(socket: SocketRecord): void {
     const key = observeSocket(socket, this.#flowScope)?.key;
     if (key === undefined) return;
     this.#table.expectEnd(key, "cut");
-    this.#comparer.doubt(key);
+    this.#comparer.recheck(key);
   }
 
   /** What the kernel has for a TCP flow now. Undefined until the agent has a state. */
-  look(key: FlowKey): Look | undefined {
-    return this.#watching ? this.#sights.look(key, this.known(key)) : undefined;
+  lookUp(key: FlowKey): Lookup | undefined {
+    return this.#watching ? this.#kernel.lookUp(key, this.known(key)) : undefined;
   }
 
   known(key: FlowKey): KnownFlow | undefined {

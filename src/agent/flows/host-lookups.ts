@@ -1,6 +1,6 @@
 /** Reads single sockets and tracking entries of this host, and scans its sockets. */
 
-import type { ConntrackRecord, SocketEnds, SocketSighting, Tuple } from "../../core/flow/observe.ts";
+import type { ConntrackRecord, SocketEnds, SocketRecord, Tuple } from "../../core/flow/observe.ts";
 import {
   createConntrack,
   deleteConntrack,
@@ -26,7 +26,7 @@ export class HostLookups implements Lookups, Disposable {
 
   readonly timeouts = entryTimeouts;
 
-  socket(ends: SocketEnds): SocketSighting | undefined {
+  socket(ends: SocketEnds): SocketRecord | undefined {
     const devices = this.#boundDevices();
     // A request that names a device finds unbound sockets too.
     for (const device of devices.length === 0 ? [0] : devices) {
@@ -51,7 +51,7 @@ export class HostLookups implements Lookups, Disposable {
       createConntrack(this.#conntrack, { protocol, original: reply, reply: original, mark, timeoutSeconds });
   }
 
-  *scan(visit: (socket: SocketSighting) => void): Generator<void> {
+  *scan(visit: (socket: SocketRecord) => void): Generator<void> {
     const bound = new Set<number>();
     yield* scanTcpSockets({ states: scannedStates }, (row) => {
       if (row.device !== 0) bound.add(row.device);

@@ -6,7 +6,7 @@ import type {
   FlowScope,
   ObservedChange,
   SocketEnds,
-  SocketSighting,
+  SocketRecord,
   Tuple,
 } from "../../core/flow/observe.ts";
 import type { EntryTimeouts } from "../../core/flow/progress.ts";
@@ -33,14 +33,14 @@ export interface Listings {
 /** What the comparison with the sockets needs. Implemented by host-lookups.ts. */
 export interface Lookups {
   /** Also a socket in TIME_WAIT, but no listener. */
-  socket(ends: SocketEnds): SocketSighting | undefined;
+  socket(ends: SocketEnds): SocketRecord | undefined;
   /** The TCP entry that has this tuple in either direction. */
   entry(tuple: Tuple): ConntrackRecord | undefined;
   removeEntry(entry: ConntrackRecord): void;
   /** Replaces an established, untranslated entry by one that the other end has begun. */
   reverseEntry(entry: ConntrackRecord): void;
-  /** Visits the sockets that are past their handshake and have not ended, in steps. A sighting is valid during its visit. */
-  scan(visit: (socket: SocketSighting) => void): Iterable<void>;
+  /** Visits the sockets that are past their handshake and have not ended, in steps. A record is valid during its visit. */
+  scan(visit: (socket: SocketRecord) => void): Iterable<void>;
   timeouts(): EntryTimeouts;
   /** Processor time of the process so far. */
   processorMs(): number;

@@ -46,7 +46,7 @@ export interface TrackingParts {
 
 /** Longer than the entries of UDP questions stay. */
 export const pauseMs = 60_000;
-/** Shortest time between two looks at the table. */
+/** Shortest time between two checks of the table. */
 const usageCheckMs = 40;
 
 export class Tracking implements Disposable {

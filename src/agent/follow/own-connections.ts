@@ -4,7 +4,7 @@
  */
 
 import type { IpAddress } from "../../core/flow/address.ts";
-import type { SocketEnds, SocketSighting } from "../../core/flow/observe.ts";
+import type { SocketEnds, SocketRecord } from "../../core/flow/observe.ts";
 import type { AgentAddress, AgentState } from "../../core/node/state.ts";
 import { setBoundPorts } from "../../host/dataplane/agent/elements.ts";
 import { keepSockets } from "../../host/dataplane/agent/flow-sets.ts";
@@ -15,7 +15,7 @@ export interface OwnConnectionsParts {
   /** For each address, the ports with a listener bound to exactly that address. */
   boundPorts(): ReadonlyMap<IpAddress, readonly number[]>;
   /** Connections of this address, with any peer. */
-  sockets(address: IpAddress): readonly SocketSighting[];
+  sockets(address: IpAddress): readonly SocketRecord[];
   /** Deletes the tracking entries of this address's TCP connections that have ended. Returns the open translated ones. */
   sweepEntries(address: IpAddress): readonly SocketEnds[];
 }

@@ -10,8 +10,8 @@ export const comparisonLimits = {
   sockets: { share: 0.01, pauseMsMin: 5_000 },
   /** For flows without a socket. */
   entries: { share: 0.007, pauseMsMin: 1_000 },
-  /** Only while there is a reason. */
-  doubts: { share: 0.1, pauseMsMin: 0 },
+  /** For the look-ups of single flows. */
+  rechecks: { share: 0.1, pauseMsMin: 0 },
 } as const satisfies Record<string, BudgetLimits>;
 
 /** Other programs' sockets and entries make a round dearer. It then exceeds its share, up to `share`, to keep these pauses. */

@@ -12,7 +12,6 @@ import type { IpAddress } from "./address.ts";
 import {
   directed,
   type Flow,
-  type FlowDirection,
   type FlowKey,
   type FlowState,
   type LiveFlowState,
@@ -20,20 +19,20 @@ import {
   protocols,
 } from "./flow.ts";
 import { KeyDigest, SlotDigests } from "./key-digest.ts";
+import { KnownFlow } from "./known-flow.ts";
 import {
   type Beginning,
-  type EntryStanding,
   endAfter,
   type FlowEnd,
   type LifecycleListener,
   provesConnection,
   shownDirection,
 } from "./lifecycle.ts";
-import { type ConntrackRecord, type ObservedChange, type Witness, witnessOf } from "./observe.ts";
+import { type ConntrackRecord, evidenceOf, type ObservedChange } from "./observe.ts";
 import { PartedMap } from "./parted-map.ts";
 import type { Applied } from "./reconciliation.ts";
 import { Reconciliation } from "./reconciliation.ts";
-import type { KnownFlow } from "./verdicts.ts";
+import { firstTracking } from "./tracking-state.ts";
 
 /** Maximum number of flows of all addresses together. They take about 410 MB. */
 const maxFlows = 2_000_000;
@@ -41,25 +40,11 @@ const maxFlows = 2_000_000;
 const portSlots = 16_384;
 const slotOf = ({ port, peerPort }: FlowKey): number => (port ^ peerPort) % portSlots;
 
-interface Entry extends KnownFlow {
-  state: LiveFlowState;
-  openedAtMs: number;
-  steadyMs: number;
-  direction: FlowDirection | undefined;
-  witness: Witness;
-  cookie: number;
-  generation: bigint;
-  /** Set while the listener knows the connection: how it has ended if no event of the kernel tells. */
-  end: FlowEnd | undefined;
-  /** The number of the last reconciliation whose listing has agreed with this entry, or 0. */
-  confirmedBy: number;
-}
-
 interface FlowsOfAddress {
-  readonly entries: Readonly<Record<Protocol, PartedMap<Entry>>>;
+  readonly entries: Readonly<Record<Protocol, PartedMap<KnownFlow>>>;
   readonly digests: SlotDigests;
   /** Number of UDP flows that a listing has found. */
-  unheardDatagrams: number;
+  foundDatagrams: number;
 }
 
 export interface ReconcileOptions {
@@ -85,7 +70,7 @@ export class FlowTable {
   #size = 0;
   #reconciliations = 0;
   /** An event is judged and then applied, which needs one look-up with this. */
-  #found: { key: FlowKey | undefined; id: string; entry: Entry | undefined } = {
+  #cached: { key: FlowKey | undefined; id: string; entry: KnownFlow | undefined } = {
     key: undefined,
     id: "",
     entry: undefined,
@@ -113,8 +98,8 @@ export class FlowTable {
   }
 
   /** Whether the address has UDP flows whose entries may never report their end. */
-  hasUnheardDatagrams(address: IpAddress): boolean {
-    return (this.#addresses.get(address)?.unheardDatagrams ?? 0) > 0;
+  hasFoundDatagrams(address: IpAddress): boolean {
+    return (this.#addresses.get(address)?.foundDatagrams ?? 0) > 0;
   }
 
   known(key: FlowKey): KnownFlow | undefined {
@@ -131,7 +116,7 @@ export class FlowTable {
     return this.#apply(change, nowMs, record, false);
   }
 
-  /** Applies what a look at the kernel has shown. */
+  /** Applies what a listing or a look-up has shown. */
   applyListed(change: ObservedChange, nowMs: number): Applied {
     return this.#apply(change, nowMs, undefined, true);
   }
@@ -139,7 +124,7 @@ export class FlowTable {
   /** `by`: the kernel's event of the end, or only how the flow has ended. An expected end takes precedence over the latter. */
   end(key: FlowKey, nowMs: number, by?: ConntrackRecord | FlowEnd): Applied {
     const entry = this.#entryOf(key);
-    if (typeof by === "string" && entry?.end === "unknown") entry.end = by;
+    if (typeof by === "string" && entry?.expectedEnd === "unknown") entry.expectEnd(by);
     return this.#apply(closing(key), nowMs, typeof by === "string" ? undefined : by, false);
   }
 
@@ -150,41 +135,40 @@ export class FlowTable {
 
   /** Notes the cause for the case that the flow ends without an event of the kernel. */
   expectEnd(key: FlowKey, end: FlowEnd): void {
-    const entry = this.#entryOf(key);
-    if (entry?.end !== undefined) entry.end = end;
+    this.#entryOf(key)?.expectEnd(end);
   }
 
   /** Takes a flow for a connection that the listener knows from an earlier run. Undefined if it can't be that one. */
   resume(key: FlowKey, { openedAtMs, steadyMs, direction }: Beginning): Flow | undefined {
     const entry = this.#entryOf(key);
-    if (entry === undefined || entry.end !== undefined || entry.state === "half-open") return undefined;
+    if (entry === undefined || entry.isReported || entry.state === "half-open") return undefined;
     Object.assign(entry, { openedAtMs, steadyMs, direction: direction ?? entry.direction });
-    entry.end = "unknown";
+    entry.markReported();
     return this.#flow(key, entry, entry.state);
   }
 
   /** The next listing then reports all connections to the listener again. */
   forgetReported(): void {
     for (const address of this.#addresses.keys())
-      for (const entries of this.#mapsOf(address)) for (const [, entry] of entries) entry.end = undefined;
+      for (const entries of this.#mapsOf(address)) for (const [, entry] of entries) entry.forgetReported();
   }
 
-  #mapsOf(address: IpAddress, only?: Protocol): PartedMap<Entry>[] {
+  #mapsOf(address: IpAddress, only?: Protocol): PartedMap<KnownFlow>[] {
     const entries = this.#addresses.get(address)?.entries;
     return entries === undefined ? [] : (only === undefined ? protocols : [only]).map((protocol) => entries[protocol]);
   }
 
-  #entryOf(key: FlowKey): Entry | undefined {
+  #entryOf(key: FlowKey): KnownFlow | undefined {
     return this.#atSlot[slotOf(key)] === 0 ? undefined : this.#find(key).entry;
   }
 
-  #find(key: FlowKey): { readonly id: string; readonly entry: Entry | undefined } {
-    const found = this.#found;
-    if (found.key === key) return found;
-    found.key = key;
-    found.id = idOf(key);
-    found.entry = this.#addresses.get(key.address)?.entries[key.protocol].get(found.id);
-    return found;
+  #find(key: FlowKey): { readonly id: string; readonly entry: KnownFlow | undefined } {
+    const cached = this.#cached;
+    if (cached.key === key) return cached;
+    cached.key = key;
+    cached.id = idOf(key);
+    cached.entry = this.#addresses.get(key.address)?.entries[key.protocol].get(cached.id);
+    return cached;
   }
 
   #apply(change: ObservedChange, nowMs: number, record: ConntrackRecord | undefined, isListed: boolean): Applied {
@@ -197,15 +181,18 @@ export class FlowTable {
         ? unchanged
         : this.#open(change, id, this.#newEntry(change, state, nowMs, record), record);
     // A listing also shows a handshake while the server has not accepted a connection.
-    if (state === "half-open" && (entry.state === state || (isListed && entry.end !== undefined))) return unchanged;
+    if (state === "half-open" && (entry.state === state || (isListed && entry.isReported))) return unchanged;
     if (state === "half-open" || isOtherSocket(entry, change)) {
       this.#report(key, entry, entry.state, closing(key), undefined);
-      Object.assign(entry, this.#newEntry(change, state as LiveFlowState, nowMs, record));
-      this.#report(key, entry, undefined, change, record);
-      return { kind: "event", flow: this.#flow(key, entry, state) };
+      entry.changeTracking("ended");
+      const next = this.#newEntry(change, state as LiveFlowState, nowMs, record);
+      this.#addresses.get(key.address)?.entries[key.protocol].set(id, next);
+      this.#cached.key = undefined;
+      this.#report(key, next, undefined, change, record);
+      return { kind: "event", flow: this.#flow(key, next, state) };
     }
-    if (isListed) entry.witness = change.witness ?? "socket";
-    if (change.cookie !== undefined) entry.cookie = change.cookie;
+    if (isListed) entry.evidence = change.evidence ?? "socket";
+    if (change.cookie !== undefined) entry.setCookie(change.cookie);
     this.#report(key, entry, entry.state, change, record);
     if (state === "closed") return this.#close(key, id, entry);
     if (entry.state === state) return unchanged;
@@ -213,23 +200,18 @@ export class FlowTable {
     return { kind: "event", flow: this.#flow(key, entry, state) };
   }
 
-  #newEntry(change: ObservedChange, state: LiveFlowState, nowMs: number, record: ConntrackRecord | undefined): Entry {
+  #newEntry(
+    change: ObservedChange,
+    state: LiveFlowState,
+    nowMs: number,
+    record: ConntrackRecord | undefined,
+  ): KnownFlow {
     const { generation, cookie = 0 } = change;
-    const witness = record?.protocol === "tcp" ? witnessOf(record) : (change.witness ?? "socket");
-    const standing = firstStanding(state, record);
-    const { openedAtMs, steadyMs, direction } = this.#begin(change, nowMs, record);
-    return {
-      state,
-      openedAtMs,
-      steadyMs,
-      direction,
-      generation,
-      witness,
-      cookie,
-      standing,
-      end: undefined,
-      confirmedBy: 0,
-    };
+    const evidence = record?.protocol === "tcp" ? evidenceOf(record) : (change.evidence ?? "socket");
+    const beginning = this.#begin(change, nowMs, record);
+    const entry = new KnownFlow(state, beginning, generation, evidence, firstTracking(state, record));
+    entry.setCookie(cookie);
+    return entry;
   }
 
   #begin(change: ObservedChange, nowMs: number, record: ConntrackRecord | undefined): Beginning {
@@ -239,20 +221,20 @@ export class FlowTable {
 
   #report(
     key: FlowKey,
-    entry: Entry,
+    entry: KnownFlow,
     from: LiveFlowState | undefined,
     to: ObservedChange,
     record?: ConntrackRecord,
   ): void {
-    if (entry.end === undefined && provesConnection(from, to, record)) {
+    if (!entry.isReported && provesConnection(from, to, record)) {
       const isFound =
         from !== "half-open" && (from !== undefined || record === undefined || record.isRequested === true);
-      if (this.#listener?.opened(key, entry, isFound, entry.standing)) entry.end = "unknown";
+      if (this.#listener?.opened(key, entry, isFound, entry.tracking)) entry.markReported();
     }
-    if (entry.end === undefined || to.state !== "closed") return;
-    const end = record === undefined ? entry.end : endAfter(from, record);
-    this.#listener?.closed(key, entry, end, record, entry.standing);
-    entry.end = undefined;
+    if (!entry.isReported || to.state !== "closed") return;
+    const end = record === undefined ? entry.expectedEnd : endAfter(from, record);
+    this.#listener?.closed(key, entry, end, record, entry.tracking);
+    entry.forgetReported();
   }
 
   /**
@@ -279,8 +261,8 @@ export class FlowTable {
         if (entry === undefined) return false;
         const isConfirmed = this.#agrees(entry, change);
         entry.confirmedBy = isConfirmed ? number : 0;
-        if (change.cookie !== undefined && entry.cookie <= 0) entry.cookie = 0 - change.cookie;
-        if (entry.standing === "lost" && change.witness !== undefined) entry.standing = "unheard";
+        if (change.cookie !== undefined) entry.proposeCookie(change.cookie);
+        if (change.evidence !== undefined) entry.changeTracking("listed");
         return isConfirmed;
       },
       unconfirmed: () => this.#unconfirmed(address, protocol, number),
@@ -299,14 +281,14 @@ export class FlowTable {
     return reconciliation;
   }
 
-  #agrees(entry: Entry, change: ObservedChange): boolean {
-    const { state, end, witness } = entry;
+  #agrees(entry: KnownFlow, change: ObservedChange): boolean {
+    const { state, isReported, evidence } = entry;
     const isUnreported =
       (state === "open" || change.isHalfClosed === true) &&
-      end === undefined &&
+      !isReported &&
       this.#listener !== undefined &&
       !this.#listener.isOff;
-    const isSame = witness === (change.witness ?? "socket") && !isOtherSocket(entry, change);
+    const isSame = evidence === (change.evidence ?? "socket") && !isOtherSocket(entry, change);
     return state === change.state && isSame && !isUnreported;
   }
 
@@ -315,11 +297,11 @@ export class FlowTable {
     address: IpAddress,
     only: Protocol | undefined,
     number: number,
-  ): Generator<[string, Entry] | undefined> {
+  ): Generator<[string, KnownFlow] | undefined> {
     for (const entries of this.#mapsOf(address, only))
       for (const pair of entries) {
         const entry = pair[1];
-        entry.cookie = Math.abs(entry.cookie);
+        entry.confirmCookie();
         yield entry.confirmedBy === number ? undefined : pair;
       }
   }
@@ -329,7 +311,7 @@ export class FlowTable {
       for (const [id, entry] of entries) yield this.#flow(keyOf(address, id), entry, entry.state);
   }
 
-  #open(change: ObservedChange, id: string, entry: Entry, record: ConntrackRecord | undefined): Applied {
+  #open(change: ObservedChange, id: string, entry: KnownFlow, record: ConntrackRecord | undefined): Applied {
     const { key } = change;
     if (this.#size >= this.#capacity) return full;
     let flows = this.#addresses.get(key.address);
@@ -337,23 +319,23 @@ export class FlowTable {
       flows = {
         entries: { tcp: new PartedMap(), udp: new PartedMap() },
         digests: new SlotDigests(),
-        unheardDatagrams: 0,
+        foundDatagrams: 0,
       };
       this.#addresses.set(key.address, flows);
     }
     flows.entries[key.protocol].set(id, entry);
-    if (key.protocol === "udp" && entry.standing === "unheard") flows.unheardDatagrams++;
+    if (key.protocol === "udp" && entry.tracking === "found") flows.foundDatagrams++;
     flows.digests.add(key);
     this.#count(key, 1);
     this.#report(key, entry, undefined, change, record);
     return { kind: "event", flow: this.#flow(key, entry, entry.state) };
   }
 
-  #close(key: FlowKey, id: string, entry: Entry): Applied {
+  #close(key: FlowKey, id: string, entry: KnownFlow): Applied {
     const flows = this.#addresses.get(key.address);
     if (flows?.entries[key.protocol].delete(id) === true) {
-      if (key.protocol === "udp" && entry.standing === "unheard") flows.unheardDatagrams--;
-      if (entry.standing === "lost") entry.standing = "partial";
+      if (key.protocol === "udp" && entry.tracking === "found") flows.foundDatagrams--;
+      entry.changeTracking("ended");
       this.#count(key, -1);
       flows.digests.remove(key);
     }
@@ -361,26 +343,20 @@ export class FlowTable {
   }
 
   #count(key: FlowKey, step: 1 | -1): void {
-    this.#found.key = undefined;
+    this.#cached.key = undefined;
     this.#size += step;
     this.#atSlot[slotOf(key)] = (this.#atSlot[slotOf(key)] ?? 0) + step;
   }
 
-  #flow(key: FlowKey, entry: Entry, state: FlowState): Flow {
+  #flow(key: FlowKey, entry: KnownFlow, state: FlowState): Flow {
     const { openedAtMs, generation, direction } = entry;
     return directed<Flow>({ key, owner: this.#owner, state, openedAtMs, generation }, direction);
   }
 }
 
 /** A socket that has closed gets a successor for TIME_WAIT, whose cookie may differ. */
-function isOtherSocket(entry: Entry, { state, cookie = 0 }: ObservedChange): boolean {
-  return state === "open" && entry.cookie > 0 && cookie > 0 && cookie !== entry.cookie;
-}
-
-/** An entry that reports a TCP connection later than with its SYN has had other packets before. */
-function firstStanding(state: LiveFlowState, record: ConntrackRecord | undefined): EntryStanding {
-  if (record === undefined) return "unheard";
-  return record.protocol === "udp" || (record.event === "new" && state === "half-open") ? "own" : "partial";
+function isOtherSocket(entry: KnownFlow, { state, cookie = 0 }: ObservedChange): boolean {
+  return state === "open" && entry.cookie !== undefined && cookie > 0 && cookie !== entry.cookie;
 }
 
 /** The generation is ignored: {@link FlowTable.apply} reports a closed flow with the generation from the table. */

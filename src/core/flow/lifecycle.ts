@@ -1,23 +1,10 @@
 /** Decides which changes of a flow are the beginning and the end of a connection. */
 import type { FlowDirection, FlowKey, LiveFlowState } from "./flow.ts";
 import { type ConntrackRecord, isAssured, isTranslated, isUnanswered, type ObservedChange } from "./observe.ts";
+import type { TrackingState } from "./tracking-state.ts";
 
 /** How a flow has ended, as far as its own host can tell. */
 export type FlowEnd = "closed" | "reset" | "timed-out" | "cut" | "unknown";
-
-/**
- * What the agent knows of a flow's tracking entry.
- * - `own`: it began with the connection, and reports events.
- * - `partial`: it is older or younger than the connection, or gone. It may miss the end, and its counters are wrong.
- * - `unheard`: a listing has found the flow. An entry that began without a subscriber never reports an event.
- * - `heard`: likewise, and the entry has reported one since.
- * - `lost`: the entry of a translated connection is gone.
- */
-export type EntryStanding = "own" | "partial" | "unheard" | "heard" | "lost";
-
-export function isFromListing(standing: EntryStanding | undefined): boolean {
-  return standing === "unheard" || standing === "heard";
-}
 
 export interface Beginning {
   /** By the wall clock. The connection's id contains it. */
@@ -34,8 +21,8 @@ export interface LifecycleListener {
   /** For a flow that enters the table now. `direction`: absent unless the kernel has shown it. */
   begin(key: FlowKey, atMs: number, direction: FlowDirection | undefined): Beginning;
   /** `isFound`: no event has shown its beginning. After false, the next listing calls it again. */
-  opened(key: FlowKey, beginning: Beginning, isFound: boolean, standing?: EntryStanding): boolean;
-  closed(key: FlowKey, beginning: Beginning, end: FlowEnd, record?: ConntrackRecord, standing?: EntryStanding): void;
+  opened(key: FlowKey, beginning: Beginning, isFound: boolean, tracking?: TrackingState): boolean;
+  closed(key: FlowKey, beginning: Beginning, end: FlowEnd, record?: ConntrackRecord, tracking?: TrackingState): void;
 }
 
 /** For the record of a TCP connection that has left its handshake. False if that was refused or given up. */

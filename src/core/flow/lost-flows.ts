@@ -4,7 +4,7 @@
  */
 import type { IpAddress } from "./address.ts";
 import type { FlowKey } from "./flow.ts";
-import type { KnownFlow } from "./verdicts.ts";
+import type { KnownFlow } from "./known-flow.ts";
 
 const minuteMs = 60_000;
 /**
@@ -33,7 +33,7 @@ export interface LostReview {
 }
 
 export class LostFlows {
-  /** The flow table bounds it. A flow whose standing has changed leaves at the next review. */
+  /** The flow table bounds it. A flow that is no longer `lost` leaves at the next review. */
   readonly #flows = new Map<KnownFlow, Lost>();
 
   get size(): number {
@@ -42,9 +42,9 @@ export class LostFlows {
 
   /** `seenMs`: the last monotonic time at which the entry surely existed. */
   add(key: FlowKey, flow: KnownFlow, seenMs: number, nowMs: number): void {
-    if (flow.standing === "lost") return;
+    if (flow.tracking === "lost") return;
     this.#flows.set(flow, { key, endMs: nowMs + keptMsOf(flow), gapFromMs: seenMs, gapDueMs: nowMs + firstGapMs });
-    flow.standing = "lost";
+    flow.changeTracking("vanished");
   }
 
   /** A drain that has no other connection waits only briefly for lost ones. */
@@ -57,7 +57,7 @@ export class LostFlows {
     const ended: FlowKey[] = [];
     const due = new Set<IpAddress>();
     for (const [flow, lost] of this.#flows) {
-      if (flow.standing !== "lost") this.#flows.delete(flow);
+      if (flow.tracking !== "lost") this.#flows.delete(flow);
       else if (nowMs >= lost.gapDueMs || nowMs >= lost.endMs) due.add(lost.key.address);
     }
     const gaps = new Map<IpAddress, number>();
@@ -73,6 +73,6 @@ export class LostFlows {
   }
 }
 
-function keptMsOf({ state, witness }: KnownFlow): number {
-  return state === "closing" ? keptMs.closing : witness === "ipvs" ? keptMs.ipvs : keptMs.entry;
+function keptMsOf({ state, evidence }: KnownFlow): number {
+  return state === "closing" ? keptMs.closing : evidence === "ipvs" ? keptMs.ipvs : keptMs.entry;
 }

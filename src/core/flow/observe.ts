@@ -97,14 +97,14 @@ export interface SocketEnds {
   readonly remotePort: number;
 }
 
-export interface SocketSighting extends SocketEnds {
+export interface SocketRecord extends SocketEnds {
   readonly state: TcpSocketState;
   /** The kernel's id of the socket. A later socket with the same ends has another one. */
   readonly cookie?: bigint;
 }
 
 /** What shows that a TCP connection exists: its socket, or for a translated one its tracking entry, which may be one of IPVS. */
-export type Witness = "socket" | "entry" | "ipvs";
+export type Evidence = "socket" | "entry" | "ipvs";
 
 /** IPS_SEEN_REPLY: there were packets in both directions. A UDP entry without it does not count as a flow. */
 const seenReply = 2;
@@ -126,7 +126,7 @@ export interface ObservedChange {
    */
   readonly forgotten: boolean;
   /** Set by a listing for a translated TCP connection. */
-  readonly witness?: Witness;
+  readonly evidence?: Evidence;
   /** Set by a listing if only one end has sent its FIN. */
   readonly isHalfClosed?: true;
   /** Set for a socket that is past its handshake. */
@@ -236,7 +236,7 @@ export function isOpenedSince({ mark }: ConntrackRecord, { openedSince }: Public
  * Returns the flow change that a TCP socket shows; undefined for listeners and for sockets that are not flows of this
  * instance.
  */
-export function observeSocket(socket: SocketSighting, flowScope: FlowScope): ObservedChange | undefined {
+export function observeSocket(socket: SocketRecord, flowScope: FlowScope): ObservedChange | undefined {
   const state = flowStateOfSocket(socket.state);
   const ours = flowScope.owned.get(socket.local);
   if (state === undefined || ours === undefined || !isExternal(socket.remote, ours, flowScope)) return undefined;
@@ -275,18 +275,18 @@ export class ListingObserver {
       if (owner !== undefined && isOpenedSince(record, owner)) this.#openedSince.add(openerEnds(record));
       return undefined;
     }
-    const witness = witnessOf(record);
-    if (witness === "socket" && isUnaccepted(record)) return { ...change, state: "half-open" };
-    if (witness === "socket") return record.protocol === "udp" || change.state === "half-open" ? change : undefined;
+    const evidence = evidenceOf(record);
+    if (evidence === "socket" && isUnaccepted(record)) return { ...change, state: "half-open" };
+    if (evidence === "socket") return record.protocol === "udp" || change.state === "half-open" ? change : undefined;
     if (record.protocol === "udp") return change;
     const isHalfClosed = change.state === "closing" && record.isPickedUp !== true && hasOneFin(record.tcpState);
-    const outer: ObservedChange = isHalfClosed ? { ...change, witness, isHalfClosed } : { ...change, witness };
+    const outer: ObservedChange = isHalfClosed ? { ...change, evidence, isHalfClosed } : { ...change, evidence };
     this.#outerForms.set(innerEnds(record, change.direction), outer);
     // One late packet makes an entry too.
     return record.isPickedUp === true && !isAssured(record) ? undefined : outer;
   }
 
-  socket(socket: SocketSighting): ObservedChange | undefined {
+  socket(socket: SocketRecord): ObservedChange | undefined {
     if (this.#openedSince.size > 0 && this.#openedSince.has(socketEnds(socket))) return undefined;
     const outer = this.#outerForms.size === 0 ? undefined : this.#outerForms.get(socketEnds(socket));
     if (outer === undefined) return observeSocket(socket, this.#flowScope);
@@ -339,7 +339,7 @@ function hasOneFin(state: TcpSocketState | ConntrackTcpState | undefined): boole
   return state !== "LAST_ACK" && state !== "CLOSING";
 }
 
-export function witnessOf(record: ConntrackRecord): Witness {
+export function evidenceOf(record: ConntrackRecord): Evidence {
   if (!isTranslated(record)) return "socket";
   return isTranslatedByIpvs(record) ? "ipvs" : "entry";
 }

@@ -7,9 +7,9 @@
 
 import type { IpAddress } from "./address.ts";
 import type { Flow, FlowKey, Protocol } from "./flow.ts";
+import type { KnownFlow } from "./known-flow.ts";
 import type { ObservedChange } from "./observe.ts";
 import { PartedMap } from "./parted-map.ts";
-import type { KnownFlow } from "./verdicts.ts";
 
 export type Applied =
   | { readonly kind: "event"; readonly flow: Flow }

@@ -2,13 +2,13 @@
  * The tracking entry for a connection that is older than tracking. Without one, the kernel takes a first FIN or reset for
  * an invalid packet, and reports the end of the connection late or never.
  */
-import { type ConntrackRecord, type FlowScope, observeSocket, reversed, type SocketSighting } from "./observe.ts";
+import { type ConntrackRecord, type FlowScope, observeSocket, reversed, type SocketRecord } from "./observe.ts";
 
 export type SocketEntry = Pick<ConntrackRecord, "protocol" | "original" | "reply">;
 
 /** Undefined unless the socket is an open flow. The peer has opened a connection at a port with a listener. */
 export function entryOfSocket(
-  socket: SocketSighting,
+  socket: SocketRecord,
   flowScope: FlowScope,
   listenerPorts: ReadonlySet<number>,
 ): SocketEntry | undefined {

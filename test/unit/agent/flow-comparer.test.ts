@@ -32,14 +32,14 @@ describe.each(["mapped", "floating"] as const)("the comparison at a %s address",
     else kernel.failing = call;
     kernel.drop(7, "flushed");
     await clock.advance(500);
-    expect([agent.ports, kernel.looks, kernel.failing]).toEqual([[7], 1, undefined]);
+    expect([agent.ports, kernel.lookups, kernel.failing]).toEqual([[7], 1, undefined]);
     kernel.send(7, "client ack");
     kernel.setSocket(7);
     await clock.advance(2_000);
     expect([agent.ports, reported(agent)]).toEqual([[], ["opened", "unknown"]]);
   });
 
-  it("reports a reset whose event arrives just after a lookup has found no socket (T8)", async () => {
+  it("reports a reset whose event arrives just after a look-up has found no socket (T8)", async () => {
     const agent = await connected();
     const { kernel, clock } = agent;
     kernel.drop(7, "flushed");
@@ -50,7 +50,7 @@ describe.each(["mapped", "floating"] as const)("the comparison at a %s address",
     expect(reported(agent)).toEqual(["opened", "reset"]);
   });
 
-  it("does not reopen a connection that ends just after a lookup has found its socket (T1)", async () => {
+  it("does not reopen a connection that ends just after a look-up has found its socket (T1)", async () => {
     const agent = await connected();
     const { kernel, clock } = agent;
     kernel.drop(7, "flushed");
@@ -63,7 +63,7 @@ describe.each(["mapped", "floating"] as const)("the comparison at a %s address",
     expect(reported(agent)).toEqual(["opened", "closed"]);
   });
 
-  it("keeps a connection that begins just after a lookup has found its predecessor ended (T1)", async () => {
+  it("keeps a connection that begins just after a look-up has found its predecessor ended (T1)", async () => {
     const agent = await connected();
     const { kernel, clock } = agent;
     kernel.drop(7, "flushed");

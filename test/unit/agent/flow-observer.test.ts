@@ -61,7 +61,7 @@ class Rig {
   listedPorts: number[] = [];
   nowMs = 0;
   walks = 0;
-  looks = 0;
+  lookups = 0;
   /** Runs in the middle of a listing, after the sockets were visited. */
   duringWalk: () => void | Promise<void> = () => {};
   readonly published: string[] = [];
@@ -76,7 +76,7 @@ class Rig {
     layouts: this.layouts,
     listings: { walk: (local, visitor) => this.walk(local, visitor) },
     lookups: lookupsOf(() => {
-      this.looks++;
+      this.lookups++;
       return this.sockets;
     }),
     listed: {
@@ -226,7 +226,7 @@ describe("the agent's flow observer", () => {
     rig.sockets = [socket(1000)];
     await rig.start();
     rig.observer.onConnections([record(1000, "ESTABLISHED", "destroy")]);
-    await rig.until(() => rig.looks > 0);
+    await rig.until(() => rig.lookups > 0);
     await nextTurn();
     expect(rig.published).toEqual(["1000 open"]);
     rig.sockets = [];

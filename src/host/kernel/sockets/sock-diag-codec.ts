@@ -12,13 +12,13 @@ import {
   ipAddressToBytes,
   writeIpAddressWords,
 } from "../../../core/flow/address.ts";
-import type { SocketSighting, TcpSocketState } from "../../../core/flow/observe.ts";
+import type { SocketRecord, TcpSocketState } from "../../../core/flow/observe.ts";
 import type { SocketProgress } from "../../../core/flow/progress.ts";
 import { attribute, decodeAttributes, pooledBytes, viewOf } from "../netlink/attributes.ts";
 
 export const sockDiagMessage = { bothFamilies: 18, byFamily: 20, destroy: 21 } as const;
 
-export interface TcpSocket extends SocketSighting {
+export interface TcpSocket extends SocketRecord {
   readonly socketFamily: AddressFamily;
   /** 0 if no process has the socket open: SYN_RECV, TIME_WAIT, orphans. */
   readonly inode: number;

@@ -1,6 +1,6 @@
 /** Visits TCP sockets without an object for each, so the kernel's own work is nearly all that a listing costs. */
 import { familyOf, type IpAddress } from "../../../core/flow/address.ts";
-import type { SocketEnds, SocketSighting, TcpSocketState } from "../../../core/flow/observe.ts";
+import type { SocketEnds, SocketRecord, TcpSocketState } from "../../../core/flow/observe.ts";
 import { KernelError } from "../kernel-error.ts";
 import { concatBytes } from "../netlink/attributes.ts";
 import type { NetlinkSocket, PayloadVisitor } from "../netlink/netlink.ts";
@@ -56,11 +56,11 @@ export function lookUpTcpSockets(
 const anyCookie = 2n ** 64n - 1n;
 
 /** The socket that has these ends, also in TIME_WAIT. It is unbound or bound to `device`. */
-export function findTcpSocket(netlink: NetlinkSocket, ends: SocketEnds, device: number): SocketSighting | undefined {
+export function findTcpSocket(netlink: NetlinkSocket, ends: SocketEnds, device: number): SocketRecord | undefined {
   const { local, localPort, remote, remotePort } = ends;
   const name = { local, localPort, remote, remotePort, socketFamily: familyOf(local), device, cookie: anyCookie };
   const operation = "read a TCP socket";
-  let found: SocketSighting | undefined;
+  let found: SocketRecord | undefined;
   const take = asRows(({ state, cookie }) => {
     // Without such a connection, the kernel answers with the port's listener.
     if (state !== "LISTEN") found = { local, localPort, remote, remotePort, state, cookie };

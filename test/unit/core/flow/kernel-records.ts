@@ -1,5 +1,6 @@
 /** Tracking entries, sockets and flows of one client's connection. */
 import type { FlowState } from "../../../../src/core/flow/flow.ts";
+import { KnownFlow } from "../../../../src/core/flow/known-flow.ts";
 import {
   type ConntrackRecord,
   type ConntrackTcpState,
@@ -7,7 +8,6 @@ import {
   reversed,
   type Tuple,
 } from "../../../../src/core/flow/observe.ts";
-import type { KnownFlow } from "../../../../src/core/flow/verdicts.ts";
 import { ip, keyOf } from "../../../support/flows.ts";
 
 type Facts = Partial<ConntrackRecord>;
@@ -44,6 +44,11 @@ export function changeTo(state: FlowState, more: Partial<ObservedChange> = {}): 
   return { key, state, generation: 1n, forgotten: false, ...more };
 }
 
-export function knownFlow(more: Partial<KnownFlow> = {}): KnownFlow {
-  return { state: "open", openedAtMs: 1_000, direction: "in", witness: "socket", cookie: 0, standing: "own", ...more };
+export function knownFlow(
+  facts: Partial<Pick<KnownFlow, "state" | "direction" | "evidence" | "tracking" | "cookie">> = {},
+): KnownFlow {
+  const { state = "open", direction = "in", evidence = "socket", tracking = "complete", cookie } = facts;
+  const flow = new KnownFlow(state, { openedAtMs: 1_000, steadyMs: 0, direction }, 1n, evidence, tracking);
+  if (cookie !== undefined) flow.setCookie(cookie);
+  return flow;
 }

@@ -7,9 +7,9 @@ const elsewhere = keyOf(9, ip("203.0.113.11"));
 
 describe("translated connections without an entry", () => {
   it.each([
-    [135, { witness: "entry" }],
-    [15, { witness: "ipvs" }],
-    [1, { witness: "ipvs", state: "closing" }],
+    [135, { evidence: "entry" }],
+    [15, { evidence: "ipvs" }],
+    [1, { evidence: "ipvs", state: "closing" }],
   ] as const)("end %i minutes after their first loss: %j", (minutes, facts) => {
     const [lost, flow, endMs] = [new LostFlows(), knownFlow(facts), 100 + minutes * 60_000];
     lost.add(key, flow, 0, 100);
@@ -37,7 +37,7 @@ describe("translated connections without an entry", () => {
   it("cause no gap if they get a new entry soon", () => {
     const [lost, flow] = [new LostFlows(), knownFlow()];
     lost.add(key, flow, 0, 0);
-    flow.standing = "partial";
+    flow.changeTracking("diverged");
     expect([lost.review(2_000).gaps.size, lost.size]).toEqual([0, 0]);
   });
 });

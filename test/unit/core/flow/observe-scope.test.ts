@@ -3,6 +3,7 @@ import {
   type ConntrackRecord,
   createFlowScope,
   directionOfEntry,
+  evidenceOf,
   hasTrackingEntry,
   ListingObserver,
   observeConntrack,
@@ -11,8 +12,7 @@ import {
   observeSocket,
   type PublicAddress,
   reversed,
-  type SocketSighting,
-  witnessOf,
+  type SocketRecord,
 } from "../../../../src/core/flow/observe.ts";
 import { entryOfSocket } from "../../../../src/core/flow/socket-entries.ts";
 import { ip, publicAddress } from "../../../support/flows.ts";
@@ -33,7 +33,7 @@ import {
 const own = arriving.destination;
 const leaving = reversed(arriving);
 const outbound = { original: leaving, reply: arriving };
-const socket: SocketSighting = { local: own, localPort: 443, remote: key.peer, remotePort: 7, state: "ESTABLISHED" };
+const socket: SocketRecord = { local: own, localPort: 443, remote: key.peer, remotePort: 7, state: "ESTABLISHED" };
 const scopeOf = (more: Partial<PublicAddress>) =>
   createFlowScope(
     new Map([[own, { address: publicAddress, generation: 1n, ...more }]]),
@@ -116,13 +116,13 @@ it.each<[string, string, ConntrackRecord]>([
   ["translated datagrams", "open", entryIn(undefined, udp, byNat)],
 ])("a listing shows the entry of %s as %j", (_, expected, entry) => {
   const change = new ListingObserver(scope).connection(entry);
-  expect([change?.state, change?.witness, change?.isHalfClosed && "half-closed"].join(" ").trim()).toBe(expected);
+  expect([change?.state, change?.evidence, change?.isHalfClosed && "half-closed"].join(" ").trim()).toBe(expected);
 });
 
 it("each changed address or port is a translation, and IPVS changes only the destination", () => {
   const changes = [{}, { source: publicAddress }, { sourcePort: 1 }, { destination: own }, { destinationPort: 1 }];
   const entries = changes.map((change) => entryIn("ESTABLISHED", { reply: { ...leaving, ...change } }));
-  expect(entries.map(witnessOf)).toEqual(["socket", "ipvs", "ipvs", "entry", "entry"]);
+  expect(entries.map(evidenceOf)).toEqual(["socket", "ipvs", "ipvs", "entry", "entry"]);
   expect([-1, 0].map((id) => hasTrackingEntry(entryIn("ESTABLISHED", { id })))).toEqual([false, true]);
 });
 

@@ -7,7 +7,7 @@ import {
   ListingObserver,
   observeConntrack,
   observeSocket,
-  type SocketSighting,
+  type SocketRecord,
   type TcpSocketState,
   type Tuple,
 } from "../../../../src/core/flow/observe.ts";
@@ -145,7 +145,7 @@ describe("observeConntrack", () => {
   });
 });
 
-const socket = (more: Partial<SocketSighting> = {}): SocketSighting => ({
+const socket = (more: Partial<SocketRecord> = {}): SocketRecord => ({
   local: privateAddress,
   localPort: 443,
   remote: client,
@@ -185,12 +185,12 @@ describe("observeSocket", () => {
 });
 
 describe("ListingObserver", () => {
-  const changesOf = (sockets: SocketSighting[], records: ConntrackRecord[]) => {
+  const changesOf = (sockets: SocketRecord[], records: ConntrackRecord[]) => {
     const observer = new ListingObserver(flowScope);
     const changes = records.map((one) => observer.connection(one));
     return [...changes, ...sockets.map((one) => observer.socket(one))].filter((change) => change !== undefined);
   };
-  const statesOf = (sockets: SocketSighting[], records: ConntrackRecord[]) =>
+  const statesOf = (sockets: SocketRecord[], records: ConntrackRecord[]) =>
     changesOf(sockets, records).map((change) => `${change.key.port} ${change.state}`);
 
   it("reports a half-closed flow that conntrack has dropped", () => {

@@ -1,9 +1,9 @@
 import { describe, expect, it } from "vitest";
 import { FlowTable } from "../../../../src/core/flow/flow-table.ts";
+import type { KnownFlow } from "../../../../src/core/flow/known-flow.ts";
 import type { LifecycleListener } from "../../../../src/core/flow/lifecycle.ts";
 import { LostFlows } from "../../../../src/core/flow/lost-flows.ts";
 import type { ObservedChange } from "../../../../src/core/flow/observe.ts";
-import type { KnownFlow } from "../../../../src/core/flow/verdicts.ts";
 import { ip, keyOf, publicAddress } from "../../../support/flows.ts";
 import { reconciled } from "../../../support/reconciled.ts";
 import { byNat, changeTo, created, entryIn, key, requested, udp } from "./kernel-records.ts";
@@ -39,25 +39,25 @@ const at = (port: number, state = open.state): ObservedChange => changeTo(state,
 
 describe("the connections of the flow table", () => {
   it.each([
-    ["a SYN", "own", [], changeTo("half-open"), entryIn("SYN_SENT", created)],
+    ["a SYN", "complete", [], changeTo("half-open"), entryIn("SYN_SENT", created)],
     ["a SYN at a used entry", "partial", [], changeTo("half-open"), entryIn("SYN_SENT")],
     ["a later packet", "partial", ["opened"], open, entryIn("ESTABLISHED", created)],
     ["a program's change", "partial", ["found"], open, entryIn("ESTABLISHED", requested)],
-    ["a datagram", "own", ["opened"], datagram, entryIn(undefined, udp)],
-    ["a listing", "unheard", ["found"], open, undefined],
-  ])("that begin with %s have the tracking state %s", (_, standing, expected, change, record) => {
+    ["a datagram", "complete", ["opened"], datagram, entryIn(undefined, udp)],
+    ["a listing", "found", ["found"], open, undefined],
+  ])("that begin with %s have the tracking state %s", (_, tracking, expected, change, record) => {
     const { table, told } = listened();
     table.apply(change, 0, record);
-    expect([table.known(change.key)?.standing, told]).toEqual([standing, expected]);
+    expect([table.known(change.key)?.tracking, told]).toEqual([tracking, expected]);
   });
 
   it("take their evidence from their first event, and then only from listings", () => {
     const { table, list } = listened();
     table.apply(open, 0, entryIn("ESTABLISHED", byNat));
     table.apply(open, 0, entryIn("ESTABLISHED"));
-    expect(table.known(key)?.witness).toBe("entry");
-    list({ ...open, witness: "ipvs" }, { ...at(8), witness: "entry" });
-    expect([table.known(key)?.witness, table.known(keyOf(8))?.witness]).toEqual(["ipvs", "entry"]);
+    expect(table.known(key)?.evidence).toBe("entry");
+    list({ ...open, evidence: "ipvs" }, { ...at(8), evidence: "entry" });
+    expect([table.known(key)?.evidence, table.known(keyOf(8))?.evidence]).toEqual(["ipvs", "entry"]);
   });
 
   it.each([
@@ -138,14 +138,14 @@ describe("the connections of the flow table", () => {
   });
 
   it.each([
-    ["its entry is listed", 0, [changeTo("open", { witness: "entry" })]],
+    ["its entry is listed", 0, [changeTo("open", { evidence: "entry" })]],
     ["only a socket is listed", 1, [open]],
     ["it ends", 0, []],
     ["another connection replaces it", 0, [changeTo("open", { cookie: 2 })]],
   ])("if a flow is lost and %s, %i stay lost", (_, size, listing) => {
     const { table, list } = listened();
     const lost = new LostFlows();
-    list({ ...open, witness: "entry", cookie: 1 });
+    list({ ...open, evidence: "entry", cookie: 1 });
     lost.add(key, table.known(key) as KnownFlow, 0, 0);
     list(...listing);
     lost.review(0);
@@ -155,16 +155,16 @@ describe("the connections of the flow table", () => {
   it("need listings while a UDP flow that a listing has found is among them", () => {
     const { table } = listened();
     const second = { ...datagram, key: { ...datagram.key, peerPort: 8 } };
-    expect(table.hasUnheardDatagrams(publicAddress)).toBe(false);
+    expect(table.hasFoundDatagrams(publicAddress)).toBe(false);
     table.applyListed(open, 0);
     table.apply(second, 0, entryIn(undefined, udp));
-    expect(table.hasUnheardDatagrams(publicAddress)).toBe(false);
+    expect(table.hasFoundDatagrams(publicAddress)).toBe(false);
     table.applyListed(datagram, 0);
     for (const each of [open, second, datagram]) {
-      expect(table.hasUnheardDatagrams(publicAddress)).toBe(true);
+      expect(table.hasFoundDatagrams(publicAddress)).toBe(true);
       table.end(each.key, 0);
     }
-    expect(table.hasUnheardDatagrams(publicAddress)).toBe(false);
+    expect(table.hasFoundDatagrams(publicAddress)).toBe(false);
   });
 
   it("may outlast a listing only with TCP", () => {

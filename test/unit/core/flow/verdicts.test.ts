@@ -1,13 +1,13 @@
 import { describe, expect, it } from "vitest";
+import type { KnownFlow } from "../../../../src/core/flow/known-flow.ts";
 import { type ConntrackRecord, flowStateOfConntrack, type ObservedChange } from "../../../../src/core/flow/observe.ts";
 import {
   type EventVerdict,
   isLeftOver,
   isReversed,
   judgeEvent,
-  judgeLook,
-  type KnownFlow,
-  type Look,
+  judgeLookup,
+  type Lookup,
   needsEntry,
   removesHandshake,
   showsHiddenConnection,
@@ -34,11 +34,11 @@ type Flow = KnownFlow | undefined;
 const open = knownFlow();
 const scanned = knownFlow({ cookie: 1 });
 const handshake = knownFlow({ state: "half-open" });
-const found = knownFlow({ standing: "unheard" });
-const partial = knownFlow({ standing: "partial" });
-const nat = knownFlow({ witness: "entry" });
-const natHandshake = knownFlow({ witness: "entry", state: "half-open" });
-const ipvs = knownFlow({ witness: "ipvs" });
+const found = knownFlow({ tracking: "found" });
+const partial = knownFlow({ tracking: "partial" });
+const nat = knownFlow({ evidence: "entry" });
+const natHandshake = knownFlow({ evidence: "entry", state: "half-open" });
+const ipvs = knownFlow({ evidence: "ipvs" });
 
 const socket = changeTo("open", { cookie: 1 });
 const nextSocket = changeTo("open", { cookie: 2 });
@@ -52,7 +52,7 @@ const midstream = entryIn("ESTABLISHED", pickedUp);
 const midstreamReset = entryIn("CLOSE", pickedUp);
 const translated = entryIn("ESTABLISHED", byNat);
 
-function showing(more: Partial<Look>): Look {
+function showing(more: Partial<Lookup>): Lookup {
   return { socket: undefined, entry: undefined, isFromPeer: true, listed: undefined, ...more };
 }
 
@@ -68,15 +68,15 @@ describe("the verdict on an event", () => {
   it.each<[string, EventVerdict, ConntrackRecord]>([
     ["a SYN", "take", syn],
     ["a handshake's last ACK", "take", established],
-    ["an entry that a program has changed", "look", entryIn("ESTABLISHED", requested)],
-    ["a picked-up entry", "look", entryIn("ESTABLISHED", created, pickedUp)],
-    ["a FIN", "look", entryIn("FIN_WAIT")],
+    ["an entry that a program has changed", "recheck", entryIn("ESTABLISHED", requested)],
+    ["a picked-up entry", "recheck", entryIn("ESTABLISHED", created, pickedUp)],
+    ["a FIN", "recheck", entryIn("FIN_WAIT")],
     ["a translated FIN", "take", entryIn("FIN_WAIT", byNat)],
-    ["a late translated packet", "look", entryIn("ESTABLISHED", created, byIpvs, unanswered)],
-    ["a translated entry without a state", "look", entryIn(undefined, byNat)],
+    ["a late translated packet", "recheck", entryIn("ESTABLISHED", created, byIpvs, unanswered)],
+    ["a translated entry without a state", "recheck", entryIn(undefined, byNat)],
     ["an expiry", "ignore", entryIn("ESTABLISHED", expired)],
     ["a reset", "take", entryIn("CLOSE")],
-    ["a reset of a picked-up entry", "take-and-look", midstreamReset],
+    ["a reset of a picked-up entry", "take-and-recheck", midstreamReset],
     ["a close of a picked-up entry", "take", entryIn("TIME_WAIT", pickedUp)],
     ["a cut of a picked-up entry", "take", entryIn("CLOSE", pickedUp, requested)],
     ["a translated reset of a picked-up entry", "take", entryIn("CLOSE", pickedUp, byNat)],
@@ -95,26 +95,26 @@ describe("the verdict on an event", () => {
     ["a SYN during TIME_WAIT", "replace", scanned, syn, timeWait],
     ["the handshake of another socket", "replace", scanned, established, nextSocket],
     ["a FIN", "take", open, entryIn("FIN_WAIT")],
-    ["a FIN after a flush", "take-and-look", partial, entryIn("FIN_WAIT")],
-    ["a FIN of a picked-up entry", "take-and-look", open, entryIn("FIN_WAIT", pickedUp)],
+    ["a FIN after a flush", "take-and-recheck", partial, entryIn("FIN_WAIT")],
+    ["a FIN of a picked-up entry", "take-and-recheck", open, entryIn("FIN_WAIT", pickedUp)],
     ["a translated FIN of a picked-up entry", "take", nat, entryIn("FIN_WAIT", pickedUp, byNat)],
-    ["a new entry", "look", open, entryIn("ESTABLISHED", created)],
+    ["a new entry", "recheck", open, entryIn("ESTABLISHED", created)],
     ["an entry that a program has created", "ignore", open, entryIn("ESTABLISHED", created, requested)],
     ["traffic", "ignore", open, entryIn(undefined)],
-    ["traffic during its handshake", "look", handshake, entryIn(undefined)],
+    ["traffic during its handshake", "recheck", handshake, entryIn(undefined)],
     ["a reset", "take", scanned, entryIn("CLOSE")],
-    ["a reset that its socket outlasts", "look-for-end", scanned, entryIn("CLOSE"), socket],
-    ["a reset that some socket outlasts", "look-for-end", open, entryIn("CLOSE"), socket],
+    ["a reset that its socket outlasts", "recheck-end", scanned, entryIn("CLOSE"), socket],
+    ["a reset that some socket outlasts", "recheck-end", open, entryIn("CLOSE"), socket],
     ["a reset before the next socket", "take", scanned, entryIn("CLOSE"), nextSocket],
     ["a reset before the next handshake", "take", open, entryIn("CLOSE"), request],
     ["a reset of its handshake", "take", handshake, entryIn("CLOSE"), socket],
     ["a translated reset", "take", nat, entryIn("CLOSE", byNat), socket],
     ["a cut", "take", scanned, entryIn("CLOSE", requested), halfClosed],
-    ["a repeated first FIN", "look-for-end", scanned, entryIn("TIME_WAIT"), halfClosed],
+    ["a repeated first FIN", "recheck-end", scanned, entryIn("TIME_WAIT"), halfClosed],
     ["the ACK of the second FIN", "take", open, entryIn("TIME_WAIT"), changeTo("closing")],
-    ["an expiry", "look", open, entryIn("ESTABLISHED", expired)],
+    ["an expiry", "recheck", open, entryIn("ESTABLISHED", expired)],
     ["an expiry of its handshake", "take", handshake, entryIn("SYN_RECV", expired)],
-    ["a flush of its handshake", "look", handshake, entryIn("SYN_RECV", flushed)],
+    ["a flush of its handshake", "recheck", handshake, entryIn("SYN_RECV", flushed)],
     ["a flush of its translated handshake", "take", natHandshake, entryIn("SYN_RECV", flushed, byNat)],
     ["an expiry with direct routing", "ignore", ipvs, entryIn("ESTABLISHED", expired)],
     ["an expiry in IPVS", "take", ipvs, entryIn("ESTABLISHED", expired, byIpvs)],
@@ -127,7 +127,7 @@ describe("the verdict on an event", () => {
     const expiry = { ...translated, ...expired };
     const verdicts = [299, 300, 899, 900].map((seconds) => verdictOn(nat, expiry, undefined, seconds));
     expect(verdicts).toEqual(["lose", "take", "take", "lose"]);
-    expect(verdictOn(knownFlow({ witness: "entry", state: "closing" }), expiry, undefined, 300)).toBe("lose");
+    expect(verdictOn(knownFlow({ evidence: "entry", state: "closing" }), expiry, undefined, 300)).toBe("lose");
   });
 });
 
@@ -153,8 +153,8 @@ describe("a hidden handshake", () => {
   });
 });
 
-describe("the verdict on a lookup", () => {
-  it.each<[string, string, Flow, Partial<Look>]>([
+describe("the verdict on a look-up", () => {
+  it.each<[string, string, Flow, Partial<Lookup>]>([
     ["nothing", "keep", undefined, {}],
     ["an unknown connection", "take", undefined, { socket, listed: socket }],
     ["an unknown socket in TIME_WAIT", "keep", undefined, { socket: timeWait, listed: timeWait }],
@@ -179,16 +179,16 @@ describe("the verdict on a lookup", () => {
       { entry: entryIn("SYN_RECV", byIpvs, unassured), listed: request },
     ],
   ])("%s gets %s", (_, kind, flow, shown) => {
-    expect(judgeLook(flow, showing(shown), open.openedAtMs)).toEqual(
+    expect(judgeLookup(flow, showing(shown), open.openedAtMs)).toEqual(
       kind === "take" ? { kind, change: socket } : { kind },
     );
   });
 
-  it.each<[number, string, KnownFlow, Partial<Look>]>([
+  it.each<[number, string, KnownFlow, Partial<Lookup>]>([
     [20, "an unanswered SYN", handshake, { entry: syn }],
     [130, "an answered SYN", handshake, { entry: entryIn("SYN_RECV", unassured) }],
     [0, "a handshake without an entry", handshake, {}],
-    [20, "a flushed handshake", knownFlow({ state: "half-open", standing: "partial" }), {}],
+    [20, "a flushed handshake", knownFlow({ state: "half-open", tracking: "partial" }), {}],
     [20, "a client without an entry", open, {}],
     [0, "an outbound connection", knownFlow({ direction: "out" }), {}],
     [130, "a client that repeats its data after a flush", partial, { entry: { ...midstream, ...unanswered } }],
@@ -200,7 +200,7 @@ describe("the verdict on a lookup", () => {
     [130, "a client with unacknowledged data", open, { entry: { ...established, unacknowledged: "original" } }],
     [20, "a silent client", open, { entry: established }],
   ])("waits %i s for the first socket of %s", (seconds, _, flow, shown) => {
-    const kindAfter = (ms: number): string => judgeLook(flow, showing(shown), flow.openedAtMs + ms).kind;
+    const kindAfter = (ms: number): string => judgeLookup(flow, showing(shown), flow.openedAtMs + ms).kind;
     if (seconds > 0) expect(kindAfter(seconds * 1_000 - 1)).toBe("wait");
     expect(kindAfter(seconds * 1_000)).toBe("end");
   });
@@ -211,7 +211,7 @@ describe("the verdict on a lookup", () => {
   });
 });
 
-it.each<["removes" | "reverses" | "leaves", string, Flow, Partial<Look>]>([
+it.each<["removes" | "reverses" | "leaves", string, Flow, Partial<Lookup>]>([
   ["leaves", "is gone", scanned, { isFromPeer: false }],
   ["removes", "was picked up, after the flow's end", scanned, { entry: midstream }],
   ["removes", "a late packet has created", undefined, { entry: midstream, socket: timeWait }],
@@ -228,9 +228,9 @@ it.each<["removes" | "reverses" | "leaves", string, Flow, Partial<Look>]>([
   ["leaves", "began at the peer and was reset", scanned, { entry: midstreamReset }],
   ["leaves", "has seen both FINs", scanned, { entry: entryIn("TIME_WAIT", pickedUp), isFromPeer: false }],
 ])("the agent %s an entry that %s", (action, _, flow, shown) => {
-  const look = showing(shown);
-  expect(isLeftOver(flow, look, judgeLook(flow, look, open.openedAtMs))).toBe(action === "removes");
-  expect(isReversed(flow, look)).toBe(action === "reverses");
+  const lookup = showing(shown);
+  expect(isLeftOver(flow, lookup, judgeLookup(flow, lookup, open.openedAtMs))).toBe(action === "removes");
+  expect(isReversed(flow, lookup)).toBe(action === "reverses");
 });
 
 it.each<[string, boolean, Flow, ConntrackRecord | undefined]>([

@@ -1,6 +1,7 @@
 /** Shows the kernel's sockets and tracking entries as flows, one at a time or in a scan. */
 import type { IpAddress } from "../../core/flow/address.ts";
 import { type FlowKey, flowKeyText } from "../../core/flow/flow.ts";
+import type { KnownFlow } from "../../core/flow/known-flow.ts";
 import {
   type ConntrackRecord,
   type FlowScope,
@@ -8,13 +9,13 @@ import {
   type ObservedChange,
   observeSocket,
   reversed,
-  type SocketSighting,
+  type SocketRecord,
 } from "../../core/flow/observe.ts";
 import type { EntryTimeouts } from "../../core/flow/progress.ts";
-import { type KnownFlow, type Look, needsEntry } from "../../core/flow/verdicts.ts";
+import { type Lookup, needsEntry } from "../../core/flow/verdicts.ts";
 import type { Lookups } from "./listings.ts";
 
-export class FlowSights {
+export class KernelFlows {
   readonly #kernel: Lookups;
   readonly #scopes: () => readonly FlowScope[];
 
@@ -30,18 +31,18 @@ export class FlowSights {
     return socket && observeSocket(socket, place.scope);
   }
 
-  look(key: FlowKey, flow: KnownFlow | undefined): Look {
+  lookUp(key: FlowKey, flow: KnownFlow | undefined): Lookup {
     const place = this.#placeOf(key);
     if (place === undefined) return { socket: undefined, entry: undefined, isFromPeer: false, listed: undefined };
     const { ends, scope } = place;
-    const sighting = this.#kernel.socket(ends);
-    const socket = sighting && observeSocket(sighting, scope);
+    const record = this.#kernel.socket(ends);
+    const socket = record && observeSocket(record, scope);
     if (!needsEntry(flow, socket)) return { socket, entry: undefined, isFromPeer: false, listed: socket };
     const arriving = { source: key.peer, sourcePort: key.peerPort, destination: ends.local, destinationPort: key.port };
     // The second finds the entry of a socket whose packets the host translates.
-    const entry = this.#kernel.entry(arriving) ?? (sighting && this.#kernel.entry(reversed(arriving)));
+    const entry = this.#kernel.entry(arriving) ?? (record && this.#kernel.entry(reversed(arriving)));
     const observer = new ListingObserver(scope);
-    const changes = [entry && observer.connection(entry), sighting && observer.socket(sighting)];
+    const changes = [entry && observer.connection(entry), record && observer.socket(record)];
     const listed = changes.findLast((change) => change !== undefined && flowKeyText(change.key) === flowKeyText(key));
     return { socket, entry, isFromPeer: entry?.original.source === key.peer, listed };
   }
@@ -54,7 +55,7 @@ export class FlowSights {
   /** Visits the sockets that are past their handshake and have not ended. The caller may pause between the steps. */
   scan(visit: (socket: ObservedChange) => void): Iterable<void> {
     const scopes = this.#scopes();
-    return this.#kernel.scan((socket: SocketSighting) => {
+    return this.#kernel.scan((socket: SocketRecord) => {
       const { local } = socket;
       const scope = scopes.find(({ owned }) => owned.has(local));
       const change = scope && observeSocket(socket, scope);
