@@ -45,6 +45,7 @@ import { Removals } from "../../src/host/kernel/removals.ts";
 import { defaultHops } from "../../src/host/kernel/routing/default-route.ts";
 import { RawIpSocket } from "../../src/host/kernel/sockets/raw-socket.ts";
 import { canDestroyTcpSockets, openSockDiag } from "../../src/host/kernel/sockets/sock-diag.ts";
+import { PortTries } from "../../src/host/tries/port-tries.ts";
 import { systemClock } from "../../src/runtime/clock.ts";
 import { DiskWatch } from "../../src/runtime/disk-watch.ts";
 import { KeptState } from "../../src/runtime/kept-state.ts";
@@ -98,7 +99,12 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
     helloOf(surroundings, { boot, channels, resets, sshTunnels, devices, keeper }, held);
   const connect = (): NodeClient<"agent"> => {
     const receipts = resources.use(new ReceiptFile(config.stateDirectory, log));
-    const handlers = { ...clientHandlers({ agent, edges, pace, log }), ownersOf: flows.ownersOf };
+    const tries = resources.use(new PortTries(config, systemClock));
+    const handlers = {
+      ...clientHandlers({ agent, edges, pace, log }),
+      ownersOf: flows.ownersOf,
+      tryPorts: tries.run.bind(tries),
+    };
     client = resources.use(new NodeClient({ endpoints, codec: stateCodec, hello, receipts, ...handlers }));
     agent.report();
     return client;

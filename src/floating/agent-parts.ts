@@ -7,6 +7,7 @@ import { type FloatingAddress, familiesOf, floatingTable, type Peer } from "../h
 import { readCounters } from "../host/kernel/nftables/nft-objects.ts";
 import { RoutingEvents } from "../host/kernel/routing/routing-events.ts";
 import type { SavedSysctls } from "../host/kernel/sysctl.ts";
+import { PortTries } from "../host/tries/port-tries.ts";
 import type { Clock } from "../runtime/clock.ts";
 import type { Logger } from "../runtime/log.ts";
 import { ProcessorBudget } from "../runtime/processor-budget.ts";
@@ -29,6 +30,7 @@ import { StallWatch } from "./letting-go/stall-watch.ts";
 import { newPaths } from "./new-paths.ts";
 import { Pace } from "./pace.ts";
 import { hasNewLinkAddress } from "./peers.ts";
+import { AskedTries } from "./planned/asked-tries.ts";
 import { Plans } from "./planned/plans.ts";
 import { Reporter } from "./reporter.ts";
 import { Roles } from "./roles.ts";
@@ -36,7 +38,7 @@ import { drainBudget } from "./schedule.ts";
 import { type PeerView, surveyPeers } from "./survey.ts";
 import type { FloatingTables } from "./tables.ts";
 
-export interface FloatingSettings extends KernelSettings, Pick<FloatingConfig, "floating" | "hungMs"> {
+export interface FloatingSettings extends KernelSettings, Pick<FloatingConfig, "floating" | "hungMs" | "tryPorts"> {
   /** The caller fills each peer's set of owned flows. */
   readonly hasOwnerSets?: boolean;
 }
@@ -99,6 +101,7 @@ export function openAgentParts(config: FloatingSettings, { sysctls, log, clock }
   const moves = new MoveRecorder(new HistoryFile(config, (message) => log.warn(message)), kernelReader, roles, clock);
   const lossLog = new LossLog(config, log, { onLosses: (losses) => moves.noteLosses(losses) });
   const stallWarnings = new LossLog(config, log, { kind: "doubts" });
+  const tries = new AskedTries(resources.use(new PortTries(config, clock)), clock);
   const budget = new ProcessorBudget(clock);
   resources.defer(() => roles.stopCounting());
   return {
@@ -120,7 +123,7 @@ export function openAgentParts(config: FloatingSettings, { sysctls, log, clock }
     pace: resources.use(new Pace(events, clock)),
     kernel: resources.use(new FloatingKernel(config, { kernelReader, roles, sysctls, log, clock })),
     keepAlives: resources.use(new FirewallKeepAlives({ clock, log, account: budget.open(drainBudget.keepAlives) })),
-    reporter: resources.use(new Reporter(kernelReader, roles, plans, clock)),
+    reporter: resources.use(new Reporter(kernelReader, roles, plans, clock, tries)),
     countPace: new CountPace(budget),
     counts: resources.use(new CountsFile(config)),
     lostFlows: new LostFlows(kernelReader),

@@ -49,6 +49,8 @@ export const floatingFields = {
   peerTimeoutMs: z.int().min(2_000).max(600_000).default(15_000),
   /** After a move, a server hangs if it reads nothing for this long. */
   hungMs: z.int().min(1_900).max(3_600_000).optional(),
+  /** False: a drain or a resume opens no test connection to this host's servers. */
+  tryPorts: z.boolean().optional(),
 };
 
 export const floatingConfigSchema = z.strictObject({

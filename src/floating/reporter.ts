@@ -8,6 +8,7 @@ import { RawIpSocket } from "../host/kernel/sockets/raw-socket.ts";
 import type { Clock } from "../runtime/clock.ts";
 import type { BusyPeer } from "./busy-peers.ts";
 import type { FloatingKernelReader } from "./kernel-reader.ts";
+import type { AskedTries } from "./planned/asked-tries.ts";
 import type { Plans } from "./planned/plans.ts";
 import { type PeerMessage, peerMessagesOf } from "./planned/questions.ts";
 import { ReportSources } from "./report-sources.ts";
@@ -33,6 +34,7 @@ export class Reporter implements Disposable {
   readonly #kernelReader: FloatingKernelReader;
   readonly #plans: Plans;
   readonly #roles: Roles;
+  readonly #tries: AskedTries;
   /** The last reports to each peer. Building one takes longer than sending it, and they rarely change. */
   readonly #built = new WeakMap<Peer, Map<string, Built>>();
   readonly #clock: Clock;
@@ -40,7 +42,8 @@ export class Reporter implements Disposable {
   #turn = 0;
   #peerMessages: PeerMessage[] = [];
 
-  constructor(kernelReader: FloatingKernelReader, roles: Roles, plans: Plans, clock: Clock) {
+  constructor(kernelReader: FloatingKernelReader, roles: Roles, plans: Plans, clock: Clock, tries: AskedTries) {
+    this.#tries = tries;
     this.#clock = clock;
     this.#plans = plans;
     this.#kernelReader = kernelReader;
@@ -77,7 +80,9 @@ export class Reporter implements Disposable {
   /** Sends some of the questions and answers about listeners. @param isDue begin again when all are sent */
   sendMessages(layout: FloatingLayout, isDue: boolean): void {
     if (isDue && this.#peerMessages.length === 0)
-      this.#peerMessages = peerMessagesOf(this.#kernelReader, layout, this.#plans.services);
+      this.#peerMessages = this.#tries.round((outcomeOf) =>
+        peerMessagesOf(this.#kernelReader, layout, this.#plans.services, outcomeOf),
+      );
     for (const { message, ...to } of this.#peerMessages.splice(0, peerMessagesMax * layout.peers.length))
       this.sendOne(layout, to, { message });
   }

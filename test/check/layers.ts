@@ -34,6 +34,7 @@ export const folderOrder = [
   "src/host/kernel",
   "src/host/connections",
   "src/host/checks",
+  "src/host/tries",
   "src/host/databases",
   "src/host/proof",
   "src/host/rehearsal",

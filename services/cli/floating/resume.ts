@@ -18,9 +18,6 @@ export interface ResumeOptions extends FloatingOptions, Pick<Overrides, "ignoreP
 
 const pollMs = 250;
 
-const stoppedText = (ports: readonly string[]): string =>
-  `nothing listens at ${ports.join(", ")}, which this host served before its drain`;
-
 /** @throws CommandFailed if a server is still stopped after `waitMs`. The host then stays drained. */
 export async function resume(shell: Shell, options: ResumeOptions): Promise<ExitCode> {
   const { terminal } = shell;
@@ -32,9 +29,10 @@ export async function resume(shell: Shell, options: ResumeOptions): Promise<Exit
     await untilServersListen(shell, handover, waitMs);
     if (!isOfThisBoot(record)) await untilPeersAnswer(shell, config);
   }
-  const stoppedPorts = handover.stoppedPorts();
-  if (stoppedPorts.length > 0)
-    terminal.note(`warning: ${stoppedText(stoppedPorts)}\nnext: start the server;  baton resume  waits for it`);
+  const unserved = await handover.unserved();
+  const stoppedPorts = unserved?.ports ?? [];
+  if (unserved !== undefined)
+    terminal.note(`warning: ${unserved.found}\nnext: start the server;  baton resume  waits for it`);
   if (!dryRun) await handover.undo();
   const isDrained = record !== undefined;
   const outcome = dryRun ? { dryRun, drained: isDrained } : { resumed: isDrained };
@@ -52,18 +50,18 @@ async function untilServersListen(
   waitMs: number,
 ): Promise<void> {
   const endMs = clock.monotonicMs() + waitMs;
-  let ports = handover.stoppedPorts();
+  let unserved = await handover.unserved();
   const limit = Number.isFinite(waitMs) ? ` up to ${formatDuration(waitMs)}` : "";
-  if (ports.length > 0) terminal.note(`Waiting${limit} for a server to listen at ${ports.join(", ")}.`);
-  while (ports.length > 0) {
+  if (unserved !== undefined) terminal.note(`Waiting${limit} for a server to listen at ${unserved.ports.join(", ")}.`);
+  while (unserved !== undefined) {
     if (clock.monotonicMs() >= endMs)
       throw new CommandFailed(
         exitCodes.refused,
-        `${stoppedText(ports)}, so it stays drained`,
-        `start the server and try again, or run  baton resume --ignore-ports ${ports.join(",")}`,
+        `${unserved.found}, so it stays drained`,
+        `start the server and try again, or run  baton resume --ignore-ports ${unserved.ports.join(",")}`,
       );
     await clock.sleep(pollMs, signal);
-    ports = handover.stoppedPorts();
+    unserved = await handover.unserved();
   }
 }
 

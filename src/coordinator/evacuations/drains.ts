@@ -10,6 +10,7 @@ import { destinationOf, judge, servedPorts } from "../../core/serving/judge.ts";
 import { isConfiguredServer } from "../../core/serving/server-ports.ts";
 import type { RemapRequests } from "../requests/remap-requests.ts";
 import type { FactSources } from "./facts.ts";
+import { type FailedTarget, portsOf, type TriedPort } from "./target-tries.ts";
 
 interface Parts extends FactSources {
   readonly remaps: RemapRequests;
@@ -23,10 +24,14 @@ export class Drains {
   }
 
   /** `earlier`: the instance's evacuations that are not undone, oldest first. */
-  refusalOf(plan: EvacuationPlan, terms: DrainTerms, earlier: readonly EvacuationRecord[]): Failure | undefined {
+  refusalOf(
+    plan: EvacuationPlan,
+    terms: DrainTerms,
+    earlier: readonly EvacuationRecord[],
+    failed: readonly FailedTarget[],
+  ): Failure | undefined {
     const { cluster, inventory } = this.#parts;
-    const moves = plan.undo ? earlier.flatMap((one) => one.moves) : [];
-    const waysOut = new Map(moves.flatMap(({ address, remap }) => (remap === undefined ? [] : [[address, remap]])));
+    const waysOut = waysOutOf(plan, earlier);
     return drainRefusal(plan, terms, {
       earlier,
       instance: {
@@ -35,7 +40,20 @@ export class Drains {
       },
       serverPorts: this.#serverPortsOf(plan.source, () => true),
       holderOf: (address) => inventory.address(address)?.instance,
-      outlookOf: (move) => this.#outlookOf(move, plan, waysOut.get(move.address)),
+      outlookOf: (move) => this.#outlookOf(move, plan, waysOut.get(move.address), failed),
+    });
+  }
+
+  /** The ports that the targets must serve. */
+  portsToTry(plan: EvacuationPlan, { ignorePorts }: DrainTerms, earlier: readonly EvacuationRecord[]): TriedPort[] {
+    const waysOut = waysOutOf(plan, earlier);
+    return plan.moves.flatMap((move) => {
+      const { ports, remap } = this.#previewOf(move, plan, waysOut.get(move.address));
+      const { source, sourcePrivate, targetPrivate, edge } = remap;
+      if (source === undefined || sourcePrivate === undefined || targetPrivate === undefined) return [];
+      const target = { instance: move.target, destination: destinationOf(move.address, targetPrivate, edge) };
+      const holder = { instance: source, destination: destinationOf(move.address, sourcePrivate, edge) };
+      return portsOutside(ignorePorts, ports).map((port) => ({ port, target, holder }));
     });
   }
 
@@ -74,15 +92,36 @@ export class Drains {
     return sortedPorts(own.flatMap((address) => servedPorts(status, { address, isPublic: false }, counts) ?? []));
   }
 
-  /** `wayOut`: the remap with which the address has left the target. The target must listen where it did then. */
-  #outlookOf(move: PlannedMove, { policy }: EvacuationPlan, wayOut: string | undefined): MoveOutlook {
-    const { cluster, remaps } = this.#parts;
-    const plan = remaps.plan({ ...move, policy, requestedBy: "", idempotencyKey: "" });
-    const [refusal] = plan.refusals;
-    if (plan.targetPrivate === undefined) return { refusal, lacking: [] };
-    const before = wayOut === undefined ? undefined : cluster.remaps.get(wayOut)?.record.servedPorts;
-    const destination = destinationOf(move.address, plan.targetPrivate, plan.edge);
-    const target = cluster.world.agents.get(move.target)?.status;
-    return { refusal, lacking: judge(target, destination, before ?? plan.servedPorts ?? []).lacking };
+  #outlookOf(
+    move: PlannedMove,
+    plan: EvacuationPlan,
+    wayOut: string | undefined,
+    failed: readonly FailedTarget[] = [],
+  ): MoveOutlook {
+    const { ports, remap } = this.#previewOf(move, plan, wayOut);
+    const [refusal] = remap.refusals;
+    if (remap.targetPrivate === undefined) return { refusal, lacking: [] };
+    const destination = destinationOf(move.address, remap.targetPrivate, remap.edge);
+    const target = portsOf(this.#parts.cluster, move.target, failed);
+    const failedTries = target?.failedTries?.filter(({ address }) => address === destination.address) ?? [];
+    return { refusal, lacking: judge(target, destination, ports).lacking, failedTries };
   }
+
+  /** `wayOut`: the remap with which the address has left the target. The target must listen where it did then. */
+  #previewOf(
+    move: PlannedMove,
+    { policy }: EvacuationPlan,
+    wayOut: string | undefined,
+  ): { readonly remap: ReturnType<RemapRequests["plan"]>; readonly ports: readonly Port[] } {
+    const { cluster, remaps } = this.#parts;
+    const remap = remaps.plan({ ...move, policy, requestedBy: "", idempotencyKey: "" });
+    const before = wayOut === undefined ? undefined : cluster.remaps.get(wayOut)?.record.servedPorts;
+    return { remap, ports: before ?? remap.servedPorts ?? [] };
+  }
+}
+
+/** For a resume, the ids of the remaps with which the addresses have left, by address. */
+function waysOutOf({ undo }: EvacuationPlan, earlier: readonly EvacuationRecord[]): ReadonlyMap<string, string> {
+  const moves = undo ? earlier.flatMap((one) => one.moves) : [];
+  return new Map(moves.flatMap(({ address, remap }) => (remap === undefined ? [] : [[address, remap]])));
 }

@@ -27,11 +27,15 @@ export function evacuationCalls(access: LeaderAccess): EvacuationApi {
     plan: (query) =>
       access.ledWith(
         nodesOfEvacuation(query),
-        async (leader) => (await silenceRefusal(query, leader)) ?? leader.evacuations.plan(query),
+        async (leader) =>
+          (await silenceRefusal(query, leader)) ??
+          leader.evacuations.plan(query, await leader.evacuations.tryPorts(query)),
       ),
     start: (order) =>
       access.ledWith(nodesOfEvacuation(order), async (leader) => {
-        const started = (await silenceRefusal(order, leader)) ?? (await leader.evacuations.start(order));
+        const started =
+          (await silenceRefusal(order, leader)) ??
+          (await leader.evacuations.start(order, await leader.evacuations.tryPorts(order)));
         // A cordon ends the instance's turns as a standby.
         if (order.drain !== undefined && access.leader() === leader) leader.failovers.refresh();
         return started;

@@ -49,6 +49,7 @@ import { endedEvacuationsMax } from "../store/stored-steps.ts";
 import { Drains } from "./drains.ts";
 import { EvacuatedHosts } from "./evacuated-hosts.ts";
 import { type FactSources, planFacts, progressFacts, warningsOf } from "./facts.ts";
+import { type FailedTarget, findFailedTargets } from "./target-tries.ts";
 
 export interface EvacuationsOptions extends FactSources, Pick<Dependencies, "clock" | "newId"> {
   readonly store: EvacuationStore;
@@ -61,6 +62,8 @@ export interface EvacuationsOptions extends FactSources, Pick<Dependencies, "clo
 const openMax = 200;
 /** Progress that the remaps' records show too is stored at most this often. */
 const checkpointMs = 2_000;
+/** How often a drain chooses other targets after failed tries. */
+const choicesMax = 8;
 
 export class Evacuations {
   readonly #options: EvacuationsOptions;
@@ -93,12 +96,27 @@ export class Evacuations {
     }
   }
 
-  plan(query: EvacuationQuery): Result<EvacuationPlan> {
+  /** Returns the tries that fail at the targets of a drain or a resume, for {@link plan} and {@link start}. */
+  async tryPorts(query: EvacuationQuery): Promise<readonly FailedTarget[]> {
+    const failedTargets: FailedTarget[] = [];
+    for (let choice = 0; query.drain !== undefined && choice < choicesMax; choice++) {
+      const plan = this.plan(query, failedTargets);
+      if (!plan.ok) break;
+      const own = [...this.#records.values()].filter(({ source }) => source === query.source);
+      const earlier = notUndone(own.map((record) => observe(record, this.#facts)));
+      const found = await findFailedTargets(this.#options, this.#drains.portsToTry(plan.value, query.drain, earlier));
+      if (found.length === 0) break;
+      failedTargets.push(...found);
+    }
+    return failedTargets;
+  }
+
+  plan(query: EvacuationQuery, failedTargets: readonly FailedTarget[] = []): Result<EvacuationPlan> {
     const rollCall = this.#options.cluster.rollCall?.reason;
     if (rollCall !== undefined)
       return refuse("NODE_HELD_BACK", `the addresses of ${query.source} are not known yet: ${rollCall}`, "roll-call");
     const open = this.#open().map((record) => observe(record, this.#facts));
-    const facts = planFacts(this.#options, query.source, open, query.policy, query.drain?.ignorePorts);
+    const facts = planFacts(this.#options, query.source, open, query.policy, query.drain?.ignorePorts, failedTargets);
     const bySource = Map.groupBy(this.#records.values(), ({ source }) => source);
     const evacuated = new Set([...bySource].flatMap(([source, all]) => (notUndone(all).length > 0 ? source : [])));
     const own = (bySource.get(query.source) ?? []).map((record) => observe(record, this.#facts));
@@ -106,15 +124,15 @@ export class Evacuations {
       ? planUndo(query, own, facts, this.#facts.address)
       : planEvacuation(query, { ...facts, evacuated });
     if (!plan.ok || query.drain === undefined) return plan;
-    return this.#drains.refusalOf(plan.value, query.drain, notUndone(own)) ?? plan;
+    return this.#drains.refusalOf(plan.value, query.drain, notUndone(own), failedTargets) ?? plan;
   }
 
-  start(order: EvacuationOrder): Promise<Result<Evacuation>> {
+  start(order: EvacuationOrder, failedTargets: readonly FailedTarget[] = []): Promise<Result<Evacuation>> {
     return this.#turns.take(async () => {
       const { source, idempotencyKey, requestedBy: by } = order;
       const earlier = [...this.#records.values()].find((record) => record.idempotencyKey === idempotencyKey);
       if (earlier !== undefined) return earlier.source === source ? this.get(earlier.id) : usedKey(earlier);
-      const planned = this.plan(order);
+      const planned = this.plan(order, failedTargets);
       const plan = planned.ok ? confirmPlan(planned.value, order.confirmed) : planned;
       if (!plan.ok) return plan;
       const running = this.#open().find((record) => record.source === source && hasWaitingMoves(record));

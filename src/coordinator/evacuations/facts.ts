@@ -20,6 +20,7 @@ import { remapOf } from "../../core/remap/view.ts";
 import { destinationOf, expectedShortfall } from "../../core/serving/judge.ts";
 import type { InventoryRequests } from "../requests/inventory-requests.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
+import { type FailedTarget, portsOf } from "./target-tries.ts";
 
 export interface FactSources {
   readonly cluster: ClusterState;
@@ -32,6 +33,7 @@ export function planFacts(
   evacuations: readonly Evacuation[],
   policy: RemapPolicy = defaultPolicy,
   ignorePorts: readonly PortRange[] = [],
+  failed: readonly FailedTarget[] = [],
 ): PlanFacts {
   const own = new Set([...cluster.heldBy(source), ...cluster.reservedAt(source).map(({ address }) => address)]);
   const movedAway = [...cluster.remaps.values()].filter(
@@ -45,7 +47,7 @@ export function planFacts(
     evacuations,
     reservedAt: (instance) => cluster.reservedAt(instance),
     isOnHost: (address) => cluster.inventory.addresses.get(address)?.edge?.onHost === true,
-    shortfallAt: shortfallsOf(cluster, source, policy, ignorePorts),
+    shortfallAt: shortfallsOf(cluster, source, policy, ignorePorts, failed),
   };
 }
 
@@ -54,6 +56,7 @@ function shortfallsOf(
   source: string,
   policy: RemapPolicy,
   ignorePorts: readonly PortRange[],
+  failed: readonly FailedTarget[],
 ): (instance: string, address: IpAddress) => number {
   const { world, inventory } = cluster;
   const held = new Map(
@@ -73,7 +76,7 @@ function shortfallsOf(
     if (!own.ok) return ofNetwork;
     const { checks = [] } = withOwnChecks(policy, address, inventory);
     const destination = destinationOf(address, own.value, remaps.base.edge);
-    return ofNetwork + expectedShortfall(world.agents.get(instance)?.status, destination, own.value, { ports, checks });
+    return ofNetwork + expectedShortfall(portsOf(cluster, instance, failed), destination, own.value, { ports, checks });
   };
 }
 

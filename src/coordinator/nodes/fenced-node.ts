@@ -36,6 +36,7 @@ export interface NodeSession {
   watch?(order: WatchOrder): void;
   sendReceipts?(due: DueReceipts): void;
   askReceipts?(onPart: (part: Receipts) => void): void;
+  askTries?: NodeStream["askTries"];
   askOwners?: NodeStream["askOwners"];
   end(error: DetailedError): void;
 }

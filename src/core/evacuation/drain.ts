@@ -2,6 +2,7 @@
  * A drain is an evacuation that also cordons its instance, and a resume is its undo. Both move an address only to a host that
  * serves its clients. This file has their further refusals.
  */
+
 import type { DetailedError } from "../api/error.ts";
 import { type DrainTerms, type EvacuationPlan, ownKeyPrefix, type PlannedMove } from "../api/evacuation.ts";
 import type { RemapPolicy } from "../api/policy.ts";
@@ -13,14 +14,17 @@ import type { IpAddress } from "../flow/address.ts";
 import type { Port } from "../flow/port.ts";
 import { portsOutside } from "../flow/port-range.ts";
 import { listed, noServerText } from "../remap/serving.ts";
+import { type FailedTry, failedTriesText } from "../serving/tries.ts";
 import { impossible } from "./plan.ts";
 import type { EvacuationRecord } from "./progress.ts";
 
 export interface MoveOutlook {
   /** Why its remap would be refused. */
   readonly refusal: DetailedError | undefined;
-  /** The ports of the address at which nothing listens at the target. */
+  /** The ports of the address that the target does not serve. */
   readonly lacking: readonly Port[];
+  /** Explains those of them that have a listener. */
+  readonly failedTries?: readonly FailedTry[];
 }
 
 /** What the leader knows. */
@@ -40,7 +44,7 @@ export function drainRefusal(plan: EvacuationPlan, terms: DrainTerms, facts: Dra
   for (const move of plan.moves) {
     const outlook = facts.outlookOf(move);
     const lacking = portsOutside(terms.ignorePorts, outlook.lacking);
-    if (lacking.length > 0) return withoutServer(noServerText(move, lacking), move.target, lacking);
+    if (lacking.length > 0) return withoutServer(lackText(move, lacking, outlook), move.target, lacking);
     if (outlook.refusal !== undefined) return reject(outlook.refusal);
   }
   return undefined;
@@ -68,6 +72,12 @@ export function cordoningOf(earlier: readonly EvacuationRecord[]): EvacuationRec
 export function hasChangedCordonInVain({ drain, moves }: EvacuationRecord): boolean {
   const own = moves.filter(({ adopted }) => !adopted);
   return drain?.changedCordon === true && own.length > 0 && own.every(({ state }) => state === "failed");
+}
+
+function lackText(move: PlannedMove, lacking: readonly Port[], { failedTries = [] }: MoveOutlook): string {
+  const failed = failedTries.filter(({ port }) => lacking.includes(port));
+  if (failed.length === 0) return noServerText(move, lacking);
+  return `${move.target} would not serve the clients of ${move.address}: ${failedTriesText(failed)} there, but not at the holder`;
 }
 
 function withoutServer(message: string, target: string, ports: readonly Port[]): Failure {

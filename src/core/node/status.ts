@@ -34,6 +34,7 @@ export const nodeFeatures = [
   "owners",
   "failover",
   "claims",
+  "tries",
 ] as const;
 export type NodeFeature = (typeof nodeFeatures)[number];
 

@@ -45,6 +45,7 @@ const featureTexts: Readonly<Record<NodeFeature, string>> = {
   owners: "fresh look-ups of owners",
   cuts: "gradual and partial cuts",
   failover: "failover",
+  tries: "test connections",
   claims: "takeovers without a leader",
 };
 

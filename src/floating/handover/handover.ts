@@ -3,11 +3,13 @@
 import { familyOf, type IpAddress } from "../../core/flow/address.ts";
 import type { FlowKey } from "../../core/flow/flow.ts";
 import type { PortRange } from "../../core/flow/port-range.ts";
+import { failedTriesText } from "../../core/serving/tries.ts";
 import { type FloatingAddress, peersOf, sharedWith } from "../../host/dataplane/floating/layout.ts";
 import { justFailedMs, type PriorityFloor } from "../../host/dataplane/floating/vrrp-rules.ts";
 import { announcements } from "../../host/dataplane/packets/announcement.ts";
 import { listDevices } from "../../host/kernel/devices/device.ts";
 import { FrameSocket } from "../../host/kernel/sockets/frame-socket.ts";
+import type { TrySettings } from "../../host/tries/port-tries.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import { FloatingKernelReader } from "../kernel-reader.ts";
 import { commandMover, type MoverCommands } from "../movers/commands.ts";
@@ -19,6 +21,7 @@ import { type Advertised, floorsOf } from "../planned/priorities.ts";
 import { answerOf } from "../planned/questions.ts";
 import { type PeerReadiness, readReadiness } from "../planned/readiness.ts";
 import { findStopped, floorsInForce, withoutIgnored } from "./own-servers.ts";
+import { OwnTries } from "./own-tries.ts";
 import { HandoverFile } from "./record.ts";
 import { distinctServices, findServices, watchUnsurePorts, withConnections } from "./services.ts";
 import {
@@ -39,7 +42,7 @@ export interface Overrides {
   readonly ignoreChecks?: boolean | undefined;
 }
 
-export interface HandoverSettings extends Overrides {
+export interface HandoverSettings extends Overrides, TrySettings {
   readonly stateDirectory: string;
   readonly served: readonly FloatingAddress[];
   readonly mover?: MoverCommands | undefined;
@@ -86,6 +89,9 @@ export class Handover implements Disposable {
   #late: readonly Service[] = [];
   /** The servers at the announcement. */
   #announced: readonly Service[] = [];
+  /** Those of them whose tries have passed. */
+  #passed: Promise<readonly Service[]> = Promise.resolve([]);
+  readonly #tries: OwnTries;
   #advertised: readonly Advertised[] = [];
 
   constructor(settings: HandoverSettings, context: Context) {
@@ -96,6 +102,7 @@ export class Handover implements Disposable {
     this.#drainRequests = new DrainRequestFile(settings);
     this.#addresses = settings.served;
     this.#context = context;
+    this.#tries = new OwnTries(settings, context.clock);
     this.#overrides = settings;
   }
 
@@ -127,6 +134,20 @@ export class Handover implements Disposable {
     return watchUnsurePorts(this.#kernelReader, held, this.#overrides.ignorePorts ?? [], this.#context);
   }
 
+  /** The ports that this host served before its drain and does not serve now, with the evidence. */
+  async unserved(): Promise<{ readonly ports: readonly string[]; readonly found: string } | undefined> {
+    const stopped = this.stoppedPorts();
+    if (stopped.length > 0)
+      return {
+        ports: stopped,
+        found: `nothing listens at ${stopped.join(", ")}, which this host served before its drain`,
+      };
+    const failed = await this.#tries.findFailing(this.#recordedServers("tried"));
+    if (failed.length === 0) return undefined;
+    const found = `this host does not serve as it did before its drain: ${failedTriesText(failed)}`;
+    return { ports: [...new Set(failed.map(({ port }) => port))], found };
+  }
+
   /** Tells the peers that this host wants to drain. */
   announce(warn: (text: string) => void, watched: readonly FlowKey[] = []): void {
     const held = this.held();
@@ -146,6 +167,7 @@ export class Handover implements Disposable {
     const search = { ignored: this.#overrides.ignorePorts ?? [], onlyServers: true };
     if (!this.#atShutdown)
       this.#announced = [...findServices(this.#kernelReader, this.#addresses, search), ...services.slice(asked.size)];
+    this.#passed = this.#tries.findPassing(this.#announced);
     this.file.update({ atShutdown: this.#atShutdown });
     this.#drainRequests.announce({
       held: held.map(({ address }) => address),
@@ -170,7 +192,7 @@ export class Handover implements Disposable {
     for (;;) {
       const drainRequest = this.#drainRequests.read();
       if (drainRequest?.phase !== "leaving") return resumed;
-      const readiness = readReadiness(this.#kernelReader, this.#addresses, drainRequest);
+      const readiness = readReadiness(this.#kernelReader, this.#addresses, drainRequest, this.#tries.controlOf);
       // A shutdown moves the addresses anyway, so one missing port is no reason to break the connections of the others.
       const lacksTooMuch = (peer: PeerReadiness): boolean => {
         if (!this.#atShutdown) return true;
@@ -188,11 +210,12 @@ export class Handover implements Disposable {
 
   /** Returns when peers hold all addresses. @throws Error if the mover fails */
   async giveUp(warn: (text: string) => void): Promise<Trouble | undefined> {
+    const tried = distinctServices([...this.#recordedServers("tried"), ...(await this.#passed)]).slice(0, servicesMax);
     let unproven = this.#needingProof(warn);
     const floors = this.#floors(warn);
     this.#drainRequests.endQuestions(this.#late);
     const outlastsBoot = this.#outlastsBoot || this.file.read()?.outlastsBoot === true;
-    this.file.update({ mover: this.mover.kind, floors, outlastsBoot, servers: this.#serversToRecord() });
+    this.file.update({ mover: this.mover.kind, floors, outlastsBoot, servers: this.#serversToRecord(), tried });
     if (outlastsBoot || this.mover.kind === "commands") this.#drainRequests.keepAcrossBoots();
     await this.mover.drain(this.#context.signal, floorsInForce(this.#kernelReader, this.file.read()));
     return await this.#untilNone(
@@ -272,11 +295,12 @@ export class Handover implements Disposable {
   }
 
   [Symbol.dispose](): void {
+    this.#tries[Symbol.dispose]();
     this.#kernelReader[Symbol.dispose]();
   }
 
-  #recordedServers(): Service[] {
-    const servers = withoutIgnored(this.file.read()?.servers ?? [], this.#overrides.ignorePorts);
+  #recordedServers(list: "servers" | "tried" = "servers"): Service[] {
+    const servers = withoutIgnored(this.file.read()?.[list] ?? [], this.#overrides.ignorePorts);
     return servers.filter((server) => this.#addresses.some(({ address }) => address === server.address));
   }
 

@@ -1,4 +1,5 @@
 /** Decides whether this host may give up its addresses. Pure. */
+import { failedTriesText } from "../../core/serving/tries.ts";
 import type { Trouble } from "../peer-paths.ts";
 import type { Service } from "../planned/drain-request.ts";
 import type { PeerReadiness, Readiness } from "../planned/readiness.ts";
@@ -90,7 +91,7 @@ function leftOutText({ peer, address, leftOut }: PeerReadiness): string {
   return `${peer} leaves out ${leftOut.map(portOf).join(", ")} of ${address}, so a drain breaks those connections`;
 }
 
-type Lack = Pick<PeerReadiness, "peer" | "address" | "missing">;
+type Lack = Pick<PeerReadiness, "peer" | "address" | "missing" | "failedTries">;
 
 /** The peer has the address, and a server has not bound it. */
 export function unboundTrouble(lack: Lack): Trouble {
@@ -102,6 +103,12 @@ export function unconfirmedText({ peer, address, missing }: Lack): string {
   return `${peer} has not said whether it listens at ${missing.map(portOf).join(", ")} of ${address}`;
 }
 
-function lackText({ peer, address, missing }: Lack): string {
-  return `${peer} does not listen at ${missing.map(portOf).join(", ")} of ${address}`;
+function lackText({ peer, address, missing, failedTries = [] }: Lack): string {
+  const absent = missing.map(portOf).filter((port) => !failedTries.some((one) => one.port === port));
+  const texts = absent.length === 0 ? [] : [`${peer} does not listen at ${absent.join(", ")} of ${address}`];
+  if (failedTries.length > 0)
+    texts.push(
+      `${peer} would not serve the clients of ${address}: ${failedTriesText(failedTries)} there, but not here`,
+    );
+  return texts.join("; ");
 }

@@ -2,11 +2,13 @@
  * A host that wants to drain asks whether its peers listen at its ports. Questions and answers are numbers in reports, which the
  * receiver's kernel stores. The agent answers, because a NAT rule for local addresses does not match before the move.
  */
+
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { Port } from "../../core/flow/port.ts";
 import { fnv1a32 } from "../../core/flow/shard.ts";
 import type { Listener } from "../../core/node/status.ts";
 import { type Verdict, verdictAt } from "../../core/serving/judge.ts";
+import { isTryFailure, type TryFailure } from "../../core/serving/tries.ts";
 import { findLateServers, latePortsOf } from "../../host/connections/late-servers.ts";
 import { listenerOf, listListeners } from "../../host/connections/listeners.ts";
 import { type FloatingLayout, sharedWith } from "../../host/dataplane/floating/layout.ts";
@@ -16,6 +18,7 @@ import type { BusyPeer } from "../busy-peers.ts";
 import { entryOf } from "../draining.ts";
 import { findKeepalived, readKeepalived } from "../keepalived/host-source.ts";
 import type { FloatingKernelReader } from "../kernel-reader.ts";
+import type { OutcomeOf } from "./asked-tries.ts";
 import { prioritiesPort, type Service, servicesMax } from "./drain-request.ts";
 import { priorityAnswerOf } from "./priorities.ts";
 
@@ -40,11 +43,16 @@ export const leftOutAnswerOf = ({ address, protocol, port }: Service): number =>
 export const lateAnswerOf = ({ address, protocol, port }: Service): number =>
   fnv1a32(`${address} ${protocol} ${port} late`);
 
+/** A host sends this before its answer that it listens, if its try has failed. Version 0.6.0 neither sends nor reads it. */
+export const tryAnswerOf = ({ address, protocol, port }: Service, outcome: TryFailure): number =>
+  fnv1a32(`${address} ${protocol} ${port} ${outcome}`);
+
 /** This host's questions about the services, and its answers to the peers' recent questions. */
 export function peerMessagesOf(
   kernelReader: FloatingKernelReader,
   layout: FloatingLayout,
   services: readonly Service[],
+  outcomeOf: OutcomeOf,
 ): PeerMessage[] {
   const verdictOf = judgeOfHost(kernelReader);
   let priorities: number[] | undefined;
@@ -55,12 +63,15 @@ export function peerMessagesOf(
       return [...priorities, answerOf(service, true)];
     }
     const verdict = verdictOf(service);
+    const outcome = outcomeOf(service);
+    if (verdict === "serves" && outcome === undefined) return [];
     const entry = entryOf(service.address, layout.addresses);
     const isLeftOut =
       verdict !== "lacking" && entry !== undefined && !isFollowed(entry, service.protocol, service.port);
     return [
       ...(isLeftOut ? [leftOutAnswerOf(service)] : []),
       ...(verdict === "late" ? [lateAnswerOf(service)] : []),
+      ...(verdict === "serves" && isTryFailure(outcome) ? [tryAnswerOf(service, outcome)] : []),
       answerOf(service, verdict === "serves"),
     ];
   };

@@ -4,7 +4,9 @@
  * A peer's kernel notes a drain request before it returns the report. A host looks for the peer's drain request only after its own has come back.
  * So if two hosts begin at once, at least one of them finds the other's drain request.
  */
+
 import type { IpAddress } from "../../core/flow/address.ts";
+import { differenceOf, type FailedTry, type TryFailure, tryFailures } from "../../core/serving/tries.ts";
 import { type FloatingAddress, peersOf, sharedWith } from "../../host/dataplane/floating/layout.ts";
 import { isFollowed } from "../../host/dataplane/floating/ports.ts";
 import { reportFlags, requestIdOf } from "../../host/dataplane/floating/reports.ts";
@@ -13,8 +15,9 @@ import type { FloatingKernelReader } from "../kernel-reader.ts";
 import { pathToPeer, type Trouble } from "../peer-paths.ts";
 import { readHostNetwork } from "../peers.ts";
 import { surveyPeers } from "../survey.ts";
+import { type OutcomeOf, tryRequestOf } from "./asked-tries.ts";
 import { ageMsOf, type DrainRequest, prioritiesPort, type Service } from "./drain-request.ts";
-import { answerOf, lateAnswerOf, leftOutAnswerOf } from "./questions.ts";
+import { answerOf, lateAnswerOf, leftOutAnswerOf, tryAnswerOf } from "./questions.ts";
 
 export interface PeerReadiness {
   readonly address: IpAddress;
@@ -29,8 +32,9 @@ export interface PeerReadiness {
   readonly goesFirst: boolean;
   /** The peer runs version 0.3.0, which follows all moves and answers no question. */
   readonly isOlder: boolean;
-  /** The services at which the peer does not listen. */
+  /** The services at which the peer does not listen, or whose try fails only there. */
   readonly missing: readonly Service[];
+  readonly failedTries?: readonly FailedTry[];
   /** The services that a server of the peer binds only when the peer has the address. */
   readonly late: readonly Service[];
   /** This host keeps these ports and the peer leaves them out, so the peer would reset their connections. */
@@ -47,10 +51,12 @@ export interface Readiness {
   readonly peers: readonly PeerReadiness[];
 }
 
+/** @param controlOf the outcome of this host's own try. It is called only if a peer's try has failed. */
 export function readReadiness(
   kernelReader: FloatingKernelReader,
   addresses: readonly FloatingAddress[],
   drainRequest: DrainRequest,
+  controlOf: OutcomeOf = () => "unknown",
 ): Readiness {
   const views = surveyPeers(kernelReader, addresses);
   const host = readHostNetwork(kernelReader.routes);
@@ -74,6 +80,7 @@ export function readReadiness(
       (knowsPublishedUdp || !service.isPublishedUdp) &&
       fresh.has(answerOf(service, false)) &&
       !answers.has(lateAnswerOf(service));
+    const tries = triesIn(fresh, controlOf);
     const path = pathToPeer(peer, addresses, host);
     return sharedWith(peer, addresses).map((address): PeerReadiness => {
       const trouble = views.get(address)?.find((view) => view.address === peer)?.trouble;
@@ -82,6 +89,7 @@ export function readReadiness(
       const own = drainRequest.services.filter((service) => service.address === address);
       const entry = entryOf(address, addresses);
       const kept = own.filter(({ protocol, port }) => entry !== undefined && isFollowed(entry, protocol, port));
+      const failedTries = own.flatMap(tries.failed);
       return {
         address,
         peer,
@@ -90,13 +98,32 @@ export function readReadiness(
         wantsToDrain: (leaves?.size ?? 0) > 0,
         goesFirst: !path.ok || peer < path.value.local,
         isOlder,
-        missing: own.filter(lacks),
+        missing: own.filter((service) => lacks(service) || tries.failed(service).length > 0),
+        ...(failedTries.length > 0 && { failedTries }),
         late: own.filter((service) => answers.has(lateAnswerOf(service))),
         leftOut: kept.filter((service) => answers.has(leftOutAnswerOf(service))),
-        unanswered: own.filter((service) => ![true, false].some((listens) => fresh.has(answerOf(service, listens)))),
+        unanswered: own.filter(
+          (service) => tries.isOpen(service) || ![true, false].some((listens) => fresh.has(answerOf(service, listens))),
+        ),
         ...(trouble && { trouble }),
       };
     });
   });
   return { isPrepared, peers };
+}
+
+/** Compares a peer's tries with this host's. `isOpen`: the peer's try has failed, and the control still runs. */
+function triesIn(
+  answers: ReadonlySet<number>,
+  controlOf: OutcomeOf,
+): { failed(service: Service): FailedTry[]; isOpen(service: Service): boolean } {
+  const failureOf = (service: Service): TryFailure | undefined =>
+    tryFailures.find((outcome) => answers.has(tryAnswerOf(service, outcome)));
+  return {
+    failed(service) {
+      const outcome = failureOf(service);
+      return outcome === undefined ? [] : differenceOf(tryRequestOf(service), outcome, controlOf(service));
+    },
+    isOpen: (service) => failureOf(service) !== undefined && controlOf(service) === undefined,
+  };
 }

@@ -16,6 +16,7 @@ import type { ReceiptBook, Receipts } from "../../../core/node/receipts.ts";
 import type { WatchOrder } from "../../../core/node/state.ts";
 import type { NodeFault, NodeHello, NodeKind, NodeStatus } from "../../../core/node/status.ts";
 import { nodeFeatures } from "../../../core/node/status.ts";
+import type { TryOutcome, TryQuery } from "../../../core/serving/tries.ts";
 import { type EndpointList, parseEndpoint } from "../../../runtime/endpoint.ts";
 import { sleep } from "../../../runtime/retry.ts";
 import {
@@ -25,6 +26,7 @@ import {
   type NodeDirective,
   type NodeReport,
   NodeServiceClient,
+  type TryQuery as TryQueryMessage,
 } from "../../gen/baton/v1/node.ts";
 import type { LookupOwnersRequest } from "../../gen/baton/v1/owner.ts";
 import type { DesiredStateCodec, DesiredStateOf } from "../codec/desired-state.ts";
@@ -35,6 +37,7 @@ import { fenceFromProto } from "../codec/node-codec.ts";
 import { ownersToProto, readOwnerQuery } from "../codec/owner-codec.ts";
 import { receiptsToProto, uncheckedReceipts } from "../codec/receipt-codec.ts";
 import { helloToProto, statusToProto } from "../codec/report-codec.ts";
+import { readTryQuery } from "../codec/try-codec.ts";
 import { watchFromProto } from "../codec/watch-order-codec.ts";
 import { dial } from "./client.ts";
 import { type ConnectionEnd, EndpointChoice } from "./endpoint-choice.ts";
@@ -52,6 +55,8 @@ export interface NodeClientOptions<K extends NodeKind> {
   readonly onWatch?: (order: WatchOrder) => void;
   /** Returns for each key whether this host has the connection. */
   readonly ownersOf?: (keys: readonly FlowKey[]) => readonly Ownership[];
+  /** Returns an outcome for each request. */
+  readonly tryPorts?: (query: TryQuery) => Promise<TryOutcome[]>;
   /** Called for events of the connection, for the log. */
   readonly onEvent: (event: NodeClientEvent) => void;
   /** Returns a number from 0 to below 1. */
@@ -178,6 +183,7 @@ export class NodeClient<K extends NodeKind> implements AsyncDisposable {
       else if (directive.$case === "receipts") this.#options.receipts?.add(uncheckedReceipts(directive.value));
       else if (directive.$case === "showReceipts") this.#show(this.#options.receipts?.parts());
       else if (directive.$case === "ownerQuery") this.#answer(directive.value, stream);
+      else if (directive.$case === "tryQuery") void this.#tryPorts(directive.value, stream);
       else if (directive.$case === "state") this.#receive(directive.value, endpoint, changes);
       else if (!this.#change(directive.value, endpoint, changes)) {
         // Only a new stream brings the whole state again.
@@ -222,6 +228,13 @@ export class NodeClient<K extends NodeKind> implements AsyncDisposable {
     const query = decode(() => readOwnerQuery(request));
     const answers = query.ok ? this.#options.ownersOf?.(query.value.keys) : undefined;
     this.#congested = !stream.write({ report: { $case: "owners", value: ownersToProto(answers ?? []) } });
+  }
+
+  async #tryPorts(message: TryQueryMessage, stream: Stream): Promise<void> {
+    const query = decode(() => readTryQuery(message));
+    const outcomes = (query.ok ? await this.#options.tryPorts?.(query.value) : undefined) ?? [];
+    if (this.#stream !== stream) return;
+    this.#congested = !stream.write({ report: { $case: "tries", value: { id: message.id, outcomes } } });
   }
 
   #hello(): NodeHello {

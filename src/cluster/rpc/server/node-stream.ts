@@ -10,7 +10,8 @@ import type { FlowKey } from "../../../core/flow/flow.ts";
 import type { DueReceipts, Receipts } from "../../../core/node/receipts.ts";
 import type { WatchOrder } from "../../../core/node/state.ts";
 import type { NodeHello, NodeStatus } from "../../../core/node/status.ts";
-import { type NodeReport, NodeServiceService } from "../../gen/baton/v1/node.ts";
+import type { TryOutcome, TryQuery } from "../../../core/serving/tries.ts";
+import { type NodeReport, NodeServiceService, type TryAnswer } from "../../gen/baton/v1/node.ts";
 import type { LookupOwnersResponse } from "../../gen/baton/v1/owner.ts";
 import { toServiceError } from "../codec/errors.ts";
 import { decode } from "../codec/fields.ts";
@@ -18,6 +19,7 @@ import type { DesiredState } from "../codec/node-codec.ts";
 import { ownerQueryToProto, readOwners } from "../codec/owner-codec.ts";
 import { receiptsFromProto } from "../codec/receipt-codec.ts";
 import { helloFromProto, statusFromProto } from "../codec/report-codec.ts";
+import { tryOutcomesFromProto, tryQueryToProto } from "../codec/try-codec.ts";
 import { watchToProto } from "../codec/watch-order-codec.ts";
 import type { Service } from "./server.ts";
 import { directiveBytes, StateSender } from "./state-sender.ts";
@@ -27,6 +29,8 @@ export interface NodePace {
   readonly heardWithinMs: number;
   readonly reconnectWithinMs: number;
 }
+
+type OnOutcomes = (outcomes: readonly TryOutcome[]) => void;
 
 /** Sends to the node. */
 export interface NodeStream {
@@ -41,6 +45,8 @@ export interface NodeStream {
   askReceipts(onPart: (part: Receipts) => void): void;
   /** Asks an agent which of these connections its host has. Ask again only after the answers. */
   askOwners?(keys: readonly FlowKey[], onAnswers: (answers: readonly OwnerAnswer[]) => void): void;
+  /** Asks an agent to try ports. Dispose of the result after the answer, or to stop waiting for it. */
+  askTries?(query: TryQuery, onOutcomes: OnOutcomes): Disposable;
   /** Ends the stream with an error. NOT_LEADER with the detail `leader` redirects the node to the leader. */
   end(error: DetailedError): void;
 }
@@ -71,12 +77,31 @@ export function nodeService(greet: Greet): Service {
 /** Its responses are encoded NodeDirectives. */
 type Call = ServerDuplexStream<NodeReport, Uint8Array>;
 
+/** Matches the answers about tries to their queries. */
+function openTries(write: (bytes: Uint8Array) => void): {
+  ask(query: TryQuery, onOutcomes: OnOutcomes): Disposable;
+  take(answer: TryAnswer): void;
+} {
+  const waiting = new Map<number, OnOutcomes>();
+  let lastId = 0;
+  return {
+    ask(query, onOutcomes) {
+      const id = ++lastId;
+      waiting.set(id, onOutcomes);
+      write(directiveBytes({ $case: "tryQuery", value: tryQueryToProto(id, query) }));
+      return { [Symbol.dispose]: () => waiting.delete(id) };
+    },
+    take: (answer) => waiting.get(answer.id)?.(tryOutcomesFromProto(answer)),
+  };
+}
+
 function serve(call: Call, greet: Greet): void {
   let listener: NodeListener | undefined;
   let ended = false;
   let states: StateSender | undefined;
   let onReceipts: ((part: Receipts) => void) | undefined;
   let onOwners: ((response: LookupOwnersResponse) => void) | undefined;
+  const tries = openTries((bytes) => ended || call.write(bytes));
   const close = (): void => {
     ended = true;
     states?.[Symbol.dispose]();
@@ -112,6 +137,7 @@ function serve(call: Call, greet: Greet): void {
       };
       if (!ended) call.write(directiveBytes({ $case: "ownerQuery", value: ownerQueryToProto({ keys, fresh: true }) }));
     },
+    askTries: tries.ask,
     end(error) {
       if (ended) return;
       states?.finish();
@@ -129,6 +155,7 @@ function serve(call: Call, greet: Greet): void {
       return listener.status(status.value);
     }
     if (report.$case === "owners") return onOwners?.(report.value);
+    if (report.$case === "tries") return tries.take(report.value);
     if (report.$case === "receipts") {
       const part = receiptsFromProto(report.value);
       if (!part.ok) return refuse(part.error);

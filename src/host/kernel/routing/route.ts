@@ -148,6 +148,12 @@ export function isLocal(socket: NetlinkSocket, address: IpAddress): boolean {
   return routeTowards(socket, address)?.[7] === kindNumber.local;
 }
 
+/** Whether the address is this host's, or one that it reaches without a router. */
+export function isOnLink(socket: NetlinkSocket, address: IpAddress): boolean {
+  const route = routeTowards(socket, address)?.subarray(routeHeaderBytes);
+  return route !== undefined && decodeAttributes(route)?.bytes(field.via) === undefined;
+}
+
 function routeTowards(socket: NetlinkSocket, destination: IpAddress, source?: IpAddress): Uint8Array | undefined {
   const raw = rawAddress(destination);
   const header = new Uint8Array(routeHeaderBytes);

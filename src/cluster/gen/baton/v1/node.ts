@@ -37,7 +37,7 @@ import { ShardPosition } from "./tracker.ts";
  *
  * Both directions are level-triggered: a DesiredState contains everything that a node should be, and a NodeStatus
  * everything that it is. Repeating a message changes nothing, and the next message makes up for a lost one. Only
- * GatewayChange, Receipts and answers about owners depend on the messages before them on the same stream.
+ * GatewayChange, Receipts and answers to queries depend on the messages before them on the same stream.
  */
 
 export const NodeKind = { UNSPECIFIED: 0, AGENT: 1, GATEWAY: 2 } as const;
@@ -91,7 +91,9 @@ export interface NodeReport {
   /** Only in answer to ShowReceipts. */
   { $case: "receipts"; value: Receipts } | //
   /** Only in answer to NodeDirective.owner_query. */
-  { $case: "owners"; value: LookupOwnersResponse } | undefined;
+  { $case: "owners"; value: LookupOwnersResponse } | //
+  /** Only in answer to NodeDirective.try_query. */
+  { $case: "tries"; value: TryAnswer } | undefined;
 }
 
 export interface NodeDirective {
@@ -112,7 +114,36 @@ export interface NodeDirective {
      * comes only after the answer.
      */
     { $case: "ownerQuery"; value: LookupOwnersRequest }
+    | //
+    /** For agents with the feature "tries". Several queries may be open at once. */
+    { $case: "tryQuery"; value: TryQuery }
     | undefined;
+}
+
+/**
+ * Asks an agent to open a TCP connection to some of its host's servers. The agent connects only where the host has a
+ * listener or a DNAT rule, and sends no data.
+ */
+export interface TryQuery {
+  /** The answer repeats it. */
+  id: number;
+  requests: TryRequest[];
+  /** The results are compared with another host's, so the agent waits longer for a server to close. */
+  control: boolean;
+}
+
+/** The destination of the clients' packets when they arrive at the host. */
+export interface TryRequest {
+  address: string;
+  /** It is a public address, which the host has only while it is the holder. */
+  onHost: boolean;
+  port: number;
+}
+
+export interface TryAnswer {
+  id: number;
+  /** For each request "passed", "refused", "closed" or "unknown". A missing or other word counts as "unknown". */
+  outcomes: string[];
 }
 
 /**
@@ -978,6 +1009,9 @@ export const NodeReport: MessageFns<NodeReport> = {
       case "owners":
         LookupOwnersResponse.encode(message.report.value, writer.uint32(34).fork()).join();
         break;
+      case "tries":
+        TryAnswer.encode(message.report.value, writer.uint32(42).fork()).join();
+        break;
     }
     return writer;
   },
@@ -1027,6 +1061,14 @@ export const NodeReport: MessageFns<NodeReport> = {
             message.report = { $case: "owners", value: LookupOwnersResponse.decode(reader, reader.uint32()) };
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.report = { $case: "tries", value: TryAnswer.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1069,6 +1111,12 @@ export const NodeReport: MessageFns<NodeReport> = {
         }
         break;
       }
+      case "tries": {
+        if (object.report?.value !== undefined && object.report?.value !== null) {
+          message.report = { $case: "tries", value: TryAnswer.fromPartial(object.report.value) };
+        }
+        break;
+      }
     }
     return message;
   },
@@ -1101,6 +1149,9 @@ export const NodeDirective: MessageFns<NodeDirective> = {
         break;
       case "ownerQuery":
         LookupOwnersRequest.encode(message.directive.value, writer.uint32(58).fork()).join();
+        break;
+      case "tryQuery":
+        TryQuery.encode(message.directive.value, writer.uint32(66).fork()).join();
         break;
     }
     return writer;
@@ -1175,6 +1226,14 @@ export const NodeDirective: MessageFns<NodeDirective> = {
             message.directive = { $case: "ownerQuery", value: LookupOwnersRequest.decode(reader, reader.uint32()) };
             continue;
           }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.directive = { $case: "tryQuery", value: TryQuery.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1235,7 +1294,238 @@ export const NodeDirective: MessageFns<NodeDirective> = {
         }
         break;
       }
+      case "tryQuery": {
+        if (object.directive?.value !== undefined && object.directive?.value !== null) {
+          message.directive = { $case: "tryQuery", value: TryQuery.fromPartial(object.directive.value) };
+        }
+        break;
+      }
     }
+    return message;
+  },
+};
+
+function createBaseTryQuery(): TryQuery {
+  return { id: 0, requests: [], control: false };
+}
+
+export const TryQuery: MessageFns<TryQuery> = {
+  encode(message: TryQuery, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== 0) {
+      writer.uint32(8).uint32(message.id);
+    }
+    for (const v of message.requests) {
+      TryRequest.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.control !== false) {
+      writer.uint32(24).bool(message.control);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): TryQuery {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTryQuery();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.id = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.requests.push(TryRequest.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.control = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<TryQuery>, I>>(base?: I): TryQuery {
+    return TryQuery.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<TryQuery>, I>>(object: I): TryQuery {
+    const message = createBaseTryQuery();
+    message.id = object.id ?? 0;
+    message.requests = object.requests?.map((e) => TryRequest.fromPartial(e)) || [];
+    message.control = object.control ?? false;
+    return message;
+  },
+};
+
+function createBaseTryRequest(): TryRequest {
+  return { address: "", onHost: false, port: 0 };
+}
+
+export const TryRequest: MessageFns<TryRequest> = {
+  encode(message: TryRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.address !== "") {
+      writer.uint32(10).string(message.address);
+    }
+    if (message.onHost !== false) {
+      writer.uint32(16).bool(message.onHost);
+    }
+    if (message.port !== 0) {
+      writer.uint32(24).uint32(message.port);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): TryRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTryRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.onHost = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.port = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<TryRequest>, I>>(base?: I): TryRequest {
+    return TryRequest.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<TryRequest>, I>>(object: I): TryRequest {
+    const message = createBaseTryRequest();
+    message.address = object.address ?? "";
+    message.onHost = object.onHost ?? false;
+    message.port = object.port ?? 0;
+    return message;
+  },
+};
+
+function createBaseTryAnswer(): TryAnswer {
+  return { id: 0, outcomes: [] };
+}
+
+export const TryAnswer: MessageFns<TryAnswer> = {
+  encode(message: TryAnswer, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== 0) {
+      writer.uint32(8).uint32(message.id);
+    }
+    for (const v of message.outcomes) {
+      writer.uint32(18).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): TryAnswer {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTryAnswer();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.id = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.outcomes.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<TryAnswer>, I>>(base?: I): TryAnswer {
+    return TryAnswer.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<TryAnswer>, I>>(object: I): TryAnswer {
+    const message = createBaseTryAnswer();
+    message.id = object.id ?? 0;
+    message.outcomes = object.outcomes?.map((e) => e) || [];
     return message;
   },
 };

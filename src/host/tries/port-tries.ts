@@ -1,0 +1,109 @@
+/** Tries this host's ports on request. Requests share recent results, so that a caller who polls causes few connections. */
+import { setMaxListeners } from "node:events";
+import { isTryFailure, type TryOutcome, type TryQuery } from "../../core/serving/tries.ts";
+import type { Clock } from "../../runtime/clock.ts";
+import { listListeners } from "../connections/listeners.ts";
+import { openConntrack } from "../kernel/conntrack/conntrack.ts";
+import { KernelError } from "../kernel/kernel-error.ts";
+import { isOnLink } from "../kernel/routing/route.ts";
+import { openRouteSocket } from "../kernel/routing/rtnetlink.ts";
+import { openSockDiag } from "../kernel/sockets/sock-diag.ts";
+import { type TriedHost, type TryEnd, tryEndsOf } from "./try-ends.ts";
+import { tryOnce } from "./try-once.ts";
+
+export interface TrySettings {
+  /** False: every outcome is `unknown`. */
+  readonly tryPorts?: boolean | undefined;
+}
+
+/** How long a silent server must leave the connection open. A healthy drain waits only the short time. */
+const waitMs = { short: 250, long: 1_000 } as const;
+/** How long a result is used again. `waiting`: somebody waits for a server whose try has failed. */
+const reuseMs = { failed: 400, other: 2_000, waiting: 10_000 } as const;
+/** Further ports stay unknown. */
+const runningMax = 256;
+
+interface Attempt {
+  readonly outcome: Promise<TryOutcome>;
+  ended?: { readonly atMs: number; readonly hasFailed: boolean };
+}
+
+export class PortTries implements Disposable {
+  readonly #isEnabled: boolean;
+  readonly #clock: Clock;
+  readonly #findEnds: typeof findEnds;
+  readonly #stop = new AbortController();
+  readonly #attempts = new Map<string, Attempt>();
+  #running = 0;
+
+  constructor({ tryPorts = true }: TrySettings, clock: Clock, endsOf: typeof findEnds = findEnds) {
+    this.#isEnabled = tryPorts;
+    this.#clock = clock;
+    this.#findEnds = endsOf;
+    setMaxListeners(0, this.#stop.signal);
+  }
+
+  /** Returns an outcome for each request, within two seconds. */
+  async run(query: TryQuery): Promise<TryOutcome[]> {
+    const { requests, isControl } = query;
+    if (!this.#isEnabled || requests.length === 0) return requests.map(() => "unknown");
+    const nowMs = this.#clock.monotonicMs();
+    const ageMsOf = ({ ended }: Attempt): number => nowMs - (ended?.atMs ?? nowMs);
+    for (const [key, attempt] of this.#attempts) if (ageMsOf(attempt) >= reuseMs.waiting) this.#attempts.delete(key);
+    const all = this.#findEnds(query).map((ends) => ({ ends, key: JSON.stringify([isControl, ends]) }));
+    const hasFailed = (key: string): boolean => this.#attempts.get(key)?.ended?.hasFailed === true;
+    const otherMs = isControl || all.some(({ key }) => hasFailed(key)) ? reuseMs.waiting : reuseMs.other;
+    return await Promise.all(
+      all.map(({ ends, key }) => {
+        const last = this.#attempts.get(key);
+        if (last !== undefined && ageMsOf(last) < (hasFailed(key) ? reuseMs.failed : otherMs)) return last.outcome;
+        if (ends.length === 0 || this.#running >= runningMax) return "unknown";
+        // A proxy that is slow to close must not look like a server that has started.
+        return this.#begin(key, ends, isControl || hasFailed(key) ? waitMs.long : waitMs.short);
+      }),
+    );
+  }
+
+  [Symbol.dispose](): void {
+    this.#stop.abort();
+  }
+
+  async #begin(key: string, ends: readonly TryEnd[], limitMs: number): Promise<TryOutcome> {
+    const attempt: Attempt = { outcome: this.#tryAll(ends, limitMs) };
+    this.#attempts.set(key, attempt);
+    this.#running++;
+    const outcome = await attempt.outcome;
+    this.#running--;
+    attempt.ended = { atMs: this.#clock.monotonicMs(), hasFailed: isTryFailure(outcome) };
+    return outcome;
+  }
+
+  /** One end that passes is enough. A socket beside a NAT rule is mostly docker-proxy, which leads to the same server. */
+  async #tryAll(ends: readonly TryEnd[], limitMs: number): Promise<TryOutcome> {
+    const tryEach = (kind: TryEnd["via"], ms: number): Promise<TryOutcome[]> =>
+      Promise.all(
+        ends.filter(({ via }) => via === kind).map((end) => tryOnce(end, ms, this.#clock, this.#stop.signal)),
+      );
+    const translated = await tryEach("dnat", limitMs);
+    if (!translated.every(isTryFailure)) return translated.includes("passed") ? "passed" : "unknown";
+    const [direct = "unknown"] = await tryEach("socket", translated.length > 0 ? waitMs.long : limitMs);
+    return direct === "passed" ? direct : (translated[0] ?? direct);
+  }
+}
+
+/** Returns the ends for each request. There are none if the kernel gives no listing. */
+function findEnds({ requests }: TryQuery): (readonly TryEnd[])[] {
+  try {
+    using diag = openSockDiag();
+    using netfilter = openConntrack();
+    using routes = openRouteSocket();
+    const host: TriedHost = {
+      listeners: listListeners({ diag, netfilter }),
+      isNear: (address) => isOnLink(routes, address),
+    };
+    return requests.map((request) => tryEndsOf(request, host));
+  } catch (error) {
+    if (!(error instanceof KernelError)) throw error;
+    return requests.map(() => []);
+  }
+}
