@@ -14,7 +14,7 @@ const tour = "test/system/tour";
 const basic = "test/system/{kernel,basic}";
 /** These tests judge steady traffic. Another lab would take the processors from their clients. */
 const alone = "test/system/**/alone/*.test.ts";
-/** These further tests mostly wait. They run one after another, beside the others. */
+/** These further tests mostly wait. Without a recorded demand, they run one after another, beside the others. */
 const waiting = [
   "test/system/balanced/balanced.test.ts",
   "test/system/cluster/stream-copies.test.ts",
@@ -33,7 +33,7 @@ const longTimeouts = { testTimeout: 180_000, hookTimeout: 180_000 };
 /** Longer than a lab may take to start. A lab that gives up by itself names the service, and removes its processes. */
 const labTimeouts = { testTimeout: 300_000, hookTimeout: 300_000 };
 
-/** Runs so many files at once. Projects with different numbers run one after another. */
+/** Vitest by itself runs so many files at once. Projects with different numbers run one after another. */
 function system(
   name: string,
   maxWorkers: number,

@@ -2,46 +2,19 @@
  * `npm test`, and with the argument `further`, `npm run test:further`. Runs the suites that this machine supports, and lists
  * what was skipped. No test gets a second attempt. With CI=true, a skipped test is a failure.
  */
-import { spawn, spawnSync } from "node:child_process";
+import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { repositoryRoot } from "./check/files.ts";
+import { runFurther } from "./run/further.ts";
+import { ifSupported, type Need, stage } from "./run/stages.ts";
 import { runScript, runVitest } from "./run/suites.ts";
 import { exitCode, lastLine, sum, type Tally } from "./run/tally.ts";
-import { printTime } from "./run/times.ts";
 
 /** The limit catches a suite that hangs, also on a busy machine. */
 const options = { limitMinutes: 60, isBrief: true };
 
-/** Scripts that fail, and print the reasons, if tests can't run here. Those that set up install what is missing first. */
-const needs = {
-  lab: ["bin/setup", "lab"],
-  docker: ["bin/setup", "containers"],
-  system: ["bin/setup", "check"],
-  engine: ["test/containers/engine/check"],
-} as const;
-
-/** Returns a function that runs the project, or lists it as skipped. */
-function suite(project: string, ...scripts: readonly (readonly string[])[]): () => Promise<Tally> {
-  for (const script of scripts) {
-    const { status, stdout, stderr } = spawnSync("sh", script, { cwd: repositoryRoot, encoding: "utf8" });
-    if (status === 0) {
-      process.stdout.write(stdout);
-      continue;
-    }
-    const reasons = `${stdout}${stderr}`.replaceAll(/\n\s+because/g, ", because").trim();
-    const leftOut = reasons.split("\n").map((why) => `all tests of "${project}": ${why}`);
-    return async () => ({ passed: 0, failed: 0, leftOut });
-  }
-  return () => runVitest([project], [], options);
-}
-
-/** Runs suites at the same time: one that mostly waits, and one that uses the processors meanwhile. */
-async function stage(title: string, ...suites: readonly (() => Promise<Tally>)[]): Promise<Tally> {
-  process.stdout.write(`\n== ${title}\n`);
-  const startMs = performance.now();
-  const tallies = await Promise.all(suites.map((suite) => suite()));
-  printTime("stage", title, performance.now() - startMs);
-  return sum(tallies);
+function suite(project: string, ...needs: readonly Need[]): () => Promise<Tally> {
+  return ifSupported(project, needs, () => runVitest([project], [], options));
 }
 
 /** Only fills the cache. The container tests build what is missing, and report a failure. */
@@ -63,35 +36,23 @@ async function runFirst(): Promise<Tally> {
     () => runVitest(["unit"], ["test/unit/", "test/property/"], options),
   );
   process.stdout.write("\n== set-up of the lab and of Docker\n");
-  const containers = suite("containers-tour", needs.docker, needs.engine);
+  const containers = suite("containers-tour", "docker", "engine");
   const image = buildImage();
   return sum([
     units,
-    await stage("a remap under live connections", suite("system-tour-traffic", needs.lab)),
-    await stage("trackers, events, hosting, keepalived and containers", suite("system-tour", needs.lab), () =>
+    await stage("a remap under live connections", suite("system-tour-traffic", "lab")),
+    await stage("trackers, events, hosting, keepalived and containers", suite("system-tour", "lab"), () =>
       image.then(containers),
     ),
   ]);
 }
 
-async function runFurther(): Promise<Tally> {
-  // No simulation waits for real time, so a lab that takes the processors changes no result.
-  const simulations = (): Promise<Tally> => runVitest(["unit"], ["test/simulation/"], options);
-  return sum([
-    await stage("simulations and basic system tests with traffic", simulations, suite("system-traffic", needs.system)),
-    await stage("basic system tests", suite("system", needs.system)),
-    await stage("container tests", suite("containers", needs.engine)),
-    await stage("further system tests with traffic", suite("system-further-traffic", needs.system)),
-    await stage(
-      "further system tests",
-      suite("system-further", needs.system),
-      suite("system-further-waiting", needs.system),
-    ),
-  ]);
+function report(total: Tally): void {
+  if (total.leftOut.length > 0)
+    process.stdout.write(`\n== skipped\n${total.leftOut.map((line) => `  ${line}\n`).join("")}`);
+  process.exitCode = exitCode(total, process.env["CI"] === "true");
+  process.stdout.write(`\n${lastLine(total)}\n`);
 }
 
-const total = await (process.argv[2] === "further" ? runFurther() : runFirst());
-if (total.leftOut.length > 0)
-  process.stdout.write(`\n== skipped\n${total.leftOut.map((line) => `  ${line}\n`).join("")}`);
-process.exitCode = exitCode(total, process.env["CI"] === "true");
-process.stdout.write(`\n${lastLine(total)}\n`);
+const total = await (process.argv[2] === "further" ? runFurther(process.argv.slice(3)) : runFirst());
+if (total !== undefined) report(total);

@@ -1,5 +1,6 @@
 /** Prints the reason of a failure at once. Vitest's own reporter prints it when all files have ended. */
 import type { Reporter, TestCase, TestModule, TestSuite } from "vitest/node";
+import { recentPressure } from "./demand/pressure.ts";
 
 // biome-ignore lint/style/noDefaultExport: vitest loads the default export
 export default class FailureReporter implements Reporter {
@@ -16,6 +17,16 @@ export default class FailureReporter implements Reporter {
   }
 }
 
-function print(name: string, errors: readonly { readonly message: string; readonly diff?: unknown }[]): void {
-  for (const { message, diff } of errors) process.stdout.write(`FAILED ${name}\n${message}\n${diff ?? ""}\n`);
+interface Failure {
+  readonly message: string;
+  readonly diff?: unknown;
+  readonly stack?: string | undefined;
+}
+
+function print(name: string, errors: readonly Failure[]): void {
+  for (const { message, diff, stack } of errors) {
+    const ownFrames = stack?.match(/^ +at (?!.*node_modules).*\/.*/gm) ?? [];
+    const lines = [`FAILED (${recentPressure()}) ${name}`, message, ...(diff ? [diff] : []), ...ownFrames];
+    process.stdout.write(`${lines.join("\n")}\n\n`);
+  }
 }

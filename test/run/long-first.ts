@@ -4,7 +4,7 @@
  */
 import { BaseSequencer, type TestSpecification } from "vitest/node";
 
-const smallAndLong = [
+export const smallAndLong: readonly string[] = [
   "test/simulation/control-plane/control-plane.test.ts",
   "test/simulation/incidents/incidents.test.ts",
   "test/system/basic/floating-keepalived.test.ts",

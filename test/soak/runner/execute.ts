@@ -10,8 +10,9 @@ export async function execute(
   { part, path }: Job,
   isFull: boolean,
   write: (output: Buffer | string) => void,
+  variables: NodeJS.ProcessEnv = {},
 ): Promise<Tally> {
-  const environment = { ...part.environment, SOAK_FULL: String(isFull) };
+  const environment = { ...part.environment, ...variables, SOAK_FULL: String(isFull) };
   const options = {
     environment,
     write,

@@ -1,7 +1,7 @@
 /** The output and the result of every attempt of a soak's jobs, in one directory. Nothing in it is replaced. */
 import { appendFileSync, existsSync, mkdirSync, readFileSync, renameSync, statSync, writeFileSync } from "node:fs";
-import { loadavg } from "node:os";
 import { join } from "node:path";
+import { watchPressure } from "../../run/demand/pressure.ts";
 import { oneFailure, type Tally } from "../../run/tally.ts";
 import type { Job } from "./jobs.ts";
 
@@ -9,8 +9,8 @@ export interface Attempt {
   readonly tally: Tally;
   readonly startMs: number;
   readonly endMs: number;
-  /** The machine's load average over the attempt's last minute. */
-  readonly load?: number;
+  /** The machine's processor pressure during the attempt. */
+  readonly pressurePercent?: number | undefined;
   /** The file with the output. */
   readonly log: string;
 }
@@ -37,8 +37,9 @@ export class Journal {
     const log = this.#log(job, this.#logs(job).length);
     writeFileSync(log, "", { flag: "wx" });
     const startMs = Date.now();
+    const pressure = watchPressure();
     const tally = await work((output) => appendFileSync(log, output));
-    const attempt = { tally, startMs, endMs: Date.now(), load: loadavg()[0] ?? 0, log };
+    const attempt = { tally, startMs, endMs: Date.now(), pressurePercent: pressure(), log };
     writeFileSync(`${log}.new`, JSON.stringify(attempt), { flush: true });
     renameSync(`${log}.new`, `${log}.json`);
     return attempt;

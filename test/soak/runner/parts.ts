@@ -1,7 +1,7 @@
 /** The parts of the soak, in the order in which their files start. The long files come first. Pure. */
+import type { Group } from "../../run/schedule.ts";
 
-export interface Part {
-  readonly name: string;
+export interface Part extends Group {
   readonly about: string;
   /** A project of vitest. Without one, each path is a script whose last line is "N passed, N failed". */
   readonly project?: string;
@@ -12,10 +12,6 @@ export interface Part {
   /** Further patterns for the full soak. */
   readonly fullPaths?: readonly string[];
   readonly environment?: Readonly<Record<string, string>>;
-  /** Jobs with the same lock run one after another. */
-  readonly lock?: string;
-  /** Each job keeps so many processors busy, and fails with less. It has priority over the other jobs. */
-  readonly processors?: number;
   /** It runs only if it is named, and in the full soak. */
   readonly isOptional?: true;
 }
@@ -76,6 +72,13 @@ export const parts: readonly Part[] = [
     project: "system*",
     paths: ["test/system/cluster/alone/buckets.test.ts"],
     environment: { LOOKUP_P99_MS: "1000" },
+  },
+  {
+    name: "event-rate",
+    about: "the rate of events while a tracker crashes",
+    project: "system*",
+    paths: ["test/system/cluster/alone/tracker-crash.test.ts"],
+    environment: { EVENTS_PER_SECOND_MIN: "2000" },
   },
   folder("gossip", "members, invalid datagrams and removed rules"),
   folder("remaps", "remaps with every option and channel"),

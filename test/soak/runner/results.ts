@@ -1,4 +1,5 @@
 /** The tables at the end of a soak. Pure. */
+import { percentText } from "../../run/demand/pressure.ts";
 import { lastLine, sum, type Tally } from "../../run/tally.ts";
 import type { Job } from "./jobs.ts";
 import type { Attempt } from "./journal.ts";
@@ -16,8 +17,8 @@ export function tallyOfAll(results: readonly Result[]): Tally {
   return sum(results.flatMap(({ attempts }) => attempts.map(counted)));
 }
 
-export function lineOf({ part, path }: Job, { tally, startMs, endMs, load, log }: Attempt): string {
-  const figures = `${clockTime(endMs - startMs)}  load ${(load?.toFixed(1) ?? "?").padStart(4)}`;
+export function lineOf({ part, path }: Job, { tally, startMs, endMs, pressurePercent, log }: Attempt): string {
+  const figures = `${clockTime(endMs - startMs)}  pressure ${percentText(pressurePercent).padStart(5)}`;
   const line = `${figures}  ${part.name.padEnd(10)}  ${path}`;
   return tally.failed > 0 ? `failed  ${line}: ${log}` : `passed  ${line}`;
 }

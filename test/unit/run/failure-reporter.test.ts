@@ -13,7 +13,7 @@ it("fails", () => { throw new Error("the reason"); });
 it("lasts", { timeout: 120_000 }, () => vi.waitUntil(() => existsSync("seen"), 120_000));
 `;
 
-it("prints the reason of a failure while later tests still run", async () => {
+it("prints the reason and place of a failure, and the processor pressure, while later tests still run", async () => {
   const directory = mkdtempSync(join(tmpdir(), "baton-reporter-"));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   writeFileSync(join(directory, "some.test.mjs"), tests);
@@ -26,5 +26,7 @@ it("prints the reason of a failure while later tests still run", async () => {
     if (printed.includes("the reason")) writeFileSync(join(directory, "seen"), "");
   });
   await once(vitest, "close");
-  expect(printed.trim()).toBe("FAILED some.test.mjs > fails\nthe reason");
+  expect(printed.trim()).toMatch(
+    /^FAILED \(processor pressure [\d?]+ % over 10 s, [\d?]+ % over 60 s\) some.test.mjs > fails\nthe reason\n +at .*some.test.mjs:\d+:\d+$/,
+  );
 });

@@ -5,13 +5,15 @@ import { join } from "node:path";
 import { setImmediate } from "node:timers/promises";
 import { beforeEach, describe, expect, it } from "vitest";
 import { repositoryRoot } from "../../check/files.ts";
+import { runPool } from "../../run/pool.ts";
+import { nextJob } from "../../run/schedule.ts";
 import { lastLine, type Tally } from "../../run/tally.ts";
 import { revision } from "../../soak/revision.ts";
 import { execute } from "../../soak/runner/execute.ts";
-import { type Job, jobsOf, nextJob } from "../../soak/runner/jobs.ts";
+import { type Job, jobsOf } from "../../soak/runner/jobs.ts";
 import { Journal } from "../../soak/runner/journal.ts";
+import { lockSoak } from "../../soak/runner/lock.ts";
 import { parts } from "../../soak/runner/parts.ts";
-import { runPool } from "../../soak/runner/pool.ts";
 import { summaryOf } from "../../soak/runner/results.ts";
 
 const jobOf = (name: string, path: string, lock?: string): Job => ({
@@ -70,7 +72,7 @@ describe("the jobs of the soak", () => {
   it.each([1, 2])("run at most %i at a time", async (jobsMax) => {
     let [running, most] = [0, 0];
     const jobs = ["1", "2", "3", "4"].map((path) => jobOf("a", path));
-    await runPool(jobs, jobsMax, async () => {
+    await runPool(jobs, { processors: 2, share: 1, jobs: 2, jobsMax }, async () => {
       most = Math.max(most, ++running);
       await setImmediate();
       running--;
@@ -110,7 +112,13 @@ describe("the runner of the soak", () => {
     });
 
   it("counts the failures of earlier attempts, and the time of simultaneous ones once", () => {
-    const attempt = (tally: Tally, startMs: number, endMs: number) => ({ tally, startMs, endMs, load: 2, log: "log" });
+    const attempt = (tally: Tally, startMs: number, endMs: number) => ({
+      tally,
+      startMs,
+      endMs,
+      pressurePercent: 42,
+      log: "log",
+    });
     const summary = summaryOf("commit abc", [
       {
         job: jobOf("chaos", "1"),
@@ -119,9 +127,9 @@ describe("the runner of the soak", () => {
       { job: jobOf("debian", "2"), attempts: [attempt(tallyOf(10, 0, "boots"), 1e3, 60e3)] },
     ]);
     expect(summary.split("\n")).toEqual([
-      "failed  1:02:03  load  2.0  chaos       1: log",
-      "passed  0:00:01  load  2.0  chaos       1",
-      "passed  0:00:59  load  2.0  debian      2",
+      "failed  1:02:03  pressure  42 %  chaos       1: log",
+      "passed  0:00:01  pressure  42 %  chaos       1",
+      "passed  0:00:59  pressure  42 %  debian      2",
       "skipped: boots",
       "",
       "commit abc",
@@ -139,6 +147,25 @@ describe("the runner of the soak", () => {
     await new Journal(join(directory, revision())).record(job, async () => tallyOf(5, 1));
     const printed = new RegExp(`0 of 1 files to run.*\ncommit ${revision()}\n.*\n5 passed, 1 failed\n$`, "s");
     expect(soak("figures")).toMatchObject({ status: 1, stdout: expect.stringMatching(printed) });
+  });
+
+  it("refuses to start beside another soak", async () => {
+    await using _lock = await lockSoak();
+    expect(soak("figures")).toMatchObject({
+      status: 2,
+      stdout: "",
+      stderr: expect.stringMatching(/another soak runs/),
+    });
+  });
+
+  it("gives each file to one shard, also after some have a result", async () => {
+    const journal = new Journal(join(directory, revision()));
+    await journal.record(jobOf("figures", "test/soak/figures.ts"), async () => tallyOf(5, 0));
+    await journal.record(jobOf("properties", "test/property"), async () => tallyOf(7, 0));
+    const ends = ["1/2", "2/2"].map((shard) =>
+      soak("figures", "properties", "--shard", shard).stdout.split("\n").at(-2),
+    );
+    expect(ends.sort()).toEqual(["5 passed, 0 failed", "7 passed, 0 failed"]);
   });
 
   it("lists its parts, and runs none if one name is unknown", () => {

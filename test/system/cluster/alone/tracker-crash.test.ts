@@ -16,6 +16,8 @@ import { type TrackerProcess, trackerProcess } from "../../../support/tracker-pr
 const addresses = [ip("203.0.113.10"), ip("203.0.113.11"), ip("203.0.113.12")] as const;
 const owner = "vm-a";
 const eventsPerSecond = 3_000;
+/** Only the soak sets this limit on speed. */
+const eventsPerSecondMin = process.env["EVENTS_PER_SECOND_MIN"];
 
 let signal: AbortSignal;
 beforeEach((context) => {
@@ -69,7 +71,7 @@ describe("a tracker on NATS and LevelDB", () => {
     stop.abort();
     await running;
     const seconds = (performance.now() - startMs) / 1_000;
-    expect(traffic.events / seconds).toBeGreaterThan(2_000);
+    if (eventsPerSecondMin !== undefined) expect(traffic.events / seconds).toBeGreaterThan(Number(eventsPerSecondMin));
     await expectAllKnown();
     expect(tracker.log()).not.toContain("snapshot is needed");
     expect(tracker.log()).not.toContain("rebuilt");
