@@ -136,6 +136,7 @@ export const operating: Readonly<Record<string, readonly Step[]>> = {
     retry("npm run lab -- status"),
     run("baton lab down", /is removed/),
   ],
+  "watch the demo": [shown("README.md", run("npm run demo", /^PASSED/m))],
   "compare keepalived without baton and with it": [
     run("npm run demo -- floating", /^PASSED/m),
     run("baton lab up --edge keepalived", /is up/),
