@@ -19,6 +19,7 @@ import { Identity } from "../../authority/identity.ts";
 import { ownIdentity } from "../../authority/own-identity.ts";
 import { keepaliveTimeMs, keepaliveTimeoutMs, messageBytesMax } from "../limits.ts";
 import { MemberCredentials } from "./secure-channel.ts";
+import { tlsCredentials } from "./tls-credentials.ts";
 
 /** A client class of src/cluster/gen. */
 export interface ClientConstructor<C extends Client> {
@@ -57,7 +58,7 @@ export function dial<C extends Client>(
   const channel =
     security instanceof Identity
       ? new MemberCredentials(security, Constructor.serviceName)
-      : channelCredentials(security);
+      : channelCredentials(endpoint, security);
   return new Constructor(endpoint, channel, {
     "grpc.max_receive_message_length": messageBytesMax,
     "grpc.max_send_message_length": messageBytesMax,
@@ -73,12 +74,12 @@ export function dial<C extends Client>(
   });
 }
 
-function channelCredentials(tls: TlsOptions | undefined): ChannelCredentials {
+function channelCredentials(endpoint: string, tls: TlsOptions | undefined): ChannelCredentials {
   if (tls === undefined) return credentials.createInsecure();
   const [ca, key, certificate] = [tls.ca, tls.key, tls.certificate].map((pem) =>
-    pem === undefined ? null : Buffer.from(pem),
+    pem === undefined ? undefined : Buffer.from(pem),
   );
-  return credentials.createSsl(ca, key, certificate);
+  return tlsCredentials(endpoint, ca, key, certificate);
 }
 
 type UnaryMethod<Request, Response> = (

@@ -1,3 +1,6 @@
+import { once } from "node:events";
+import { createSecureServer } from "node:http2";
+import type { AddressInfo } from "node:net";
 import { Server, ServerCredentials } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 import { remapToProto } from "../../../../src/cluster/rpc/codec/remap-codec.ts";
@@ -92,5 +95,21 @@ describe("a client of the package", () => {
     } finally {
       server.forceShutdown();
     }
+  });
+
+  it.each([
+    ["sends a host name as the TLS server name", "localhost", ["localhost"]],
+    ["sends no IP address as the TLS server name", "127.0.0.1", [false]],
+    ["calls no server whose certificate lacks its IP address", "127.0.0.2", []],
+  ])("%s", async (_, host, expected) => {
+    const names: unknown[] = [];
+    await using server = createSecureServer({ key, cert: certificate }, ({ socket, stream }) => {
+      names.push(Reflect.get(socket, "servername"));
+      stream.respond({ "content-type": "application/grpc", "grpc-status": "5" }, { endStream: true });
+    });
+    await once(server.listen(0, host), "listening");
+    using client = new BatonClient(`${host}:${(server.address() as AddressInfo).port}`, { tls: { ca: certificate } });
+    await expect(client.getRemap("r1")).rejects.toMatchObject({ unreachable: expected.length === 0 });
+    expect(names).toEqual(expected);
   });
 });
