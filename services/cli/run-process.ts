@@ -1,6 +1,6 @@
 /** Runs a command as this process: with its terminal, its signals and its exit code. */
 import { systemClock } from "../../src/runtime/clock.ts";
-import { exitAfterOutput } from "./process-end.ts";
+import { endAtClosedPipe, exitAfterOutput } from "./process-end.ts";
 import { type ProgramOf, runProgram } from "./run-program.ts";
 import { createShell } from "./shell.ts";
 import { processTerminal } from "./terminal.ts";
@@ -14,6 +14,7 @@ export async function runProcess(programOf: ProgramOf, args: readonly string[]):
     controller.abort();
   };
   process.on("SIGINT", interrupt);
+  endAtClosedPipe();
 
   const shell = createShell(processTerminal(process.env), process.env, systemClock, controller.signal);
   // Time limits don't keep Node.js running. Without this timer, it would exit with 13 while a command waits for only one of them.

@@ -1,6 +1,5 @@
 /** Output of a command, and questions to its user. */
 import type { Json } from "../../src/core/api/json.ts";
-import { endAtClosedPipe } from "./process-end.ts";
 import { type Line, renderLines, type TextStyle } from "./render/text.ts";
 
 export interface Terminal {
@@ -22,7 +21,6 @@ export interface Terminal {
 
 export function processTerminal(env: NodeJS.ProcessEnv): Terminal {
   const live = process.stdout.isTTY === true;
-  endAtClosedPipe();
   const style = (): TextStyle => ({
     colours: live && (env["NO_COLOR"] ?? "") === "" && env["TERM"] !== "dumb",
     width: live ? process.stdout.columns : 0,
