@@ -19,7 +19,7 @@ const waiting = [
   "test/system/balanced/balanced.test.ts",
   "test/system/cluster/stream-copies.test.ts",
   "test/system/connections/floating-events.test.ts",
-  "test/system/floating/floating-{changes,fast-path,handover,history,init,link-changes,moves,sessions}.test.ts",
+  "test/system/floating/floating-{changes,fast-path,handover,history,init,link-changes,moves,sessions,verdict}.test.ts",
   "test/system/history/stream-room.test.ts",
   "test/system/peers/peer-faults.test.ts",
 ];

@@ -37,11 +37,11 @@ export class CommandDeadline implements Disposable {
   }
 
   /** Call it when the coordinator has accepted the request. */
-  start(next: string = listAndCut): void {
+  start(next: string = listAndCut, message: string = "the deadline has passed, and the drain continues"): void {
     if (this.#afterMs === undefined) return;
     const { clock } = this.shell;
     const endMs = clock.monotonicMs() + this.#afterMs;
-    const late = new CommandFailed(exitCodes.failed, "the deadline has passed, and the drain continues", next);
+    const late = new CommandFailed(exitCodes.failed, message, next);
     this.#timer = clock.every(lookMs, () => {
       if (clock.monotonicMs() >= endMs) this.#passed.abort(late);
     });

@@ -100,19 +100,6 @@ const settings = z.strictObject({
       timeoutMs: z.int().min(100).max(3_600_000).default(60_000),
     })
     .optional(),
-  /** Commands that remaps and addresses may name as checks. Exit code 0 passes. */
-  checks: z
-    .array(
-      z.strictObject({
-        name: nameField,
-        /** Program and arguments, run without a shell. BATON_ADDRESS and BATON_PRIVATE_ADDRESS are set in its environment. */
-        command: z.array(z.string().min(1).max(4_096)).min(1).max(64),
-        timeoutMs: z.int().min(100).max(60_000).default(2_000),
-      }),
-    )
-    .max(64)
-    .refine((checks) => new Set(checks.map(({ name }) => name)).size === checks.length, { error: "each name once" })
-    .optional(),
   /** TCP and UDP port at which the agent answers `baton rehearse`, on all addresses. */
   rehearsalPort: z.int().min(1).max(65_535).optional(),
   ...floatingFields,

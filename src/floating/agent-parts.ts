@@ -31,6 +31,7 @@ import { newPaths } from "./new-paths.ts";
 import { Pace } from "./pace.ts";
 import { hasNewLinkAddress } from "./peers.ts";
 import { AskedTries } from "./planned/asked-tries.ts";
+import { type AnswerSettings, HostAnswers } from "./planned/host-answers.ts";
 import { Plans } from "./planned/plans.ts";
 import { Reporter } from "./reporter.ts";
 import { Roles } from "./roles.ts";
@@ -38,7 +39,10 @@ import { drainBudget } from "./schedule.ts";
 import { type PeerView, surveyPeers } from "./survey.ts";
 import type { FloatingTables } from "./tables.ts";
 
-export interface FloatingSettings extends KernelSettings, Pick<FloatingConfig, "floating" | "hungMs" | "tryPorts"> {
+export interface FloatingSettings
+  extends KernelSettings,
+    AnswerSettings,
+    Pick<FloatingConfig, "floating" | "hungMs" | "tryPorts"> {
   /** The caller fills each peer's set of owned flows. */
   readonly hasOwnerSets?: boolean;
 }
@@ -102,6 +106,7 @@ export function openAgentParts(config: FloatingSettings, { sysctls, log, clock }
   const lossLog = new LossLog(config, log, { onLosses: (losses) => moves.noteLosses(losses) });
   const stallWarnings = new LossLog(config, log, { kind: "doubts" });
   const tries = new AskedTries(resources.use(new PortTries(config, clock)), clock);
+  const answers = resources.use(new HostAnswers(config, clock));
   const budget = new ProcessorBudget(clock);
   resources.defer(() => roles.stopCounting());
   return {
@@ -123,7 +128,7 @@ export function openAgentParts(config: FloatingSettings, { sysctls, log, clock }
     pace: resources.use(new Pace(events, clock)),
     kernel: resources.use(new FloatingKernel(config, { kernelReader, roles, sysctls, log, clock })),
     keepAlives: resources.use(new FirewallKeepAlives({ clock, log, account: budget.open(drainBudget.keepAlives) })),
-    reporter: resources.use(new Reporter(kernelReader, roles, plans, clock, tries)),
+    reporter: resources.use(new Reporter(kernelReader, roles, plans, clock, tries, answers)),
     countPace: new CountPace(budget),
     counts: resources.use(new CountsFile(config)),
     lostFlows: new LostFlows(kernelReader),

@@ -43,6 +43,19 @@ export const floatingFields = {
     .refine((entries) => peersOf(entries).length <= allPeersMax, { error: `at most ${allPeersMax} different peers` }),
   /** Shell commands with which this host gives up its addresses and may hold them again. Absent: keepalived moves them. */
   mover: z.strictObject({ drain: z.string().trim().min(1), resume: z.string().trim().min(1) }).optional(),
+  /** Commands that drains, remaps and addresses may name as checks. Exit code 0 passes. */
+  checks: z
+    .array(
+      z.strictObject({
+        name: nameField,
+        /** Program and arguments, run without a shell. BATON_ADDRESS and BATON_PRIVATE_ADDRESS are set in its environment. */
+        command: z.array(z.string().min(1).max(4_096)).min(1).max(64),
+        timeoutMs: z.int().min(100).max(60_000).default(2_000),
+      }),
+    )
+    .max(64)
+    .refine((checks) => new Set(checks.map(({ name }) => name)).size === checks.length, { error: "each name once" })
+    .optional(),
   /** A UDP flow ends when this host has sent nothing in it for this long. */
   udpIdleMs: z.int().min(1_000).max(3_600_000).default(120_000),
   /** A peer that was alive after a move counts as dead when it has been silent for this long. */

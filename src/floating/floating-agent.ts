@@ -176,7 +176,7 @@ export class FloatingAgent implements Disposable {
     const hasNewPlans = due.report && plans.update(this.addresses, this.roles);
     if (mustReconcile(tick, { hasChanged: hasNewPlans }, questions)) this.#reconcile({ isDamaged: false });
     if (due.report && kernel.layout?.isFollowing) this.#tellLosses();
-    if (plans.isActive && kernel.layout !== undefined) reporter.sendMessages(kernel.layout, due.report);
+    if (kernel.layout !== undefined && reporter.sendMessages(kernel.layout, due.report)) pace.stir();
     if (due.report && plans.ticket !== undefined) handover.endFailedDrain();
     if (due.report) takeover.step(kernel.layout);
   }

@@ -5,7 +5,7 @@ import { addressFamilies } from "../core/flow/address.ts";
 import { removeLeftKeepAlives } from "../host/connections/keep-alives.ts";
 import { removeArpTable } from "../host/dataplane/floating/arp-rules.ts";
 import { fastTable } from "../host/dataplane/floating/fast-path.ts";
-import { removeVrrpTable } from "../host/dataplane/floating/vrrp-rules.ts";
+import { removeReclaimTable, removeVrrpTable } from "../host/dataplane/floating/vrrp-rules.ts";
 import { removeGate } from "../host/dataplane/nft/boot-gate.ts";
 import { defaultMarks } from "../host/dataplane/nft/mark.ts";
 import { listDevices } from "../host/kernel/devices/device.ts";
@@ -20,6 +20,7 @@ import { HandoverFile } from "./handover/record.ts";
 import { historyPath } from "./history/history-file.ts";
 import { lossLogFile } from "./letting-go/loss-log.ts";
 import { DrainRequestFile } from "./planned/drain-request.ts";
+import { InquiryFile } from "./planned/inquiry.ts";
 import { plansFile } from "./planned/plans.ts";
 import { applyRouting } from "./routing.ts";
 import { removeTable } from "./tables.ts";
@@ -44,7 +45,7 @@ export function removeFloating(
   nftables.run(removeArpTable);
   nftables.apply(addressFamilies.map(removeTable).join("") + (leavesGate ? "" : removeGate));
   new HandoverFile(config).remove();
-  nftables.apply(removeVrrpTable);
+  nftables.apply(removeVrrpTable + removeReclaimTable);
   applyRouting(routes, { addresses: [], peers: [], served: [], marks: defaultMarks });
   removeLeftKeepAlives();
   removeTunnels(routes, listDevices(routes), []);
@@ -56,6 +57,7 @@ export function removeFloating(
     lossLogFile(config),
     lossLogFile(config, "doubts"),
     plansFile(config),
+    new InquiryFile(config).path,
     new DrainRequestFile(config).path,
   ])
     removeBootFile(file);

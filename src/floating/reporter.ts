@@ -9,6 +9,7 @@ import type { Clock } from "../runtime/clock.ts";
 import type { BusyPeer } from "./busy-peers.ts";
 import type { FloatingKernelReader } from "./kernel-reader.ts";
 import type { AskedTries } from "./planned/asked-tries.ts";
+import type { HostAnswers } from "./planned/host-answers.ts";
 import type { Plans } from "./planned/plans.ts";
 import { type PeerMessage, peerMessagesOf } from "./planned/questions.ts";
 import { ReportSources } from "./report-sources.ts";
@@ -34,6 +35,7 @@ export class Reporter implements Disposable {
   readonly #kernelReader: FloatingKernelReader;
   readonly #plans: Plans;
   readonly #roles: Roles;
+  readonly #host: HostAnswers;
   readonly #tries: AskedTries;
   /** The last reports to each peer. Building one takes longer than sending it, and they rarely change. */
   readonly #built = new WeakMap<Peer, Map<string, Built>>();
@@ -42,7 +44,15 @@ export class Reporter implements Disposable {
   #turn = 0;
   #peerMessages: PeerMessage[] = [];
 
-  constructor(kernelReader: FloatingKernelReader, roles: Roles, plans: Plans, clock: Clock, tries: AskedTries) {
+  constructor(
+    kernelReader: FloatingKernelReader,
+    roles: Roles,
+    plans: Plans,
+    clock: Clock,
+    tries: AskedTries,
+    host: HostAnswers,
+  ) {
+    this.#host = host;
     this.#tries = tries;
     this.#clock = clock;
     this.#plans = plans;
@@ -77,14 +87,15 @@ export class Reporter implements Disposable {
     this.#turn += busyReportsMax;
   }
 
-  /** Sends some of the questions and answers about listeners. @param isDue begin again when all are sent */
-  sendMessages(layout: FloatingLayout, isDue: boolean): void {
+  /** Sends some of the questions and answers to the peers. Returns whether more wait. @param isDue begin again when all are sent */
+  sendMessages(layout: FloatingLayout, isDue: boolean): boolean {
     if (isDue && this.#peerMessages.length === 0)
       this.#peerMessages = this.#tries.round((outcomeOf) =>
-        peerMessagesOf(this.#kernelReader, layout, this.#plans.services, outcomeOf),
+        peerMessagesOf(this.#kernelReader, layout, this.#plans.questions(), outcomeOf, this.#host),
       );
     for (const { message, ...to } of this.#peerMessages.splice(0, peerMessagesMax * layout.peers.length))
       this.sendOne(layout, to, { message });
+    return this.#peerMessages.length > 0;
   }
 
   sendOne(

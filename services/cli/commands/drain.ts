@@ -6,6 +6,7 @@ import type { HostOptions } from "../drain/options.ts";
 import { drainOptions } from "../floating/drain-options.ts";
 import { ignorePortsOption } from "../floating/port-options.ts";
 import { checkOption } from "../policy-options.ts";
+import { failAtClosedPipe } from "../process-end.ts";
 import { ignoreOption } from "../shared-options.ts";
 
 export function registerDrain(program: Command, host: Host): void {
@@ -57,6 +58,7 @@ function addShared(command: Command, host: Host, run: "drainHost" | "resumeHost"
     .option("--skip-segment-proof", "in a cluster, leave out the test that the target is on the address's LAN")
     .option("--dry-run", "only show the plan")
     .addOption(new Option("--directory <directory>", "where this host's configuration is").env("BATON_DIRECTORY"))
+    .hook("preAction", failAtClosedPipe)
     .action(
       action(host, async (instance: string | undefined, options: HostOptions) =>
         (await import("../drain/host.ts"))[run](host.shell, instance, options),

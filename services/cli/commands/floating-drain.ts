@@ -4,6 +4,7 @@ import { action, type CommandText, durationArgument, type Host } from "../comman
 import { type DrainOptions, drainOptions } from "../floating/drain-options.ts";
 import type { FloatingOptions } from "../floating/host-config.ts";
 import { ignorePortsOption } from "../floating/port-options.ts";
+import { ignoreOption } from "../shared-options.ts";
 
 export function registerHandover(command: (text: CommandText) => Command, host: Host): void {
   const drain = command({
@@ -23,6 +24,7 @@ export function registerHandover(command: (text: CommandText) => Command, host: 
   for (const option of drainOptions()) drain.addOption(option);
   drain
     .addOption(ignorePortsOption())
+    .addOption(ignoreOption())
     .option("--ignore-checks", "drain although a check of keepalived has lowered a peer's priority");
 
   command({
@@ -37,7 +39,11 @@ export function registerHandover(command: (text: CommandText) => Command, host: 
     )
     .action(
       action(host, async (options: FloatingOptions & { readonly waitForServers?: number }) =>
-        (await import("../floating/resume.ts")).resume(host.shell, { ...options, waitMs: options.waitForServers }),
+        (await import("../floating/resume.ts")).resume(host.shell, {
+          ...options,
+          onlyUndoes: true,
+          waitMs: options.waitForServers,
+        }),
       ),
     );
 }

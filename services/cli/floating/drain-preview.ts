@@ -57,14 +57,13 @@ function addressLines({ entry, moves, kept, broken, udpToLearn, udpLeftOut }: Fo
   return [title, ...details.flatMap((text) => (text === false ? [] : `  ${text}`))];
 }
 
-function unknownOf({ moves, udpToLearn, udpLeftOut }: Forecast): string[] {
+function unknownOf({ udpToLearn, udpLeftOut }: Forecast): string[] {
   const texts: string[] = [];
   if (udpToLearn.length > 0)
     texts.push(
       `the flows at ${shortList(udpToLearn)}: baton keeps those in which the server sends just before the move`,
     );
   if (udpLeftOut.length > 0) texts.push(`the flows at ${shortList(udpLeftOut)}: they change their server at once`);
-  if (moves) texts.push("whether the peers serve all ports: the drain asks them before it moves the address");
   return texts;
 }
 

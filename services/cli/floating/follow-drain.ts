@@ -1,9 +1,13 @@
 /** Waits until this host is free of some floating addresses, cuts as the options say, and reports. */
 
+import type { IgnorableCause } from "../../../src/core/api/maintenance.ts";
 import { counted } from "../../../src/core/api/units.ts";
+import { mayBeSwitchedOff } from "../../../src/core/maintenance/verdict.ts";
 import { CountReader } from "../../../src/floating/counting/count-reader.ts";
 import { Drain } from "../../../src/floating/drain/drain.ts";
-import type { Progress } from "../../../src/floating/drain/progress.ts";
+import { type Progress, usesOfHost } from "../../../src/floating/drain/progress.ts";
+import { thisHost } from "../../../src/floating/handover/client-facts.ts";
+import type { PairFacts } from "../../../src/floating/handover/steps.ts";
 import { HistoryFile } from "../../../src/floating/history/history-file.ts";
 import type { InterruptionWatch } from "../../../src/floating/history/interruption-watch.ts";
 import { recentLosses, recentStallWarnings } from "../../../src/floating/letting-go/loss-log.ts";
@@ -24,22 +28,33 @@ import type { FloatingOptions, HostConfig } from "./host-config.ts";
 const pollMs = { waiting: 500, cutting: 100 } as const;
 /** The report includes a drain that has ended this long before the wait began. */
 const reportedMs = 60_000;
+/** A cut's deadline may pass before the move. The clients' evidence then gets this much more time. */
+const evidenceMs = 15_000;
 
 const overdue: Trouble = {
   found: "the deadline has passed, and the command goes on waiting",
   next: "to reset the remaining connections, run it with --on-deadline cut",
 };
 
+const superseded: Trouble = {
+  found: "a newer command has repeated the drain, so this one resets no connection",
+  next: "see the newer command's deadline",
+};
+
 interface FollowOptions extends DrainOptions, FloatingOptions {
   readonly notKept?: PortCounts;
   readonly alongside?: Alongside | undefined;
   readonly interruptions?: InterruptionWatch;
+  readonly atShutdown?: true;
+  readonly ignore?: readonly IgnorableCause[] | undefined;
+  /** A newer command's options count, so this one cuts nothing. */
+  isSuperseded?(): boolean;
 }
 
-type Watch = () => void | Promise<void>;
+type Watch = () => Promise<PairFacts>;
 
 /**
- * @param watch runs before each look, and may throw to end the wait
+ * @param watch returns further facts before each look, and may throw to end the wait
  * @throws CommandFailed if the host is not free at the deadline
  */
 export async function followDrain(
@@ -55,8 +70,9 @@ export async function followDrain(
   for (const { found, next } of config.isInCluster ? findOwnConnections(addresses) : [])
     terminal.note(`warning: ${found}\nnext: ${next}`);
   using drain = new Drain(shell, addresses, history, new CountReader(config, clock), options.interruptions);
+  let notices: readonly string[];
   try {
-    await untilFree(shell, drain, options, () => recentStallWarnings(config, addresses), watch);
+    notices = await untilFree(shell, drain, options, () => recentStallWarnings(config, addresses), watch);
     await drain.noteInterruptions();
     // An address may come back meanwhile.
     await options.alongside?.untilFree().then(watch);
@@ -80,60 +96,77 @@ export async function followDrain(
       cut,
       ...(notKept && { notKept: totalOf(notKept) }),
       ...(letGo.length > 0 && { letGo }),
+      ...(notices.length > 0 && { notices }),
       moves: moves.map(moveJson),
     });
   else
     terminal.lines([
+      ...notices.map((notice) => [notice]),
       ...moves.map(moveReport),
       ...(notKept ? notKeptLines(notKept) : []),
       [`This host is free${ofCut}.`],
     ]);
 }
 
+/** Returns the verdict's notices. */
 async function untilFree(
   shell: Shell,
   drain: Drain,
-  options: DrainOptions & FloatingOptions & { readonly atShutdown?: true },
+  options: FollowOptions,
   stallWarnings: () => readonly Trouble[],
   watch?: Watch,
-): Promise<void> {
+): Promise<readonly string[]> {
   const { clock, signal } = shell;
   const { deadline = Number.POSITIVE_INFINITY, cutOver = 0, closeIdle } = options;
   const deadlineMs = clock.monotonicMs() + deadline;
   using view = openDrainView(shell, options);
   const told = new Set<string>();
+  let hasCutAll = false;
   for (;;) {
-    await watch?.();
+    const facts = await watch?.();
+    const mayCut = !options.isSuperseded?.();
     const isOverdue = waitsPastDeadline(options) && clock.monotonicMs() >= deadlineMs;
-    for (const { found, next } of [...stallWarnings(), ...(isOverdue ? [overdue] : [])].filter(
-      (doubt) => !told.has(doubt.found),
-    )) {
+    const warnings = [...stallWarnings(), ...(isOverdue ? [overdue] : []), ...(mayCut ? [] : [superseded])];
+    for (const { found, next } of warnings.filter((doubt) => !told.has(doubt.found))) {
       told.add(found);
       view.clear();
       shell.terminal.note(`warning: ${found}\nnext: ${next}`);
     }
-    const progress = drain.look();
+    // A UDP flow is listed again after its cut if its server still sends.
+    const progress = hasCutAll ? undefined : drain.look();
+    const uses = usesOfHost(thisHost, progress?.busy ?? []);
+    const { reasons, notices } = mayBeSwitchedOff({ ...facts, host: thisHost, uses }, options.ignore);
+    const [reason] = reasons;
+    if (reason === undefined) {
+      view.clear();
+      return notices;
+    }
     const leftMs = waitsPastDeadline(options) ? Number.POSITIVE_INFINITY : deadlineMs - clock.monotonicMs();
-    if (progress.busy.length === 0) return view.clear();
+    if (progress === undefined || uses.length === 0) {
+      if (leftMs + (options.onDeadline === "cut" ? cutOver + evidenceMs : 0) <= 0)
+        throw late(`, and ${reason.text}`, reason.next);
+      await clock.sleep(pollMs.cutting, signal);
+      continue;
+    }
     view.show(progress, leftMs);
+    if (leftMs <= 0 && !mayCut) throw late("", superseded.next);
     // A shutdown ends the connections anyway, so they get their resets even if that does not free the host.
     if (leftMs <= 0 && !options.atShutdown) expectCutToFree(progress, options);
-    const isLast = leftMs + cutOver <= 0;
     const orders = { closeIdleMs: closeIdle, overMs: leftMs > 0 ? undefined : Math.max(0, leftMs + cutOver) };
-    if ((closeIdle !== undefined || leftMs <= 0) && !(await drain.reset(orders)))
+    if (mayCut && (closeIdle !== undefined || leftMs <= 0) && !(await drain.reset(orders)))
       throw new CommandFailed(exitCodes.failed, "this kernel can't reset connections", "stop the application instead");
-    if (isLast) {
-      expectCutToFree(progress, options);
-      return view.clear();
-    }
-    await clock.sleep(leftMs > 0 ? Math.min(pollMs.waiting, leftMs) : pollMs.cutting, signal);
+    hasCutAll = leftMs + cutOver <= 0;
+    if (hasCutAll) expectCutToFree(progress, options);
+    else await clock.sleep(leftMs > 0 ? Math.min(pollMs.waiting, leftMs) : pollMs.cutting, signal);
   }
+}
+
+function late(more: string, next: string): CommandFailed {
+  return new CommandFailed(exitCodes.failed, `the deadline has passed${more}`, next);
 }
 
 /** Throws unless a cut is allowed and would free the host. */
 function expectCutToFree({ busy }: Progress, { onDeadline }: DrainOptions): void {
-  const late = (more: string, next: string) =>
-    new CommandFailed(exitCodes.failed, `the deadline has passed${more}`, next);
   const held = busy.find(({ holdsHere }) => holdsHere);
   if (held !== undefined) throw late(`, and this host still holds ${held.address}`, "move the address first");
   const stray = busy.find(({ stillAddressed }) => stillAddressed);

@@ -23,7 +23,7 @@ export const agentFile = ({ directory }: FloatingOptions): string => configFile(
 
 /** The settings that both kinds of an agent's configuration have. */
 export interface HostConfig
-  extends Pick<FloatingConfig, "name" | "stateDirectory" | "mover" | "floating" | "tryPorts"> {
+  extends Pick<FloatingConfig, "name" | "stateDirectory" | "mover" | "floating" | "tryPorts" | "checks"> {
   readonly isInCluster: boolean;
   /** `floating`, with the removed addresses and peers that still drain. */
   readonly served: readonly FloatingAddress[];
@@ -32,7 +32,7 @@ export interface HostConfig
 /** The schema that the agent reads this host's file with. */
 export async function schemaOf(isInCluster: boolean): Promise<
   z.ZodType<
-    Pick<HostConfig, "name" | "stateDirectory" | "mover" | "tryPorts"> & {
+    Pick<HostConfig, "name" | "stateDirectory" | "mover" | "tryPorts" | "checks"> & {
       readonly floating?: FloatingConfig["floating"] | undefined;
     }
   >
@@ -48,13 +48,14 @@ export async function readFloating(options: FloatingOptions): Promise<HostConfig
   const isInCluster = hasSetting(file, "coordinators");
   const loaded = loadConfig(await schemaOf(isInCluster), file, {});
   if (!loaded.ok) throw new CommandFailed(exitCodes.wrongUsage, loaded.errors.join("\n"), `correct ${file}`);
-  const { name, stateDirectory, mover, tryPorts, floating = [] } = loaded.value;
+  const { name, stateDirectory, mover, tryPorts, checks, floating = [] } = loaded.value;
   const files = new AddressStateFiles(loaded.value);
   return {
     name,
     stateDirectory,
     mover,
     tryPorts,
+    checks,
     floating,
     served: union(floating, files.withoutForced(files.read()?.served ?? [])),
     isInCluster,

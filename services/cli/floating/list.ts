@@ -1,11 +1,14 @@
 /** `baton floating list` */
 
 import type { Json } from "../../../src/core/api/json.ts";
+import { isInService, mayBeSwitchedOff, remedyOf } from "../../../src/core/maintenance/verdict.ts";
 import { moverAdvice } from "../../../src/core/status/findings.ts";
 import { listed } from "../../../src/core/status/words.ts";
 import { CountReader } from "../../../src/floating/counting/count-reader.ts";
 import { findDatabaseWarnings } from "../../../src/floating/databases.ts";
 import { describeDrains, entryOf } from "../../../src/floating/draining.ts";
+import { readClients, thisHost } from "../../../src/floating/handover/client-facts.ts";
+import { findStoppedMover, findStoppedPeersMover } from "../../../src/floating/handover/mover-facts.ts";
 import { HandoverFile } from "../../../src/floating/handover/record.ts";
 import { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
 import { recentLosses, recentStallWarnings } from "../../../src/floating/letting-go/loss-log.ts";
@@ -97,11 +100,30 @@ export function describeHost(config: HostConfig | undefined, reader?: CountReade
       views.filter(({ holdsHere, holders, removed }) => !holdsHere && holders.length === 0 && !removed),
       isDrained,
     ),
+    ...(config && judgeHost(kernelReader, config)),
     "floating-database": databases,
     "floating-let-go": losses,
     "floating-doubt": config === undefined ? [] : recentStallWarnings(config, addresses),
   };
   return { views, lines, remarks, troubles };
+}
+
+/** The faults that the verdicts find. A host that only serves or is drained has none. */
+function judgeHost(kernelReader: FloatingKernelReader, config: HostConfig): HostDescription["troubles"] {
+  const facts = {
+    host: thisHost,
+    mover: findStoppedMover(config),
+    peersMover: findStoppedPeersMover(kernelReader, config),
+    clients: readClients(kernelReader, config),
+  };
+  const reasons = [...isInService(facts).reasons, ...mayBeSwitchedOff(facts).reasons];
+  const faults = new Map(reasons.filter(({ action }) => action !== "wait").map((reason) => [reason.text, reason]));
+  return Object.fromEntries(
+    Array.from(
+      Map.groupBy(faults.values(), ({ cause }) => `floating-${cause}`),
+      ([id, some]) => [id, some.map((reason) => ({ found: reason.text, next: remedyOf(reason) }))],
+    ),
+  );
 }
 
 function unheld(views: readonly { readonly address: string }[], isDrained: boolean): Trouble[] {

@@ -6,6 +6,7 @@ import { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
 import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
+import { failAtClosedPipe } from "../process-end.ts";
 import type { Shell } from "../shell.ts";
 import { checkDrainOptions, type DrainOptions } from "./drain-options.ts";
 import { followDrain } from "./follow-drain.ts";
@@ -15,6 +16,7 @@ export type WaitOptions = FloatingOptions & DrainOptions;
 
 export async function wait(shell: Shell, named: readonly IpAddress[], options: WaitOptions): Promise<ExitCode> {
   const { terminal } = shell;
+  failAtClosedPipe();
   const config = await requireConfig(options);
   checkDrainOptions(options);
   const addresses = named.length === 0 ? config.served : named.map((address) => requireFloating(config, address));

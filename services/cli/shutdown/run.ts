@@ -39,7 +39,9 @@ export async function resumeAfterBoot(shell: Shell, options: FloatingOptions): P
   const record = config && new HandoverFile(config).read();
   if (record?.outlastsBoot) return exitCodes.done;
   // `systemctl soft-reboot` keeps the kernel.
-  return record && (record.atShutdown || !isOfThisBoot(record)) ? await resume(shell, options) : exitCodes.done;
+  return record && (record.atShutdown || !isOfThisBoot(record))
+    ? await resume(shell, { ...options, onlyUndoes: true })
+    : exitCodes.done;
 }
 
 async function drainFloating(

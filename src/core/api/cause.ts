@@ -42,6 +42,7 @@ export const causes = {
   majority: "The cluster would have no leader without the host, because other control hosts are drained or don't work.",
   "control-service": "The host's coordinator, tracker or NATS server is not ready.",
   mover: "The program that moves addresses could not take one over.",
+  handover: "The host can't hand its floating addresses to its peers.",
   offline: "The host's agent is not connected.",
   drained: "The host is drained.",
   deadline: "The deadline of the drain or the resume has passed.",

@@ -46,6 +46,12 @@ export interface HostFacts {
   /** The same for all hosts that would have to take its addresses. */
   readonly peersMover?: Fault | undefined;
 
+  // Only in a pair.
+  /** Why it can't hand its floating addresses to its peers, or why they can't keep them. */
+  readonly handover?: Fault | undefined;
+  /** A check of the operator that fails at the host that gets the clients. */
+  readonly checks?: Fault | undefined;
+
   // Only in a cluster.
   /** The leader has no connection to its agent. */
   readonly isOffline?: boolean | undefined;

@@ -101,6 +101,8 @@ export function drained({ host, isDrained }: HostFacts): Reason[] {
 }
 
 export const stoppedServers = (facts: HostFacts): Reason[] => refusal("no-server", facts.servers);
+export const failedHandover = (facts: HostFacts): Reason[] => refusal("handover", facts.handover);
+export const failedChecks = (facts: HostFacts): Reason[] => refusal("awaits-check", facts.checks);
 export const ownMover = (facts: HostFacts): Reason[] => refusal("mover", facts.mover);
 export const peersMover = (facts: HostFacts): Reason[] => refusal("mover", facts.peersMover);
 

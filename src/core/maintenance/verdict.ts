@@ -7,6 +7,8 @@ import type { HostFacts } from "./facts.ts";
 import { keptShardsNotice, noClientsNotice, offlineNotice, outageNotice } from "./notices.ts";
 import {
   drained,
+  failedChecks,
+  failedHandover,
   failingClients,
   inUse,
   leavingShards,
@@ -27,12 +29,31 @@ interface Question {
 }
 
 const switchOff: Question = {
-  reasons: [failingClients, remoteFloating, neededForMajority, peersMover, inUse, pendingClients, leavingShards],
+  reasons: [
+    failingClients,
+    remoteFloating,
+    neededForMajority,
+    failedHandover,
+    peersMover,
+    failedChecks,
+    inUse,
+    pendingClients,
+    leavingShards,
+  ],
   notices: [outageNotice, keptShardsNotice, offlineNotice, noClientsNotice],
 };
 
 const service: Question = {
-  reasons: [failingClients, offline, stoppedServers, stoppedControlServices, ownMover, drained, pendingClients],
+  reasons: [
+    failingClients,
+    offline,
+    stoppedServers,
+    stoppedControlServices,
+    ownMover,
+    failedChecks,
+    drained,
+    pendingClients,
+  ],
   notices: [],
 };
 
@@ -61,7 +82,14 @@ function answer(question: Question, facts: HostFacts, ignored: readonly string[]
   };
 }
 
+const overrideOf = ({ cause }: Reason): string => `. To go on anyway: --ignore ${cause}`;
+
+/** What to do about a reason, for a reader that runs no drain or resume. */
+export function remedyOf(reason: Reason): string {
+  return reason.next.replace(overrideOf(reason), "");
+}
+
 function withOverride(reason: Reason): Reason {
   const { cause, next } = reason;
-  return isIgnorable(cause) ? { ...reason, next: `${next}. To go on anyway: --ignore ${cause}` } : reason;
+  return isIgnorable(cause) ? { ...reason, next: next + overrideOf(reason) } : reason;
 }

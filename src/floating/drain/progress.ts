@@ -1,5 +1,6 @@
 /** Why a host is not free of its floating addresses, who keeps it busy, and when that may end. */
 import type { DrainEstimate, DrainSample, FlowGroups } from "../../core/api/drain.ts";
+import { allUses, type Use } from "../../core/api/use.ts";
 import { familyOf, type IpAddress } from "../../core/flow/address.ts";
 import { largestGroups } from "../../core/flow/flow-summary.ts";
 import { estimateEnd, withSample } from "../../core/remap/drain-estimate.ts";
@@ -59,6 +60,14 @@ export function lookAtDrain(
   const estimate = remaining > 0 ? estimateEnd(samples, nowMs) : undefined;
   const most = Math.max(same?.most ?? 0, remaining);
   return { busy, draining, listed, remaining, most, groups: groupsOf(draining), estimate, samples };
+}
+
+export function usesOfHost(instance: string, busy: readonly Busy[]): Use[] {
+  const floating = busy.map(({ address, holdsHere, tcp, udp, stillAddressed }) => ({
+    address,
+    hosts: [{ instance, holds: holdsHere, connectionsLeft: tcp + udp, stillAddressed }],
+  }));
+  return allUses({ addresses: [], remaps: [], floating });
 }
 
 function groupsOf(counts: Counts): FlowGroups {

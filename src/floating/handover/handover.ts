@@ -1,9 +1,10 @@
 /** The steps in which this host hands its floating addresses to its peers, and takes them back. */
 
+import type { Check } from "../../core/api/check.ts";
+import type { ClientEvidence, IgnorableCause } from "../../core/api/maintenance.ts";
 import { familyOf, type IpAddress } from "../../core/flow/address.ts";
 import type { FlowKey } from "../../core/flow/flow.ts";
 import type { PortRange } from "../../core/flow/port-range.ts";
-import { failedTriesText } from "../../core/serving/tries.ts";
 import { type FloatingAddress, peersOf, sharedWith } from "../../host/dataplane/floating/layout.ts";
 import { justFailedMs, type PriorityFloor } from "../../host/dataplane/floating/vrrp-rules.ts";
 import { announcements } from "../../host/dataplane/packets/announcement.ts";
@@ -11,40 +12,47 @@ import { listDevices } from "../../host/kernel/devices/device.ts";
 import { FrameSocket } from "../../host/kernel/sockets/frame-socket.ts";
 import type { TrySettings } from "../../host/tries/port-tries.ts";
 import type { Clock } from "../../runtime/clock.ts";
+import { runsVrrp } from "../keepalived/presence.ts";
 import { FloatingKernelReader } from "../kernel-reader.ts";
 import { commandMover, type MoverCommands } from "../movers/commands.ts";
 import { keepalivedMover, setVrrpRules } from "../movers/keepalived.ts";
 import type { Mover } from "../movers/mover.ts";
 import type { Trouble } from "../peer-paths.ts";
 import { DrainRequestFile, prioritiesPort, type Service, servicesMax } from "../planned/drain-request.ts";
+import { type Inquiry, InquiryFile } from "../planned/inquiry.ts";
 import { type Advertised, floorsOf } from "../planned/priorities.ts";
 import { answerOf } from "../planned/questions.ts";
 import { type PeerReadiness, readReadiness } from "../planned/readiness.ts";
-import { findStopped, floorsInForce, withoutIgnored } from "./own-servers.ts";
-import { OwnTries } from "./own-tries.ts";
+import { type CheckSettings, Checks } from "./checks.ts";
+import { readClients } from "./client-facts.ts";
+import { findStoppedPeersMover } from "./mover-facts.ts";
+import { floorsInForce } from "./own-servers.ts";
 import { HandoverFile } from "./record.ts";
-import { distinctServices, findServices, watchUnsurePorts, withConnections } from "./services.ts";
+import { RecordedServers } from "./recorded-servers.ts";
+import { findServices, watchUnsurePorts, withConnections } from "./services.ts";
 import {
+  asIfPrepared,
   hasHealthyPeers,
   lacksAll,
   objectionTo,
-  portOf,
   unboundTrouble,
   unconfirmedText,
   warningsOf,
 } from "./verdict.ts";
 
-/** What the operator accepts of a peer. */
+/** What the operator demands or accepts of a peer. */
 export interface Overrides {
   /** The peer need not listen at these ports. */
   readonly ignorePorts?: readonly PortRange[] | undefined;
   /** A failed check of the peer's keepalived may have lowered the peer's priority. */
   readonly ignoreChecks?: boolean | undefined;
+  readonly ignore?: readonly IgnorableCause[] | undefined;
+  readonly check?: readonly Check[] | undefined;
 }
 
-export interface HandoverSettings extends Overrides, TrySettings {
-  readonly stateDirectory: string;
-  readonly served: readonly FloatingAddress[];
+export interface HandoverSettings extends Overrides, TrySettings, CheckSettings {
+  /** The peers are asked, but do not prepare. */
+  readonly dryRun?: boolean | undefined;
   readonly mover?: MoverCommands | undefined;
   readonly atShutdown?: boolean | undefined;
   /** The host stays drained after a reboot. */
@@ -72,26 +80,29 @@ const doubtMs = 1_500;
  * treat that move as a failover, not as a planned return.
  */
 const failoverMs = 0.6 * justFailedMs;
+/** A peer's keepalived may be restarting. */
+const moverStartMs = 3_000;
 const resumed: Trouble = { found: "another command has ended the drain", next: "run  baton drain  again" };
 
 /** A step that fails returns why, and leaves it to the caller to {@link Handover.undo} the earlier ones. */
 export class Handover implements Disposable {
   readonly file: HandoverFile;
   readonly mover: Mover;
+  readonly checks: Checks;
+  readonly servers: RecordedServers;
+  readonly clock: Clock;
   readonly #kernelReader = new FloatingKernelReader();
   readonly #drainRequests: DrainRequestFile;
   readonly #addresses: readonly FloatingAddress[];
   readonly #context: Context;
   readonly #atShutdown: boolean;
   readonly #outlastsBoot: boolean;
-  readonly #overrides: Overrides;
+  readonly #settings: HandoverSettings;
+  #inquiry: (Inquiry & Disposable) | undefined;
+  /** The id of this command's drain request. */
+  #ticket: number | undefined;
   /** The services that a peer has promised to bind when it has the address. */
   #late: readonly Service[] = [];
-  /** The servers at the announcement. */
-  #announced: readonly Service[] = [];
-  /** Those of them whose tries have passed. */
-  #passed: Promise<readonly Service[]> = Promise.resolve([]);
-  readonly #tries: OwnTries;
   #advertised: readonly Advertised[] = [];
 
   constructor(settings: HandoverSettings, context: Context) {
@@ -102,8 +113,30 @@ export class Handover implements Disposable {
     this.#drainRequests = new DrainRequestFile(settings);
     this.#addresses = settings.served;
     this.#context = context;
-    this.#tries = new OwnTries(settings, context.clock);
-    this.#overrides = settings;
+    this.clock = context.clock;
+    this.servers = new RecordedServers(this.#kernelReader, settings, context.clock);
+    this.#settings = settings;
+    this.checks = new Checks(this.#kernelReader, settings, context);
+  }
+
+  /** A later command has repeated the drain, so its options count. A shutdown keeps its own. */
+  get isSuperseded(): boolean {
+    const { phase, ticket } = this.#drainRequests.read() ?? {};
+    return !this.#atShutdown && this.#ticket !== undefined && phase === "leaving" && ticket !== this.#ticket;
+  }
+
+  has(address: IpAddress): boolean {
+    return this.#kernelReader.holds(address);
+  }
+
+  /** The addresses that this host held before its last drain. */
+  given(): FloatingAddress[] {
+    const given = this.#drainRequests.read()?.held ?? [];
+    return this.#addresses.filter(({ address }) => given.includes(address));
+  }
+
+  clients(): ClientEvidence[] {
+    return readClients(this.#kernelReader, this.#settings);
   }
 
   /**
@@ -123,29 +156,10 @@ export class Handover implements Disposable {
     return peers.filter((peer) => this.#kernelReader.ofPeer("holding", peer)?.has(address));
   }
 
-  /** The ports at which a server listened before the drain, and none listens now. */
-  stoppedPorts(): string[] {
-    return [...new Set(findStopped(this.#kernelReader, this.#recordedServers()).map(portOf))];
-  }
-
   /** Returns the clients that {@link announce} could not find in the kernel's tables. */
   watchPorts(): Promise<FlowKey[]> {
     const held = this.#atShutdown ? [] : this.held();
-    return watchUnsurePorts(this.#kernelReader, held, this.#overrides.ignorePorts ?? [], this.#context);
-  }
-
-  /** The ports that this host served before its drain and does not serve now, with the evidence. */
-  async unserved(): Promise<{ readonly ports: readonly string[]; readonly found: string } | undefined> {
-    const stopped = this.stoppedPorts();
-    if (stopped.length > 0)
-      return {
-        ports: stopped,
-        found: `nothing listens at ${stopped.join(", ")}, which this host served before its drain`,
-      };
-    const failed = await this.#tries.findFailing(this.#recordedServers("tried"));
-    if (failed.length === 0) return undefined;
-    const found = `this host does not serve as it did before its drain: ${failedTriesText(failed)}`;
-    return { ports: [...new Set(failed.map(({ port }) => port))], found };
+    return watchUnsurePorts(this.#kernelReader, held, this.#settings.ignorePorts ?? [], this.#context);
   }
 
   /** Tells the peers that this host wants to drain. */
@@ -155,7 +169,7 @@ export class Handover implements Disposable {
     const services = [
       ...Array.from(asked, (address): Service => ({ address, protocol: "tcp", port: prioritiesPort })),
       ...findServices(this.#kernelReader, held, {
-        ignored: this.#overrides.ignorePorts ?? [],
+        ignored: this.#settings.ignorePorts ?? [],
         onlyServers: this.#atShutdown,
         watched,
       }),
@@ -164,15 +178,16 @@ export class Handover implements Disposable {
       warn(
         `baton asks the peers about only ${servicesMax - asked.size} of this host's ${services.length - asked.size} ports`,
       );
-    const search = { ignored: this.#overrides.ignorePorts ?? [], onlyServers: true };
-    if (!this.#atShutdown)
-      this.#announced = [...findServices(this.#kernelReader, this.#addresses, search), ...services.slice(asked.size)];
-    this.#passed = this.#tries.findPassing(this.#announced);
+    this.servers.note(services.slice(asked.size));
+    if (this.#settings.dryRun) {
+      this.#inquiry = new InquiryFile(this.#settings).ask({ services: services.slice(0, servicesMax) });
+      return;
+    }
     this.file.update({ atShutdown: this.#atShutdown });
-    this.#drainRequests.announce({
+    this.#ticket = this.#drainRequests.announce({
       held: held.map(({ address }) => address),
       services: services.slice(0, servicesMax),
-    });
+    }).ticket;
   }
 
   /** Returns why this host must not give up its addresses. */
@@ -183,6 +198,15 @@ export class Handover implements Disposable {
     return trouble;
   }
 
+  /** Call it after {@link untilReady}. Returns why no peer's mover would take over. */
+  async untilPeersMoverRuns(): Promise<Trouble | undefined> {
+    const { clock, signal } = this.#context;
+    for (const endMs = clock.monotonicMs() + moverStartMs; ; await clock.sleep(pollMs, signal)) {
+      const fault = findStoppedPeersMover(this.#kernelReader, this.#settings);
+      if (fault === undefined || clock.monotonicMs() >= endMs) return fault;
+    }
+  }
+
   async #untilPeersAreReady(warn: (text: string) => void): Promise<Trouble | undefined> {
     const { clock, signal } = this.#context;
     const beganMs = clock.monotonicMs();
@@ -190,13 +214,14 @@ export class Handover implements Disposable {
     // The drain at shutdown has checked the peers before its announcement.
     let wasHealthy = this.#atShutdown;
     for (;;) {
-      const drainRequest = this.#drainRequests.read();
-      if (drainRequest?.phase !== "leaving") return resumed;
-      const readiness = readReadiness(this.#kernelReader, this.#addresses, drainRequest, this.#tries.controlOf);
+      const asked = this.#inquiry ?? this.#drainRequests.read();
+      if (asked === undefined || ("phase" in asked && asked.phase !== "leaving")) return resumed;
+      const answers = readReadiness(this.#kernelReader, this.#addresses, asked, this.servers.controlOf);
+      const readiness = this.#inquiry ? asIfPrepared(answers, clock.monotonicMs() - beganMs) : answers;
       // A shutdown moves the addresses anyway, so one missing port is no reason to break the connections of the others.
       const lacksTooMuch = (peer: PeerReadiness): boolean => {
         if (!this.#atShutdown) return true;
-        inUse ??= withConnections(this.#kernelReader, drainRequest.services);
+        inUse ??= withConnections(this.#kernelReader, asked.services);
         return inUse.length > 0 && lacksAll(readiness, peer, inUse);
       };
       wasHealthy ||= hasHealthyPeers(readiness);
@@ -210,12 +235,18 @@ export class Handover implements Disposable {
 
   /** Returns when peers hold all addresses. @throws Error if the mover fails */
   async giveUp(warn: (text: string) => void): Promise<Trouble | undefined> {
-    const tried = distinctServices([...this.#recordedServers("tried"), ...(await this.#passed)]).slice(0, servicesMax);
+    const servers = await this.servers.toRecord();
     let unproven = this.#needingProof(warn);
     const floors = this.#floors(warn);
     this.#drainRequests.endQuestions(this.#late);
     const outlastsBoot = this.#outlastsBoot || this.file.read()?.outlastsBoot === true;
-    this.file.update({ mover: this.mover.kind, floors, outlastsBoot, servers: this.#serversToRecord(), tried });
+    this.file.update({
+      mover: this.mover.kind,
+      ...(runsVrrp() && { ranVrrp: true }),
+      floors,
+      outlastsBoot,
+      ...servers,
+    });
     if (outlastsBoot || this.mover.kind === "commands") this.#drainRequests.keepAcrossBoots();
     await this.mover.drain(this.#context.signal, floorsInForce(this.#kernelReader, this.file.read()));
     return await this.#untilNone(
@@ -295,24 +326,9 @@ export class Handover implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    this.#tries[Symbol.dispose]();
+    this.#inquiry?.[Symbol.dispose]();
+    this.servers[Symbol.dispose]();
     this.#kernelReader[Symbol.dispose]();
-  }
-
-  #recordedServers(list: "servers" | "tried" = "servers"): Service[] {
-    const servers = withoutIgnored(this.file.read()?.[list] ?? [], this.#overrides.ignorePorts);
-    return servers.filter((server) => this.#addresses.some(({ address }) => address === server.address));
-  }
-
-  /**
-   * Leaves out sockets that have closed since the announcement, such as those of a resolver's queries. A repeated drain keeps the
-   * servers that have stopped since the first one.
-   */
-  #serversToRecord(): readonly Service[] | undefined {
-    if (this.#atShutdown) return this.file.read()?.servers;
-    const closed = new Set(findStopped(this.#kernelReader, this.#announced));
-    const listening = this.#announced.filter((service) => !closed.has(service));
-    return distinctServices([...this.#recordedServers(), ...listening]).slice(0, servicesMax);
   }
 
   /**
@@ -336,7 +352,7 @@ export class Handover implements Disposable {
    * check is no reason to break their connections.
    */
   #floors(warn: (text: string) => void): readonly PriorityFloor[] {
-    if (this.#atShutdown || this.#overrides.ignoreChecks) return [];
+    if (this.#atShutdown || this.#settings.ignoreChecks) return [];
     const answers = new Map(
       peersOf(this.#addresses).map((peer) => [peer, new Set(this.#kernelReader.numbersOfPeer("answers", peer))]),
     );
@@ -374,8 +390,7 @@ export class Handover implements Disposable {
 
   /** Returns an address that this host has given up, and that no peer reports to hold. */
   #withoutHolder(): FloatingAddress | undefined {
-    const given = this.#drainRequests.read()?.held ?? [];
-    return this.#addresses.find((entry) => given.includes(entry.address) && this.holdersOf(entry).length === 0);
+    return this.given().find((entry) => this.holdersOf(entry).length === 0);
   }
 
   async #untilNone(
@@ -387,7 +402,7 @@ export class Handover implements Disposable {
     const beganMs = clock.monotonicMs();
     while (this.#drainRequests.read()?.phase === "leaving") {
       const failure = this.mover.failure();
-      if (failure !== undefined && this.stoppedPorts().length === 0) return failure;
+      if (failure !== undefined && this.servers.stoppedPorts().length === 0) return failure;
       const found = find();
       if (found === undefined) return undefined;
       if (clock.monotonicMs() - beganMs >= limitMs()) return troubleOf(found.address);

@@ -13,10 +13,11 @@ const pollMs = 250;
 export async function findWithoutPeer(
   survey: () => Views,
   { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal },
+  deadlineMs: number = Number.POSITIVE_INFINITY,
 ): Promise<Views> {
   const unhealthy = () => [...survey()].filter(([, peers]) => peers.every(({ trouble }) => trouble));
   let views: Views = new Map(unhealthy());
-  const endMs = clock.monotonicMs() + patienceMs;
+  const endMs = Math.min(deadlineMs, clock.monotonicMs() + patienceMs);
   while (views.size > 0 && clock.monotonicMs() < endMs) {
     await clock.sleep(pollMs, signal);
     views = new Map(unhealthy().filter(([address]) => views.has(address)));

@@ -21,6 +21,8 @@ const recordSchema = z.object({
   /** The mover that may have given up the addresses. Absent while the peers prepare. */
   mover: z.enum(moverKinds).optional(),
   floors: z.array(floorSchema).readonly().optional(),
+  /** keepalived ran when the drain began. */
+  ranVrrp: z.boolean().optional(),
   atShutdown: z.boolean().optional(),
   /** The host stays drained after a reboot. */
   outlastsBoot: z.boolean().optional(),

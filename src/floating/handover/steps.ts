@@ -1,23 +1,56 @@
-/** The order of a drain's steps, and what is undone if one of them fails. */
+/** The order of a drain's steps, and what is undone if one of them fails. The steps gather facts, and the verdict decides. */
+import type { IgnorableCause } from "../../core/api/maintenance.ts";
+import type { HostFacts } from "../../core/maintenance/facts.ts";
+import { mayBeSwitchedOff, reasonTo } from "../../core/maintenance/verdict.ts";
 import type { Trouble } from "../peer-paths.ts";
+import { thisHost } from "./client-facts.ts";
 import type { Handover } from "./handover.ts";
+import { reclaim } from "./return.ts";
 
-/** The command that runs a drain. */
-export interface DrainCaller {
+export type PairFacts = Omit<HostFacts, "host">;
+
+/** The command that runs a drain or its dry run. */
+export interface Caller {
+  readonly ignore?: readonly IgnorableCause[] | undefined;
   /** Reports progress. */
   say(text: string): void;
   /** Reports a warning, or the host's state after a failure. */
   note(text: string): void;
   /** The error that ends the drain. `refused`: this drain has moved no address. */
   errorOf(outcome: "refused" | "failed", trouble: Trouble): Error;
+}
+
+export interface DrainCaller extends Caller {
   /** Undoes the drain if this process ends before it has disposed the result. */
   guard(): Disposable;
   /** The drain may end the operator's login, and sudo or systemd may then kill this process. */
   readonly endsOwnLogin: boolean;
   /** Runs when the peers are ready, before this host gives up its addresses. */
   onReady?(): Promise<void> | undefined;
-  /** Returns when this host is free. It calls `watch` regularly, and passes its errors on. */
-  untilFree(watch: () => Promise<void>): Promise<void>;
+  /** Returns when this host is free. It calls `watch` regularly for further facts, and passes its errors on. */
+  untilFree(watch: () => Promise<PairFacts>): Promise<void>;
+}
+
+/** The reason that ends a drain, if these facts have one. */
+export function findRefusal(facts: PairFacts, { ignore }: Pick<Caller, "ignore">): Trouble | undefined {
+  const verdict = mayBeSwitchedOff({ host: thisHost, ...facts }, ignore);
+  const reason = reasonTo("undo", verdict) ?? reasonTo("refuse", verdict);
+  return reason && { found: reason.text, next: reason.next };
+}
+
+/** Asks the peers, and throws what forbids the move. A dry run is only this step. */
+export async function expectReady(handover: Handover, caller: Caller): Promise<void> {
+  const warn = (text: string): void => caller.note(`warning: ${text}`);
+  const expect = (facts: PairFacts): void => {
+    const refusal = findRefusal(facts, caller);
+    if (refusal !== undefined) throw caller.errorOf("refused", refusal);
+  };
+  handover.announce(warn, await handover.watchPorts());
+  caller.say("Asking the peers whether they are ready.");
+  expect({ handover: await handover.untilReady(warn) });
+  expect({ peersMover: await handover.untilPeersMoverRuns() });
+  expect({ checks: await handover.checks.atPeers() });
+  for (const text of handover.checks.deferredTexts) warn(text);
 }
 
 /** The caller has checked the obstacles (obstacles.ts). */
@@ -26,31 +59,57 @@ export async function drainHost(handover: Handover, caller: DrainCaller): Promis
   const warn = (text: string): void => caller.note(`warning: ${text}`);
   // Somebody may be working on a host that is drained already. Only a failed peer is a reason to undo that earlier drain.
   let staysDrained = handover.file.read()?.mover !== undefined;
-  const expectPeers = (trouble: Trouble | undefined): void => {
-    staysDrained = trouble === undefined;
-    if (trouble !== undefined) throw caller.errorOf("failed", trouble);
+  let harmsClients = false;
+  let hasFailedPeer = false;
+  const expectPeers = (facts: PairFacts): void => {
+    const refusal = findRefusal(facts, caller);
+    hasFailedPeer = refusal !== undefined;
+    staysDrained = !hasFailedPeer;
+    if (refusal !== undefined) throw caller.errorOf("failed", refusal);
+  };
+  const expectServed = (facts: PairFacts): PairFacts => {
+    harmsClients = findRefusal(facts, caller) !== undefined;
+    expectPeers(facts);
+    return facts;
   };
   using guard = staysDrained ? undefined : caller.guard();
   try {
-    handover.announce(warn, await handover.watchPorts());
-    caller.say("Asking the peers whether they are ready.");
-    const objection = await handover.untilReady(warn);
-    if (objection !== undefined) throw caller.errorOf("refused", objection);
+    await expectReady(handover, caller);
     caller.say("The peers are ready. This host gives up its addresses.");
     // A peer's server may stop meanwhile.
-    const later = await caller.onReady?.()?.then(() => handover.untilReady(() => undefined));
+    const later = findRefusal(
+      { handover: await caller.onReady?.()?.then(() => handover.untilReady(() => undefined)) },
+      caller,
+    );
     if (later !== undefined) throw caller.errorOf("failed", later);
-    expectPeers(await handover.giveUp(warn));
+    expectPeers({ handover: await handover.giveUp(warn) });
     for (const entry of held) caller.say(`${handover.holdersOf(entry).join(", ")} has taken ${entry.address} over.`);
-    expectPeers(await handover.confirm(warn));
+    expectServed({ handover: await handover.confirm(warn) });
+    expectServed({ checks: await handover.checks.afterMove((address) => !handover.has(address), warn) });
     if (caller.endsOwnLogin) guard?.[Symbol.dispose]();
-    await caller.untilFree(async () => expectPeers(await handover.check()));
+    await caller.untilFree(async () => {
+      if (handover.isSuperseded) guard?.[Symbol.dispose]();
+      expectPeers({ handover: await handover.check() });
+      return expectServed({ clients: handover.clients() });
+    });
   } catch (error) {
-    // Such a mover leaves no address without a holder, so undoing the drain would only bring clients to the stopped server.
-    staysDrained ||= handover.mover.fallsBack && handover.stoppedPorts().length > 0;
-    caller.note(staysDrained ? drainedText(handover) : await takeBack(handover));
+    // A mover that falls back leaves no address without a holder, so undoing the drain would only bring clients to the stopped server.
+    staysDrained ||= (handover.mover.fallsBack || harmsClients) && (await handover.servers.unserved()) !== undefined;
+    if (handover.isSuperseded && !hasFailedPeer) caller.note("A newer command has taken the drain over.");
+    else if (staysDrained) caller.note(drainedText(handover));
+    else caller.note(harmsClients ? await bringBack(handover) : await takeBack(handover));
     throw error;
   }
+}
+
+/** Like {@link takeBack}, but does not leave it to the mover whether the addresses return. */
+async function bringBack(handover: Handover): Promise<string> {
+  const text = await takeBack(handover);
+  if (handover.file.read() !== undefined || handover.given().length === 0) return text;
+  const absent = await reclaim(handover);
+  return absent.length === 0
+    ? "baton has undone the drain: this host holds its addresses again."
+    : `${text} But it has not got ${absent.join(", ")} back yet.`;
 }
 
 function drainedText({ mover }: Handover): string {

@@ -1,7 +1,7 @@
-/** Decides whether this host may give up its addresses. Pure. */
+/** Finds what the peers lack for a handover. Pure. */
 import { failedTriesText } from "../../core/serving/tries.ts";
 import type { Trouble } from "../peer-paths.ts";
-import type { Service } from "../planned/drain-request.ts";
+import { prioritiesPort, type Service } from "../planned/drain-request.ts";
 import type { PeerReadiness, Readiness } from "../planned/readiness.ts";
 
 export interface Objection extends Trouble {
@@ -11,6 +11,7 @@ export interface Objection extends Trouble {
 
 export const portOf = ({ protocol, port }: Service): string => `${protocol}/${port}`;
 
+const inquiryMs = 6_000;
 const answerMs = 30_000;
 /** A peer that has just resumed or started needs a moment to say so. */
 const settledMs = 3_000;
@@ -57,6 +58,25 @@ export function objectionTo(
     }
   }
   return undefined;
+}
+
+/**
+ * What a dry run makes of the peers' answers. No host prepares for it, and version 0.6.0 answers only during a drain. So a peer that
+ * is still silent after `waitedMs` is no objection.
+ */
+export function asIfPrepared({ peers }: Readiness, waitedMs: number): Readiness {
+  const isSilent = ({ peer }: PeerReadiness): boolean =>
+    waitedMs >= inquiryMs &&
+    peers.some((each) => each.peer === peer && each.unanswered.some(({ port }) => port === prioritiesPort));
+  return {
+    isPrepared: true,
+    peers: peers.map((each) => ({
+      ...each,
+      isPrepared: true,
+      goesFirst: true,
+      isOlder: each.isOlder || isSilent(each),
+    })),
+  };
 }
 
 export function hasHealthyPeers({ peers }: Readiness): boolean {

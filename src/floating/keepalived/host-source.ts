@@ -32,6 +32,11 @@ export function findKeepalived(given: Partial<KeepalivedSource> = {}): Keepalive
   return [...new Map(sources.map((source) => [keyOf(source), source])).values()];
 }
 
+/** The processes of keepalived in this network namespace. */
+export function keepalivedPids(): number[] {
+  return listPids().filter((pid) => sourceOfProcess(pid).length > 0);
+}
+
 function sourceOfProcess(pid: number): KeepalivedSource[] {
   const read = (name: string): string => readFileSync(`/proc/${pid}/${name}`, "utf8");
   try {

@@ -4,14 +4,13 @@ import { vrrpProtocol } from "../../host/dataplane/floating/vrrp-rules.ts";
 import { listAddresses } from "../../host/kernel/devices/device.ts";
 import { openRouteSocket } from "../../host/kernel/routing/rtnetlink.ts";
 import { VrrpSocket } from "../../host/kernel/sockets/vrrp-socket.ts";
-import { readDurableFile } from "../../runtime/durable-file.ts";
 import type { KeepalivedAddresses } from "../keepalived/addresses.ts";
 import { ownerPriority } from "../keepalived/instances.ts";
+import { authenticationHeader, rawProtocols } from "../keepalived/presence.ts";
 import type { Trouble } from "../peer-paths.ts";
 import { type Advertised, advertisedOf, gainOf } from "../planned/priorities.ts";
 import type { Inspection, Obstacle } from "./mover.ts";
 
-const authenticationHeader = 51;
 const commands = "set mover.drain and mover.resume in the agent's configuration";
 const advertisementWaitMs = 5_000;
 const pollMs = 100;
@@ -90,10 +89,4 @@ export function inspectAdvertisements(config: KeepalivedAddresses, floating: rea
     },
     [Symbol.dispose]: () => socket[Symbol.dispose](),
   };
-}
-
-/** The IP protocols for which this network namespace has raw sockets. The kernel lists them in place of the port. */
-function rawProtocols(): number[] {
-  const text = ["raw", "raw6"].map((name) => readDurableFile(`/proc/self/net/${name}`) ?? "").join("");
-  return Array.from(text.matchAll(/^ *\d+: \w+:(\w+)/gm), ([, protocol = ""]) => Number.parseInt(protocol, 16));
 }

@@ -6,6 +6,8 @@ import {
   type InstanceSet,
   intervalMsOf,
   type PriorityFloor,
+  reclaimRules,
+  removeReclaimTable,
   removeVrrpTable,
   sentSet,
   vrrpRules,
@@ -73,13 +75,27 @@ export function keepalivedMover(): Mover {
       return failure === "none" ? overlapIntervalsMax * intervalMs : retreatMs;
     },
     resume: async () => setVrrpRules(false),
+    prefer(addresses, limitMs) {
+      const names = config().addresses.flatMap(({ address, instance }) =>
+        addresses.includes(address) ? instance : [],
+      );
+      const instances = config().instances.filter(
+        ({ name, routerId }) => names.includes(name) && Number.isInteger(routerId),
+      );
+      applyRules(removeReclaimTable + reclaimRules(instances, limitMs));
+      return { [Symbol.dispose]: () => applyRules(removeReclaimTable) };
+    },
   };
+}
+
+function applyRules(text: string): void {
+  using nftables = new Nftables();
+  TableWatch.own(() => nftables.apply(text));
 }
 
 /** @throws Error with nft's message */
 export function setVrrpRules(isWanted: boolean, floors: readonly PriorityFloor[] = []): void {
-  using nftables = new Nftables();
-  TableWatch.own(() => nftables.apply(removeVrrpTable + (isWanted ? vrrpRules(floors) : "")));
+  applyRules(removeVrrpTable + (isWanted ? vrrpRules(floors) : ""));
   if (!isWanted) return;
   using netfilter = openConntrack();
   try {

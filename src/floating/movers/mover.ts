@@ -48,4 +48,6 @@ export interface Mover {
   overlapMs(): number;
   /** Undoes {@link drain}, also one that has failed. It may be repeated. */
   resume(): Promise<void>;
+  /** After {@link resume}, makes the mover prefer this host for these addresses until the result is disposed. Undefined if it can't. */
+  prefer(addresses: readonly IpAddress[], limitMs: number): Disposable | undefined;
 }

@@ -42,7 +42,11 @@ export type Service = Readonly<z.infer<typeof serviceSchema>>;
 export type DrainRequest = Readonly<z.infer<typeof drainRequestSchema>>;
 
 /** How long the drain request has been in its phase. */
-export function ageMsOf({ boot, since, sinceUptimeMs }: DrainRequest): number {
+export function ageMsOf({
+  boot,
+  since,
+  sinceUptimeMs,
+}: Pick<DrainRequest, "boot" | "since" | "sinceUptimeMs">): number {
   if (sinceUptimeMs === undefined || boot !== systemBootId()) return Date.now() - Date.parse(since);
   return uptime() * 1_000 - sinceUptimeMs;
 }

@@ -14,6 +14,7 @@ import type { Logger } from "../../runtime/log.ts";
 import type { FloatingKernelReader } from "../kernel-reader.ts";
 import type { Roles } from "../roles.ts";
 import { ageMsOf, type DrainRequest, DrainRequestFile, type Service } from "./drain-request.ts";
+import { type Inquiry, InquiryFile } from "./inquiry.ts";
 import { readRecord } from "./record.ts";
 import { isPlannedReturn, nextReturnState, type ReturnState } from "./returns.ts";
 
@@ -50,6 +51,7 @@ export const plansFile = ({ stateDirectory }: Directory): string => join(stateDi
 export class Plans {
   readonly #file: string;
   readonly #drainRequests: DrainRequestFile;
+  readonly #inquiries: InquiryFile;
   readonly #kernel: Kernel;
   readonly #clock: Clock;
   readonly #preempts: () => boolean;
@@ -83,6 +85,7 @@ export class Plans {
     this.#clock = clock;
     this.#file = plansFile(directory);
     this.#drainRequests = new DrainRequestFile(directory);
+    this.#inquiries = new InquiryFile(directory);
     this.#kernel = kernel;
     this.#log = log;
     const saved = readRecord(this.#file, stateSchema);
@@ -107,6 +110,12 @@ export class Plans {
   /** What to ask the peers about. */
   get services(): readonly Service[] {
     return this.#clock.monotonicMs() - this.#requestedMs < askingMs ? (this.#drainRequest?.services ?? []) : [];
+  }
+
+  /** {@link services}, and the questions of a dry run or a check. */
+  questions(): Pick<Inquiry, "services" | "checks"> {
+    const { services = [], checks = [] } = this.#inquiries.read() ?? {};
+    return { services: [...this.services, ...services], checks };
   }
 
   has(address: IpAddress): boolean {

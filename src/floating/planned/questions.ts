@@ -20,6 +20,8 @@ import { findKeepalived, readKeepalived } from "../keepalived/host-source.ts";
 import type { FloatingKernelReader } from "../kernel-reader.ts";
 import type { OutcomeOf } from "./asked-tries.ts";
 import { prioritiesPort, type Service, servicesMax } from "./drain-request.ts";
+import { checkAnswerOf, type HostAnswers, stoppedMoverAnswer } from "./host-answers.ts";
+import type { Inquiry, NamedCheck } from "./inquiry.ts";
 import { priorityAnswerOf } from "./priorities.ts";
 
 export type PeerMessage = BusyPeer & { readonly message: Message };
@@ -27,10 +29,14 @@ export type PeerMessage = BusyPeer & { readonly message: Message };
 /** A question has 15 bits of the address's hash, this bit and the port. */
 const udpBit = 1 << 16;
 const addressShift = 17;
-const tagOf = (address: IpAddress): number => fnv1a32(address) % 2 ** (32 - addressShift);
+const tagOf = (text: string): number => fnv1a32(text) % 2 ** (32 - addressShift);
 
 const questionOf = ({ address, protocol, port }: Service): number =>
   ((tagOf(address) << addressShift) | (protocol === "udp" ? udpBit : 0) | port) >>> 0;
+
+/** It looks like a question about UDP port 0, with the hash of the address and the check's name. */
+const checkQuestionOf = ({ address, name }: NamedCheck): number =>
+  ((tagOf(`${address} ${name}`) << addressShift) | udpBit) >>> 0;
 
 export const answerOf = ({ address, protocol, port }: Service, listens: boolean): number =>
   fnv1a32(`${address} ${protocol} ${port} ${listens}`);
@@ -51,8 +57,9 @@ export const tryAnswerOf = ({ address, protocol, port }: Service, outcome: TryFa
 export function peerMessagesOf(
   kernelReader: FloatingKernelReader,
   layout: FloatingLayout,
-  services: readonly Service[],
+  { services, checks }: Pick<Inquiry, "services" | "checks">,
   outcomeOf: OutcomeOf,
+  host: HostAnswers,
 ): PeerMessage[] {
   const verdictOf = judgeOfHost(kernelReader);
   let priorities: number[] | undefined;
@@ -77,25 +84,40 @@ export function peerMessagesOf(
   };
   return layout.peers.flatMap((peer) => {
     const shared = sharedWith(peer.address, layout.addresses);
-    const tagged = Map.groupBy(shared, tagOf);
     const asked = kernelReader.numbersOfPeer("questions", peer.address).slice(0, servicesMax);
+    const tagged = Map.groupBy(asked.length > 0 ? shared : [], tagOf);
     const answers = asked.flatMap((question) =>
       (tagged.get(question >>> addressShift) ?? []).flatMap((address): PeerMessage[] => {
         const service: Service = { address, protocol: question & udpBit ? "udp" : "tcp", port: question % udpBit };
         return answersTo(service).map((value) => ({ peer, address, message: { kind: "answer", value } }));
       }),
     );
-    const questions = services
+    const questions = [
+      ...services.map((each) => ({ address: each.address, value: questionOf(each) })),
+      ...checks.map((each) => ({ address: each.address, value: checkQuestionOf(each) })),
+    ]
       .filter(({ address }) => shared.includes(address))
-      .map(
-        (each): PeerMessage => ({
-          peer,
-          address: each.address,
-          message: { kind: "question", value: questionOf(each) },
-        }),
-      );
-    return [...answers, ...questions];
+      .map(({ address, value }): PeerMessage => ({ peer, address, message: { kind: "question", value } }));
+    return [...answersOfHost(host, peer, shared, asked), ...answers, ...questions];
   });
+}
+
+function answersOfHost(
+  host: HostAnswers,
+  peer: PeerMessage["peer"],
+  shared: readonly IpAddress[],
+  asked: readonly number[],
+): PeerMessage[] {
+  const checks = (asked.length > 0 ? host.checkNames : [])
+    .flatMap((name) => shared.map((address) => ({ address, name })))
+    .filter((check) => asked.includes(checkQuestionOf(check)));
+  const values = [
+    ...(host.isMoverStopped(shared, asked.length > 0) ? [stoppedMoverAnswer] : []),
+    ...checks.map((check) => checkAnswerOf(check, host.stateOf(check, peer.local))),
+  ];
+  return shared
+    .slice(0, 1)
+    .flatMap((address) => values.map((value): PeerMessage => ({ peer, address, message: { kind: "answer", value } })));
 }
 
 /** Reads the listeners at the first question, and the processes only if a port has no listener. */

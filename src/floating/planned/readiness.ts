@@ -17,6 +17,7 @@ import { readHostNetwork } from "../peers.ts";
 import { surveyPeers } from "../survey.ts";
 import { type OutcomeOf, tryRequestOf } from "./asked-tries.ts";
 import { ageMsOf, type DrainRequest, prioritiesPort, type Service } from "./drain-request.ts";
+import type { Inquiry } from "./inquiry.ts";
 import { answerOf, lateAnswerOf, leftOutAnswerOf, tryAnswerOf } from "./questions.ts";
 
 export interface PeerReadiness {
@@ -55,7 +56,7 @@ export interface Readiness {
 export function readReadiness(
   kernelReader: FloatingKernelReader,
   addresses: readonly FloatingAddress[],
-  drainRequest: DrainRequest,
+  drainRequest: DrainRequest | Inquiry,
   controlOf: OutcomeOf = () => "unknown",
 ): Readiness {
   const views = surveyPeers(kernelReader, addresses);
@@ -64,7 +65,7 @@ export function readReadiness(
   const peers = peersOf(addresses).flatMap((peer) => {
     const echoes = kernelReader
       .numbersOfPeer("echoes", peer)
-      .filter((bits) => requestIdOf(bits) === drainRequest.ticket);
+      .filter((bits) => "ticket" in drainRequest && requestIdOf(bits) === drainRequest.ticket);
     isPrepared ||= echoes.some((bits) => bits & reportFlags.prepared);
     // The order matters: the peer's drain request must be read last.
     const kinds = ["prepared", "holding", "released", "negotiates", "leaves"] as const;

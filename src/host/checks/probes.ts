@@ -1,4 +1,4 @@
-/** Runs one check of this host once. */
+/** Runs one check once. */
 
 import { connect, isIP } from "node:net";
 import { type CheckParts, type CheckResult, partsOfCheck } from "../../core/api/check.ts";
@@ -40,18 +40,28 @@ const timeoutMs = 2_000;
 export async function probe(request: CheckRequest, host: ProbeHost, signal: AbortSignal): Promise<Finding> {
   const parts = partsOfCheck(request.check);
   if (parts === undefined) return { passing: false, message: "this agent does not know such a check" };
-  if (parts.kind === "command") return await runCommand(parts.name, request, host, signal);
+  if (parts.kind === "command") return await runCommand(parts.name, request, host.commands, signal);
   const { address, private: own } = request;
   if (!host.has(own)) return { passing: false, message: `no interface of this host has ${own}` };
   const end = checkEndOf(request, parts.port, host.listeners());
   if (end.isPublic) host.reach(address);
   // baton's rules leave packets from the loopback address alone, so another instance can't answer in this one's place.
   const ends = { host: end.host, port: end.port, ...(end.isPublic && { localAddress: loopbackOf(familyOf(address)) }) };
+  const found = await probeAt(parts, ends, address, signal);
+  if (!found.passing || !end.isUnbound) return found;
+  return { passing: false, deferred: true, message: `a server listens at ${own}, but none at ${address}` };
+}
+
+/** @param address what clients connect to. A request names it, unless the check has a host name. */
+export async function probeAt(
+  parts: Exclude<CheckParts, { kind: "command" }>,
+  ends: Omit<Endpoint, "signal">,
+  address: IpAddress,
+  signal: AbortSignal,
+): Promise<Finding> {
   const limit = systemClock.timeout(timeoutMs);
   try {
-    const found = await ask(parts, { ...ends, signal: AbortSignal.any([signal, limit]) }, address);
-    if (!found.passing || !end.isUnbound) return found;
-    return { passing: false, deferred: true, message: `a server listens at ${own}, but none at ${address}` };
+    return await ask(parts, { ...ends, signal: AbortSignal.any([signal, limit]) }, address);
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     if (limit.aborted) return { passing: false, message: `no answer within ${timeoutMs / 1_000} s` };
@@ -81,7 +91,7 @@ function ask(
     const name = parts.host ?? (familyOf(address) === 4 ? address : `[${address}]`);
     const omitsPort = parts.host !== undefined && parts.port === (isTls ? 443 : 80);
     const headers = { host: omitsPort ? name : `${name}:${parts.port}`, "user-agent": "baton-check" };
-    // The connection never leaves the host, and the agent may not know the authority of the certificate.
+    // The request has no secret, and baton may not know the authority of the certificate.
     const tls = isTls && { rejectUnauthorized: false, servername: isIP(parts.host ?? address) === 0 ? name : "" };
     const request = isTls ? process.getBuiltinModule("node:https").get : get;
     request({ ...endpoint, ...tls, path: parts.path, headers, agent: false }, (response) => {
@@ -92,8 +102,13 @@ function ask(
   });
 }
 
-async function runCommand(name: string, request: CheckRequest, host: ProbeHost, signal: AbortSignal): Promise<Finding> {
-  const known = host.commands.find((one) => one.name === name);
+export async function runCommand(
+  name: string,
+  request: Pick<CheckRequest, "address" | "private">,
+  commands: readonly CheckCommand[],
+  signal: AbortSignal,
+): Promise<Finding> {
+  const known = commands.find((one) => one.name === name);
   if (known === undefined) return { passing: false, message: "the agent's configuration has no such check" };
   const variables = { BATON_ADDRESS: request.address, BATON_PRIVATE_ADDRESS: request.private };
   const run = await runProgram(known.command, { variables, timeoutMs: known.timeoutMs, signal });

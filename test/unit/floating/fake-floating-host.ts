@@ -82,7 +82,7 @@ export class FakeFloatingHost implements Disposable {
           for (const address of addresses) this.told.set(address, roles.of(address));
         },
         sendToBusy: nothing,
-        sendMessages: nothing,
+        sendMessages: () => false,
         sendOne: nothing,
       },
       lostFlows: { take: () => ({ losses: [], notices: [] }) },

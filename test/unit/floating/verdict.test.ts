@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
-import { lacksAll, objectionTo } from "../../../src/floating/handover/verdict.ts";
+import { asIfPrepared, lacksAll, objectionTo } from "../../../src/floating/handover/verdict.ts";
 import type { Service } from "../../../src/floating/planned/drain-request.ts";
 import type { PeerReadiness } from "../../../src/floating/planned/readiness.ts";
 
@@ -33,4 +33,13 @@ it("waits longer for test packets if the peer was healthy when the drain began",
   const patienceMs = (wasHealthy: boolean) =>
     objectionTo({ isPrepared: false, peers }, () => true, wasHealthy)?.patienceMs;
   expect([false, true].map(patienceMs)).toEqual([3_000, 30_000]);
+});
+
+it.each([
+  ["waits for a peer's first answer", 0, 1_000, true],
+  ["passes a peer that answers only in a drain", 0, 7_000, false],
+  ["waits for the rest of a peer's answers", 443, 7_000, true],
+])("a dry run %s (Z24)", (_, port, waitedMs, objects) => {
+  const peers = [{ ...answer(first, false), isPrepared: false, unanswered: [{ ...serviceAt(first), port }] }];
+  expect(objectionTo(asIfPrepared({ isPrepared: false, peers }, waitedMs), () => true) !== undefined).toBe(objects);
 });

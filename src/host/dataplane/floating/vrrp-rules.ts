@@ -122,8 +122,10 @@ function priorityChains(values: readonly number[]): string[] {
   ];
 }
 
+export type InstanceId = Pick<PriorityFloor, "routerId" | "advertised">;
+
 /** An advertisement of the instance matches one of these. The hosts may list the addresses in any order. */
-function matchesOf({ routerId, advertised }: PriorityFloor): string[] {
+function matchesOf({ routerId, advertised }: InstanceId): string[] {
   const firstIs = (address: IpAddress): string => {
     const bytes = Buffer.from(ipAddressToBytes(address)).subarray(familyOf(address) === 4 ? -4 : 0);
     return `@th,64,${8 * bytes.length} 0x${bytes.toString("hex")}`;
@@ -181,6 +183,32 @@ export function vrrpRules(floors: readonly PriorityFloor[]): string {
       `delete @overlap { ${incoming} }`,
       "goto priority_255",
     ),
+    "}\n",
+  ].join("\n");
+}
+
+const reclaimTable = "inet baton_reclaim";
+export const removeReclaimTable = `add table ${reclaimTable}\ndelete table ${reclaimTable}\n`;
+
+/**
+ * The reverse of {@link vrrpRules}: this host wins the elections of these instances, even without preemption. The rules lose their
+ * effect after `lastingMs`, so a killed command does no harm.
+ * @param instances empty: all
+ */
+export function reclaimRules(instances: readonly InstanceId[], lastingMs: number): string {
+  const matches = instances.length > 0 ? instances.flatMap(matchesOf) : [""];
+  const rewrite = (hook: string, value: number): string =>
+    chain(
+      hook,
+      `type filter hook ${hook} priority mangle`,
+      ...matches.map((match) => `meta l4proto @lasting ${match} ${priority} > 0 goto priority_${value}`),
+    );
+  return [
+    `table ${reclaimTable} {`,
+    `set lasting { type inet_proto; flags timeout; elements = { ${vrrpProtocol} timeout ${lastingMs}ms }; }`,
+    ...priorityChains([0, 255]),
+    rewrite("input", 0),
+    rewrite("output", 255),
     "}\n",
   ].join("\n");
 }

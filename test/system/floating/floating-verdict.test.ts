@@ -1,0 +1,102 @@
+/** What `baton drain`, `baton resume` and `baton status` conclude in a pair. Each test continues the one before. */
+import { rmSync, writeFileSync } from "node:fs";
+import { beforeAll, expect, it, vi } from "vitest";
+import { hasVariants } from "../../support/variants.ts";
+import { configure, failure, startDrain, startPair } from "./draining.ts";
+import { Lan } from "./lan.ts";
+import { baton, withinMs } from "./site.ts";
+import type { Traffic } from "./traffic.ts";
+
+const patiently = { timeout: withinMs };
+let lan: Lan;
+let traffic: Traffic;
+
+const run = (host: string, line: string) =>
+  lan.run(host, "env", `BATON_DIRECTORY=${lan.directory(host)}`, baton, ...line.split(" "));
+const statusFile = (host: string): string => `${lan.directory(host)}.status`;
+const answerWith = (host: string, status: number): void => writeFileSync(statusFile(host), `${status}`);
+
+/** Port 80 listens at all addresses, and port 81 only at the floating one. */
+async function startWeb(host: string): Promise<void> {
+  answerWith(host, 200);
+  lan.sh(host, "sysctl -qw net.ipv4.ip_nonlocal_bind=1");
+  const script = `const serve = () => http.createServer((_, reply) => reply.writeHead(+fs.readFileSync("${statusFile(host)}")).end());
+    serve().listen(80, () => serve().listen(81, "${lan.address}", () => console.log("ready")))`;
+  lan.start(`web-${host}`, host, process.execPath, "-e", script);
+  await vi.waitFor(() => expect(lan.log(`web-${host}`)).toContain("ready"), patiently);
+}
+
+beforeAll(async () => {
+  lan = new Lan(4);
+  traffic = await startPair(lan, { keep: "planned", more: "nopreempt" });
+  await startWeb("lb1");
+  return () => lan[Symbol.asyncDispose]();
+});
+
+it("a dry run finds a missing server and a failing check, and the peer does not prepare (Z24, Z26)", async () => {
+  expect(await run("lb1", "drain --dry-run")).toMatchObject(failure(3, /10.0.1.12 does not listen at tcp\/80/));
+  await startWeb("lb2");
+  answerWith("lb2", 503);
+  expect(await run("lb1", "drain --dry-run --check http:80/")).toMatchObject(
+    failure(3, /at 10.0.1.12: HTTP status 503/),
+  );
+  expect(lan.log("agent-lb2")).not.toContain("preparing for a planned drain");
+});
+
+it("brings the address back without preemption if a bound server fails its check (Z26, Z27)", async () => {
+  expect(await run("lb1", "drain --check http:81/")).toMatchObject(
+    failure(1, /holds its addresses again.*status 503/s),
+  );
+  expect(lan.hosts.filter((host) => lan.holds(host))).toEqual(["lb1"]);
+  expect(lan.sh("lb1", "nft list tables")).not.toMatch(/baton_(vrrp|reclaim)/);
+  await traffic.expectProgress();
+  answerWith("lb2", 200);
+});
+
+if (hasVariants)
+  it("ends at the deadline while the peer's agent is stopped, and has that agent run a named check (Z26, Z28)", async () => {
+    await lan.kill("agent-lb2", "SIGKILL");
+    expect(await run("lb1", "drain --deadline 1s")).toMatchObject(failure(1, /not drained.*deadline has passed/s));
+    configure(lan, "lb2", `checks: [{ name: fit, command: [grep, -q, "200", ${statusFile("lb2")}] }]\n`);
+    lan.startAgent("lb2");
+    await lan.untilHealthy("lb1");
+    expect(await run("lb1", "drain --dry-run --check fit")).toMatchObject({ code: 0 });
+    answerWith("lb2", 503);
+    expect(await run("lb1", "drain --dry-run --check other")).toMatchObject(failure(3, /no such check/));
+    expect(await run("lb1", "drain --check fit")).toMatchObject(failure(3, /fit fails at 10.0.1.12: the command/));
+    answerWith("lb2", 200);
+  });
+
+it("an earlier command cuts nothing after a newer one, and a closed pipe is no success (Z28)", async () => {
+  const earlier = startDrain(lan, "lb1", ["drain", "--check=http:81/", "--deadline=25s", "--on-deadline=cut"]);
+  await earlier.prints(/connections and 0 UDP/);
+  const piped = `set -o pipefail; ${baton} drain --directory ${lan.directory("lb1")} | grep -q Asking`;
+  expect(await lan.run("lb1", "bash", "-c", piped)).toMatchObject({ code: 141 });
+  await earlier.prints(/this one resets no connection.*the deadline has passed/s);
+  await traffic.close("old");
+});
+
+it("a resume waits for keepalived, for the end of its fault, and for a check (Z25, Z26)", async () => {
+  await lan.kill("keepalived-lb1", "SIGTERM");
+  expect(await run("lb1", "resume --dry-run")).toMatchObject(failure(3, /keepalived does not run.*--ignore mover/s));
+  expect(await run("lb1", "status")).toMatchObject({ code: 1, stdout: expect.stringContaining("keepalived does not") });
+  writeFileSync(lan.sickFile("lb1"), "");
+  answerWith("lb1", 503);
+  const resume = startDrain(lan, "lb1", ["resume", "--check=http:80/"]);
+  lan.startKeepalived("lb1", 150, "nopreempt");
+  await resume.prints(/in the state FAULT/);
+  rmSync(lan.sickFile("lb1"));
+  await resume.prints(/FAULT.*HTTP status 503/s);
+  expect(await lan.listed("lb1")).toMatchObject({ drained: true });
+  answerWith("lb1", 200);
+  await resume.prints(/may hold its addresses again/);
+});
+
+if (hasVariants)
+  it("the status and a drain name a peer whose keepalived has stopped (Z25)", async () => {
+    await lan.kill("keepalived-lb1", "SIGTERM");
+    await expect.poll(async () => (await run("lb2", "status")).stdout, patiently).toContain("not run at 10.0.1.11");
+    expect(await run("lb2", "drain")).toMatchObject(
+      failure(3, /keepalived does not run at 10.0.1.11.*--ignore mover/s),
+    );
+  });
