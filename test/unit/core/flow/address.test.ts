@@ -6,9 +6,14 @@ import {
   ipAddressFromBytes,
   ipAddressFromWords,
   ipAddressToBytes,
+  isIpv4Prefix,
+  isLinkScoped,
+  isPrivateAddress,
+  outermostPrefixes,
   parseIpAddress,
   parsePrefix,
   prefixContains,
+  prefixesOf,
   sortedIpAddresses,
   writeIpAddressWords,
 } from "../../../../src/core/flow/address.ts";
@@ -101,4 +106,23 @@ test("IPv6 addresses with zeros in any groups have the text that URLs give them,
     writeIpAddressWords(address, read);
     expect(read).toEqual(words);
   }
+});
+
+test("an address is private or link-scoped if one such network has it", () => {
+  const addresses = ["172.31.0.1", "172.32.0.1", "fd00::1", "fe80::1", "ff02::1"].map(ip);
+  expect(addresses.filter(isPrivateAddress)).toEqual(["172.31.0.1", "fd00::1"]);
+  expect(addresses.filter(isLinkScoped)).toEqual(["fe80::1", "ff02::1"]);
+});
+
+test("the outermost prefixes are those that no other of their family contains", () => {
+  const texts = ["10.0.0.0/16", "10.0.0.0/8", "10.0.0.0/8", "192.0.2.0/24", "::/0"];
+  const outermost = outermostPrefixes(texts.flatMap((text) => parsePrefix(text) ?? []));
+  expect(outermost.filter(isIpv4Prefix).map(formatPrefix)).toEqual(["10.0.0.0/8", "192.0.2.0/24"]);
+  expect(prefixesOf(6, outermost).map(formatPrefix)).toEqual(["::/0"]);
+});
+
+test.each(["1::ffff:102:304", "::1:0:ffff:102:304"])("%s only ends like a mapped IPv4 address", (text) => {
+  const words = new Uint32Array(4);
+  writeIpAddressWords(ip(text), words);
+  expect(ipAddressFromWords(words)).toBe(text);
 });

@@ -60,3 +60,16 @@ describe("the flush window", () => {
     expect([window.windowMs, window.messagesPerSecond]).toEqual([50, 1]);
   });
 });
+
+test("a flush window of 0 widens and narrows by the load of each second, at most twofold", () => {
+  const window = new FlushWindow({ windowMinMs: 0, windowMaxMs: 1_000, messagesPerSecond: 100 });
+  let sequence = 0n;
+  const widths = [0n, 80n, 900n, 120n, 0n, 0n, 900n, 0n].map((messages, second) => {
+    sequence += messages;
+    for (const ms of [0, 999]) window.stored(sequence, second * 1_000 + ms);
+    return window.windowMs;
+  });
+  expect(widths).toEqual([0, 0, 20, 30, 15, 0, 20, 10]);
+  window.stored(1n, 9_000);
+  expect(window.windowMs).toBe(10);
+});

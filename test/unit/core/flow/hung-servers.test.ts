@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { floatingLimits, HungServers } from "../../../../src/core/flow/hung-servers.ts";
 import { ProgressMeter } from "../../../../src/core/flow/progress.ts";
-import { changesOfSocket, type SocketProgress, unreadDataOf } from "../../../../src/core/flow/signs.ts";
+import { changesOfSocket, type Signs, type SocketProgress, unreadDataOf } from "../../../../src/core/flow/signs.ts";
 
 type Behaviour = (nowMs: number) => Partial<SocketProgress>;
 
@@ -54,4 +54,40 @@ it.each<[string, Behaviour, number | undefined]>([
   ["probes a closed window", queued(-900, [3_000]), 3_000],
 ])("a waiting client is cut only if it would get a reset without baton (Z10): one that %s", (_, client, expected) => {
   expect(cutMs(client, -300)).toBe(expected);
+});
+
+const backlog = { unreadBytes: 32_768 };
+const served = { isServed: true };
+const slowReader = { unreadBytes: 0, unsentBytes: 1 };
+
+/** A row has the connections of each second. Without further signs, a connection has one unread byte. */
+it.each<[string, (second: number) => Partial<Signs>[], number[], number[]]>([
+  ["an outbound connection", () => [{ port: undefined }], [], []],
+  ["a request beside a served one", () => [{}, served], [], [0]],
+  ["an old request and a new one", (second) => (second < 4 ? [{}] : [{}, {}]), [0, 1], [0]],
+  ["a request beside a slow reader", () => [{}, slowReader], [0], [0]],
+  ["a stream beside a slow reader", () => [backlog, slowReader], [], []],
+  ["a request after a throttled stream", (second) => [second < 2 ? { ...backlog, ...served } : {}], [0], [0]],
+  [
+    "a stream that was read only before its backlog",
+    (second) => [second < 1 ? {} : { ...backlog, isServed: second === 1 }],
+    [0],
+    [0],
+  ],
+])("the scope decides who waits for a hung server: %s", (_, signsAt, port, connection) => {
+  for (const scope of ["port", "connection"] as const) {
+    const servers = new HungServers({ hungMs: 2_000, scope });
+    const hung = [0, 1, 2, 3, 4].map((second) => {
+      const sample = signsAt(second).map((signs, id) => ({
+        id,
+        port: 80,
+        unreadBytes: 1,
+        unsentBytes: 0,
+        isServed: false,
+        ...signs,
+      }));
+      return servers.judge(sample, second * 1_000).map(({ id }) => id);
+    });
+    expect(hung.at(-1)).toEqual({ port, connection }[scope]);
+  }
 });

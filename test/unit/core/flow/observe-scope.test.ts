@@ -140,3 +140,16 @@ it("an open socket gets an entry, which is inbound at a listener's port", () => 
   expect(entryOfSocket(socket, scope, new Set([7]))).toEqual({ protocol: "tcp", ...outbound });
   expect(entryOfSocket({ ...socket, state: "CLOSE_WAIT" }, scope, new Set())).toBeUndefined();
 });
+
+it("a listing leaves out only the socket of a marked connection", () => {
+  const observer = new ListingObserver(scope);
+  observer.connection(entryIn("NONE", outbound));
+  observer.connection(entryIn("NONE"));
+  observer.connection(entryIn("ESTABLISHED", outbound, { mark: 0x10, original: { ...leaving, sourcePort: 9 } }));
+  expect([9, 443].filter((localPort) => observer.socket({ ...socket, localPort }))).toEqual([443]);
+});
+
+it("neither a listener nor an event without a state is a change", () => {
+  expect(observeSocket({ ...socket, state: "LISTEN" }, scope)).toBeUndefined();
+  expect(observeEvent(entryIn(undefined, unassured), scope)).toBeUndefined();
+});

@@ -16,3 +16,10 @@ it.each([
 it("an agent gathers the events of a steady trickle, except during a remap (E15)", () => {
   expect([true, false].map((isAtRest) => readingPauseMs(defaultFlushLimits, isAtRest, 4, 20))).toEqual([250, 5]);
 });
+
+it("a host is busy with 100 to 5,000 events in a reading, or from the eighth reading in a row", () => {
+  expect([99, 100, 5_000, 5_001].map((events) => readingPauseMs(defaultFlushLimits, true, events))).toEqual([
+    50, 250, 250, 50,
+  ]);
+  expect([7, 8].map((readings) => readingPauseMs(defaultFlushLimits, true, 1, readings))).toEqual([50, 250]);
+});

@@ -3,7 +3,7 @@ import type { FlowEvent } from "../../../../src/core/flow/events.ts";
 import { Layouts } from "../../../../src/core/flow/layouts.ts";
 import { FlowSequencer, type SequencerOptions, snapshotsMax } from "../../../../src/core/flow/sequencer.ts";
 import { shardOf } from "../../../../src/core/flow/shard.ts";
-import { keyOf, publicAddress, rowOf } from "../../../support/flows.ts";
+import { ip, keyOf, publicAddress, rowOf } from "../../../support/flows.ts";
 
 const shards = 32;
 const shard = shardOf(publicAddress, shards);
@@ -244,5 +244,84 @@ describe("FlowSequencer", () => {
     it.seal(other);
     expect(it.take(shard)?.batch.sequence).toBe(1n);
     expect(it.take(other)?.batch.sequence).toBe(1n);
+  });
+});
+
+describe("a window of the sequencer", () => {
+  const brief = { ...rowOf(1, "closed"), opens: true };
+
+  test("is sent if it has only a count, and leaves nothing for the next", () => {
+    const it = sequencer();
+    it.change(shard, brief);
+    it.tick(shard);
+    it.forwards(shard, []);
+    expect(it.busyShards()).toEqual([shard]);
+    expect([bodies(it).map(({ kind }) => kind), it.busyShards()]).toEqual([["changes", "forwarding"], []]);
+  });
+
+  test.each(["seal", "keepChanges"] as const)("replaces no row from before %s", (call) => {
+    const it = sequencer();
+    it.change(shard, rowOf(1));
+    it[call](shard);
+    for (const row of [rowOf(2), rowOf(1, "closing")]) it.change(shard, row);
+    it.seal(shard);
+    expect(bodies(it).flatMap((body) => ("rows" in body ? body.rows : []))).toEqual([
+      rowOf(1),
+      rowOf(2),
+      rowOf(1, "closing"),
+    ]);
+  });
+
+  test.each([
+    [true, 0],
+    [false, 1],
+  ])("with coalesce: %s buffers %i rows for a brief flow", (coalesce, rows) => {
+    const it = sequencer({ coalesce });
+    it.change(shard, brief);
+    expect(it.buffered).toBe(rows);
+  });
+
+  test("frees its room at an overflow, also if it is sealed", () => {
+    const it = sequencer({ bufferedMax: 1 });
+    it.change(shard, rowOf(1));
+    it.snapshot(shard, [], []);
+    expect([it.change(shard, rowOf(2)), it.buffered, it.takeDropped()]).toEqual(["overflow", 0, [1]]);
+  });
+});
+
+describe("the sequencer of several shards", () => {
+  const elsewhere = ip("203.0.113.11");
+
+  test.each([
+    [
+      [publicAddress, elsewhere],
+      [[], [rowOf(1)]],
+    ],
+    [[elsewhere], []],
+  ])("skips a limited number of other shards' rows for each page of %j", (addresses, pages) => {
+    const it = sequencer();
+    const foreign = Array.from({ length: 48 }, (_, port) => rowOf(port, "open", { key: keyOf(port, elsewhere) }));
+    it.snapshot(shard, addresses, [...foreign, rowOf(1)]);
+    expect(bodies(it).flatMap((body) => ("rows" in body ? [body.rows] : []))).toEqual(pages);
+  });
+
+  test("sends no digest while flows move, and repeats their release after a whole snapshot", () => {
+    const layouts = new Layouts(shards);
+    const it = sequencer({ layouts });
+    layouts.take(publicAddress, { buckets: 2, generation: 1, before: 1 });
+    it.digest(shard, { flows: 0, keyXor: 0n });
+    expect(bodies(it)).toEqual([]);
+    layouts.toldAll(publicAddress, 1);
+    it.snapshot(shard, [publicAddress], []);
+    expect(bodies(it).at(-1)?.kind).toBe("snapshot-end");
+    it.snapshot(shard, [], []);
+    expect(takeAll(it).at(-1)).toMatchObject({ ticket: 2, body: { kind: "places", released: true } });
+  });
+
+  test("limits a shard's waiting barriers, and still takes a digest", () => {
+    const it = sequencer();
+    expect(Array.from({ length: 257 }, () => it.barrier(shard, "mark").kind).indexOf("too-many")).toBe(256);
+    it.digest(shard, { flows: 0, keyXor: 0n });
+    expect(bodies(it).at(-1)?.kind).toBe("digest");
   });
 });

@@ -61,3 +61,28 @@ describe("the silence caused by a switch", () => {
     expect(measure([every(20, 330, 360)]).longestMs).toBeUndefined();
   });
 });
+
+test("a measurement is complete once each flow has had a packet after the switch", () => {
+  expect([340, 360].map((lastMs) => measure([every(20), every(20, 0, lastMs)]).complete)).toEqual([false, true]);
+});
+
+test("a silence counts if it begins up to 100 ms after the switch, or ends between arming and the switch", () => {
+  expect(measure([every(20, 0, 440)]).longestMs).toBe(endMs - 440 - 10);
+  expect(measure([[...every(10, 0, 290), ...every(10, 310)]]).longestMs).toBe(10);
+});
+
+test("a flow that begins after arming is not measured, however busy it is", () => {
+  expect(measure([every(20, 310)]).longestMs).toBeUndefined();
+});
+
+test.each([
+  ["is measured after three further packets", [100, 200, 300, 400], 1_400, 0],
+  ["is not measured after a pause of over a second", [100, 200, 300, 400], 1_401, undefined],
+  ["gets no packet counted for one tick of the kernel's clock", [100, 200, 300, 304], 400, undefined],
+])("a flow %s", (_, arrivals, atMs, longestMs) => {
+  const meter = new SilenceMeter();
+  for (const ms of arrivals) meter.note([{ flow: 1n, idleMs: 0 }], ms);
+  meter.switched(atMs);
+  meter.arm(9_000);
+  expect(meter.longestMs).toBe(longestMs);
+});

@@ -47,3 +47,23 @@ describe("a batch of connection events", () => {
     expect(states(created, event("ESTABLISHED"), later)).toEqual(["SYN_SENT", "ESTABLISHED", later.tcpState]);
   });
 });
+
+it.each([
+  [
+    ["ESTABLISHED", "CLOSE"],
+    ["SYN_SENT", "ESTABLISHED", "CLOSE"],
+  ],
+  [["ESTABLISHED", "FIN_WAIT", "CLOSE"], ["CLOSE"]],
+])("if a socket outlasts a SYN and %j, a batch keeps %j", (later, kept) => {
+  const events = [event("SYN_SENT", { event: "new" }), ...later.map((state) => event(state))];
+  expect(withoutSuperseded(events, () => true).records.map(({ tcpState }) => tcpState)).toEqual(kept);
+});
+
+it.each([
+  ["a SYN at a used entry", event("SYN_SENT"), event("CLOSE")],
+  ["an entry's creation", event("FIN_WAIT", { event: "new" }), event("CLOSE")],
+  ["a FIN before the next handshake", event("FIN_WAIT"), event("ESTABLISHED")],
+  ["a FIN before the entry's removal", event("FIN_WAIT"), event("FIN_WAIT", { event: "destroy" })],
+])("a batch keeps %s", (_, ...events) => {
+  expect(withoutSuperseded(events).records).toEqual(events);
+});

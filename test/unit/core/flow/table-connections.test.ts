@@ -190,3 +190,42 @@ describe("the connections of the flow table", () => {
     expect([scan(table, scanned, events), table.size]).toEqual([[2, 3, 6], 6]);
   });
 });
+
+it("the flow table counts the flows of both protocols", () => {
+  const { table, list } = listened();
+  expect(table.countOf(publicAddress)).toBe(0);
+  list(open, datagram);
+  expect([table.addresses(), table.countOf(publicAddress)]).toEqual([[publicAddress], 2]);
+});
+
+it("a flow keeps its cookie at an event, so another socket begins another connection at once", () => {
+  const { table, told, list } = listened();
+  list({ ...open, cookie: 1 });
+  expect(table.apply(open, 55, entryIn("ESTABLISHED")).kind).toBe("unchanged");
+  table.applyListed({ ...open, cookie: 2 }, 60);
+  expect([told, table.known(key)?.openedAtMs, table.known(key)?.steadyMs]).toEqual([
+    ["found", "unknown", "found"],
+    60,
+    60,
+  ]);
+});
+
+it("an open connection counts as found if a later event first reports it", () => {
+  const { table, told, list } = listened();
+  list(open);
+  table.forgetReported();
+  table.apply(open, 60, entryIn("ESTABLISHED"));
+  expect(told).toEqual(["found", "found"]);
+});
+
+it("a listing adds no flow that has ended meanwhile, even if an earlier listing ends during it", () => {
+  const { table } = listened();
+  const earlier = table.reconcile(publicAddress);
+  using listing = table.reconcile(publicAddress);
+  earlier[Symbol.dispose]();
+  listing.note(open);
+  table.end(key, 10);
+  listing.note(at(8));
+  Array.from(listing.finish(20));
+  expect([...table.flowsOf(publicAddress)]).toMatchObject([{ key: keyOf(8) }]);
+});
