@@ -5,34 +5,50 @@
  * neighbour on the same bridge, the kernel bridges the frame and does not route it. A bridge sends no frame back through the
  * port on which it has arrived, so the packet would never reach the owner.
  *
- * Therefore a followed packet leaves the prerouting hook with the holder's address, and gets the owner's again at the ingress
+ * Therefore a followed packet leaves the prerouting hook with its original destination, and gets the owner's again at the ingress
  * hook of the bridge. There that hook is the later one, and routing follows it.
  */
 import type { Link } from "../../../core/node/state.ts";
 import { packetMark } from "../nft/mark.ts";
 import { deviceKey } from "../nft/names.ts";
+import { proofPort } from "../packets/proof.ts";
 import type { Chain, RuleScope } from "./rule-scope.ts";
 
 /** After every other program's rules, which must see the owner's address as they do on other devices. */
 const lastPriority = 2_147_483_646;
 
 export function bridgeChains(scope: RuleScope): Chain[] {
-  const { daddr } = scope.words;
+  const { saddr, daddr } = scope.words;
   const links = scope.state.links.filter(
     (link) => link.kind === "direct" && !link.ownerEnd && scope.isOnFilteringBridge(link.localPrivate),
   );
   const isFollowed = ({ id }: Link): string => scope.hasMark(packetMark(scope.host.marks, "followed", id));
-  const translate = (link: Link, from: string, to: string) => `${isFollowed(link)} ${daddr} ${from} ${daddr} set ${to}`;
+  const { probeSource } = scope.state;
+  // The answer to a proof is followed too (proof-rules.ts), but it was not sent to the holder's address.
+  const isAnswer = ({ id, peerPrivate }: Link): string =>
+    `${saddr} ${peerPrivate} tcp sport ${id} tcp dport ${proofPort}`;
+  const restore = (link: Link): string[] => {
+    // Clients may also arrive at another device, where no later hook would translate their packets.
+    const isBridged = `${isFollowed(link)} iifname "${scope.deviceOf(link.localPrivate)}" ${daddr} ${link.peerPrivate}`;
+    return [
+      `${isBridged} ${isAnswer(link)} ${daddr} set ${probeSource}`,
+      `${isBridged} ${daddr} set ${link.localPrivate}`,
+    ];
+  };
+  const translate = (link: Link): string[] =>
+    [link.localPrivate, probeSource].map(
+      (from) => `${isFollowed(link)} ${daddr} ${from} ${daddr} set ${link.peerPrivate}`,
+    );
   return [
     {
       name: "prerouting_bridged",
       hook: `type filter hook prerouting priority ${lastPriority}`,
-      rules: links.map((link) => translate(link, link.peerPrivate, link.localPrivate)),
+      rules: links.flatMap(restore),
     },
     ...[...Map.groupBy(links, (link) => scope.deviceOf(link.localPrivate))].map(([device, here]) => ({
       name: `bridged_${deviceKey(device)}`,
       hook: `type filter hook ingress device "${device}" priority raw`,
-      rules: here.map((link) => translate(link, link.localPrivate, link.peerPrivate)),
+      rules: here.flatMap(translate),
     })),
     // If the bridge stops filtering, this host must not reset the owner's connections before the agent has noticed that.
     {
