@@ -229,8 +229,8 @@ function edgeTasksOf(
   keeper: ClaimKeeper,
   onProven: () => void,
 ): EdgeTasks {
-  const askForRival = keeper.askForRival.bind(keeper);
-  return new EdgeTasks({ instance: config.name, kernel, askForRival, onProven, fail, clock: systemClock, log });
+  const lan = { askForRival: keeper.askForRival.bind(keeper), budgets: keeper.budgets };
+  return new EdgeTasks({ instance: config.name, kernel, ...lan, onProven, fail, clock: systemClock, log });
 }
 
 function linkProbesOf({ kernel: { marks }, log }: Surroundings, resources: AsyncDisposableStack): LinkProbes {

@@ -14,6 +14,7 @@ import { Orphans } from "../../src/agent/follow/orphans.ts";
 import type { KernelState } from "../../src/agent/kernel/kernel-state.ts";
 import { ownIdentity } from "../../src/cluster/authority/own-identity.ts";
 import type { TrackerClient } from "../../src/cluster/rpc/client/tracker-client.ts";
+import { lanBudgets } from "../../src/core/failover/packet-budget.ts";
 import { servedPorts } from "../../src/core/serving/judge.ts";
 import { type ProbeHost, probe } from "../../src/host/checks/probes.ts";
 import { EchoSocket } from "../../src/host/kernel/sockets/echo-socket.ts";
@@ -78,6 +79,8 @@ export function serviceParts(
     restorations: () => kernel.restorations,
     devices: () => kernel.devices(),
     checks: () => checks.reports(),
+    budgets: lanBudgets(config, () => clock.monotonicMs()),
+    onChange,
     clock,
     log,
   });

@@ -2,6 +2,7 @@
 import { join } from "node:path";
 import { z } from "zod";
 import { defaultBufferedMax } from "../cluster/bus/flow-publisher.ts";
+import { defaultProbesPerSecond } from "../core/failover/packet-budget.ts";
 import { defaultFlushLimits } from "../core/flow/flush-window.ts";
 import { portsPerAddressMax } from "../core/flow/port.ts";
 import { floatingFields } from "../floating/config.ts";
@@ -102,6 +103,8 @@ const settings = z.strictObject({
     .optional(),
   /** TCP and UDP port at which the agent answers `baton rehearse`, on all addresses. */
   rehearsalPort: z.int().min(1).max(65_535).optional(),
+  /** ARP requests and neighbour solicitations that the agent may send on each device. */
+  probesPerSecond: z.int().min(defaultProbesPerSecond).max(1_000).optional(),
   ...floatingFields,
   floating: floatingFields.floating.optional(),
   /** Whether this agent hosts a tracker: true, false, closed, or a section of settings. */

@@ -56,6 +56,8 @@ export const floatingFields = {
     .max(64)
     .refine((checks) => new Set(checks.map(({ name }) => name)).size === checks.length, { error: "each name once" })
     .optional(),
+  /** Packets with which baton may announce addresses on each device. An IPv4 address takes two. Absent: no limit. */
+  announcementsPerSecond: z.int().min(2).max(1_000).optional(),
   /** A UDP flow ends when this host has sent nothing in it for this long. */
   udpIdleMs: z.int().min(1_000).max(3_600_000).default(120_000),
   /** A peer that was alive after a move counts as dead when it has been silent for this long. */

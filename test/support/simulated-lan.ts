@@ -1,8 +1,10 @@
 /** Hosts with real claims on a LAN in memory. A host's kernel answers for the addresses that its state announces. */
-import type { Sighting } from "../../src/core/failover/claim.ts";
+import type { Question, Sighting } from "../../src/core/failover/claim.ts";
 import { Claims, type StateOrigin } from "../../src/core/failover/claims.ts";
 import { claimantOf } from "../../src/core/failover/departed.ts";
 import { LinkWatch } from "../../src/core/failover/link-watch.ts";
+import { type LanBudgets, type LanRates, lanBudgets, probeReserves } from "../../src/core/failover/packet-budget.ts";
+import { ProbePlan } from "../../src/core/failover/probe-plan.ts";
 import type { IpAddress } from "../../src/core/flow/address.ts";
 import { type AgentState, noWatch, type WatchOrder } from "../../src/core/node/state.ts";
 
@@ -20,9 +22,17 @@ export class LanHost {
   #inbox: Sighting[] = [];
   #link = new LinkWatch();
   #hasRouterAnswered = false;
+  /** The times of its packets. `claims` are those that it sends at the pace of announcements. */
+  readonly sentMs: Record<"probes" | "answers" | "claims", number[]> = { probes: [], answers: [], claims: [] };
+  #nowMs = 0;
+  readonly #budgets: LanBudgets;
+  #plan: ProbePlan;
+  #reached: readonly LanHost[] = [];
 
-  constructor(name: string) {
+  constructor(name: string, rates: LanRates = {}) {
     this.name = name;
+    this.#budgets = lanBudgets(rates, () => this.#nowMs);
+    this.#plan = this.#newPlan();
   }
 
   /** What its kernel has. */
@@ -49,6 +59,7 @@ export class LanHost {
     if (what === "host") this.has.clear();
     this.#inbox = [];
     this.#link = new LinkWatch();
+    this.#plan = this.#newPlan();
     const { saved, isRevoked } = this.claims;
     this.claims = new Claims(() => this.has, this.#order, saved);
     this.claims.isRevoked = isRevoked;
@@ -57,27 +68,41 @@ export class LanHost {
 
   round(lan: readonly LanHost[], hasRouter: boolean): void {
     const inbox = this.#inbox.splice(0);
+    this.#nowMs += 250;
     if (!this.hasAgent) return;
     const heard = this.#hasRouterAnswered ? "router" : inbox.length > 0 ? "others" : "nobody";
-    const link = this.#link.round({ hasCarrier: this.cable !== "unplugged", heard });
-    this.#hasRouterAnswered = hasRouter && this.cable === "plugged" && this.#link.asksRouter;
-    const { questions } = this.claims.round({
-      segmentOf: (address) => ({
-        link,
-        linkAddress: this.name,
-        sightings: inbox.filter((one) => one.address === address),
-      }),
-      passesChecks: () => this.isHealthy,
-      ticks: 1,
-    });
-    const reached = lan.filter((other) => other !== this && other.cable === "plugged" && this.cable === "plugged");
-    for (const { address, to, claim } of questions)
-      for (const other of reached.filter(({ name }) => to === undefined || to === name)) {
-        if (claim !== undefined)
-          other.#inbox.push({ address, from: this.name, claimant: claimantOf(this.name), ...claim });
-        if (other.has.has(address)) this.#inbox.push({ address, from: other.name, holds: true });
-      }
+    const link = this.#link.round({ hasCarrier: this.cable !== "unplugged", heard, isAtRest: !this.claims.isBusy });
+    this.#hasRouterAnswered = false;
+    const askRouter = (): void => {
+      this.sentMs.probes.push(this.#nowMs);
+      this.#hasRouterAnswered = this.cable === "plugged";
+    };
+    this.#link.askRouter(() => !hasRouter || this.#budgets.probes.spend(0, {}, askRouter));
+    this.#reached = lan.filter((other) => other !== this && other.cable === "plugged" && this.cable === "plugged");
+    const segment = { link, linkAddress: this.name, seen: Map.groupBy(inbox, (one) => one.address), plan: this.#plan };
+    this.claims.round({ segmentOf: () => segment, passesChecks: () => this.isHealthy, ticks: 1 });
+    this.#plan.confirmSilence((address) => this.#inbox.some((one) => one.address === address));
     this.#apply();
+  }
+
+  #newPlan(): ProbePlan {
+    const { probes, announcements } = this.#budgets;
+    return new ProbePlan({
+      probesPerSecond: probes.perSecond,
+      ask: (question, kind) => probes.spend(0, { reserve: probeReserves[kind] }, () => this.#send(question, "probes")),
+      announce: (question) => announcements.spend(0, {}, () => this.#send(question, "claims")),
+    });
+  }
+
+  #send({ address, to, claim }: Question, kind: "probes" | "claims"): void {
+    this.sentMs[kind].push(this.#nowMs);
+    for (const other of this.#reached.filter(({ name }) => to === undefined || to === name)) {
+      if (claim !== undefined)
+        other.#inbox.push({ address, from: this.name, claimant: claimantOf(this.name), ...claim });
+      if (!other.has.has(address)) continue;
+      other.sentMs.answers.push(this.#nowMs);
+      this.#inbox.push({ address, from: other.name, holds: true });
+    }
   }
 
   #apply(): void {

@@ -5,6 +5,7 @@ import type { Identity } from "../../cluster/authority/identity.ts";
 import { isFailing } from "../../core/api/check.ts";
 import { Claims } from "../../core/failover/claims.ts";
 import { claimantOf } from "../../core/failover/departed.ts";
+import type { LanBudgets } from "../../core/failover/packet-budget.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { ClaimReport, PeerEnd } from "../../core/node/claim.ts";
 import { type AgentState, noWatch, type WatchOrder } from "../../core/node/state.ts";
@@ -28,8 +29,14 @@ export interface ClaimKeeperParts extends ManualTakeoversParts {
   readonly identity: Pick<Identity, "isRevoked" | "serial"> | undefined;
   /** How often the agent has restored rules that another program had removed. */
   readonly restorations: () => number;
+  readonly budgets: LanBudgets;
+  /** Called if the reports change between two rounds. */
+  readonly onChange: () => void;
   readonly log: Logger;
 }
+
+/** How long a standby waits for the first answer after a missed heartbeat. A later answer still counts in the next round. */
+const firstAnswerMs = 25;
 
 export class ClaimKeeper implements AsyncDisposable {
   readonly #parts: ClaimKeeperParts;
@@ -44,12 +51,13 @@ export class ClaimKeeper implements AsyncDisposable {
   #logged: ReadonlySet<string> = new Set();
   #revokedSerial: string | undefined;
   #hasRun = false;
+  #answerWait: Disposable | undefined;
   /** What the kernel's tables were written for. */
   #inKernel: unknown;
 
   constructor(parts: ClaimKeeperParts) {
     this.#parts = parts;
-    this.#segments = new Segments(parts.devices);
+    this.#segments = new Segments(parts.devices, parts.budgets, claimantOf(parts.instance));
     this.#manual = new ManualTakeovers(parts);
     this.#kept = new KeptState({
       write: (saved) => writeStateFile(claimFileIn(parts.config.stateDirectory), saved, claimFileCodec),
@@ -59,6 +67,10 @@ export class ClaimKeeper implements AsyncDisposable {
 
   get claims(): Claims {
     return this.#claims;
+  }
+
+  get budgets(): LanBudgets {
+    return this.#parts.budgets;
   }
 
   get peers(): readonly PeerEnd[] {
@@ -106,18 +118,17 @@ export class ClaimKeeper implements AsyncDisposable {
     this.#hasRun = true;
     this.#followRevocation();
     const byHand = this.#takeByHand(state);
-    segments.read(claims.places, this.#order.claims?.some(({ turn }) => turn !== undefined) === true);
+    const isStandby = this.#order.claims?.some(({ turn }) => turn !== undefined) === true;
+    segments.read(claims.places, { isStandby, isAtRest: !claims.isBusy });
     const keyOf = ({ address, check }: Pick<CheckReport, "address" | "check">): string => `${address} ${check}`;
     const healthy = new Set(this.#parts.checks().flatMap((result) => (isFailing(result) ? [] : keyOf(result))));
     const sick = new Set(this.#order.checks.flatMap((request) => (healthy.has(keyOf(request)) ? [] : request.address)));
-    const { questions, announced } = claims.round({
+    const announced = claims.round({
       segmentOf: (address) => segments.of(address),
       passesChecks: (address) => !sick.has(address),
       ticks,
     });
-    const claimant = claimantOf(this.#parts.instance);
-    for (const { claim, ...question } of questions)
-      segments.ask({ ...question, ...(claim && { claim: { ...claim, claimant } }) });
+    this.#awaitFirstAnswers();
     this.#save();
     this.#reported = this.reports();
     const hasNews = !isDeepStrictEqual(before, this.#reported);
@@ -127,19 +138,32 @@ export class ClaimKeeper implements AsyncDisposable {
 
   /**
    * Asks the LAN for an address that a standby could have taken unnoticed. The result tells whether an answer has come.
-   * Undefined if there is no need to ask.
+   * Undefined if there is no need to ask, and `later` if the budget is used up.
    */
-  askForRival(address: IpAddress): (() => boolean) | undefined {
+  askForRival(address: IpAddress): (() => boolean) | "later" | undefined {
     const claim = this.#claims.claimTo(address);
     if (claim?.order === undefined || claim.report.rival !== undefined) return undefined;
-    this.#segments.ask(claim.place);
+    if (!this.#segments.ask(claim.place, "announcement")) return "later";
     return () => this.#segments.hasNews(address);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
+    this.#answerWait?.[Symbol.dispose]();
     this.#tellKernel();
     this.#segments[Symbol.dispose]();
     await this.#kept[Symbol.asyncDispose]();
+  }
+
+  #awaitFirstAnswers(): void {
+    this.#answerWait?.[Symbol.dispose]();
+    const waiting = this.#segments.plans.filter(({ awaitsAnswers }) => awaitsAnswers);
+    if (waiting.length === 0) return;
+    this.#answerWait = systemClock.after(firstAnswerMs, () => {
+      for (const plan of waiting) plan.confirmSilence((address) => this.#segments.hasNews(address));
+      const before = this.#reported;
+      this.#reported = this.reports();
+      if (!isDeepStrictEqual(before, this.#reported)) this.#parts.onChange();
+    });
   }
 
   /** A host that joins again gets another certificate. */
@@ -157,7 +181,11 @@ export class ClaimKeeper implements AsyncDisposable {
     const held = this.#claims.held.flatMap((claim) => {
       const device = this.#segments.deviceOf(claim.address);
       // A rival's packets change the kernel's sets, so the tables are written again when it comes or goes.
-      const hasRival = this.#segments.of(claim.address).sightings.some(({ holds }) => holds);
+      const hasRival =
+        this.#segments
+          .of(claim.address)
+          ?.seen.get(claim.address)
+          ?.some(({ holds }) => holds) === true;
       return device === undefined ? [] : { ...claim, device, hasRival };
     });
     const departed = [...this.#claims.departedClaimants];

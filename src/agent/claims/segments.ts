@@ -1,7 +1,9 @@
 /** The LANs on which this host has claims: sends its questions, and gathers what has arrived for each round. */
 import type { LinkHealth, Question, Sighting } from "../../core/failover/claim.ts";
 import type { Segment } from "../../core/failover/claims.ts";
-import { LinkWatch } from "../../core/failover/link-watch.ts";
+import { type LinkFacts, LinkWatch } from "../../core/failover/link-watch.ts";
+import { type LanBudgets, type ProbeKind, probeReserves } from "../../core/failover/packet-budget.ts";
+import { ProbePlan } from "../../core/failover/probe-plan.ts";
 import { type AddressFamily, familyOf, type IpAddress, networkOf } from "../../core/flow/address.ts";
 import type { LanAddress } from "../../core/node/claim.ts";
 import { segmentDevice } from "../../host/dataplane/agent/client-devices.ts";
@@ -13,7 +15,7 @@ import { openRouteSocket } from "../../host/kernel/routing/rtnetlink.ts";
 import { FrameSocket } from "../../host/kernel/sockets/frame-socket.ts";
 import { NeighbourSocket } from "../../host/kernel/sockets/neighbour-socket.ts";
 
-interface Listening {
+interface Listening extends Segment {
   readonly sockets: Map<AddressFamily, NeighbourSocket>;
   readonly watch: LinkWatch;
   device: NetworkDevice;
@@ -24,8 +26,14 @@ interface Listening {
   router?: LanAddress | undefined;
 }
 
+interface Role extends Pick<LinkFacts, "isAtRest"> {
+  readonly isStandby: boolean;
+}
+
 export class Segments implements Disposable {
   readonly #devices: () => readonly NetworkDevice[];
+  readonly #budgets: LanBudgets;
+  readonly #claimant: number;
   readonly #routes = openRouteSocket();
   readonly #frames = new FrameSocket();
   /** By the index of the device. */
@@ -33,33 +41,27 @@ export class Segments implements Disposable {
   readonly #ofAddress = new Map<IpAddress, Listening>();
   #ownLinkAddresses: ReadonlySet<string> = new Set();
 
-  constructor(devices: () => readonly NetworkDevice[]) {
+  constructor(devices: () => readonly NetworkDevice[], budgets: LanBudgets, claimant: number) {
+    this.#budgets = budgets;
+    this.#claimant = claimant;
     this.#devices = devices;
   }
 
   /** Begins a round. Only a standby asks its router whether its link works. */
-  read(places: readonly LanAddress[], isStandby: boolean): void {
+  read(places: readonly LanAddress[], role: Role): void {
     const devices = places.length === 0 ? [] : this.#devices();
     this.#ofAddress.clear();
     for (const { address, hostAddress } of places) {
       const device = segmentDevice(devices, address, hostAddress);
       if (device === undefined) continue;
-      const known = this.#listening.get(device.index);
-      const listening = known ?? {
-        sockets: new Map(),
-        watch: new LinkWatch(),
-        device,
-        link: "down",
-        seen: new Map(),
-        early: new Map(),
-      };
-      this.#listening.set(device.index, Object.assign(listening, { device }));
+      const listening = this.#listening.get(device.index) ?? this.#open(device);
+      this.#listening.set(device.index, Object.assign(listening, { device, linkAddress: device.linkAddress }));
       this.#ofAddress.set(address, listening);
     }
     const used = new Set(this.#ofAddress.values());
     this.#ownLinkAddresses = new Set(devices.map(({ linkAddress }) => linkAddress));
     for (const [index, listening] of this.#listening) {
-      if (used.has(listening)) this.#receive(listening, isStandby);
+      if (used.has(listening)) this.#receive(listening, role);
       else {
         for (const socket of listening.sockets.values()) socket[Symbol.dispose]();
         this.#listening.delete(index);
@@ -67,9 +69,12 @@ export class Segments implements Disposable {
     }
   }
 
-  of(address: IpAddress): Segment {
-    const { link = "down", device, seen } = this.#ofAddress.get(address) ?? {};
-    return { link, linkAddress: device?.linkAddress ?? "", sightings: seen?.get(address) ?? [] };
+  of(address: IpAddress): Segment | undefined {
+    return this.#ofAddress.get(address);
+  }
+
+  get plans(): readonly ProbePlan[] {
+    return Array.from(this.#listening.values(), ({ plan }) => plan);
   }
 
   deviceOf(address: IpAddress): string | undefined {
@@ -84,17 +89,35 @@ export class Segments implements Disposable {
     return listening.early.get(address)?.some(({ holds }) => holds) === true;
   }
 
-  ask(question: Question): void {
+  /** False if the budget is used up. */
+  ask(question: Question, kind: ProbeKind): boolean {
     const listening = this.#ofAddress.get(question.address);
-    if (listening === undefined) return;
-    const hostAddress = neighbourOf(question.address, listening.device) ?? question.hostAddress;
-    this.#send({ ...question, hostAddress }, listening);
+    return listening === undefined || this.#probe(question, listening, kind);
   }
 
   [Symbol.dispose](): void {
-    this.read([], false);
+    this.read([], { isStandby: false, isAtRest: true });
     this.#routes[Symbol.dispose]();
     this.#frames[Symbol.dispose]();
+  }
+
+  #open(device: NetworkDevice): Listening {
+    const { probes, announcements } = this.#budgets;
+    const listening: Listening = {
+      sockets: new Map(),
+      watch: new LinkWatch(),
+      plan: new ProbePlan({
+        probesPerSecond: probes.perSecond,
+        ask: (question, kind) => this.#probe(question, listening, kind),
+        announce: (question) => announcements.spend(device.index, {}, () => this.#send(question, listening)),
+      }),
+      device,
+      link: "down",
+      linkAddress: device.linkAddress,
+      seen: new Map(),
+      early: new Map(),
+    };
+    return listening;
   }
 
   #readAhead({ sockets, early }: Listening): void {
@@ -106,7 +129,7 @@ export class Segments implements Disposable {
     }
   }
 
-  #receive(listening: Listening, isStandby: boolean): void {
+  #receive(listening: Listening, { isStandby, isAtRest }: Role): void {
     const { early, watch, device, router } = listening;
     this.#readAhead(listening);
     const all = [...early.values()].flat();
@@ -115,14 +138,22 @@ export class Segments implements Disposable {
     const holders = new Set(all.filter(({ address }) => this.#ofAddress.has(address)).map(({ from }) => from));
     const isRouter = ({ address, from }: Sighting): boolean => address === router?.address && !holders.has(from);
     const heard = all.some(isRouter) ? "router" : all.length > 0 || router === undefined ? "others" : "nobody";
-    listening.link = watch.round({ hasCarrier: hasCarrier(this.#routes, device.index), heard });
-    if (!watch.asksRouter) return;
-    if (heard !== "nobody") listening.router = isStandby ? routerAt(device) : undefined;
-    if (listening.router !== undefined) this.#send(listening.router, listening);
+    listening.link = watch.round({ hasCarrier: hasCarrier(this.#routes, device.index), heard, isAtRest });
+    watch.askRouter(() => {
+      if (heard !== "nobody") listening.router = isStandby ? routerAt(device) : undefined;
+      return listening.router === undefined || this.#probe(listening.router, listening, "failover");
+    });
   }
 
-  #send(question: Question, { device, sockets }: Listening): void {
+  #probe(question: Question, listening: Listening, kind: ProbeKind): boolean {
+    const reserve = probeReserves[kind];
+    return this.#budgets.probes.spend(listening.device.index, { reserve }, () => this.#send(question, listening));
+  }
+
+  #send({ claim, ...plain }: Question, { device, sockets }: Listening): void {
     if (device.linkAddress === "") return;
+    const hostAddress = neighbourOf(plain.address, device) ?? plain.hostAddress;
+    const question = { ...plain, hostAddress, ...(claim && { claim: { ...claim, claimant: this.#claimant } }) };
     const family = familyOf(question.address);
     try {
       if (!sockets.has(family)) sockets.set(family, new NeighbourSocket(device.index, family));

@@ -3,6 +3,7 @@
  * their segment, and introduces their quiet connections to a new path.
  */
 
+import { probeReserves } from "../../core/failover/packet-budget.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { AgentState } from "../../core/node/state.ts";
 import type { NodeStatus } from "../../core/node/status.ts";
@@ -26,7 +27,7 @@ import { KernelLan } from "./lan.ts";
 import { newPaths } from "./new-paths.ts";
 import { SegmentQuestions } from "./segment-questions.ts";
 
-export interface EdgeTasksParts extends Pick<AnnouncerParts, "askForRival"> {
+export interface EdgeTasksParts extends Pick<AnnouncerParts, "askForRival" | "budgets"> {
   readonly instance: string;
   readonly kernel: { readonly marks: MarkLayout; devices(): readonly NetworkDevice[] };
   readonly onProven: () => void;
@@ -56,17 +57,20 @@ export class EdgeTasks implements AsyncDisposable {
   #subscription: Promise<unknown> | undefined;
 
   constructor(parts: EdgeTasksParts) {
-    const { instance, kernel, askForRival, clock, log } = parts;
+    const { instance, kernel, askForRival, budgets, clock, log } = parts;
     this.#parts = parts;
     const raw = this.#resources.use(new RawIpSocket());
     const socket = this.#resources.use(new FrameSocket());
     this.#announcer = this.#resources.use(
-      new Announcer({ socket, devices: () => kernel.devices(), askForRival, clock, log }),
+      new Announcer({ socket, devices: () => kernel.devices(), askForRival, budgets, clock, log }),
     );
     this.#arrivals = this.#resources.use(
       new ArrivalProofs({ instance, socket, devices: () => kernel.devices(), clock, log }),
     );
-    this.#lan = this.#resources.use(new KernelLan(socket, () => kernel.devices()));
+    // A remap waits in its segment test while earlier ones are not announced, so a drain keeps the pace of the announcements.
+    const spend = (device: number, send: () => void): boolean =>
+      !this.#announcer.isBehindAt(device) && budgets.probes.spend(device, { reserve: probeReserves.ordinary }, send);
+    this.#lan = this.#resources.use(new KernelLan(socket, () => kernel.devices(), spend));
     this.#segments = this.#resources.use(new SegmentQuestions({ lan: this.#lan, onChange: parts.onProven, clock }));
     this.#connections = this.#resources.use(new KernelConnections(kernel.marks));
     const account = new ProcessorBudget(clock).open({ share: drainBudget.keepAlives, savingsMs: keepAliveSavingsMs });

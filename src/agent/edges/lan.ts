@@ -17,7 +17,8 @@ import { neighbourOf } from "../claims/segments.ts";
 export interface LanPort {
   readonly device: string;
   has(address: IpAddress): boolean;
-  ask(address: IpAddress): void;
+  /** False if the question has to wait. */
+  ask(address: IpAddress): boolean;
   /** The machines that this host's kernel knows on the device. */
   surroundings(): { readonly router?: IpAddress | undefined; readonly neighbours: readonly IpAddress[] };
 }
@@ -29,13 +30,18 @@ export interface Lan {
   receive(): readonly (SegmentAnswer & { readonly device: string })[];
 }
 
+/** Calls `send` if the device with this index may send a probe now, and returns whether it may. */
+type Spend = (device: number, send: () => void) => boolean;
+
 export class KernelLan implements Lan, Disposable {
   readonly #frames: Pick<FrameSocket, "send">;
   readonly #devices: () => readonly NetworkDevice[];
+  readonly #spend: Spend;
   /** By the device's index and the family. */
   readonly #sockets = new Map<string, { readonly device: string; readonly socket: NeighbourSocket }>();
 
-  constructor(frames: Pick<FrameSocket, "send">, devices: () => readonly NetworkDevice[]) {
+  constructor(frames: Pick<FrameSocket, "send">, devices: () => readonly NetworkDevice[], spend: Spend) {
+    this.#spend = spend;
     this.#frames = frames;
     this.#devices = devices;
   }
@@ -50,7 +56,9 @@ export class KernelLan implements Lan, Disposable {
       has: (asked) => device.addresses.some((own) => own.address === asked),
       // A question that can't be sent stays without an answer.
       ask: (asked) =>
-        void this.#frames.send(questionFrame({ address: asked, hostAddress }, device.linkAddress), device.index),
+        this.#spend(device.index, () =>
+          this.#frames.send(questionFrame({ address: asked, hostAddress }, device.linkAddress), device.index),
+        ),
       surroundings: () => surroundingsOf(device, family),
     };
   }

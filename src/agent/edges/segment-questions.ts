@@ -3,6 +3,8 @@
  *
  * Each question has the device's own address as its sender, and carries no claim. So no neighbour learns another link-layer
  * address for the moving address, and no standby takes the question for a holder's.
+ *
+ * A device sends one question at a time, and all requests share its answer.
  */
 import { isDeepStrictEqual } from "node:util";
 import type { IpAddress } from "../../core/flow/address.ts";
@@ -21,12 +23,17 @@ export interface SegmentQuestionsParts {
   readonly clock: Pick<Clock, "monotonicMs" | "after">;
 }
 
-/** A question is repeated after this time. */
-const roundMs = 100;
-/** How long the agent waits for answers: from the holder alone, and from neighbours. */
-const patienceMs = { holder: 200, neighbours: 1_000 } as const;
-/** The pause between two looks for answers doubles from this one, up to a quarter of a round. */
+/** Between two questions on a device. It is also the time that an answer may take. */
+const gapMs = 125;
+/** How often the agent asks for the holder alone, and for the first few addresses of a request with neighbours. */
+const triesOf = { holder: 2, neighbours: 3 } as const;
+/** These are the holder, the router, and the neighbours that have answered the source. The others are asked once. */
+const firstFew = 3;
+/** After this time the agent asks no further neighbours. */
+const patienceMs = 4_000;
+/** The pause between two looks for answers doubles from the first to the longest. */
 const firstLookMs = 1;
+const longestLookMs = 25;
 
 interface Inquiry {
   readonly request: SegmentRequest;
@@ -35,13 +42,22 @@ interface Inquiry {
   readonly router: IpAddress | undefined;
   readonly endMs: number;
   readonly answers: SegmentAnswer[];
-  dueMs: number;
+  readonly tries: Map<IpAddress, number>;
+  askedMs: number;
   isComplete: boolean;
+}
+
+interface LastQuestion {
+  readonly address: IpAddress;
+  readonly atMs: number;
+  readonly answers: SegmentAnswer[];
 }
 
 export class SegmentQuestions implements Disposable {
   readonly #parts: SegmentQuestionsParts;
   #inquiries: readonly Inquiry[] = [];
+  /** By the name of the device, for the length of the gap. */
+  readonly #last = new Map<string, LastQuestion>();
   #timer: Disposable | undefined;
 
   constructor(parts: SegmentQuestionsParts) {
@@ -87,9 +103,11 @@ export class SegmentQuestions implements Disposable {
       ...neighbours,
     ];
     const asked = [...new Set(all)].filter((address) => !port.has(address));
-    const dueMs = clock.monotonicMs();
-    const endMs = dueMs + (request.neighbours === undefined ? patienceMs.holder : patienceMs.neighbours);
-    return [{ request, port, asked, router, dueMs, endMs, answers: [], isComplete: false }];
+    const nowMs = clock.monotonicMs();
+    // The target's list of neighbours grows with each answer that the source gets.
+    const before = this.#inquiries.find(({ request: { id, neighbours } }) => id === request.id && neighbours);
+    const { answers = [], tries = new Map(), askedMs = nowMs - gapMs, endMs = nowMs + patienceMs } = before ?? {};
+    return [{ request, port, asked, router, endMs, answers, tries, askedMs, isComplete: false }];
   }
 
   /** Returns whether a report has changed. */
@@ -97,32 +115,62 @@ export class SegmentQuestions implements Disposable {
     const { clock, onChange } = this.#parts;
     const nowMs = clock.monotonicMs();
     const open = this.#inquiries.filter(({ isComplete }) => !isComplete);
-    for (const inquiry of open.filter(({ dueMs }) => nowMs >= dueMs)) {
-      const { asked, answers, port } = inquiry;
-      inquiry.dueMs = nowMs + roundMs;
-      for (const address of asked) if (!answers.some((answer) => answer.address === address)) port.ask(address);
-    }
+    for (const [device, { atMs }] of this.#last) if (nowMs - atMs >= gapMs) this.#last.delete(device);
+    for (const inquiry of open.toSorted((a, b) => a.askedMs - b.askedMs)) this.#ask(inquiry, nowMs);
     const hasNews = this.#listen();
-    for (const inquiry of open) inquiry.isComplete = nowMs >= inquiry.endMs;
+    for (const inquiry of open)
+      inquiry.isComplete = nextOf(inquiry, nowMs) === undefined && nowMs - inquiry.askedMs >= gapMs;
     this.#timer?.[Symbol.dispose]();
     this.#timer = open.every(({ isComplete }) => isComplete)
       ? undefined
       : clock.after(pauseMs, () => {
-          if (this.#advance(Math.min(2 * pauseMs, roundMs / 4))) onChange();
+          if (this.#advance(Math.min(2 * pauseMs, longestLookMs))) onChange();
         });
     return hasNews || open.some(({ isComplete }) => isComplete);
   }
 
-  #listen(): boolean {
-    let hasNews = false;
-    for (const { device, address, linkAddress } of this.#parts.lan.receive())
-      for (const { port, asked, answers } of this.#inquiries) {
-        const answer = { address, linkAddress };
-        if (port.device !== device || !asked.includes(address) || answers.length >= segmentAnswersMax) continue;
-        if (answers.some((known) => isDeepStrictEqual(known, answer))) continue;
-        answers.push(answer);
-        hasNews = true;
-      }
-    return hasNews;
+  #ask(inquiry: Inquiry, nowMs: number): void {
+    const { port } = inquiry;
+    const address = nextOf(inquiry, nowMs);
+    if (address === undefined || this.#last.has(port.device) || !port.ask(address)) return;
+    this.#last.set(port.device, { address, atMs: nowMs, answers: [] });
+    for (const each of this.#askingFor(address, port.device)) {
+      each.tries.set(address, (each.tries.get(address) ?? 0) + 1);
+      each.askedMs = nowMs;
+    }
   }
+
+  #askingFor(address: IpAddress, device: string): readonly Inquiry[] {
+    return this.#inquiries.filter(({ port, asked }) => port.device === device && asked.includes(address));
+  }
+
+  #listen(): boolean {
+    const count = (): number => this.#inquiries.reduce((sum, { answers }) => sum + answers.length, 0);
+    const before = count();
+    for (const { device, ...answer } of this.#parts.lan.receive()) {
+      const last = this.#last.get(device);
+      if (last?.address === answer.address) add(answer, last.answers);
+      for (const { answers } of this.#askingFor(answer.address, device)) add(answer, answers);
+    }
+    // Any answer of the source proves its segment, so the remaps of a drain need not wait for a question each.
+    for (const { port, request, answers, isComplete } of this.#inquiries)
+      if (request.neighbours === undefined && !isComplete)
+        for (const answer of this.#last.get(port.device)?.answers ?? []) add(answer, answers);
+    return count() > before;
+  }
+}
+
+function add(answer: SegmentAnswer, answers: SegmentAnswer[]): void {
+  if (answers.length < segmentAnswersMax && !answers.some((known) => isDeepStrictEqual(known, answer)))
+    answers.push(answer);
+}
+
+/** The address to ask for next; undefined if the inquiry has asked enough. */
+function nextOf({ request, asked, answers, tries, endMs }: Inquiry, nowMs: number): IpAddress | undefined {
+  const triesAt = (address: IpAddress): number => tries.get(address) ?? 0;
+  const triesMax = triesOf[request.neighbours === undefined ? "holder" : "neighbours"];
+  return asked
+    .filter((address, at) => triesAt(address) < (at < firstFew ? triesMax : Number(nowMs < endMs)))
+    .filter((address) => !answers.some((answer) => answer.address === address))
+    .sort((a, b) => triesAt(a) - triesAt(b))[0];
 }

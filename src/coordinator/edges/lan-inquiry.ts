@@ -21,6 +21,8 @@ const lookMs = 25;
 /** An instance from which the address has just been removed may still answer. */
 const patienceMs = 1_000;
 const deadlineMs = 10_000;
+/** The agent asks for its addresses one after the other, so each that waits extends the deadline. */
+const perAddressMs = 1_000;
 
 /** Calls `add` while the agent still asks, so that the agent need not ask again. Throws the abort reason. */
 export async function ifFree<T>(
@@ -41,7 +43,11 @@ async function refusalOf(
   { address, instance }: AddressRecord,
 ): Promise<BatonError | undefined> {
   const startMs = clock.monotonicMs();
-  for (let waitedMs = 0; waitedMs < deadlineMs; waitedMs = clock.monotonicMs() - startMs) {
+  let limitMs = deadlineMs;
+  for (let waitedMs = 0; waitedMs < limitMs; waitedMs = clock.monotonicMs() - startMs) {
+    const claims = cluster.world.agents.get(instance)?.status.claims ?? [];
+    const waiting = claims.filter((one) => !one.holds && !one.cutOff && one.rival === undefined);
+    limitMs = Math.max(limitMs, deadlineMs + perAddressMs * (waiting.length - 1));
     const { unanswered = 0, rival } = claimAt(instance, address, cluster.world) ?? {};
     if (unanswered >= questionsMin) return undefined;
     if (rival !== undefined && unanswered === 0 && waitedMs >= patienceMs) {

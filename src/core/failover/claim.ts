@@ -1,8 +1,9 @@
 /**
  * One host's *claim* to one address on a LAN: whether the host may answer for it. It needs no coordinator.
  *
- * The host asks the segment for the address in *rounds*, four a second. Every kernel that has the address answers, also
- * without an agent. A holder's questions carry its *rank*, so of two holders the older one finds out and gives way.
+ * The host asks the segment in *rounds*, four a second, and probe-plan.ts chooses the questions. Every kernel that has the
+ * address answers, also without an agent.
+ * A holder's questions carry its *rank*, so of two holders the older one finds out and gives way.
  * The waits count rounds and not time, so a pause of this process makes no address look free.
  */
 import { type ClaimOrder, type ClaimReport, type LanAddress, questionsMin } from "../node/claim.ts";
@@ -43,12 +44,11 @@ export interface RoundFacts {
   readonly departedClaimants: ReadonlySet<number>;
   /** Quarters of a second since the last round. */
   readonly ticks: number;
-  /** Between two questions of a holder. */
-  readonly pauseTicks: number;
 }
 
 export interface RoundResult {
-  readonly question?: Question;
+  /** Another machine has turned up for an address that this host holds, or has had to give up. */
+  readonly hasConflict: boolean;
   /** Neighbours may have learnt another machine's link-layer address. */
   readonly announces: boolean;
 }
@@ -58,6 +58,8 @@ export const byHandGeneration = 2n ** 63n - 1n;
 /** For the first standby. It is more than {@link questionsMin}, so a holder that starts at the same time comes first. */
 const takeoverRounds = 5;
 const roundsPerTurn = 3;
+/** An address whose host has become uncertain needs so many questions of its own before a takeover. */
+const ownQuestionsMin = 2;
 const vetoRounds = 8;
 /** Rounds without a carrier after which a standby is about to take over. */
 const unpluggedRounds = 4;
@@ -73,10 +75,11 @@ const waitingTicks = 240;
 const mutedTicks = 6;
 /** A departed host's answers don't count for this time after its claim. Later a member may have its link-layer address. */
 const intrusionTicks = 40;
+/** Longer than any pause between two questions. */
+const neverTicks = 2 ** 30;
 const noWaits = {
   muted: 0,
   intrusion: 0,
-  pause: 0,
   overlap: 0,
   conflict: 0,
   veto: 0,
@@ -94,10 +97,24 @@ export class Claim {
   taken: Rank | undefined;
   /** Silence proves nothing on a network that has never brought an answer. */
   wasAnswered = false;
+  /** Since the last question for this address, and since another machine last spoke for it. */
+  unaskedTicks = neverTicks;
+  unheardTicks = 0;
+  /** This host has got the address from a silent one. */
+  isInherited = false;
   #holds = false;
-  #hasAsked = false;
+  /** `host`: the last round has asked for another address of the same host. */
+  #asked: "own" | "host" | undefined;
   #unanswered = 0;
+  /** Those of them that have named this address. */
+  #ownUnanswered = 0;
+  /** They count as unanswered questions for a takeover, but not for resets. */
+  #missedHeartbeats = 0;
+  #mayTake = false;
   #rival: string | undefined;
+  /** Outlasts the rival's silence. */
+  #lastRival: string | undefined;
+  #isHostKnown = false;
   #heard: Rank | undefined;
   /** The last claim of a departed host that has the address without a leader's order. */
   #intruder: Sighting | undefined;
@@ -139,6 +156,49 @@ export class Claim {
     return this.#unanswered >= questionsMin;
   }
 
+  get unanswered(): number {
+    return this.#unanswered;
+  }
+
+  /** The link-layer address of the machine whose answers and silence count for this address. An inquiry has none. */
+  get host(): string | undefined {
+    if (this.#holds) return this.#rival;
+    const isWatched = this.ordered !== undefined || (this.order !== undefined && this.wasAnswered);
+    return isWatched && this.#isHostKnown && this.#lastRival !== this.#ignored ? this.#lastRival : undefined;
+  }
+
+  get missesHost(): boolean {
+    return this.#unanswered > 0 || !this.hasLink;
+  }
+
+  /** The last question for this very address has had no answer. */
+  get isMissing(): boolean {
+    return this.#ownUnanswered > 0;
+  }
+
+  /** Further silence would change something. */
+  get isPressing(): boolean {
+    return this.#mayTake || this.#unanswered < this.#silenceMin;
+  }
+
+  get hasLink(): boolean {
+    return this.#link === "works";
+  }
+
+  get canAsk(): boolean {
+    return this.#link !== "down" && !(this.#holds && this.#left.overlap > 0);
+  }
+
+  get isRanked(): boolean {
+    return this.#holds || (this.ordered !== undefined && this.#left.waiting > 0);
+  }
+
+  get question(): Question {
+    const holds = this.#holds;
+    const to = holds || this.#unanswered > 0 ? undefined : this.#rival;
+    return { ...this.place, ...(to && { to }), ...(this.isRanked && { claim: { rank: this.rank, holds } }) };
+  }
+
   get report(): ClaimReport {
     const rival = this.#holds && this.#left.conflict > 0 ? undefined : this.#rival;
     return {
@@ -156,13 +216,15 @@ export class Claim {
   hold(): void {
     this.#holds = true;
     this.#rival = undefined;
-    Object.assign(this.#left, { pause: overlapTicks, overlap: overlapTicks, quiet: 0, waiting: 0 });
+    this.#isHostKnown = false;
+    this.isInherited = this.#lastRival !== undefined && this.#unanswered > 0;
+    Object.assign(this.#left, { overlap: overlapTicks, quiet: 0, waiting: 0 });
   }
 
   release(): void {
     this.#holds = false;
-    this.#hasAsked = false;
-    this.#unanswered = 0;
+    this.#asked = undefined;
+    this.#resetSilence();
     this.#left.waiting = 0;
     this.#left.contested = 0;
   }
@@ -171,8 +233,41 @@ export class Claim {
     this.#left.veto = vetoRounds;
   }
 
+  noteQuestion(about: "own" | "host"): void {
+    if (this.#asked !== "own") this.#asked = about;
+    if (about === "own") this.unaskedTicks = 0;
+  }
+
+  /** The host is alive, so only the questions for this very address still count. */
+  hearHost(): void {
+    if (this.#asked === "host") this.#asked = undefined;
+    this.#unanswered = this.#ownUnanswered;
+    this.#missedHeartbeats = 0;
+    if (!this.isFree) this.#rival = this.#lastRival;
+  }
+
+  /** The address may have moved to another host. */
+  forgetHost(): void {
+    if (this.#holds || !this.#isHostKnown) return;
+    this.#isHostKnown = false;
+    if (this.#asked === "host") this.#asked = undefined;
+    this.#unanswered = Math.max(this.#ownUnanswered, Math.min(this.#unanswered, this.#silenceMin - ownQuestionsMin));
+  }
+
+  missHeartbeat(): void {
+    if (this.wants || !this.#isHostKnown || this.#unanswered > 0) return;
+    this.#unanswered = 1;
+    this.#missedHeartbeats = 1;
+  }
+
+  /** A former holder that claims one address has connections at its other addresses too. */
+  contestBy(hosts: ReadonlySet<string>): void {
+    if (hosts.has(this.#lastRival ?? "")) this.#left.contested = contestedTicks;
+  }
+
   takeByHand(isForced: boolean): void {
     this.release();
+    this.forgetHost();
     this.#rival = undefined;
     this.taken = this.#rankAfter(byHandGeneration);
     if (isForced) this.#begin();
@@ -181,6 +276,8 @@ export class Claim {
   round(facts: RoundFacts): RoundResult {
     for (const wait of Object.keys(noWaits) as (keyof typeof noWaits)[])
       this.#left[wait] = Math.max(0, this.#left[wait] - facts.ticks);
+    this.unaskedTicks += Math.max(1, facts.ticks);
+    this.unheardTicks += facts.ticks;
     const held = this.#holds;
     const hadRival = this.#rival !== undefined;
     // A machine that answers all the time and has no claim must not hold back resets forever.
@@ -190,10 +287,10 @@ export class Claim {
     this.#listen(facts);
     const hasWon = held && this.#defend(facts);
     if (!held) this.#await(facts);
-    const question = this.#question(facts);
-    this.#hasAsked = question !== undefined;
+    this.#asked = undefined;
+    const hasConflict = this.isRanked && !hadRival && this.#rival !== undefined;
     const isAloneAgain = hadRival && this.#rival === undefined;
-    return { ...(question && { question }), announces: this.#holds && (!held || hasWon || isAloneAgain) };
+    return { hasConflict, announces: this.#holds && (!held || hasWon || isAloneAgain) };
   }
 
   /** It is above that of a departed host, so that host gives way by the usual rule. */
@@ -202,6 +299,22 @@ export class Claim {
     const other = this.#intruder?.rank;
     if (other?.generation !== own.generation) return own;
     return { ...own, takeovers: Math.max(own.takeovers, other.takeovers + 1) };
+  }
+
+  /** The unanswered questions that this host waits for. */
+  get #silenceMin(): number {
+    const turn = this.wants ? undefined : this.order?.turn;
+    return turn === undefined ? questionsMin : takeoverRounds + turn * roundsPerTurn;
+  }
+
+  get #ignored(): string | undefined {
+    return this.#holds || this.#left.intrusion === 0 ? undefined : this.#intruder?.from;
+  }
+
+  #resetSilence(): void {
+    this.#unanswered = 0;
+    this.#ownUnanswered = 0;
+    this.#missedHeartbeats = 0;
   }
 
   #noteIntruder({ sightings, departedClaimants }: RoundFacts): void {
@@ -224,22 +337,29 @@ export class Claim {
   }
 
   #listen({ sightings, link }: RoundFacts): void {
-    const ignored = this.#holds || this.#left.intrusion === 0 ? undefined : this.#intruder?.from;
-    const holders = sightings.filter(({ holds, from }) => holds && from !== ignored);
+    const holders = sightings.filter(({ holds, from }) => holds && from !== this.#ignored);
     const from = holders.at(-1)?.from;
     this.#link = link;
     this.#downRounds = link === "down" ? this.#downRounds + 1 : 0;
     if (link === "down") this.#left.muted = mutedTicks;
     this.#heard = holders.findLast(({ rank }) => rank !== undefined)?.rank ?? this.#heard;
     if (from !== undefined && !(this.#holds && this.#left.overlap > 0)) {
-      if (this.#rival === undefined) Object.assign(this.#left, { conflict: overlapTicks, pause: 0 });
+      if (this.#rival === undefined) this.#left.conflict = overlapTicks;
       this.#rival = from;
-      this.#unanswered = 0;
+      this.#lastRival = from;
+      this.#isHostKnown = true;
+      this.unheardTicks = 0;
+      this.#resetSilence();
       this.wasAnswered ||= holders.some(({ rank }) => rank === undefined);
     } else if (link === "down" || (link === "doubtful" && this.order !== undefined && !this.wants))
-      this.#unanswered = 0;
-    else if (this.#hasAsked) this.#unanswered++;
-    if (this.isFree) this.#rival = undefined;
+      this.#resetSilence();
+    else if (this.#asked !== undefined) {
+      this.#unanswered++;
+      if (this.#asked === "own") this.#ownUnanswered++;
+    }
+    if (!this.isFree) return;
+    this.#rival = undefined;
+    if (this.#holds) this.#isHostKnown = false;
   }
 
   /** Returns whether an older holder has appeared. */
@@ -256,6 +376,7 @@ export class Claim {
   }
 
   #await({ isHealthy, isRevoked }: RoundFacts): void {
+    this.#mayTake = false;
     if (isRevoked) return;
     if (this.#rival !== undefined) this.taken = undefined;
     if (this.wants) {
@@ -264,25 +385,17 @@ export class Claim {
     }
     const { turn, generation = 0n } = this.order ?? {};
     if (turn === undefined || !this.wasAnswered || !isHealthy || this.#left.veto > 0) return;
-    if (this.#unanswered < takeoverRounds + turn * roundsPerTurn) return;
+    this.#mayTake = true;
+    if (this.#asked === undefined || this.#unanswered < this.#silenceMin) return;
     this.taken = this.#rankAfter(generation);
     this.#holderKernel = this.taken.generation === generation ? this.order?.holderKernel : undefined;
     this.#begin();
   }
 
   #begin(): void {
-    const quiet = this.taken === undefined ? 0 : Math.max(0, deadRounds - this.#unanswered);
+    const quiet = this.taken === undefined ? 0 : Math.max(0, deadRounds + this.#missedHeartbeats - this.#unanswered);
     this.hold();
-    Object.assign(this.#left, { pause: 0, overlap: 0, quiet });
-  }
-
-  #question({ link, pauseTicks }: RoundFacts): Question | undefined {
-    const holds = this.#holds;
-    if (link === "down" || (holds && this.#left.pause > 0 && this.#rival === undefined)) return undefined;
-    this.#left.pause = pauseTicks;
-    const to = holds || this.#unanswered > 0 ? undefined : this.#rival;
-    const isRanked = holds || (this.ordered !== undefined && this.#left.waiting > 0);
-    return { ...this.place, ...(to && { to }), ...(isRanked && { claim: { rank: this.rank, holds } }) };
+    Object.assign(this.#left, { overlap: 0, quiet });
   }
 }
 

@@ -5,9 +5,10 @@
 import type { IpAddress } from "../flow/address.ts";
 import type { ClaimOrder, ClaimReport, LanAddress } from "../node/claim.ts";
 import { type AgentAddress, type AgentState, hasSwitched, noWatch, type WatchOrder } from "../node/state.ts";
-import { byHandGeneration, Claim, type Question, type Rank, type RoundFacts } from "./claim.ts";
+import { byHandGeneration, Claim, type Rank, type RoundFacts, type Sighting } from "./claim.ts";
 import { claimantOf } from "./departed.ts";
 import type { LanFacts } from "./former-holders.ts";
+import type { ProbePlan } from "./probe-plan.ts";
 
 /** What must survive a restart of the agent, besides the watch order. */
 export interface SavedClaim extends LanAddress {
@@ -24,19 +25,21 @@ export interface HeldClaim {
 /** `kernel`: the saved state after a restart of the agent. `disk`: after a reboot. */
 export type StateOrigin = "leader" | "kernel" | "disk";
 
-/** The LAN of one address, with what has arrived about that address since the last round. */
-export type Segment = Pick<RoundFacts, "link" | "linkAddress" | "sightings">;
+/** The LAN at one device. */
+export interface Segment extends Pick<RoundFacts, "link" | "linkAddress"> {
+  /** What has arrived since the last round. */
+  readonly seen: ReadonlyMap<IpAddress, readonly Sighting[]>;
+  readonly plan: ProbePlan;
+}
 
 export interface ClaimsFacts {
-  readonly segmentOf: (address: IpAddress) => Segment;
+  /** The same object for all addresses of a device. Undefined if the host has no device for the address. */
+  readonly segmentOf: (address: IpAddress) => Segment | undefined;
   readonly passesChecks: (address: IpAddress) => boolean;
   readonly ticks: number;
 }
 
 const troublesMax = 10;
-const pauseTicksMin = 4;
-/** Limits the broadcasts of a host that holds many addresses. */
-const questionsPerTickMax = 16;
 
 export class Claims {
   /** A revoked host keeps what a leader has given it, so no connection breaks. It takes no address. */
@@ -135,6 +138,7 @@ export class Claims {
     for (const [address, claim] of this.#claims) {
       const next = this.#orders.get(address);
       if (next?.veto !== undefined && next.veto !== claim.order?.veto) claim.veto();
+      if (next?.generation !== claim.order?.generation) claim.forgetHost();
       claim.order = next;
       // A holder gets a turn only if the network brings its standbys answers.
       claim.wasAnswered ||= next?.turn !== undefined && next.generation === claim.ordered;
@@ -165,22 +169,30 @@ export class Claims {
     return this.#claims.get(address);
   }
 
-  /** Send the questions, and announce the addresses after the kernel has the result of {@link applyTo}. */
-  round({ segmentOf, passesChecks, ticks }: ClaimsFacts): { questions: Question[]; announced: IpAddress[] } {
-    const [questions, announced]: [Question[], IpAddress[]] = [[], []];
-    const pauseTicks = Math.max(pauseTicksMin, this.#claims.size / questionsPerTickMax);
+  /** Sends the questions. Returns the addresses to announce after the kernel has the result of {@link applyTo}. */
+  round({ segmentOf, passesChecks, ticks }: ClaimsFacts): IpAddress[] {
+    const announced: IpAddress[] = [];
     const inquired = new Set(this.#order.inquiries?.map(({ address }) => address));
     for (const [address, claim] of this.#claims)
       if (!claim.wants && claim.order?.turn === undefined && !inquired.has(address)) this.#claims.delete(address);
-    const common = { ticks, pauseTicks, isRevoked: this.isRevoked, departedClaimants: this.#departedClaimants };
-    for (const [address, claim] of this.#claims) {
-      if (this.isRevoked) endTakeover(claim);
-      const isHealthy = passesChecks(claim.order?.checked ?? address);
-      const { question, announces } = claim.round({ ...segmentOf(address), ...common, isHealthy });
-      if (question !== undefined) questions.push(question);
-      if (announces) announced.push(address);
+    const common = { ticks, isRevoked: this.isRevoked, departedClaimants: this.#departedClaimants };
+    for (const [segment, claims] of Map.groupBy(this.#claims.values(), ({ place }) => segmentOf(place.address))) {
+      const { link = "down", linkAddress = "" } = segment ?? {};
+      let hasConflict = false;
+      segment?.plan.hear(claims, segment.seen);
+      for (const claim of claims) {
+        const { address } = claim.place;
+        if (this.isRevoked) endTakeover(claim);
+        const isHealthy = passesChecks(claim.order?.checked ?? address);
+        const sightings = segment?.seen.get(address) ?? [];
+        const result = claim.round({ link, linkAddress, sightings, ...common, isHealthy });
+        if (result.announces) announced.push(address);
+        // The source of a remap may hear the target before it learns of the flip.
+        hasConflict ||= result.hasConflict && this.#entries.get(address)?.egress.kind !== "armed";
+      }
+      segment?.plan.ask(claims, ticks, hasConflict);
     }
-    return { questions, announced };
+    return announced;
   }
 
   /** The state for the kernel. */

@@ -9,6 +9,7 @@ import type { SegmentAnswer } from "../../../../src/core/node/segment.ts";
 import { lacksNetwork } from "../../../../src/core/remap/segment-proof.ts";
 import { FakeCluster, ip } from "../../../support/fake-cluster.ts";
 import type { FakeNode } from "../../../support/fake-node.ts";
+import { peakPerSecond } from "../../../support/packet-rates.ts";
 
 const address = ip("10.77.0.100");
 const holder = { address, linkAddress: "02:00:00:00:00:0b" };
@@ -20,12 +21,18 @@ const privateDevice = { address, linkAddress: "02:00:00:00:03:0b" };
 
 /** Undefined: the agent has version 0.5.0. */
 type Side =
-  | { readonly hears: readonly SegmentAnswer[]; readonly router?: false; readonly knows?: IpAddress }
+  | {
+      readonly hears: readonly SegmentAnswer[];
+      readonly router?: false;
+      readonly knows?: IpAddress;
+      readonly departed?: number;
+    }
   | undefined;
 
 class LanCluster extends FakeCluster {
   /** The addresses that each agent has asked for. */
   readonly asked = new Map<string, IpAddress[]>();
+  readonly sourceAskedMs: number[] = [];
   readonly #timers = new Set<() => void>();
 
   static async start(source: Side, target: Side): Promise<LanCluster> {
@@ -58,13 +65,18 @@ class LanCluster extends FakeCluster {
   #plug(node: FakeNode, side: Side): void {
     if (side === undefined) return;
     const inbox: ReturnType<Lan["receive"]>[number][] = [];
-    const ask = (asked: IpAddress): void => {
+    const ask = (asked: IpAddress): boolean => {
       this.asked.set(node.name, [...(this.asked.get(node.name) ?? []), asked]);
+      if (node.name === "vm-a") this.sourceAskedMs.push(this.nowMs);
       for (const answer of side.hears) if (answer.address === asked) inbox.push({ ...answer, device: "eth0" });
+      return true;
     };
     const surroundings = () => ({
       router: side.router === false ? undefined : router.address,
-      neighbours: side.knows === undefined ? [] : [side.knows],
+      neighbours: [
+        ...Array.from({ length: side.departed ?? 0 }, (_, at) => ip(`10.77.0.${60 + at}`)),
+        ...(side.knows === undefined ? [] : [side.knows]),
+      ],
     });
     const has = (own: IpAddress): boolean => own === address && node.name === "vm-a";
     const lan: Lan = { portFor: () => ({ device: "eth0", has, ask, surroundings }), receive: () => inbox.splice(0) };
@@ -133,6 +145,26 @@ describe("the target of a LAN address (X12)", () => {
   ])("gets the address, with a remark, if %s", async (_name, source, target, remark) => {
     const cluster = await LanCluster.start(source, target);
     expect(await cluster.move()).toMatchObject({ phase: "draining", remarks: [expect.stringMatching(remark)] });
+  });
+
+  it("is found out by the last of the source's many neighbours, with few questions a second (X14)", async () => {
+    const cluster = await LanCluster.start(
+      { hears: [client], router: false, knows: client.address, departed: 15 },
+      cutOff,
+    );
+    expect((await cluster.move()).error?.message).toContain("only vm-a reaches 10.77.0.50");
+    expect(peakPerSecond(cluster.sourceAskedMs)).toBeLessThanOrEqual(8);
+  });
+
+  it("asks once for several addresses of one source (X14)", async () => {
+    const cluster = await LanCluster.start(healthy, { hears: [holder] });
+    const second = ip("10.77.0.101");
+    await cluster.inventory.addAddress({ address: second, instance: "vm-a", edge: "lan" }, "test");
+    await cluster.move();
+    const { id } = await cluster.created(second, "vm-b");
+    await cluster.settle();
+    expect(cluster.remap(id).phase).toBe("draining");
+    expect([...cluster.asked]).toEqual([["vm-b", [address]]]);
   });
 
   it("needs no proof with skipSegmentProof, but must pass the address's checks", async () => {
