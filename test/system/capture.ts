@@ -3,7 +3,7 @@ import { spawn } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type CapturedPacket, readPcap } from "../support/capture/pcap.ts";
+import { type CapturedPacket, readFrames, readPcap } from "../support/capture/pcap.ts";
 import type { LabFixture } from "./lab-fixture.ts";
 
 /** Ethernet, IP and TCP headers with their options. */
@@ -54,10 +54,19 @@ export class Capture implements AsyncDisposable {
    * nothing.
    */
   async packets(): Promise<CapturedPacket[]> {
+    return [...readPcap(await this.#complete())];
+  }
+
+  /** Like {@link packets}, but returns the times of all frames. */
+  async timesMs(): Promise<number[]> {
+    return Array.from(readFrames(await this.#complete()), ({ atUs }) => atUs / 1_000);
+  }
+
+  async #complete(): Promise<Buffer> {
     await this.#end();
     const dropped = Number(/(\d+) packets? dropped by kernel/.exec(this.#messages)?.[1] ?? Number.NaN);
     if (dropped !== 0) throw new Error(`the capture is incomplete: ${this.#messages}`);
-    return [...readPcap(readFileSync(this.#file))];
+    return readFileSync(this.#file);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

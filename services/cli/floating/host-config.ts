@@ -23,7 +23,10 @@ export const agentFile = ({ directory }: FloatingOptions): string => configFile(
 
 /** The settings that both kinds of an agent's configuration have. */
 export interface HostConfig
-  extends Pick<FloatingConfig, "name" | "stateDirectory" | "mover" | "floating" | "tryPorts" | "checks"> {
+  extends Pick<
+    FloatingConfig,
+    "name" | "stateDirectory" | "mover" | "floating" | "tryPorts" | "checks" | "announcementsPerSecond"
+  > {
   readonly isInCluster: boolean;
   /** `floating`, with the removed addresses and peers that still drain. */
   readonly served: readonly FloatingAddress[];
@@ -32,7 +35,7 @@ export interface HostConfig
 /** The schema that the agent reads this host's file with. */
 export async function schemaOf(isInCluster: boolean): Promise<
   z.ZodType<
-    Pick<HostConfig, "name" | "stateDirectory" | "mover" | "tryPorts" | "checks"> & {
+    Pick<HostConfig, "name" | "stateDirectory" | "mover" | "tryPorts" | "checks" | "announcementsPerSecond"> & {
       readonly floating?: FloatingConfig["floating"] | undefined;
     }
   >
@@ -56,6 +59,7 @@ export async function readFloating(options: FloatingOptions): Promise<HostConfig
     mover,
     tryPorts,
     checks,
+    announcementsPerSecond: loaded.value.announcementsPerSecond,
     floating,
     served: union(floating, files.withoutForced(files.read()?.served ?? [])),
     isInCluster,

@@ -2,8 +2,8 @@
  * One host's *claim* to one address on a LAN: whether the host may answer for it. It needs no coordinator.
  *
  * The host asks the segment in *rounds*, four a second, and probe-plan.ts chooses the questions. Every kernel that has the
- * address answers, also without an agent.
- * A holder's questions carry its *rank*, so of two holders the older one finds out and gives way.
+ * address answers, also without an agent. A holder's questions carry its *rank*, so of two holders the older one finds out
+ * and gives way.
  * The waits count rounds and not time, so a pause of this process makes no address look free.
  */
 import { type ClaimOrder, type ClaimReport, type LanAddress, questionsMin } from "../node/claim.ts";

@@ -2,12 +2,12 @@
 
 import type { Check } from "../../core/api/check.ts";
 import type { ClientEvidence, IgnorableCause } from "../../core/api/maintenance.ts";
+import type { LanRates } from "../../core/failover/packet-budget.ts";
 import { familyOf, type IpAddress } from "../../core/flow/address.ts";
 import type { FlowKey } from "../../core/flow/flow.ts";
 import type { PortRange } from "../../core/flow/port-range.ts";
 import { type FloatingAddress, peersOf, sharedWith } from "../../host/dataplane/floating/layout.ts";
 import { justFailedMs, type PriorityFloor } from "../../host/dataplane/floating/vrrp-rules.ts";
-import { announcements } from "../../host/dataplane/packets/announcement.ts";
 import { listDevices } from "../../host/kernel/devices/device.ts";
 import { FrameSocket } from "../../host/kernel/sockets/frame-socket.ts";
 import type { TrySettings } from "../../host/tries/port-tries.ts";
@@ -23,6 +23,7 @@ import { type Inquiry, InquiryFile } from "../planned/inquiry.ts";
 import { type Advertised, floorsOf } from "../planned/priorities.ts";
 import { answerOf } from "../planned/questions.ts";
 import { type PeerReadiness, readReadiness } from "../planned/readiness.ts";
+import { announceHeld } from "./announce-held.ts";
 import { type CheckSettings, Checks } from "./checks.ts";
 import { readClients } from "./client-facts.ts";
 import { findStoppedPeersMover } from "./mover-facts.ts";
@@ -50,7 +51,7 @@ export interface Overrides {
   readonly check?: readonly Check[] | undefined;
 }
 
-export interface HandoverSettings extends Overrides, TrySettings, CheckSettings {
+export interface HandoverSettings extends LanRates, Overrides, TrySettings, CheckSettings {
   /** The peers are asked, but do not prepare. */
   readonly dryRun?: boolean | undefined;
   readonly mover?: MoverCommands | undefined;
@@ -341,10 +342,8 @@ export class Handover implements Disposable {
     if (waitMs === 0 || this.mover.overlapMs() === 0) return;
     using socket = new FrameSocket();
     const held = this.held().map(({ address }) => address);
-    for (const { index, linkAddress, addresses } of listDevices(this.#kernelReader.routes)) {
-      const own = addresses.filter(({ address }) => linkAddress !== "" && held.includes(address));
-      for (const frame of own.flatMap(({ address }) => announcements(address, linkAddress))) socket.send(frame, index);
-    }
+    const devices = listDevices(this.#kernelReader.routes);
+    await announceHeld(held, { socket, devices, rates: this.#settings, clock: this.clock });
   }
 
   /**

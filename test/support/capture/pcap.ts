@@ -38,6 +38,14 @@ const ipv6HeadBytes = 40;
 
 /** Yields all complete packets. A file that is still being written may end within a packet. */
 export function* readPcap(file: Buffer): Generator<CapturedPacket> {
+  for (const { frame, atUs } of readFrames(file)) {
+    const packet = readFrame(frame, atUs);
+    if (packet !== undefined) yield packet;
+  }
+}
+
+/** Also yields the frames without IP. */
+export function* readFrames(file: Buffer): Generator<{ readonly frame: Buffer; readonly atUs: number }> {
   const { microsecondsPerTick, littleEndian } = readFileHead(file);
   const word = (at: number) => (littleEndian ? file.readUInt32LE(at) : file.readUInt32BE(at));
   let at = fileHeadBytes;
@@ -46,8 +54,7 @@ export function* readPcap(file: Buffer): Generator<CapturedPacket> {
     const atUs = word(at) * 1e6 + word(at + 4) * microsecondsPerTick;
     const frame = file.subarray(at + recordHeadBytes, at + recordHeadBytes + captured);
     if (frame.length < captured) return;
-    const packet = readFrame(frame, atUs);
-    if (packet !== undefined) yield packet;
+    yield { frame, atUs };
     at += recordHeadBytes + captured;
   }
 }

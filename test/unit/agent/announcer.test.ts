@@ -69,8 +69,11 @@ function announceMany(rates: LanRates, rival: "none" | "answers" | "unasked" = "
     log: pino({ level: "silent" }),
   });
   const onHost = { hostAddress, announce: "lan" } as const;
-  const held = Array.from({ length: 30 }, (_, at) => ({ ...plain, address: ip(`10.77.0.${100 + at}`), onHost }));
-  announcer.sync({ ...states.targetArmed, addresses: held });
+  const held = Array.from({ length: 30 }, (_, at) => ip(`10.77.0.${100 + at}`));
+  announcer.sync({
+    ...states.targetArmed,
+    addresses: held.map((address) => ({ ...plain, address, private: address, onHost })),
+  });
   for (; nowMs < 60_000; nowMs += 50) {
     for (const [work, dueMs] of timers) if (dueMs <= nowMs && timers.delete(work)) work();
     if (nowMs % 250 === 0) announcer.tick();

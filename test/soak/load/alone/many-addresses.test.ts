@@ -23,6 +23,8 @@ test(`one drain moves ${count} addresses, and no connection breaks (V11)`, {
   const signal = AbortSignal.timeout(timeout);
   await using lab = await OperatedLab.start("manyaddr", { edge: "lan", instances: 3 });
   const { fixture, calls } = lab;
+  // With the default budget, adding the addresses would take over six minutes.
+  await lab.configure("vm-a", "probesPerSecond: 250");
   await fixture.exec("router1", "ip", "route", "add", subnet, "dev", "eth1");
   const added = Array.from(
     { length: count - 1 },
