@@ -54,7 +54,7 @@ import { writeStateFile } from "../../src/runtime/state-file.ts";
 import { version } from "../../src/runtime/version.ts";
 import { type Flows, openFlows, watchDrains, watchOldPaths } from "./flow-parts.ts";
 import { orderParts } from "./part-order.ts";
-import { clientWatcherOf, serviceParts } from "./service-parts.ts";
+import { clientPartsOf, serviceParts } from "./service-parts.ts";
 import type { Surroundings } from "./surroundings.ts";
 
 export interface Parts {
@@ -165,7 +165,7 @@ function openAgent(
     oldPaths: watchOldPaths(surroundings, resources),
     linkCounters: new LinkCounters(kernel, linkProbesOf(surroundings, resources), log),
     services,
-    clients: clientWatcherOf(serviceSources, resources),
+    ...clientPartsOf(serviceSources, resources),
     keeper,
     orphans,
     sshTunnels,

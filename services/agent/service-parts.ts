@@ -7,6 +7,7 @@ import { ServiceWatch } from "../../src/agent/checks/service-watch.ts";
 import { ClaimKeeper } from "../../src/agent/claims/claim-keeper.ts";
 import { ClientWatcher } from "../../src/agent/clients/client-watcher.ts";
 import { KernelNotes } from "../../src/agent/clients/kernel-notes.ts";
+import { VisitWatcher } from "../../src/agent/clients/visit-watcher.ts";
 import type { AgentConfig } from "../../src/agent/config.ts";
 import { FlowSummaryWatch } from "../../src/agent/drain/flow-summary-watch.ts";
 import type { FlowObserver } from "../../src/agent/flows/flow-observer.ts";
@@ -15,6 +16,7 @@ import type { KernelState } from "../../src/agent/kernel/kernel-state.ts";
 import { ownIdentity } from "../../src/cluster/authority/own-identity.ts";
 import type { TrackerClient } from "../../src/cluster/rpc/client/tracker-client.ts";
 import { lanBudgets } from "../../src/core/failover/packet-budget.ts";
+import type { AgentAddress } from "../../src/core/node/state.ts";
 import { servedPorts } from "../../src/core/serving/judge.ts";
 import { type ProbeHost, probe } from "../../src/host/checks/probes.ts";
 import { EchoSocket } from "../../src/host/kernel/sockets/echo-socket.ts";
@@ -87,12 +89,16 @@ export function serviceParts(
   return { services, keeper: resources.use(keeper), orphans: resources.use(orphans) };
 }
 
-export function clientWatcherOf({ kernel, listeners }: Sources, resources: AsyncDisposableStack): ClientWatcher {
-  return new ClientWatcher({
+export function clientPartsOf(
+  { kernel, listeners }: Sources,
+  resources: AsyncDisposableStack,
+): { readonly clients: ClientWatcher; readonly visits: VisitWatcher } {
+  const parts = {
     kernel,
     notes: resources.use(new KernelNotes(clock)),
-    listening: ({ private: address, onHost }) =>
-      servedPorts(listeners.report, { address, isPublic: onHost !== undefined }) ?? [],
+    listening: ({ private: address, onHost }: AgentAddress) =>
+      servedPorts(listeners.report, { address, isPublic: onHost !== undefined }, () => true) ?? [],
     clock,
-  });
+  };
+  return { clients: new ClientWatcher(parts), visits: new VisitWatcher(parts) };
 }

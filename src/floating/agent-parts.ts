@@ -13,6 +13,8 @@ import type { Logger } from "../runtime/log.ts";
 import { ProcessorBudget } from "../runtime/processor-budget.ts";
 import { AddressList } from "./address-list.ts";
 import { AddressStateFiles } from "./address-state.ts";
+import { ClientWatch } from "./clients/client-watch.ts";
+import { evidenceFile } from "./clients/evidence-file.ts";
 import type { FloatingConfig } from "./config.ts";
 import { CountPace } from "./counting/count-pace.ts";
 import { CountsFile } from "./counting/counts-file.ts";
@@ -82,6 +84,7 @@ export interface FloatingParts extends Disposable {
   readonly plans: Plans;
   readonly roles: Roles;
   readonly reporter: Pick<Reporter, "send" | "sendToBusy" | "sendMessages" | "sendOne">;
+  readonly clients: Pick<ClientWatch, "tick" | "ports">;
   readonly lostFlows: Pick<LostFlows, "take">;
   readonly takeover: Pick<IpvsTakeover, "step">;
   readonly databases: Pick<DatabaseWarnings, "update" | "current">;
@@ -131,6 +134,7 @@ export function openAgentParts(config: FloatingSettings, { sysctls, log, clock }
     reporter: resources.use(new Reporter(kernelReader, roles, plans, clock, tries, answers)),
     countPace: new CountPace(budget),
     counts: resources.use(new CountsFile(config)),
+    clients: resources.use(new ClientWatch({ kernelReader, roles, plans, clock, file: evidenceFile(config) })),
     lostFlows: new LostFlows(kernelReader),
     takeover: new IpvsTakeover(kernelReader, roles, clock),
     databases: new DatabaseWarnings(kernelReader, log, clock),

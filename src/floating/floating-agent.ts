@@ -174,7 +174,9 @@ export class FloatingAgent implements Disposable {
       this.#updateRoles({ mayHaveHeld: tick.isRerouted, mayRecount: count.isAffordable });
     // The plans depend on the roles, so they are updated after them.
     const hasNewPlans = due.report && plans.update(this.addresses, this.roles);
-    if (mustReconcile(tick, { hasChanged: hasNewPlans }, questions)) this.#reconcile({ isDamaged: false });
+    const hasNewPorts = this.#watchClients();
+    if (mustReconcile(tick, { hasChanged: hasNewPlans || hasNewPorts }, questions))
+      this.#reconcile({ isDamaged: false });
     if (due.report && kernel.layout?.isFollowing) this.#tellLosses();
     if (kernel.layout !== undefined && reporter.sendMessages(kernel.layout, due.report)) pace.stir();
     if (due.report && plans.ticket !== undefined) handover.endFailedDrain();
@@ -190,6 +192,7 @@ export class FloatingAgent implements Disposable {
       numbers: this.#parts.list.numbers,
       resting: this.#parts.plans.resting,
       isPlanned: this.#parts.plans.isActive,
+      watchedPorts: this.#parts.clients.ports,
       suspectedReplies: this.#stalls.suspectedReplies,
     };
     const hasNewSets = isDamaged || addresses !== this.#parts.kernel.layout?.addresses;
@@ -219,6 +222,16 @@ export class FloatingAgent implements Disposable {
       this.addresses.filter(({ address }) => !roles.isUncounted(address)),
       roles.countedMs,
     );
+  }
+
+  /** Returns whether the rules must watch other ports. */
+  #watchClients(): boolean {
+    const { clients, reporter, kernel } = this.#parts;
+    const { layout, busy } = kernel;
+    const before = clients.ports;
+    if (layout !== undefined)
+      for (const { message, ...to } of clients.tick(layout, busy.length > 0)) reporter.sendOne(layout, to, { message });
+    return clients.ports !== before;
   }
 
   #tellLosses(): void {

@@ -42,7 +42,7 @@ interface Parts {
   readonly clock: Clock;
 }
 
-export interface WantedKernel extends Pick<FloatingLayout, "addresses" | "hasOwnerSets"> {
+export interface WantedKernel extends Pick<FloatingLayout, "addresses" | "hasOwnerSets" | "watchedPorts"> {
   readonly numbers: PeerNumbers;
   readonly resting: readonly IpAddress[];
   /** A drain is planned, so its rules must be in place before the move. */
@@ -153,7 +153,7 @@ export class FloatingKernel implements Disposable {
   }
 
   #layoutOf(
-    { addresses, hasOwnerSets, resting, isPlanned }: WantedKernel,
+    { addresses, hasOwnerSets, resting, isPlanned, watchedPorts = [] }: WantedKernel,
     peers: readonly Peer[],
     devices: readonly NetworkDevice[],
   ): FloatingLayout {
@@ -176,6 +176,7 @@ export class FloatingKernel implements Disposable {
       isTransparent: hasTransparentProxy(kernelReader.routes),
       ipvs: readIpvsLayout(floating),
       hasOwnerSets,
+      watchedPorts,
       countsBytes: this.#config.countsBytes === true,
       served: floating.filter((address) => roles.of(address) !== "idle"),
       isFollowing:

@@ -111,6 +111,12 @@ export class FloatingKernelReader implements Disposable {
     return this.keysIn(familyOf(peer), peerSet(kind, peer), withinMs)?.map((key) => viewOf(key).getUint32(0)) ?? [];
   }
 
+  /** For each such number, the time since it last arrived. */
+  agesOfNumbers(kind: PeerSet, peer: IpAddress): ReadonlyMap<number, number> {
+    const elements = this.#elementsIn(familyOf(peer), peerSet(kind, peer));
+    return new Map(elements?.map(({ key, ageMs }) => [viewOf(key).getUint32(0), ageMs]));
+  }
+
   /** Whether the rules leave the address's clients alone, because no drain is planned. */
   isResting({ address, keep }: FloatingAddress): boolean {
     return keep === "planned" && this.addressesIn(familyOf(address), restingSet)?.has(address) === true;
@@ -138,11 +144,13 @@ export class FloatingKernelReader implements Disposable {
 
   /** The keys that a rule has noted within this time. Undefined if the kernel lacks the set. */
   keysIn(family: AddressFamily, set: string, withinMs: number = Infinity): Uint8Array[] | undefined {
+    return this.#elementsIn(family, set)?.flatMap(({ key, ageMs }) => (ageMs <= withinMs ? [key] : []));
+  }
+
+  #elementsIn(family: AddressFamily, set: string): { key: Uint8Array; ageMs: number }[] | undefined {
     try {
-      const keys: Uint8Array[] = [];
-      for (const { key, ageMs } of streamSetElements(this.netfilter, floatingTable(family), set))
-        if (ageMs <= withinMs) keys.push(key.slice());
-      return keys;
+      const elements = streamSetElements(this.netfilter, floatingTable(family), set);
+      return Array.from(elements, ({ key, ageMs }) => ({ key: key.slice(), ageMs }));
     } catch (error) {
       if (isMissing(error)) return undefined;
       throw error;

@@ -14,6 +14,7 @@ import { Nftables } from "../host/kernel/nftables/nftables.ts";
 import { openRouteSocket } from "../host/kernel/routing/rtnetlink.ts";
 import { SavedSysctls } from "../host/kernel/sysctl.ts";
 import { removeBootFile } from "../runtime/boot-file.ts";
+import { evidencePath } from "./clients/evidence-file.ts";
 import type { FloatingConfig } from "./config.ts";
 import { countsPath } from "./counting/counts-file.ts";
 import { HandoverFile } from "./handover/record.ts";
@@ -54,6 +55,7 @@ export function removeFloating(
   for (const file of [
     historyPath(config),
     countsPath(config),
+    evidencePath(config),
     lossLogFile(config),
     lossLogFile(config, "doubts"),
     plansFile(config),

@@ -22,6 +22,7 @@ export interface ClientWatcherParts {
 
 interface Known {
   readonly judge: ClientJudge;
+  readonly isLasting: boolean;
   readonly report: Omit<ClientReport, "servedAgoMs">;
 }
 
@@ -85,17 +86,35 @@ export class ClientWatcher implements AgentPart {
     return [...this.#known.values()].map(({ report, judge }) => [report, judge.firstServedMs]);
   }
 
+  /**
+   * The record of an ended remap may say that its clients failed. So the report of a lasting watch that has seen them served
+   * stays without the rules, until the address moves again.
+   */
+  #recovered({ addresses }: AgentState): [string, Known][] {
+    return [...this.#known].filter(
+      ([, { isLasting, judge, report }]) =>
+        isLasting &&
+        judge.firstServedMs !== undefined &&
+        report.refused.length + report.unanswered.length === 0 &&
+        addresses.some(({ address, generation }) => address === report.address && generation === report.generation),
+    );
+  }
+
   #read(state: AgentState): void {
     const { notes, listening, clock } = this.#parts;
     const watched = watchedAddresses(state, this.#written);
     const all = watched.length === 0 ? [] : notes.read(watched.map(({ watch }) => watch));
-    const known = new Map<string, Known>();
+    const known = new Map(this.#recovered(state));
     for (const [index, { watch, address }] of watched.entries()) {
       const noted = all[index];
       if (noted === undefined) continue;
       const judge = this.#known.get(keyOf(watch))?.judge ?? new ClientJudge();
       const verdict = judge.judge(noted, listening(address), clock.monotonicMs());
-      known.set(keyOf(watch), { judge, report: { address: watch.address, generation: watch.generation, ...verdict } });
+      known.set(keyOf(watch), {
+        judge,
+        isLasting: this.#written.includes(watch),
+        report: { address: watch.address, generation: watch.generation, ...verdict },
+      });
     }
     this.#known = known;
   }

@@ -1,7 +1,10 @@
 /** Reads what the rules of src/host/dataplane/agent/client-rules.ts have noted. */
+import type { NotedVisit } from "../../core/clients/visits.ts";
+import type { AddressFamily } from "../../core/flow/address.ts";
 import { type Port, parsePort } from "../../core/flow/port.ts";
 import type { ClientNotes } from "../../core/node/client-notes.ts";
 import type { ClientWatch } from "../../core/node/clients.ts";
+import { type At, readVisits } from "../../host/connections/visits.ts";
 import { type ClientSet, clientSetName, reachedCounter } from "../../host/dataplane/agent/client-rules.ts";
 import { portOfElement } from "../../host/dataplane/agent/untracked-ports.ts";
 import { tableName } from "../../host/dataplane/nft/names.ts";
@@ -39,6 +42,10 @@ export class KernelNotes implements Disposable {
       const reached = (counters.get(reachedCounter(watch))?.packets ?? 0n) > 0n;
       return { reached, asked, refused, answered, pending, served };
     });
+  }
+
+  visits(family: AddressFamily): At<NotedVisit>[] {
+    return readVisits(this.#netfilter, { table: tableName, family }, this.#clock);
   }
 
   [Symbol.dispose](): void {

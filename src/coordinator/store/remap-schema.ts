@@ -4,6 +4,7 @@ import { z } from "zod";
 import { storedPort } from "../../core/api/option.ts";
 import { channelKindWords, storedPolicy } from "../../core/api/policy.ts";
 import { hookOutcomes, remapPhases } from "../../core/api/remap.ts";
+import { failingOutcomes, plainOutcomes } from "../../core/clients/judgement.ts";
 import { type RemapRecord, switchStages } from "../../core/remap/record.ts";
 import {
   address,
@@ -45,6 +46,10 @@ const besideRecord = {
     inReceipts: false,
   },
   interrupted: { schema: count, inReceipts: false },
+  clientOutcome: {
+    schema: z.object({ outcome: z.enum([...failingOutcomes, ...plainOutcomes]), ports: z.array(storedPort) }),
+    inReceipts: false,
+  },
 } satisfies Partial<Record<keyof RemapRecord, BesideRow>>;
 
 type BesideName = keyof typeof besideRecord;

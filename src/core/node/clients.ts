@@ -1,4 +1,5 @@
 /** What leader and agent tell each other about the clients of an address that moves to the agent's host. */
+import type { SourceReport, TargetReport } from "../clients/visits.ts";
 import type { IpAddress } from "../flow/address.ts";
 import type { Port } from "../flow/port.ts";
 
@@ -20,4 +21,16 @@ export interface ClientReport extends Omit<ClientWatch, "ports"> {
   readonly refused: readonly Port[];
   /** Ports that clients have asked for, and at which no answer has reached a client yet. */
   readonly unanswered: readonly Port[];
+}
+
+/** Asks the source or the target of a remap for its half of the evidence about real clients. */
+export interface VisitWatch extends ClientWatch {
+  readonly isSource: boolean;
+  /** The address moves by ARP or neighbour discovery, so no client should arrive at the source afterwards. */
+  readonly isAnnounced: boolean;
+}
+
+export interface VisitReport extends Omit<ClientWatch, "ports"> {
+  readonly source?: SourceReport;
+  readonly target?: TargetReport;
 }

@@ -12,7 +12,7 @@ import type { IpAddress, Prefix } from "../flow/address.ts";
 import type { Layout } from "../flow/layout.ts";
 import type { Port, PortSelection } from "../flow/port.ts";
 import type { ClaimOrder, LanAddress, PeerEnd } from "./claim.ts";
-import type { ClientWatch } from "./clients.ts";
+import type { ClientWatch, VisitWatch } from "./clients.ts";
 import type { SegmentRequest } from "./segment.ts";
 
 /** 1 to {@link linkIdMax}. The routing table, packet mark and proof port are derived from it. */
@@ -48,6 +48,7 @@ export interface AgentState {
   /** Lost owners whose clients this agent resets. */
   readonly orphans?: readonly OrphanRequest[];
   readonly clientWatches?: readonly ClientWatch[];
+  readonly visitWatches?: readonly VisitWatch[];
   readonly segments?: readonly SegmentRequest[];
 }
 

@@ -14,6 +14,7 @@ import { stayingAt } from "./address-remaps.ts";
 import { noteBypass } from "./bypass.ts";
 import { edgeWaits, trackerNode } from "./checklist.ts";
 import { checkWaits, noteChecks } from "./checks.ts";
+import { clientWaits, noteClientOutcome } from "./client-evidence.ts";
 import { noteClients } from "./clients.ts";
 import { beginCut, isCutGradually, isCutOrdered, noteCutsDone } from "./cuts.ts";
 import { isDue, storeDrainedTime, withDrainStart } from "./deadline.ts";
@@ -71,13 +72,14 @@ export function observeDraining(state: Draining, _event: EventOf<"observed">, co
   const unsaved = state.live.flows.remaining !== state.record.flows.remaining;
   if (unsaved && watched.live.silence !== undefined) return enter(watched, state.record.phase, context);
   const measured = noteClients(noteTrouble(measure(watched, context), context), context);
-  const steered = steer(measured, context);
+  const steered = steer(noteClientOutcome(measured, context), context);
   if (steered.effects.length > 0) return steered;
   const looked = lookForQuiet(watchStall(steered.state, context), context);
   const ofTarget = [...checkWaits(looked), ...bindingWaits(looked), ...shareWaits(looked, context.view)];
   const waits = [
     ...ofTarget,
     ...withInterruption(drainWaits(looked, state.record.phase.cut, context), looked, context),
+    ...clientWaits(looked, context),
     ...retirementWaits(looked, context),
     ...remapBackWaits(context),
   ];

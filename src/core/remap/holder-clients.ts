@@ -1,7 +1,11 @@
 /** Whether the holder of an address serves the ports that were served before its last move (SPEC R31). */
+
+import { isFailing } from "../clients/judgement.ts";
+import { sortedPorts } from "../flow/port.ts";
 import type { ClientWatch } from "../node/clients.ts";
 import { destinationOf, judge } from "../serving/judge.ts";
 import type { AddressRemaps } from "./address-remaps.ts";
+import { clientEvidenceOf } from "./client-evidence.ts";
 import { clientReportOf, unservedPorts, watchOf } from "./clients.ts";
 import type { RemapState } from "./record.ts";
 import type { World } from "./world.ts";
@@ -25,7 +29,8 @@ export function lastingWatch(remaps: AddressRemaps, world: World): ClientWatch |
   const destination = destinationOf(address, targetPrivate, remaps.base.edge);
   const { lacking, late } = judge(world.agents.get(target)?.status, destination, watch.ports);
   const { refused, unanswered } = unservedPorts(last, world);
-  return [lacking, late, refused, unanswered].some((ports) => ports.length > 0) ? watch : undefined;
+  const fails = isFailing(clientEvidenceOf(last, world).outcome);
+  return fails || [lacking, late, refused, unanswered].some((ports) => ports.length > 0) ? watch : undefined;
 }
 
 /** What the clients of an address meet at the instance to which it has moved last. */
@@ -34,9 +39,20 @@ export function clientTroubles(instance: string, remaps: AddressRemaps, world: W
   if (last?.record.target !== instance || clientReportOf(last.record, world) === undefined) return [];
   const { address, source } = last.record;
   const { refused, unanswered } = unservedPorts(last, world);
+  const evidence = clientEvidenceOf(last, world);
+  const proven = (outcome: typeof evidence.outcome) => (evidence.outcome === outcome ? evidence.ports : []);
   const kinds = [
-    { ports: refused, fate: "are refused", remedy: "start the server" },
-    { ports: unanswered, fate: "get no answer", remedy: "check the firewall and the routes" },
+    {
+      ports: proven("at-source"),
+      fate: "still reach the old host",
+      remedy: "let the switch pass this host's announcements",
+    },
+    { ports: sortedPorts([...refused, ...proven("refused")]), fate: "are refused", remedy: "start the server" },
+    {
+      ports: sortedPorts([...unanswered, ...proven("unanswered")]),
+      fate: "get no answer",
+      remedy: "check the firewall and the routes",
+    },
   ];
   return kinds.flatMap(({ ports, fate, remedy }) => {
     if (ports.length === 0) return [];

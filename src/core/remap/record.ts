@@ -13,6 +13,7 @@ import type { AddressEdge } from "../api/edge.ts";
 import type { BatonError } from "../api/error.ts";
 import type { ChannelKind, RemapPolicy } from "../api/policy.ts";
 import type { OfflineReport, RemapClients, RemapFlows, RemapOutcome, RemapPhase, RemapStall } from "../api/remap.ts";
+import type { ClientOutcome } from "../clients/judgement.ts";
 import type { IpAddress } from "../flow/address.ts";
 import type { Port } from "../flow/port.ts";
 import type { PortRange } from "../flow/port-range.ts";
@@ -143,6 +144,8 @@ export interface RemapRecord {
   /** Why the address had gone back to the source at the end. */
   readonly returned?: string;
   readonly clients?: RemapClients;
+  /** The last outcome of the drain that was not `pending`; see client-evidence.ts. */
+  readonly clientOutcome?: ClientOutcome;
 }
 
 /** A side that gets no new flows for now; see bypass.ts. */

@@ -1,13 +1,11 @@
 /** The file in which the agent of a busy host tells the commands its last counts. */
-import { readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import type { FlowGroups } from "../../core/api/drain.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { FloatingAddress } from "../../host/dataplane/floating/layout.ts";
-import { networkIdentity, systemBootId } from "../../host/kernel/network-identity.ts";
 import { addressField } from "../../runtime/config-fields.ts";
-import { lookTime } from "../history/history-file.ts";
+import { LiveFile } from "../live-file.ts";
 import type { Roles } from "../roles.ts";
 import { manyConnections } from "../schedule.ts";
 
@@ -29,8 +27,6 @@ export const sumOf = (counts: Counts): number => [...counts.values()].reduce((su
 export const countsPath = ({ stateDirectory }: Directory): string => join(stateDirectory, "floating-counts.json");
 
 const intervalMs = 1_000;
-/** An older file is that of an agent that was killed or stopped. */
-const validMs = 5_000;
 const none: Count = { tcp: 0, sockets: 0, udp: 0, groups: { ports: [], networks: [], ages: [] } };
 const groupsSchema = z.array(z.object({ name: z.string(), flows: z.int() }));
 const countSchema = z.object({
@@ -40,19 +36,15 @@ const countSchema = z.object({
   groups: z.object({ ports: groupsSchema, networks: groupsSchema, ages: groupsSchema }),
 });
 const fileSchema = z.object({
-  boot: z.string(),
-  uptimeMs: z.number(),
   counts: z.array(z.tuple([addressField, countSchema])),
 });
 
 export class CountsFile implements Disposable {
-  readonly #path: string;
-  readonly #boot = networkIdentity(systemBootId());
-  #isWritten = false;
+  readonly #file: LiveFile<{ counts: (readonly [IpAddress, Count])[] }>;
   #dueMs = 0;
 
   constructor(directory: Directory) {
-    this.#path = countsPath(directory);
+    this.#file = new LiveFile(countsPath(directory), fileSchema);
   }
 
   /**
@@ -60,12 +52,7 @@ export class CountsFile implements Disposable {
    * host.
    */
   read(): Counts {
-    try {
-      const { boot, uptimeMs, counts } = fileSchema.parse(JSON.parse(readFileSync(this.#path, "utf8")));
-      return new Map(boot === this.#boot && Math.abs(lookTime().uptimeMs - uptimeMs) < validMs ? counts : []);
-    } catch {
-      return new Map();
-    }
+    return new Map(this.#file.read()?.counts);
   }
 
   /** Goes by the time and not by the agent's ticks, which take longer on a saturated host. */
@@ -84,22 +71,9 @@ export class CountsFile implements Disposable {
     this.#save(new Map());
   }
 
-  /** Writes the file without fsync, because fsync may block for seconds. */
   #save(all: Counts): void {
-    const isBusy = sumOf(all) >= manyConnections;
-    try {
-      if (isBusy) {
-        const counts = Array.from(all, ([address, { tcp, sockets, udp, groups }]) => [
-          address,
-          { tcp, sockets, udp, groups },
-        ]);
-        const text = JSON.stringify({ boot: this.#boot, uptimeMs: lookTime().uptimeMs, counts });
-        writeFileSync(`${this.#path}.new`, text, { mode: 0o600 });
-        renameSync(`${this.#path}.new`, this.#path);
-      } else if (this.#isWritten) rmSync(this.#path, { force: true });
-      this.#isWritten = isBusy;
-    } catch {
-      // On a full disk the file expires, and the commands count for themselves.
-    }
+    const counts = () =>
+      Array.from(all, ([address, { tcp, sockets, udp, groups }]) => [address, { tcp, sockets, udp, groups }] as const);
+    this.#file.write(sumOf(all) >= manyConnections ? { counts: counts() } : undefined);
   }
 }

@@ -1,5 +1,7 @@
 /** The clients' evidence as the verdicts take it. */
+
 import type { ClientEvidence } from "../../core/api/maintenance.ts";
+import { readClientEvidence } from "../clients/evidence-file.ts";
 import type { FloatingKernelReader } from "../kernel-reader.ts";
 import type { HandoverSettings } from "./handover.ts";
 
@@ -13,5 +15,7 @@ export function readClients(kernelReader: FloatingKernelReader, settings: Handov
   const held: string[] = settings.served.flatMap(({ address }) => (kernelReader.holds(address) ? address : []));
   const isOwn = ({ address, target, outcome }: ClientEvidence): boolean =>
     held.includes(address) && (outcome === "pending" || !peers.includes(target));
-  return ([] as ClientEvidence[]).map((each) => (isOwn(each) ? { ...each, target: thisHost } : each));
+  return readClientEvidence(settings, kernelReader, settings.ignorePorts).map((each) =>
+    isOwn(each) ? { ...each, target: thisHost } : each,
+  );
 }

@@ -85,6 +85,7 @@ export class FakeFloatingHost implements Disposable {
         sendMessages: () => false,
         sendOne: nothing,
       },
+      clients: { tick: () => [], ports: [] },
       lostFlows: { take: () => ({ losses: [], notices: [] }) },
       takeover: { step: nothing },
       databases: { update: nothing, current: [] },

@@ -14,6 +14,7 @@ import { addressesMax } from "../limits.ts";
 import { readLanAddress } from "./claim-codec.ts";
 import { linkAddressToBytes, readAddress, readCount, readId, readLinkAddress, readList, readText } from "./fields.ts";
 import { readServicePort } from "./port-codec.ts";
+import { readVisitReports, visitReportsToProto } from "./visit-codec.ts";
 
 export function clientWatchesToProto(watches: readonly ClientWatch[] = []): proto.ClientWatch[] {
   return watches.map((watch) => ({ ...watch, ports: [...watch.ports] }));
@@ -51,10 +52,15 @@ export function readSegmentRequests(messages: readonly proto.SegmentRequest[]): 
   return segments.length > 0 ? { segments } : {};
 }
 
-type Field = "clients" | "segments";
+type Field = "clients" | "segments" | "visits";
 
-export function clientReportsToProto({ clients = [], segments = [] }: NodeStatus): Pick<proto.NodeStatus, Field> {
+export function clientReportsToProto({
+  clients = [],
+  segments = [],
+  visits,
+}: NodeStatus): Pick<proto.NodeStatus, Field> {
   return {
+    visits: visitReportsToProto(visits),
     clients: clients.map(({ servedAgoMs, refused, unanswered, ...same }) => ({
       ...same,
       servedAgoMs: servedAgoMs === undefined ? undefined : BigInt(servedAgoMs),
@@ -74,7 +80,11 @@ export function clientReportsToProto({ clients = [], segments = [] }: NodeStatus
 export function readClientReports(message: proto.NodeStatus): Pick<NodeStatus, Field> {
   const clients = readList("clients", message.clients, addressesMax, readClientReport);
   const segments = readList("segments", message.segments, addressesMax, readSegmentReport);
-  return { ...(clients.length > 0 && { clients }), ...(segments.length > 0 && { segments }) };
+  return {
+    ...(clients.length > 0 && { clients }),
+    ...readVisitReports(message.visits),
+    ...(segments.length > 0 && { segments }),
+  };
 }
 
 function readClientReport(message: proto.ClientReport, field: string): ClientReport {

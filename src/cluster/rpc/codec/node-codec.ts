@@ -65,6 +65,7 @@ import { layoutToProto, readLayout } from "./layout-codec.ts";
 import { egressKinds } from "./node-enums.ts";
 import { readPorts } from "./port-codec.ts";
 import { readUdpPolicy, udpPolicyToProto } from "./udp-policy.ts";
+import { readVisitWatches, visitWatchesToProto } from "./visit-codec.ts";
 import { checkRequestToProto, readBarrierRequests, readCheckRequests } from "./watch-order-codec.ts";
 
 const digestBytes = 32;
@@ -130,6 +131,7 @@ export function agentStateToProto(state: AgentState): AgentStateMessage {
     spares: [...(state.spares ?? [])],
     checks: (state.checks ?? []).map(checkRequestToProto),
     orphans: [...(state.orphans ?? [])],
+    visitWatches: visitWatchesToProto(state.visitWatches),
     clientWatches: clientWatchesToProto(state.clientWatches),
     segments: segmentRequestsToProto(state.segments),
   };
@@ -248,6 +250,7 @@ function readAgentState(message: AgentStateMessage): AgentState {
       orphans: readList("orphans", message.orphans, limits.requestsMax, readOrphan),
     }),
     ...readClientWatches(message.clientWatches),
+    ...readVisitWatches(message.visitWatches),
     ...readSegmentRequests(message.segments),
   };
   checkLinksExist(state);

@@ -44,6 +44,7 @@ import {
 import { stayingEgress } from "../nft/port-rules.ts";
 import { withIpv6Chains } from "../nft/rule-family.ts";
 import { objectsOf, renderUpdate, type TableObjects } from "../nft/table-update.ts";
+import { visitChains, visitSets } from "../nft/visit-rules.ts";
 import { acceptBridged, bridgeChains } from "./bridge-rules.ts";
 import { dropStrayPackets } from "./channel-filter.ts";
 import { vxlanPort } from "./channel-ports.ts";
@@ -99,6 +100,7 @@ import {
   rememberAsked,
 } from "./udp-rules.ts";
 import { toUntracked, untrackedChains } from "./untracked-ports.ts";
+import { visitScopes } from "./visit-scopes.ts";
 
 export interface Ruleset {
   /** Commands of one nft transaction. */
@@ -116,6 +118,8 @@ export function renderAgentRuleset(state: AgentState, host: AgentHost, present: 
   const hosted = hasOnHost ? scopesOf(onHost, withoutHostRules(host)) : [];
   const chains = [...chainsOf(translated, state.links, ""), ...chainsOf(hosted, state.links, "on_host_")];
   const sets = new Map([...translated, ...hosted].flatMap((scope) => [...setsOf(scope), ...clientSets(scope)]));
+  const visits = visitScopes([...translated, ...hosted]);
+  for (const [name, definition] of visits.flatMap(visitSets)) sets.set(name, definition);
   const ofLinks = state.links.flatMap((link) => counterKinds.map((kind) => counterName(kind, link.id)));
   const counters = [
     ...ofLinks,
@@ -129,6 +133,7 @@ export function renderAgentRuleset(state: AgentState, host: AgentHost, present: 
     ...hiddenMarkChains(whole),
     ...strictFilterChains(whole),
     trackingChain(whole),
+    ...visits.flatMap(visitChains),
   ];
   const content = { chains: [...chains, ...ofHost].flatMap(splitLongChain), sets, counters };
   return { text: renderUpdate(tableName, content, present), objects: objectsOf(content) };

@@ -1,5 +1,7 @@
 /** What the rules for floating addresses are rendered from, and the names of their objects in the kernel. */
+
 import { type AddressFamily, familyOf, type IpAddress } from "../../../core/flow/address.ts";
+import type { Port } from "../../../core/flow/port.ts";
 import type { PortRange } from "../../../core/flow/port-range.ts";
 import type { MarkLayout } from "../nft/mark.ts";
 import { addressKey } from "../nft/names.ts";
@@ -97,6 +99,8 @@ export interface FloatingLayout {
   /** Devices on whose networks an address floats. */
   readonly sharedDevices: readonly string[];
   readonly relaxed?: RelaxedDevices;
+  /** Around the moves of a planned drain, the rules note the visits to these ports. */
+  readonly watchedPorts?: readonly Port[];
   /** Absent unless IPVS may serve one of the addresses. `isTracked`: IPVS keeps entries in connection tracking. */
   readonly ipvs?: { readonly services: readonly IpvsService[]; readonly isTracked: boolean } | undefined;
 }

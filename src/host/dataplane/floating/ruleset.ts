@@ -13,6 +13,7 @@ import { oneOf } from "../nft/one-of.ts";
 import { dnsPort } from "../nft/peer-protocol.ts";
 import { familyWords } from "../nft/rule-family.ts";
 import type { Chain, TableContent } from "../nft/table-update.ts";
+import { type VisitScope, visitChains, visitSets } from "../nft/visit-rules.ts";
 import { claimRules } from "./claim-rules.ts";
 import { countingRules } from "./counting-rules.ts";
 import { deliveryRules } from "./delivery-rules.ts";
@@ -96,13 +97,19 @@ export function floatingRules(layout: FloatingLayout, family: AddressFamily): Ta
     ofFamily(part.addresses, family).length === 0 ? [] : render(scopeOf(part, family));
   const sets = [whole.sets, ...peersOf(addresses).map((peer) => setsOfPeer(words, peer))].flatMap(Object.values);
   if (layout.ipvs !== undefined) sets.push(...Object.values(setsOfIpvs(words)));
+  const visits = visitScopeOf(scopeOf(partOf(layout, "followed"), family));
   return {
     chains: [
       ...chainsOf(partOf(layout, "followed"), followingChains),
       ...chainsOf(partOf(layout, "resting"), restingChains),
       ...disguise(whole),
+      ...visitChains(visits),
     ],
-    sets: new Map([...agentSets(words), ...sets.map(({ name, definition }) => [name, definition] as const)]),
+    sets: new Map([
+      ...agentSets(words),
+      ...visitSets(visits),
+      ...sets.map(({ name, definition }) => [name, definition] as const),
+    ]),
     counters: peersOf(addresses).map(handedCounter),
   };
 }
@@ -116,6 +123,16 @@ function scopeOf(layout: FloatingLayout, family: AddressFamily): Scope {
     .map((peer) => ({ ...peer, shared: oneOf(peer.addresses) }));
   const floating = oneOf(addresses.map(({ address }) => address));
   return { words, layout, addresses, peers, floating, sets: setsOfHost(words) };
+}
+
+function visitScopeOf({ words, layout, addresses, peers }: Scope): VisitScope {
+  return {
+    words,
+    addresses: addresses.map(({ address }) => address),
+    ports: layout.watchedPorts ?? [],
+    indirect: peers.map(fromPeer),
+    handed: { copied: `${words.ttl} ${hops.probeReturned}-${hops.returned}`, offered: `${words.ttl} ${hops.offered}` },
+  };
 }
 
 function followingChains(scope: Scope): Chain[] {

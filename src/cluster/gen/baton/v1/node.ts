@@ -195,6 +195,55 @@ export interface ClientReport {
   unanswered: string[];
 }
 
+/** Asks the source or the target of a remap to note which senders it serves. It reports in NodeStatus.visits. */
+export interface VisitWatch {
+  address: string;
+  /** The remap's. */
+  generation: bigint;
+  /** The ports that were served before the move: "tcp/443". */
+  ports: string[];
+  isSource: boolean;
+  /** The address moves by ARP or neighbour discovery, so no client should arrive at the source afterwards. */
+  isAnnounced: boolean;
+}
+
+/** Has `source` or `target`. */
+export interface VisitReport {
+  address: string;
+  generation: bigint;
+  source: SourceVisits | undefined;
+  target: TargetVisits | undefined;
+}
+
+/** The traffic of one sender to one port. */
+export interface Visit {
+  client: string;
+  port: string;
+  /** Of a failure: "pending", "refused" or "unanswered". */
+  fate: string;
+}
+
+export interface SourceVisits {
+  /** What is worth a wait: anything ("early"), the next client ("expecting"), those that have arrived ("judging"), or nothing ("late"). */
+  stage: string;
+  /** A sample of the visits that the source has served. */
+  known: Visit[];
+  strays: StrayVisits[];
+}
+
+/** New clients have arrived at this port of the source after the move. */
+export interface StrayVisits {
+  port: string;
+  /** "recent" while the network may still learn of the move, then "lasting" or "ceased". */
+  kind: string;
+}
+
+export interface TargetVisits {
+  hasServed: boolean;
+  /** A sample, which includes strangers. */
+  failures: Visit[];
+}
+
 /**
  * Asks an agent to find out, by ARP or neighbour discovery, who answers for an address on the clients' device. The
  * status that acknowledges the state has a SegmentReport, unless the agent or the device can't ask.
@@ -457,6 +506,7 @@ export interface AgentState {
   orphans: OrphanRequest[];
   clientWatches: ClientWatch[];
   segments: SegmentRequest[];
+  visitWatches: VisitWatch[];
 }
 
 /** Asks the holder of an address to have the clients of a lost owner reset, once for each id. It reports the id in `loads`. */
@@ -758,6 +808,7 @@ export interface NodeStatus {
   claims: ClaimReport[];
   clients: ClientReport[];
   segments: SegmentReport[];
+  visits: VisitReport[];
   /** Guarded and armed addresses, except those whose clients have not been heard for two seconds, despite keep-alive packets. */
   oldPathsInUse: string[];
 }
@@ -1909,6 +1960,506 @@ export const ClientReport: MessageFns<ClientReport> = {
       : undefined;
     message.refused = object.refused?.map((e) => e) || [];
     message.unanswered = object.unanswered?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseVisitWatch(): VisitWatch {
+  return { address: "", generation: 0n, ports: [], isSource: false, isAnnounced: false };
+}
+
+export const VisitWatch: MessageFns<VisitWatch> = {
+  encode(message: VisitWatch, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.address !== "") {
+      writer.uint32(10).string(message.address);
+    }
+    if (message.generation !== 0n) {
+      if (BigInt.asUintN(64, message.generation) !== message.generation) {
+        throw new globalThis.Error("value provided for field message.generation of type uint64 too large");
+      }
+      writer.uint32(16).uint64(message.generation);
+    }
+    for (const v of message.ports) {
+      writer.uint32(26).string(v!);
+    }
+    if (message.isSource !== false) {
+      writer.uint32(32).bool(message.isSource);
+    }
+    if (message.isAnnounced !== false) {
+      writer.uint32(40).bool(message.isAnnounced);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): VisitWatch {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVisitWatch();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.generation = reader.uint64() as bigint;
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.ports.push(reader.string());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.isSource = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.isAnnounced = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<VisitWatch>, I>>(base?: I): VisitWatch {
+    return VisitWatch.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<VisitWatch>, I>>(object: I): VisitWatch {
+    const message = createBaseVisitWatch();
+    message.address = object.address ?? "";
+    message.generation = (object.generation !== undefined && object.generation !== null)
+      ? BigInt(object.generation)
+      : 0n;
+    message.ports = object.ports?.map((e) => e) || [];
+    message.isSource = object.isSource ?? false;
+    message.isAnnounced = object.isAnnounced ?? false;
+    return message;
+  },
+};
+
+function createBaseVisitReport(): VisitReport {
+  return { address: "", generation: 0n, source: undefined, target: undefined };
+}
+
+export const VisitReport: MessageFns<VisitReport> = {
+  encode(message: VisitReport, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.address !== "") {
+      writer.uint32(10).string(message.address);
+    }
+    if (message.generation !== 0n) {
+      if (BigInt.asUintN(64, message.generation) !== message.generation) {
+        throw new globalThis.Error("value provided for field message.generation of type uint64 too large");
+      }
+      writer.uint32(16).uint64(message.generation);
+    }
+    if (message.source !== undefined) {
+      SourceVisits.encode(message.source, writer.uint32(26).fork()).join();
+    }
+    if (message.target !== undefined) {
+      TargetVisits.encode(message.target, writer.uint32(34).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): VisitReport {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVisitReport();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.generation = reader.uint64() as bigint;
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.source = SourceVisits.decode(reader, reader.uint32());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.target = TargetVisits.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<VisitReport>, I>>(base?: I): VisitReport {
+    return VisitReport.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<VisitReport>, I>>(object: I): VisitReport {
+    const message = createBaseVisitReport();
+    message.address = object.address ?? "";
+    message.generation = (object.generation !== undefined && object.generation !== null)
+      ? BigInt(object.generation)
+      : 0n;
+    message.source = (object.source !== undefined && object.source !== null)
+      ? SourceVisits.fromPartial(object.source)
+      : undefined;
+    message.target = (object.target !== undefined && object.target !== null)
+      ? TargetVisits.fromPartial(object.target)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseVisit(): Visit {
+  return { client: "", port: "", fate: "" };
+}
+
+export const Visit: MessageFns<Visit> = {
+  encode(message: Visit, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.client !== "") {
+      writer.uint32(10).string(message.client);
+    }
+    if (message.port !== "") {
+      writer.uint32(18).string(message.port);
+    }
+    if (message.fate !== "") {
+      writer.uint32(26).string(message.fate);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Visit {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVisit();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.client = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.port = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.fate = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<Visit>, I>>(base?: I): Visit {
+    return Visit.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<Visit>, I>>(object: I): Visit {
+    const message = createBaseVisit();
+    message.client = object.client ?? "";
+    message.port = object.port ?? "";
+    message.fate = object.fate ?? "";
+    return message;
+  },
+};
+
+function createBaseSourceVisits(): SourceVisits {
+  return { stage: "", known: [], strays: [] };
+}
+
+export const SourceVisits: MessageFns<SourceVisits> = {
+  encode(message: SourceVisits, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.stage !== "") {
+      writer.uint32(10).string(message.stage);
+    }
+    for (const v of message.known) {
+      Visit.encode(v!, writer.uint32(18).fork()).join();
+    }
+    for (const v of message.strays) {
+      StrayVisits.encode(v!, writer.uint32(26).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SourceVisits {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSourceVisits();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.stage = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.known.push(Visit.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.strays.push(StrayVisits.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<SourceVisits>, I>>(base?: I): SourceVisits {
+    return SourceVisits.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<SourceVisits>, I>>(object: I): SourceVisits {
+    const message = createBaseSourceVisits();
+    message.stage = object.stage ?? "";
+    message.known = object.known?.map((e) => Visit.fromPartial(e)) || [];
+    message.strays = object.strays?.map((e) => StrayVisits.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseStrayVisits(): StrayVisits {
+  return { port: "", kind: "" };
+}
+
+export const StrayVisits: MessageFns<StrayVisits> = {
+  encode(message: StrayVisits, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.port !== "") {
+      writer.uint32(10).string(message.port);
+    }
+    if (message.kind !== "") {
+      writer.uint32(18).string(message.kind);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StrayVisits {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStrayVisits();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.port = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.kind = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<StrayVisits>, I>>(base?: I): StrayVisits {
+    return StrayVisits.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<StrayVisits>, I>>(object: I): StrayVisits {
+    const message = createBaseStrayVisits();
+    message.port = object.port ?? "";
+    message.kind = object.kind ?? "";
+    return message;
+  },
+};
+
+function createBaseTargetVisits(): TargetVisits {
+  return { hasServed: false, failures: [] };
+}
+
+export const TargetVisits: MessageFns<TargetVisits> = {
+  encode(message: TargetVisits, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.hasServed !== false) {
+      writer.uint32(8).bool(message.hasServed);
+    }
+    for (const v of message.failures) {
+      Visit.encode(v!, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): TargetVisits {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTargetVisits();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.hasServed = reader.bool();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.failures.push(Visit.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<TargetVisits>, I>>(base?: I): TargetVisits {
+    return TargetVisits.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<TargetVisits>, I>>(object: I): TargetVisits {
+    const message = createBaseTargetVisits();
+    message.hasServed = object.hasServed ?? false;
+    message.failures = object.failures?.map((e) => Visit.fromPartial(e)) || [];
     return message;
   },
 };
@@ -3716,6 +4267,7 @@ function createBaseAgentState(): AgentState {
     orphans: [],
     clientWatches: [],
     segments: [],
+    visitWatches: [],
   };
 }
 
@@ -3762,6 +4314,9 @@ export const AgentState: MessageFns<AgentState> = {
     }
     for (const v of message.segments) {
       SegmentRequest.encode(v!, writer.uint32(410).fork()).join();
+    }
+    for (const v of message.visitWatches) {
+      VisitWatch.encode(v!, writer.uint32(442).fork()).join();
     }
     return writer;
   },
@@ -3891,6 +4446,14 @@ export const AgentState: MessageFns<AgentState> = {
             message.segments.push(SegmentRequest.decode(reader, reader.uint32()));
             continue;
           }
+          case 55: {
+            if (tag !== 442) {
+              break;
+            }
+
+            message.visitWatches.push(VisitWatch.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3922,6 +4485,7 @@ export const AgentState: MessageFns<AgentState> = {
     message.orphans = object.orphans?.map((e) => OrphanRequest.fromPartial(e)) || [];
     message.clientWatches = object.clientWatches?.map((e) => ClientWatch.fromPartial(e)) || [];
     message.segments = object.segments?.map((e) => SegmentRequest.fromPartial(e)) || [];
+    message.visitWatches = object.visitWatches?.map((e) => VisitWatch.fromPartial(e)) || [];
     return message;
   },
 };
@@ -5624,6 +6188,7 @@ function createBaseNodeStatus(): NodeStatus {
     claims: [],
     clients: [],
     segments: [],
+    visits: [],
     oldPathsInUse: [],
   };
 }
@@ -5716,6 +6281,9 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     }
     for (const v of message.segments) {
       SegmentReport.encode(v!, writer.uint32(410).fork()).join();
+    }
+    for (const v of message.visits) {
+      VisitReport.encode(v!, writer.uint32(442).fork()).join();
     }
     for (const v of message.oldPathsInUse) {
       writer.uint32(562).string(v!);
@@ -5968,6 +6536,14 @@ export const NodeStatus: MessageFns<NodeStatus> = {
             message.segments.push(SegmentReport.decode(reader, reader.uint32()));
             continue;
           }
+          case 55: {
+            if (tag !== 442) {
+              break;
+            }
+
+            message.visits.push(VisitReport.decode(reader, reader.uint32()));
+            continue;
+          }
           case 70: {
             if (tag !== 562) {
               break;
@@ -6030,6 +6606,7 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     message.claims = object.claims?.map((e) => ClaimReport.fromPartial(e)) || [];
     message.clients = object.clients?.map((e) => ClientReport.fromPartial(e)) || [];
     message.segments = object.segments?.map((e) => SegmentReport.fromPartial(e)) || [];
+    message.visits = object.visits?.map((e) => VisitReport.fromPartial(e)) || [];
     message.oldPathsInUse = object.oldPathsInUse?.map((e) => e) || [];
     return message;
   },

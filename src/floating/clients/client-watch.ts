@@ -1,0 +1,194 @@
+/** Watches the clients of the addresses in a planned drain, and tells the peers and the commands what it finds. */
+import { isFailing, outcomeOf } from "../../core/clients/judgement.ts";
+import { pendingMaxMs } from "../../core/clients/source-visits.ts";
+import type { Visit } from "../../core/clients/visits.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import { listenersMax, type Port, sortedPorts } from "../../core/flow/port.ts";
+import { everyPort } from "../../core/serving/server-ports.ts";
+import { type HostListener, listensAt, listListeners, sorterOf } from "../../host/connections/listeners.ts";
+import { type At, listServedVisits, readVisits } from "../../host/connections/visits.ts";
+import {
+  type FloatingAddress,
+  type FloatingLayout,
+  familiesOf,
+  floatingTable,
+  type Peer,
+  sharedWith,
+} from "../../host/dataplane/floating/layout.ts";
+import type { Clock } from "../../runtime/clock.ts";
+import type { FloatingKernelReader } from "../kernel-reader.ts";
+import type { Plans } from "../planned/plans.ts";
+import type { PeerMessage } from "../planned/questions.ts";
+import type { Roles } from "../roles.ts";
+import { AddressClients, type Conclusion } from "./address-clients.ts";
+import type { EvidenceEntry, EvidenceFile } from "./evidence-file.ts";
+import { lastRound, type Round, roundEnd, roundStart } from "./messages.ts";
+
+interface Parts {
+  readonly kernelReader: FloatingKernelReader;
+  readonly roles: Pick<Roles, "of" | "isDraining">;
+  readonly plans: Pick<Plans, "has" | "ticket">;
+  readonly file: EvidenceFile;
+  readonly clock: Pick<Clock, "monotonicMs">;
+}
+
+/** A host may stay drained for days. The rules go this long after the last request, move, old connection or failing client. */
+const watchMs = 60_000;
+/** The pause between two looks soon after a move, and otherwise. */
+const pausesMs = { brisk: 90, calm: 500 } as const;
+/** A pause is at least this many times as long as the last look took, within the calm pause. */
+const pausePerWork = 10;
+const listenersMs = 2_000;
+/** The most numbers in a round, beside the first one of each address. */
+const detailsMax = 256;
+
+export class ClientWatch implements Disposable {
+  readonly #parts: Parts;
+  #clients: ReadonlyMap<IpAddress, AddressClients> = new Map();
+  #rounds: ReadonlyMap<IpAddress, Round> = new Map();
+  #listeners: readonly HostListener[] = [];
+  #ports: readonly Port[] = [];
+  #situation = "";
+  #changedMs = 0;
+  #neededMs = 0;
+  #listedMs = -Infinity;
+  #dueMs = 0;
+  #leavingPeers = "";
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+  }
+
+  /** The ports whose visits the rules must note. A port stays when its server stops. The array is replaced at each change. */
+  get ports(): readonly Port[] {
+    return this.#ports;
+  }
+
+  /** Call it at each tick. `isBusy`: the hosts pass packets of old connections. Returns what to send to the peers now. */
+  tick(layout: FloatingLayout, isBusy: boolean): PeerMessage[] {
+    const { plans, clock, file } = this.#parts;
+    const planned = layout.addresses.filter(({ address }) => plans.has(address));
+    if (planned.length === 0 && this.#clients.size === 0) return [];
+    const nowMs = clock.monotonicMs();
+    if (!this.#noteChanges(planned, layout.peers, nowMs) && nowMs < this.#dueMs) return [];
+    this.#dueMs = nowMs + pausesMs.calm;
+    if (isBusy) this.#neededMs = nowMs;
+    if (planned.length === 0 || nowMs - this.#neededMs > watchMs) {
+      if (this.#ports.length > 0) this.#ports = [];
+      file.write(undefined);
+      return [];
+    }
+    if (nowMs - this.#listedMs >= listenersMs) this.#listPorts(planned, nowMs);
+    const conclusions = this.#conclude(planned, layout.peers);
+    const entries = planned.map((entry) => this.#entryOf(entry, layout.peers, conclusions.get(entry.address)));
+    file.write({ entries });
+    if (entries.some(({ judgement }) => judgement && isFailing(outcomeOf(judgement).outcome))) this.#neededMs = nowMs;
+    const briskMs = Math.max(pausesMs.brisk, pausePerWork * (clock.monotonicMs() - nowMs));
+    if (nowMs - this.#changedMs < pendingMaxMs) this.#dueMs = nowMs + Math.min(briskMs, pausesMs.calm);
+    return layout.peers.flatMap((peer) => roundFor(peer, sharedWith(peer.address, planned), conclusions));
+  }
+
+  [Symbol.dispose](): void {
+    this.#parts.file.write(undefined);
+  }
+
+  #isHolder(address: IpAddress): boolean {
+    return this.#parts.roles.of(address) === "holder" && !this.#parts.roles.isDraining(address);
+  }
+
+  /** Returns whether an address has moved, or a host has made or withdrawn a drain request. */
+  #noteChanges(planned: readonly FloatingAddress[], peers: readonly Peer[], nowMs: number): boolean {
+    const { kernelReader, plans } = this.#parts;
+    if (nowMs >= this.#dueMs)
+      this.#leavingPeers = peers.map(({ address }) => kernelReader.ofPeer("leaves", address)?.size).join();
+    const held = planned.map(({ address }) => `${address} ${this.#isHolder(address)}`);
+    const situation = [plans.ticket, this.#leavingPeers, ...held].join();
+    if (situation === this.#situation) return false;
+    this.#situation = situation;
+    this.#changedMs = nowMs;
+    this.#neededMs = nowMs;
+    this.#listedMs = -Infinity;
+    this.#clients = new Map(
+      planned.map(({ address }) => [
+        address,
+        this.#clients.get(address) ?? new AddressClients(address, this.#isHolder(address), nowMs),
+      ]),
+    );
+    return true;
+  }
+
+  #listPorts(planned: readonly FloatingAddress[], nowMs: number): void {
+    const isFirst = this.#listedMs === -Infinity;
+    this.#listedMs = nowMs;
+    this.#listeners = listListeners(this.#parts.kernelReader).filter(({ port }) => port !== everyPort);
+    const sort = sorterOf(this.#listeners);
+    // Other sockets come and go, and each new port rewrites the rules. So they count only at a request or a move.
+    const found = [
+      ...planned.flatMap(({ address }) => portsAt(sort({ address, isPublic: true }).configured, address)),
+      ...(isFirst ? planned.flatMap(({ address }) => portsAt(this.#listeners, address)) : []),
+    ];
+    const all = new Set([...this.#ports, ...found]);
+    const ports = [...all].slice(0, listenersMax);
+    if (ports.length > this.#ports.length) this.#ports = sortedPorts(ports);
+  }
+
+  #conclude(
+    planned: readonly FloatingAddress[],
+    peers: readonly Peer[],
+  ): ReadonlyMap<IpAddress, Conclusion | undefined> {
+    const { kernelReader, roles, clock } = this.#parts;
+    const roundOf = (peer: IpAddress): Round =>
+      lastRound(kernelReader.agesOfNumbers("answers", peer)) ?? this.#rounds.get(peer) ?? new Set();
+    this.#rounds = new Map(peers.map(({ address }) => [address, roundOf(address)]));
+    const noted = Map.groupBy(
+      familiesOf(planned).flatMap((family) =>
+        readVisits(kernelReader.netfilter, { table: floatingTable(family), family }, clock),
+      ),
+      ({ address }) => address,
+    );
+    let served: At<Visit>[] | undefined;
+    const concludeOne = ({ address, peers: own }: FloatingAddress): Conclusion | undefined =>
+      this.#clients.get(address)?.conclude({
+        isHolder: this.#isHolder(address),
+        isAnnounced: roles.of(address) !== "holder" && !peers.some((peer) => own.includes(peer.address) && peer.tunnel),
+        noted: noted.get(address) ?? [],
+        listening: portsAt(this.#listeners, address),
+        listServed: () => {
+          served ??= listServedVisits(this.#ports);
+          return served.filter((visit) => visit.address === address);
+        },
+        rounds: this.#rounds,
+        nowMs: clock.monotonicMs(),
+      });
+    return new Map(planned.map((entry) => [entry.address, concludeOne(entry)]));
+  }
+
+  #entryOf(
+    { address, peers: own }: FloatingAddress,
+    peers: readonly Peer[],
+    conclusion: Conclusion | undefined,
+  ): EvidenceEntry {
+    const local = peers.find((peer) => own.includes(peer.address))?.local;
+    const target = (this.#isHolder(address) ? local : conclusion?.holder) ?? own.join(" or ");
+    return { address, isLocal: this.#parts.roles.of(address) === "holder", target, judgement: conclusion?.judgement };
+  }
+}
+
+function portsAt(listeners: readonly HostListener[], address: IpAddress): Port[] {
+  return listeners
+    .filter((listener) => listensAt(listener, address))
+    .map(({ protocol, port }): Port => `${protocol}/${port}`);
+}
+
+function roundFor(
+  peer: Peer,
+  shared: readonly IpAddress[],
+  conclusions: ReadonlyMap<IpAddress, Conclusion | undefined>,
+): PeerMessage[] {
+  const [address] = shared;
+  if (address === undefined) return [];
+  const lists = shared.map((each) => conclusions.get(each)?.numbers ?? []);
+  const details = lists.flatMap((numbers) => numbers.slice(1)).slice(0, detailsMax);
+  const values = [roundStart, ...lists.flatMap((numbers) => numbers.slice(0, 1)), ...details, roundEnd];
+  return values.map((value) => ({ peer, address, message: { kind: "answer", value } }));
+}
