@@ -1,7 +1,7 @@
 /** The options of `baton drain` and `baton resume`. */
 import type { Check } from "../../../src/core/api/check.ts";
 import type { IgnorableCause } from "../../../src/core/api/maintenance.ts";
-import type { Overrides } from "../../../src/floating/handover/handover.ts";
+import type { Overrides } from "../../../src/floating/handover/settings.ts";
 import type { DrainOptions } from "../floating/drain-options.ts";
 import type { FloatingOptions } from "../floating/host-config.ts";
 import type { CommonOptions } from "../shell.ts";

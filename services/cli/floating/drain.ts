@@ -4,8 +4,9 @@ import type { IpAddress } from "../../../src/core/flow/address.ts";
 import type { SocketEnds } from "../../../src/core/flow/observe.ts";
 import { findDatabaseWarnings } from "../../../src/floating/databases.ts";
 import { entryOf } from "../../../src/floating/draining.ts";
-import { Handover, type Overrides } from "../../../src/floating/handover/handover.ts";
-import { findObstacles } from "../../../src/floating/handover/obstacles.ts";
+import { Handover } from "../../../src/floating/handover/handover.ts";
+import { findObstacles, findUnstartedAgent } from "../../../src/floating/handover/obstacles.ts";
+import type { Overrides } from "../../../src/floating/handover/settings.ts";
 import { drainHost, expectReady, findRefusal } from "../../../src/floating/handover/steps.ts";
 import { InterruptionWatch } from "../../../src/floating/history/interruption-watch.ts";
 import { backupScriptsOf } from "../../../src/floating/keepalived/instances.ts";
@@ -37,7 +38,8 @@ interface Options extends DrainOptions, Overrides, FloatingOptions {
   readonly leftOut?: readonly IpAddress[];
 }
 
-const handoverMinMs = 30_000;
+/** The time that the handover gets, however short the deadline is. */
+const handoverMinMs = { plain: 10_000, patient: 30_000 } as const;
 
 export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
   const { terminal, clock } = shell;
@@ -77,7 +79,10 @@ export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
     if (shortage !== undefined) warn([shortage]);
   }
   const obstacles = findObstacles(kernelReader, settings);
-  const refusal = findRefusal({ handover: obstacles.find(({ refuses }) => refuses) }, caller);
+  const refusal = findRefusal(
+    { handover: obstacles.find(({ refuses }) => refuses) ?? findUnstartedAgent(config) },
+    caller,
+  );
   if (refusal !== undefined) throw caller.errorOf("refused", refusal);
   warn(obstacles);
   // At shutdown the time is short, and nobody can act on these warnings.
@@ -114,12 +119,15 @@ export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
 
 /**
  * A cut needs the move first, and scripts give `baton floating drain` a short deadline to move the addresses without a wait. So both
- * get {@link handoverMinMs}. At shutdown the limit is systemd's.
+ * get more time. At shutdown the limit is systemd's.
  */
 function handoverDeadlineOf(options: Options): Pick<DrainOptions, "deadline" | "onDeadline"> {
   const { deadline, onDeadline, atShutdown, endsAtReboot } = options;
   if (deadline === undefined || atShutdown || waitsPastDeadline(options)) return {};
-  return { deadline: Math.max(deadline, onDeadline === "cut" || endsAtReboot ? handoverMinMs : 0), onDeadline: "fail" };
+  return {
+    deadline: Math.max(deadline, onDeadline === "cut" || endsAtReboot ? handoverMinMs.patient : handoverMinMs.plain),
+    onDeadline: "fail",
+  };
 }
 
 function fateOfLogin(

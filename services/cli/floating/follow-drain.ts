@@ -28,7 +28,7 @@ import type { FloatingOptions, HostConfig } from "./host-config.ts";
 const pollMs = { waiting: 500, cutting: 100 } as const;
 /** The report includes a drain that has ended this long before the wait began. */
 const reportedMs = 60_000;
-/** A cut's deadline may pass before the move. The clients' evidence then gets this much more time. */
+/** A short deadline may pass before the move. The clients' evidence then gets this much more time. */
 const evidenceMs = 15_000;
 
 const overdue: Trouble = {
@@ -143,8 +143,7 @@ async function untilFree(
     }
     const leftMs = waitsPastDeadline(options) ? Number.POSITIVE_INFINITY : deadlineMs - clock.monotonicMs();
     if (progress === undefined || uses.length === 0) {
-      if (leftMs + (options.onDeadline === "cut" ? cutOver + evidenceMs : 0) <= 0)
-        throw late(`, and ${reason.text}`, reason.next);
+      if (leftMs + cutOver + evidenceMs <= 0) throw late(`, and ${reason.text}`, reason.next);
       await clock.sleep(pollMs.cutting, signal);
       continue;
     }

@@ -3,7 +3,7 @@
 import type { ClientEvidence } from "../../core/api/maintenance.ts";
 import { readClientEvidence } from "../clients/evidence-file.ts";
 import type { FloatingKernelReader } from "../kernel-reader.ts";
-import type { HandoverSettings } from "./handover.ts";
+import type { HandoverSettings } from "./settings.ts";
 
 /** What the verdicts call the host on which the command runs. */
 export const thisHost = "this host";

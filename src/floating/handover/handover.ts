@@ -1,20 +1,16 @@
 /** The steps in which this host hands its floating addresses to its peers, and takes them back. */
 
-import type { Check } from "../../core/api/check.ts";
-import type { ClientEvidence, IgnorableCause } from "../../core/api/maintenance.ts";
-import type { LanRates } from "../../core/failover/packet-budget.ts";
+import type { ClientEvidence } from "../../core/api/maintenance.ts";
 import { familyOf, type IpAddress } from "../../core/flow/address.ts";
 import type { FlowKey } from "../../core/flow/flow.ts";
-import type { PortRange } from "../../core/flow/port-range.ts";
 import { type FloatingAddress, peersOf, sharedWith } from "../../host/dataplane/floating/layout.ts";
 import { justFailedMs, type PriorityFloor } from "../../host/dataplane/floating/vrrp-rules.ts";
 import { listDevices } from "../../host/kernel/devices/device.ts";
 import { FrameSocket } from "../../host/kernel/sockets/frame-socket.ts";
-import type { TrySettings } from "../../host/tries/port-tries.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import { runsVrrp } from "../keepalived/presence.ts";
 import { FloatingKernelReader } from "../kernel-reader.ts";
-import { commandMover, type MoverCommands } from "../movers/commands.ts";
+import { commandMover } from "../movers/commands.ts";
 import { keepalivedMover, setVrrpRules } from "../movers/keepalived.ts";
 import type { Mover } from "../movers/mover.ts";
 import type { Trouble } from "../peer-paths.ts";
@@ -24,13 +20,14 @@ import { type Advertised, floorsOf } from "../planned/priorities.ts";
 import { answerOf } from "../planned/questions.ts";
 import { type PeerReadiness, readReadiness } from "../planned/readiness.ts";
 import { announceHeld } from "./announce-held.ts";
-import { type CheckSettings, Checks } from "./checks.ts";
+import { Checks } from "./checks.ts";
 import { readClients } from "./client-facts.ts";
 import { findStoppedPeersMover } from "./mover-facts.ts";
 import { floorsInForce } from "./own-servers.ts";
 import { HandoverFile } from "./record.ts";
 import { RecordedServers } from "./recorded-servers.ts";
 import { findServices, watchUnsurePorts, withConnections } from "./services.ts";
+import type { HandoverSettings } from "./settings.ts";
 import {
   asIfPrepared,
   hasHealthyPeers,
@@ -40,25 +37,6 @@ import {
   unconfirmedText,
   warningsOf,
 } from "./verdict.ts";
-
-/** What the operator demands or accepts of a peer. */
-export interface Overrides {
-  /** The peer need not listen at these ports. */
-  readonly ignorePorts?: readonly PortRange[] | undefined;
-  /** A failed check of the peer's keepalived may have lowered the peer's priority. */
-  readonly ignoreChecks?: boolean | undefined;
-  readonly ignore?: readonly IgnorableCause[] | undefined;
-  readonly check?: readonly Check[] | undefined;
-}
-
-export interface HandoverSettings extends LanRates, Overrides, TrySettings, CheckSettings {
-  /** The peers are asked, but do not prepare. */
-  readonly dryRun?: boolean | undefined;
-  readonly mover?: MoverCommands | undefined;
-  readonly atShutdown?: boolean | undefined;
-  /** The host stays drained after a reboot. */
-  readonly outlastsBoot?: boolean | undefined;
-}
 
 export const moverOf = ({ mover, stateDirectory }: HandoverSettings): Mover =>
   mover === undefined ? keepalivedMover() : commandMover(mover, stateDirectory);

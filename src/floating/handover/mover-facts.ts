@@ -7,8 +7,8 @@ import { isConfiguredFor, runsVrrp } from "../keepalived/presence.ts";
 import { readFaultyInstances } from "../keepalived/states.ts";
 import type { FloatingKernelReader } from "../kernel-reader.ts";
 import { stoppedMoverAnswer } from "../planned/host-answers.ts";
-import type { HandoverSettings } from "./handover.ts";
 import { HandoverFile } from "./record.ts";
+import type { HandoverSettings } from "./settings.ts";
 
 /** A peer repeats its answer twice a second. */
 const answerAgeMaxMs = 1_500;

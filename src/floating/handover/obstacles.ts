@@ -1,11 +1,14 @@
 /** Finds out in advance why this host would refuse a drain. It changes nothing, and asks no peer. */
 
+import { existsSync } from "node:fs";
 import { familyOf, type IpAddress, networkOf } from "../../core/flow/address.ts";
 import { listDevices, type NetworkDevice } from "../../host/kernel/devices/device.ts";
 import { entryOf } from "../draining.ts";
 import type { FloatingKernelReader } from "../kernel-reader.ts";
 import type { Mover, Obstacle } from "../movers/mover.ts";
-import { type HandoverSettings, moverOf } from "./handover.ts";
+import type { Trouble } from "../peer-paths.ts";
+import { moverOf } from "./handover.ts";
+import type { HandoverSettings } from "./settings.ts";
 
 export type { Obstacle };
 
@@ -18,6 +21,13 @@ export function findObstacles(kernelReader: FloatingKernelReader, settings: Hand
     ...mover.obstacles(addresses.some((address) => kernelReader.holds(address))),
     ...findUnkept(mover, kernelReader, settings),
   ];
+}
+
+/** The agent creates the directory in which a command leaves its requests. */
+export function findUnstartedAgent({ stateDirectory }: HandoverSettings): Trouble | undefined {
+  return existsSync(stateDirectory)
+    ? undefined
+    : { found: "baton's agent has never run on this host", next: "start it" };
 }
 
 /**

@@ -4,11 +4,11 @@ import type { Clock } from "../../runtime/clock.ts";
 import type { FloatingKernelReader } from "../kernel-reader.ts";
 import type { OutcomeOf } from "../planned/asked-tries.ts";
 import { type Service, servicesMax } from "../planned/drain-request.ts";
-import type { HandoverSettings } from "./handover.ts";
 import { findStopped, withoutIgnored } from "./own-servers.ts";
 import { OwnTries } from "./own-tries.ts";
 import { HandoverFile, type HandoverRecord } from "./record.ts";
 import { distinctServices, findServices } from "./services.ts";
+import type { HandoverSettings } from "./settings.ts";
 import { portOf } from "./verdict.ts";
 
 export class RecordedServers implements Disposable {

@@ -1,5 +1,5 @@
 /** What `baton drain`, `baton resume` and `baton status` conclude in a pair. Each test continues the one before. */
-import { rmSync, writeFileSync } from "node:fs";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { beforeAll, expect, it, vi } from "vitest";
 import { hasVariants } from "../../support/variants.ts";
 import { configure, failure, startDrain, startPair } from "./draining.ts";
@@ -54,9 +54,13 @@ it("brings the address back without preemption if a bound server fails its check
 });
 
 if (hasVariants)
-  it("ends at the deadline while the peer's agent is stopped, and has that agent run a named check (Z26, Z28)", async () => {
+  it("ends at the deadline while its mover hangs, and has the peer's agent run a named check (Z26, Z28)", async () => {
+    const file = `${lan.directory("lb1")}/agent.yaml`;
+    const before = readFileSync(file);
+    configure(lan, "lb1", 'mover: { drain: sleep 50, resume: "true" }\n');
+    expect(await run("lb1", "drain --deadline 1s")).toMatchObject(failure(1, /has undone.*deadline has passed/s));
+    writeFileSync(file, before);
     await lan.kill("agent-lb2", "SIGKILL");
-    expect(await run("lb1", "drain --deadline 1s")).toMatchObject(failure(1, /not drained.*deadline has passed/s));
     configure(lan, "lb2", `checks: [{ name: fit, command: [grep, -q, "200", ${statusFile("lb2")}] }]\n`);
     lan.startAgent("lb2");
     await lan.untilHealthy("lb1");

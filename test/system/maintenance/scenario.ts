@@ -39,7 +39,7 @@ export async function rebootEachHost(kind: Kind): Promise<void> {
     ["vm-b", "vm-a"],
   ] as const) {
     if (host === "vm-b")
-      expect(await typed(host, "drain --deadline 12s", 1)).toMatch(/[1-9]\d* connections.*stays drained/s);
+      expect(await typed(host, "drain --deadline 5s", 1)).toMatch(/[1-9]\d* connections.*stays drained/s);
     let hasEnded = false;
     const draining = typed(host, "drain", 0).finally(() => {
       hasEnded = true;
