@@ -10,7 +10,7 @@ import { type Bus, BusError, type BusMessage, type StreamRange } from "../cluste
 import { encodeResyncRequest } from "../cluster/bus/resync-request.ts";
 import type { IpAddress } from "../core/flow/address.ts";
 import { flowStreamName, flowSubject, resyncAllSubject, resyncSubject } from "../core/flow/events.ts";
-import { type Clock, systemClock } from "../runtime/clock.ts";
+import type { Clock } from "../runtime/clock.ts";
 import type { Logger } from "../runtime/log.ts";
 import { everyPulse } from "../runtime/pulse.ts";
 import { retry } from "../runtime/retry.ts";
@@ -184,7 +184,7 @@ export class ShardReplica {
 
   /** Follows the stream until the signal aborts. Call {@link load} before. Throws only if the database fails. */
   async run(signal: AbortSignal): Promise<void> {
-    using _asking = everyPulse(systemClock, resyncPaceMs, () => this.#askForSnapshots());
+    using _asking = everyPulse(this.#options.clock, resyncPaceMs, () => this.#askForSnapshots());
     try {
       const end = await retry(() => this.#followUntilFault(signal), {
         signal,

@@ -20,7 +20,7 @@ import {
 } from "../core/placement/replica-phase.ts";
 import { abortable } from "../runtime/abortable.ts";
 import type { Permits } from "../runtime/permits.ts";
-import { isAbort, sleep } from "../runtime/retry.ts";
+import { isAbort } from "../runtime/retry.ts";
 import { ChangeLog } from "./change-log.ts";
 import { type Asked, candidatesFor, chooseCopySource, isReplayCheaper } from "./copy-source.ts";
 import { DatabaseFault } from "./database-fault.ts";
@@ -147,7 +147,7 @@ export class ShardCopy {
           log.warn({ shard }, "no tracker provides a copy of the shard; building it from the event stream");
           break;
         }
-        await sleep(askAgainMs, stop);
+        await clock.sleep(askAgainMs, stop);
       }
       this.#copySource = undefined;
       this.handle("filled");
@@ -224,7 +224,7 @@ export class ShardCopy {
       // Another tracker may have just started and be about to catch up. Two trackers that wait for each other stop
       // after this time.
       if (choice.kind === "nobody" || clock.monotonicMs() >= beganMs + waitMs) return false;
-      await sleep(askAgainMs, signal);
+      await clock.sleep(askAgainMs, signal);
     }
   }
 
@@ -261,12 +261,12 @@ export class ShardCopy {
   async #untilCaughtUp(change: AbortSignal): Promise<void> {
     const { replica } = this;
     while (!isCaughtUp({ lag: replica.lag, complete: replica.complete, taken: this.#taken }))
-      await sleep(caughtUpCheckMs, change);
+      await this.#options.clock.sleep(caughtUpCheckMs, change);
     this.handle("caught-up");
   }
 
   async #untilRelieved(change: AbortSignal): Promise<void> {
-    while (!(await this.#isRelieved(change))) await sleep(relievedCheckMs, change);
+    while (!(await this.#isRelieved(change))) await this.#options.clock.sleep(relievedCheckMs, change);
     change.throwIfAborted();
     this.handle("relieved");
   }
