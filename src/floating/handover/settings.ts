@@ -1,6 +1,7 @@
 /** The options and the configuration of a handover. */
 import type { Check } from "../../core/api/check.ts";
 import type { IgnorableCause } from "../../core/api/maintenance.ts";
+import type { LanRates } from "../../core/failover/packet-budget.ts";
 import type { PortRange } from "../../core/flow/port-range.ts";
 import type { TrySettings } from "../../host/tries/port-tries.ts";
 import type { MoverCommands } from "../movers/commands.ts";

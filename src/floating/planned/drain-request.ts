@@ -41,12 +41,14 @@ const drainRequestSchema = z.object({
 export type Service = Readonly<z.infer<typeof serviceSchema>>;
 export type DrainRequest = Readonly<z.infer<typeof drainRequestSchema>>;
 
+type Stamp = Pick<DrainRequest, "boot" | "since" | "sinceUptimeMs">;
+
+export function stampOfNow(): Stamp & { readonly sinceUptimeMs: number } {
+  return { boot: systemBootId(), since: new Date().toISOString(), sinceUptimeMs: uptime() * 1_000 };
+}
+
 /** How long the drain request has been in its phase. */
-export function ageMsOf({
-  boot,
-  since,
-  sinceUptimeMs,
-}: Pick<DrainRequest, "boot" | "since" | "sinceUptimeMs">): number {
+export function ageMsOf({ boot, since, sinceUptimeMs }: Stamp): number {
   if (sinceUptimeMs === undefined || boot !== systemBootId()) return Date.now() - Date.parse(since);
   return uptime() * 1_000 - sinceUptimeMs;
 }
@@ -110,12 +112,7 @@ export class DrainRequestFile {
   }
 
   #write(fields: Omit<DrainRequest, "since" | "boot">): DrainRequest {
-    const drainRequest = {
-      ...fields,
-      boot: systemBootId(),
-      since: new Date().toISOString(),
-      sinceUptimeMs: uptime() * 1_000,
-    };
+    const drainRequest = { ...fields, ...stampOfNow() };
     writeBootFile(this.path, `${JSON.stringify(drainRequest)}\n`);
     return drainRequest;
   }

@@ -1,11 +1,10 @@
 /** The file in which a command has the agent ask its peers. Unlike a drain request, an inquiry makes no host change its rules. */
-import { uptime } from "node:os";
 import { join } from "node:path";
 import { z } from "zod";
 import { systemBootId } from "../../host/kernel/network-identity.ts";
 import { removeBootFile, writeBootFile } from "../../runtime/boot-file.ts";
 import { addressField } from "../../runtime/config-fields.ts";
-import { ageMsOf, serviceSchema } from "./drain-request.ts";
+import { ageMsOf, serviceSchema, stampOfNow } from "./drain-request.ts";
 import { readRecord } from "./record.ts";
 
 /** The agent stops asking after this time if the command was killed. It exceeds the longest time limit of a check. */
@@ -37,7 +36,7 @@ export class InquiryFile {
 
   /** The agent asks until the result is disposed. It also asks the open questions of another command. */
   ask({ services = [], checks = [] }: Partial<Pick<Inquiry, "services" | "checks">>): Inquiry & Disposable {
-    const time = { boot: systemBootId(), since: new Date().toISOString(), sinceUptimeMs: uptime() * 1_000 };
+    const time = stampOfNow();
     const open = this.read();
     const all = { services: union(services, open?.services), checks: union(checks, open?.checks) };
     writeBootFile(this.path, `${JSON.stringify({ ...time, ...all })}\n`);
