@@ -2,7 +2,13 @@
 
 import type { DrainTerms, EvacuationOrder, EvacuationPlan, PlannedMove } from "../../core/api/evacuation.ts";
 import { accept, type Failure, type Result } from "../../core/api/result.ts";
-import { cutOrderOf, drainRefusal, hasChangedCordonInVain, type MoveOutlook } from "../../core/evacuation/drain.ts";
+import {
+  cordoningOf,
+  cutOrderOf,
+  drainRefusal,
+  hasChangedCordonInVain,
+  type MoveOutlook,
+} from "../../core/evacuation/drain.ts";
 import type { EvacuationRecord } from "../../core/evacuation/progress.ts";
 import { type Port, sortedPorts } from "../../core/flow/port.ts";
 import { portsOutside } from "../../core/flow/port-range.ts";
@@ -39,21 +45,25 @@ export class Drains {
         cordoned: cluster.inventory.cordoned.has(plan.source),
       },
       serverPorts: this.#serverPortsOf(plan.source, () => true),
+      failedTries: failed.filter(({ instance }) => instance === plan.source),
       holderOf: (address) => inventory.address(address)?.instance,
       outlookOf: (move) => this.#outlookOf(move, plan, waysOut.get(move.address), failed),
     });
   }
 
-  /** The ports that the targets must serve. */
+  /** The ports that the targets must serve. A standby that resumes must serve those at which it listened before its drain. */
   portsToTry(plan: EvacuationPlan, { ignorePorts }: DrainTerms, earlier: readonly EvacuationRecord[]): TriedPort[] {
     const waysOut = waysOutOf(plan, earlier);
-    return plan.moves.flatMap((move) => {
+    const before = cordoningOf(earlier)?.drain?.serverPorts ?? [];
+    const failovers = new Set(plan.undo ? this.#failoversTo(plan) : []);
+    return [...plan.moves, ...failovers].flatMap((move) => {
       const { ports, remap } = this.#previewOf(move, plan, waysOut.get(move.address));
       const { source, sourcePrivate, targetPrivate, edge } = remap;
       if (source === undefined || sourcePrivate === undefined || targetPrivate === undefined) return [];
       const target = { instance: move.target, destination: destinationOf(move.address, targetPrivate, edge) };
       const holder = { instance: source, destination: destinationOf(move.address, sourcePrivate, edge) };
-      return portsOutside(ignorePorts, ports).map((port) => ({ port, target, holder }));
+      const needed = failovers.has(move) ? ports.filter((port) => before.includes(port)) : ports;
+      return portsOutside(ignorePorts, needed).map((port) => ({ port, target, holder }));
     });
   }
 
@@ -82,6 +92,15 @@ export class Drains {
     if (record.drain === undefined || !hasChangedCordonInVain(record)) return record;
     const changed = await this.#parts.inventory.cordonInstance(record.source, record.undo === true, "coordinator");
     return changed.ok ? { ...record, drain: { ...record.drain, changedCordon: false } } : record;
+  }
+
+  /** The addresses that stay where they are, and for which the instance is a standby. */
+  #failoversTo({ source, moves }: EvacuationPlan): PlannedMove[] {
+    const { cluster } = this.#parts;
+    const own = new Set([...cluster.heldBy(source), ...moves.map(({ address }) => address)]);
+    return [...cluster.inventory.settings].flatMap(([address, { standbys }]) =>
+      standbys?.includes(source) && !own.has(address) ? { address, target: source } : [],
+    );
   }
 
   /** Empty until the agent has listed its servers. */

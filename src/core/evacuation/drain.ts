@@ -34,6 +34,8 @@ export interface DrainFacts {
   readonly earlier: readonly EvacuationRecord[];
   /** The ports of its servers now. */
   readonly serverPorts: readonly Port[];
+  /** The tries that have failed at the instance itself. */
+  readonly failedTries?: readonly FailedTry[];
   holderOf(address: IpAddress): string | undefined;
   outlookOf(move: PlannedMove): MoveOutlook;
 }
@@ -47,7 +49,13 @@ export function drainRefusal(plan: EvacuationPlan, terms: DrainTerms, facts: Dra
     if (lacking.length > 0) return withoutServer(lackText(move, lacking, outlook), move.target, lacking);
     if (outlook.refusal !== undefined) return reject(outlook.refusal);
   }
-  return undefined;
+  return standbyRefusal(plan, facts);
+}
+
+function standbyRefusal({ source }: EvacuationPlan, { failedTries = [] }: DrainFacts): Failure | undefined {
+  if (failedTries.length === 0) return undefined;
+  const message = `${source} could not take over as a standby: ${failedTriesText(failedTries)} there, but not at the holder`;
+  return withoutServer(message, source, [...new Set(failedTries.map(({ port }) => port))]);
 }
 
 type DeadlineOrder = Extract<RemapOrder, { readonly kind: "deadline" }>;

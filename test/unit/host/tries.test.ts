@@ -1,0 +1,137 @@
+import { once } from "node:events";
+import { type AddressInfo, createServer, type Socket } from "node:net";
+import { describe, expect, onTestFinished, test } from "vitest";
+import type { TryOutcome, TryRequest } from "../../../src/core/serving/tries.ts";
+import type { HostListener } from "../../../src/host/connections/listeners.ts";
+import { PortTries } from "../../../src/host/tries/port-tries.ts";
+import { type TryEnd, tryEndsOf } from "../../../src/host/tries/try-ends.ts";
+import { type Clock, systemClock } from "../../../src/runtime/clock.ts";
+import { ip } from "../../support/fake-cluster.ts";
+
+const web: TryRequest = { address: ip("192.0.2.1"), isPublic: true, port: "tcp/80" };
+
+describe("where a try connects (V20)", () => {
+  const at = (address: string) => ({ protocol: "tcp", address: ip(address), port: 80 }) as const;
+  const socket = (address: string): HostListener => ({ ...at(address), via: "socket", inode: 1 });
+  const rule = (target: string): HostListener => ({
+    ...at("0.0.0.0"),
+    via: "dnat",
+    target: ip(target),
+    targetPort: 81,
+  });
+  const any = socket("0.0.0.0");
+
+  test.each<[string, HostListener[], string[], Partial<TryRequest>]>([
+    ["a wildcard socket", [any], ["127.0.0.1 80"], {}],
+    ["a wildcard socket of IPv6", [any, socket("::")], ["::1 80"], { address: ip("2001:db8::1") }],
+    ["a socket at the private address", [any, socket(web.address)], ["192.0.2.1 80"], { isPublic: false }],
+    ["a container and its proxy", [any, rule("172.17.0.2"), rule("172.17.0.2")], ["172.17.0.2 81", "127.0.0.1 80"], {}],
+    [
+      "a container whose proxy names the public address",
+      [socket(web.address), rule("172.17.0.2")],
+      ["172.17.0.2 81"],
+      {},
+    ],
+    ["a socket at the public address", [any, socket(web.address)], [], {}],
+    ["a socket at another address", [socket("192.0.2.2")], [], {}],
+    ["a rule that leads to the public address", [rule(web.address)], [], {}],
+    ["a rule that leads past a router", [any, rule("172.17.0.2"), rule("198.51.100.1")], [], {}],
+    ["IPVS", [any, { ...at(web.address), port: 0, via: "ipvs", directRouting: false }], [], {}],
+    ["another port", [any], [], { port: "tcp/81" }],
+    ["UDP", [any], [], { port: "udp/80" }],
+  ])("%s", (_, listeners, expected, request) => {
+    const ends = tryEndsOf({ ...web, ...request }, { listeners, isNear: (address) => !address.startsWith("198.") });
+    expect(ends.map(({ host, port }) => `${host} ${port}`)).toEqual(expected);
+  });
+});
+
+const behaviours = {
+  waits: () => undefined,
+  greets: (socket: Socket) => socket.end("hello"),
+  closes: (socket: Socket) => socket.end(),
+  resets: (socket: Socket) => socket.resetAndDestroy(),
+};
+type Behaviour = keyof typeof behaviours | "is absent";
+
+async function serve(via: TryEnd["via"], behaviour: Behaviour) {
+  const state = { behaviour, connections: [] as Socket[] };
+  const server = createServer((socket) => {
+    state.connections.push(socket.on("error", () => undefined).resume());
+    if (state.behaviour !== "is absent") behaviours[state.behaviour](socket);
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  onTestFinished(() => void server.close());
+  // The server keeps the port's number from other tests, and does not listen at the second address.
+  const host = ip(behaviour === "is absent" ? "127.0.0.2" : "127.0.0.1");
+  return Object.assign(state, { end: { via, host, port: (server.address() as AddressInfo).port } });
+}
+
+/** Results age only when the test says so. Each list of ends is one port. */
+function triesOf(ends: TryEnd[][], tryPorts = true) {
+  const state = { nowMs: 0, limitsMs: [] as number[] };
+  const clock: Clock = {
+    ...systemClock,
+    monotonicMs: () => state.nowMs,
+    after(ms, work) {
+      state.limitsMs.push(ms);
+      return systemClock.after(ms, work);
+    },
+  };
+  const tries = new PortTries({ tryPorts }, clock, () => ends);
+  const run = (isControl = false) => tries.run({ requests: ends.map(() => web), isControl });
+  return Object.assign(state, { run, stop: () => tries[Symbol.dispose]() });
+}
+
+describe("a try (V20)", () => {
+  test.each<[Partial<Record<TryEnd["via"], Behaviour>>, TryOutcome]>([
+    [{ socket: "waits" }, "passed"],
+    [{ socket: "greets" }, "passed"],
+    [{ socket: "closes" }, "closed"],
+    [{ socket: "resets" }, "closed"],
+    [{ socket: "is absent" }, "unknown"],
+    [{ dnat: "is absent" }, "refused"],
+    [{ dnat: "is absent", socket: "closes" }, "refused"],
+    [{ dnat: "is absent", socket: "greets" }, "passed"],
+    [{ dnat: "greets", socket: "closes" }, "passed"],
+  ])("of %j has the outcome %s, sends nothing and closes", async (kinds, outcome) => {
+    const servers = await Promise.all(Object.entries(kinds).map(([via, does]) => serve(via as TryEnd["via"], does)));
+    expect(await triesOf([servers.map(({ end }) => end)]).run(true)).toEqual([outcome]);
+    const connections = servers.flatMap((server) => server.connections);
+    await expect.poll(() => connections.every(({ closed }) => closed), { timeout: 10_000 }).toBe(true);
+    expect(connections.filter(({ bytesRead }) => bytesRead > 0)).toEqual([]);
+  });
+
+  test("is not made with tryPorts: false", async () => {
+    const server = await serve("socket", "closes");
+    expect([await triesOf([[server.end]], false).run(), server.connections]).toEqual([["unknown"], []]);
+  });
+
+  test("ends when its owner does", async () => {
+    const tries = triesOf([[(await serve("socket", "waits")).end]]);
+    const running = tries.run();
+    tries.stop();
+    expect(await running).toEqual(["unknown"]);
+  });
+
+  test("serves all addresses and callers of its server for two seconds", async () => {
+    const server = await serve("socket", "greets");
+    const tries = triesOf([[server.end], [server.end]]);
+    await Promise.all([tries.run(), tries.run()]);
+    server.behaviour = "closes";
+    tries.nowMs = 1_999;
+    expect([await tries.run(), server.connections.length]).toEqual([["passed", "passed"], 1]);
+    tries.nowMs = 2_000;
+    expect(await tries.run()).toEqual(["closed", "closed"]);
+  });
+
+  test("is repeated only at the server for which a caller waits, and then waits as long as a control", async () => {
+    const [healthy, starting] = [await serve("socket", "greets"), await serve("socket", "closes")];
+    const tries = triesOf([[healthy.end], [starting.end]]);
+    expect(await tries.run()).toEqual(["passed", "closed"]);
+    starting.behaviour = "greets";
+    tries.nowMs = 5_000;
+    expect([await tries.run(), healthy.connections.length]).toEqual([["passed", "passed"], 1]);
+    await tries.run(true);
+    expect(tries.limitsMs).toEqual([250, 250, 1_000, 1_000, 1_000]);
+  });
+});
