@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { SourceVisits } from "../../core/clients/source-visits.ts";
 import { TargetVisits } from "../../core/clients/target-visits.ts";
-import type { NotedVisit, Visit } from "../../core/clients/visits.ts";
+import type { NotedVisit, ServedVisit, Visit } from "../../core/clients/visits.ts";
 import { familyOf } from "../../core/flow/address.ts";
 import type { VisitReport, VisitWatch } from "../../core/node/clients.ts";
 import { type AgentState, hasSwitched } from "../../core/node/state.ts";
@@ -53,7 +53,7 @@ export class VisitWatcher implements AgentPart {
     const before = this.report();
     const families = new Set(all.map(({ address }) => familyOf(address.private)));
     const noted = [...families].flatMap((family) => this.#parts.notes.visits(family));
-    let served: At<Visit>[] | undefined;
+    let served: At<ServedVisit>[] | undefined;
     for (const watched of all) {
       const { watch, address, visits, movedMs } = watched;
       const isOwn = (visit: At<Visit>): boolean =>

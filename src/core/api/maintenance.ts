@@ -7,8 +7,18 @@ import type { Cause, Explanation } from "./cause.ts";
  * - `unknown`: an agent does not report its clients.
  * - `pending`: clients have come, and it is too early to judge.
  * - `at-source`: new clients still arrive at the host that the address has left.
+ * - `unproven`: senders have come and none was served, but they may all be strangers.
  */
-export const clientOutcomes = ["served", "none", "unknown", "pending", "refused", "unanswered", "at-source"] as const;
+export const clientOutcomes = [
+  "served",
+  "none",
+  "unknown",
+  "pending",
+  "refused",
+  "unanswered",
+  "at-source",
+  "unproven",
+] as const;
 
 /** What the new clients of an address have met since it moved to `target`. */
 export interface ClientEvidence {

@@ -9,7 +9,7 @@ export const failingOutcomes = ["at-source", "refused", "unanswered"] as const;
 export type FailingOutcome = (typeof failingOutcomes)[number];
 /** The first one that a port has decides. */
 export const portOutcomes: readonly (FailingOutcome | "pending")[] = [...failingOutcomes, "pending"];
-export const plainOutcomes = ["pending", "served", "none", "unknown"] as const;
+export const plainOutcomes = ["pending", "served", "unproven", "none", "unknown"] as const;
 
 export interface Finding {
   readonly port: Port;
@@ -42,7 +42,8 @@ export function judgeClients(source: SourceReport | undefined, target: TargetRep
   const findings = [...new Map(all.map((finding) => [`${finding.port} ${finding.outcome}`, finding])).values()];
   if (source.stage === "early") return { findings, otherwise: "pending" };
   if (target.hasServed) return { findings, otherwise: "served" };
-  return { findings, otherwise: source.stage === "expecting" ? "pending" : "none" };
+  if (source.stage === "expecting") return { findings, otherwise: "pending" };
+  return { findings, otherwise: target.wasAsked ? "unproven" : "none" };
 }
 
 export function outcomeOf({ findings, otherwise }: Judgement, ignored: readonly PortRange[] = []): ClientOutcome {

@@ -1,6 +1,15 @@
 /** Remembers whom the source of a move has served, and finds those who still arrive there. Times are monotonic. */
 import { comparePorts, type Port, partsOfPort } from "../flow/port.ts";
-import { keyOfVisit, type NotedVisit, type SourceReport, type Stray, sampleOf, type Visit } from "./visits.ts";
+import {
+  anybody,
+  keyOfVisit,
+  type NotedVisit,
+  type ServedVisit,
+  type SourceReport,
+  type Stray,
+  sampleOf,
+  type Visit,
+} from "./visits.ts";
 
 /** Every move is watched for this long. */
 const earlyMs = 400;
@@ -17,10 +26,14 @@ const repeatedMs = 6_000;
 const recentMs = 2_500;
 /** Arrivals have ceased after this time without one. */
 const ceasedMs = 10_000;
+/** A TCP port serves {@link anybody} if this many senders have just had connections, and none was turned away. */
+const streamSenders = 8;
 
 export class SourceVisits {
   #movedMs: number | undefined;
   #known: readonly Visit[] = [];
+  #ended: readonly Visit[] = [];
+  readonly #guardedPorts = new Set<Port>();
   /** For each port, when a client last arrived. */
   readonly #arrivedMs = new Map<Port, number>();
 
@@ -29,8 +42,9 @@ export class SourceVisits {
   }
 
   /** `served`: the visits of the host's open and recent connections. */
-  noteMove(served: readonly Visit[], nowMs: number): void {
+  noteMove(served: readonly ServedVisit[], nowMs: number): void {
     this.#movedMs = nowMs;
+    this.#ended = served.filter(({ hasEnded }) => hasEnded);
     this.#learn(served, new Set());
   }
 
@@ -38,10 +52,19 @@ export class SourceVisits {
    * `isAnnounced`: the address has left this host, and moves by ARP or neighbour discovery. Routes may take any time to converge,
    * and a private address may have other clients, so arrivals prove nothing otherwise.
    */
-  report(noted: readonly NotedVisit[], isAnnounced: boolean, nowMs: number): SourceReport {
+  report(all: readonly NotedVisit[], isAnnounced: boolean, nowMs: number): SourceReport {
     const movedMs = this.#movedMs;
+    const noted = all.filter(({ client }) => client !== anybody);
     const before = noted.filter(({ atMs }) => atMs.asked < (movedMs ?? nowMs) - inFlightMs);
-    this.#learn(noted.filter(isServed), new Set(before.filter(isTurnedAway).map(keyOfVisit)));
+    for (const visit of noted)
+      if (visit.atMs.asked < (movedMs ?? -Infinity) && isTurnedAway(visit)) this.#guardedPorts.add(visit.port);
+    const served = noted.filter(isServed);
+    const guarded = Array.from(this.#guardedPorts, (port) => ({ client: anybody, port }));
+    this.#learn(
+      [...served, ...streamsIn([...served, ...this.#ended])],
+      new Set([...before.filter(isTurnedAway), ...guarded].map(keyOfVisit)),
+    );
+    this.#ended = [];
     const known = new Set(this.#known.map(keyOfVisit));
     for (const visit of noted)
       if (isServed(visit) || known.has(keyOfVisit(visit)))
@@ -69,6 +92,15 @@ export class SourceVisits {
     for (const key of turnedAway) all.delete(key);
     this.#known = sampleOf(all.values());
   }
+}
+
+/** The sources of datagrams may be forged. */
+function streamsIn(visits: readonly Visit[]): Visit[] {
+  return [...Map.groupBy(visits, ({ port }) => port)]
+    .filter(
+      ([port, ofPort]) => partsOfPort(port).protocol === "tcp" && new Set(ofPort.map(keyOfVisit)).size >= streamSenders,
+    )
+    .map(([port]) => ({ client: anybody, port }));
 }
 
 function isServed({ port, atMs: { completed, answered, admitted } }: NotedVisit): boolean {

@@ -1,6 +1,7 @@
 /** Finds the visits that fail at the host to which an address has moved. Times are monotonic. */
 import { type Port, partsOfPort } from "../flow/port.ts";
 import {
+  anybody,
   type FailedVisit,
   type Fate,
   keyOfVisit,
@@ -18,6 +19,8 @@ const silenceMs = 3_500;
 const bindMs = 5_000;
 /** A port that answers this many senders works, however many others fail. */
 const workingSenders = 16;
+/** A port fails for {@link anybody} with this many senders. */
+const failingSenders = 4;
 
 interface Failure {
   readonly sinceMs: number;
@@ -26,7 +29,9 @@ interface Failure {
 
 export class TargetVisits {
   readonly #sinceMs: number;
+  #wasAsked = false;
   #hasServed = false;
+  readonly #passedPorts = new Set<Port>();
   #failures: ReadonlyMap<string, Failure> = new Map();
   /** Visits that were answered once. If the firewall drops them later, it has limited or banned their sender. */
   #passed: ReadonlySet<string> = new Set();
@@ -37,7 +42,8 @@ export class TargetVisits {
   }
 
   report(noted: readonly NotedVisit[], listening: readonly Port[], nowMs: number): TargetReport {
-    const visits = noted.filter((visit) => this.#has(visit, "asked"));
+    const visits = noted.filter((visit) => this.#has(visit, "asked") && visit.client !== anybody);
+    this.#wasAsked ||= visits.length > 0;
     this.#hasServed ||= visits.some(
       (visit) => this.#has(visit, "answered") && (!isTcp(visit) || this.#has(visit, "completed")),
     );
@@ -58,11 +64,14 @@ export class TargetVisits {
         const fate = fateOf(visit, symptom, failure, nowMs);
         if (fate !== undefined) failed.push({ client: visit.client, port, fate });
       }
+      if (ofPort.some((visit) => this.#passed.has(keyOfVisit(visit)))) this.#passedPorts.add(port);
+      if (failed.length > 0 && !this.#passedPorts.has(port))
+        return [...failed, { client: anybody, port, fate: commonFate(failed) }];
       const others = ofPort.filter((visit) => !failures.has(keyOfVisit(visit)) && passedMs(visit) >= firstMs).length;
       return others > failed.length || others >= workingSenders ? [] : failed;
     });
     this.#failures = failures;
-    return { hasServed: this.#hasServed, failures: sampleOf(reported) };
+    return { wasAsked: this.#wasAsked, hasServed: this.#hasServed, failures: sampleOf(reported) };
   }
 
   #has({ atMs }: NotedVisit, event: VisitEvent): boolean {
@@ -91,6 +100,11 @@ export class TargetVisits {
 }
 
 const isTcp = ({ port }: NotedVisit): boolean => partsOfPort(port).protocol === "tcp";
+
+function commonFate(failed: readonly FailedVisit[]): Fate {
+  const isCommon = (fate: Fate): boolean => failed.filter((visit) => visit.fate === fate).length >= failingSenders;
+  return (["refused", "unanswered"] as const).find(isCommon) ?? "pending";
+}
 
 function passedMs({ atMs: { answered = -Infinity, admitted = -Infinity, completed = -Infinity } }: NotedVisit): number {
   return Math.max(answered, admitted, completed);

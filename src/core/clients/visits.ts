@@ -8,6 +8,17 @@ export interface Visit {
   readonly port: Port;
 }
 
+/**
+ * Stands for all senders, because most clients of a public service come only once. The source has served it at a port with a stream
+ * of different clients. It fails at the target if several senders do, and none is answered.
+ */
+export const anybody = "0.0.0.0" as IpAddress;
+
+export interface ServedVisit extends Visit {
+  /** The connection has ended in the last minute or two. */
+  readonly hasEnded?: boolean;
+}
+
 export const keyOfVisit = ({ client, port }: Visit): string => `${client} ${port}`;
 
 /**
@@ -35,6 +46,8 @@ export interface FailedVisit extends Visit {
 }
 
 export interface TargetReport {
+  /** Any sender has come to a watched port. */
+  readonly wasAsked: boolean;
   readonly hasServed: boolean;
   /** Includes strangers, because only the source can tell them from clients. */
   readonly failures: readonly FailedVisit[];
@@ -73,7 +86,10 @@ export const reportedVisitsMax = 128;
 
 /** The ports take turns. Both hosts prefer the clients with the lowest hashes, so their samples overlap as far as possible. */
 export function sampleOf<V extends Visit>(visits: Iterable<V>): V[] {
-  const hashed = Array.from(visits, (visit) => ({ visit, hash: fnv1a32(keyOfVisit(visit)) }));
+  const hashed = Array.from(visits, (visit) => ({
+    visit,
+    hash: visit.client === anybody ? -1 : fnv1a32(keyOfVisit(visit)),
+  }));
   hashed.sort((one, other) => one.hash - other.hash);
   return [...Map.groupBy(hashed, ({ visit }) => visit.port).values()]
     .flatMap((ofPort) => ofPort.slice(0, reportedVisitsMax).map(({ visit }, rank) => ({ visit, rank })))

@@ -22,8 +22,15 @@ export function offlineNotice({ host, isOffline }: HostFacts): string[] {
 }
 
 export function noClientsNotice({ clients = [] }: HostFacts): string[] {
-  const [first, ...others] = clients.filter(({ outcome }) => outcome === "none");
-  if (first === undefined) return [];
-  const addresses = others.length === 0 ? first.address : `${others.length + 1} of the addresses`;
-  return [`No new client has come to ${addresses} since the move.`];
+  const addressesWith = (wanted: "none" | "unproven"): string[] => {
+    const addresses = clients.flatMap(({ address, outcome }) => (outcome === wanted ? address : []));
+    return addresses.length > 1 ? [`${addresses.length} of the addresses`] : addresses;
+  };
+  return [
+    ...addressesWith("none").map((named) => `No new client has come to ${named} since the move.`),
+    ...addressesWith("unproven").map(
+      (named) =>
+        `No new client of ${named} was served since the move. Those who tried may be strangers, so test it from a client.`,
+    ),
+  ];
 }

@@ -56,7 +56,7 @@ function reportedOutcome({ record, live }: RemapState, world: World): ClientOutc
   // The drain has its own wait for servers that bind the address late.
   const failures = target.failures.filter(({ port }) => !live.binding?.ports.includes(port));
   const hasServed = target.hasServed || record.clients?.firstServedAtMs !== undefined;
-  return outcomeOf(judgeClients(source, { hasServed, failures }), record.needsServersExcept);
+  return outcomeOf(judgeClients(source, { ...target, hasServed, failures }), record.needsServersExcept);
 }
 
 function visitReportOf(name: string, { address, generation }: RemapRecord, { agents }: World): VisitReport | undefined {

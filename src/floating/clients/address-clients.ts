@@ -2,7 +2,7 @@
 import { type Judgement, judgeClients } from "../../core/clients/judgement.ts";
 import { SourceVisits } from "../../core/clients/source-visits.ts";
 import { TargetVisits } from "../../core/clients/target-visits.ts";
-import type { NotedVisit, Visit } from "../../core/clients/visits.ts";
+import type { NotedVisit, ServedVisit } from "../../core/clients/visits.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { Port } from "../../core/flow/port.ts";
 import { judgementIn, numbersOfJudgement, numbersOfReport, type Round, reportIn } from "./messages.ts";
@@ -14,7 +14,7 @@ export interface Look {
   readonly isAnnounced: boolean;
   readonly noted: readonly NotedVisit[];
   readonly listening: readonly Port[];
-  listServed(): readonly Visit[];
+  listServed(): readonly ServedVisit[];
   /** The last round of each peer. It is empty if the peer's agent is older or does not run. */
   readonly rounds: ReadonlyMap<IpAddress, Round>;
   readonly nowMs: number;

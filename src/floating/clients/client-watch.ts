@@ -1,7 +1,7 @@
 /** Watches the clients of the addresses in a planned drain, and tells the peers and the commands what it finds. */
 import { isFailing, outcomeOf } from "../../core/clients/judgement.ts";
 import { pendingMaxMs } from "../../core/clients/source-visits.ts";
-import type { Visit } from "../../core/clients/visits.ts";
+import type { ServedVisit } from "../../core/clients/visits.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import { listenersMax, type Port, sortedPorts } from "../../core/flow/port.ts";
 import { everyPort } from "../../core/serving/server-ports.ts";
@@ -146,7 +146,7 @@ export class ClientWatch implements Disposable {
       ),
       ({ address }) => address,
     );
-    let served: At<Visit>[] | undefined;
+    let served: At<ServedVisit>[] | undefined;
     const concludeOne = ({ address, peers: own }: FloatingAddress): Conclusion | undefined =>
       this.#clients.get(address)?.conclude({
         isHolder: this.#isHolder(address),

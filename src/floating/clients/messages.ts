@@ -17,7 +17,7 @@ export const roundEnd: number = fnv1a32("clients end");
 const jitterMs = 10;
 const udpBit = 1 << 16;
 
-const hashOf = (address: IpAddress, ...words: readonly (string | boolean)[]): number =>
+const hashOf = (address: IpAddress, ...words: readonly string[]): number =>
   fnv1a32(["clients", address, ...words].join(" "));
 
 /** The newest round, from the ages of the numbers in the kernel. Undefined while it is incomplete. */
@@ -28,21 +28,21 @@ export function lastRound(agesMs: ReadonlyMap<number, number>): Round | undefine
   return round.has(roundEnd) ? round : undefined;
 }
 
-export function numbersOfReport(address: IpAddress, { hasServed, failures }: TargetReport): number[] {
+export function numbersOfReport(address: IpAddress, { wasAsked, hasServed, failures }: TargetReport): number[] {
   return [
-    hashOf(address, "holds", hasServed),
+    hashOf(address, "holds", hasServed ? "served" : wasAsked ? "asked" : "idle"),
     ...failures.map((visit) => hashOf(address, keyOfVisit(visit), visit.fate)),
   ];
 }
 
 /** Undefined unless the sender holds the address. The report has only the failures of the `known` visits. */
 export function reportIn(round: Round, address: IpAddress, known: readonly Visit[]): TargetReport | undefined {
-  const hasServed = [true, false].find((value) => round.has(hashOf(address, "holds", value)));
-  if (hasServed === undefined) return undefined;
+  const state = ["served", "asked", "idle"].find((word) => round.has(hashOf(address, "holds", word)));
+  if (state === undefined) return undefined;
   const failures = known.flatMap((visit) =>
     fates.filter((fate) => round.has(hashOf(address, keyOfVisit(visit), fate))).map((fate) => ({ ...visit, fate })),
   );
-  return { hasServed, failures };
+  return { wasAsked: state !== "idle", hasServed: state === "served", failures };
 }
 
 /** A finding takes two numbers. The port can be computed from the first, and the second confirms it. */

@@ -1,5 +1,11 @@
 /** Reads from the kernel who visits some addresses of this host, and whom the host has served there. */
-import { type NotedVisit, type Visit, type VisitEvent, visitEvents } from "../../core/clients/visits.ts";
+import {
+  type NotedVisit,
+  type ServedVisit,
+  type Visit,
+  type VisitEvent,
+  visitEvents,
+} from "../../core/clients/visits.ts";
 import type { AddressFamily, IpAddress } from "../../core/flow/address.ts";
 import type { Port } from "../../core/flow/port.ts";
 import type { Clock } from "../../runtime/clock.ts";
@@ -56,28 +62,29 @@ function visitOf(key: Uint8Array, family: AddressFamily): At<Visit> | undefined 
 }
 
 /** The visits of the open connections at these ports, and of those that have ended in the last minute or two. */
-export function listServedVisits(ports: readonly Port[]): At<Visit>[] {
-  const ofSockets: At<Visit>[] = [];
-  const sockets = scanTcpSockets({ states: afterHandshake }, ({ local, remote, localPort }) => {
-    ofSockets.push({ address: local, client: remote, port: `tcp/${localPort}` });
+export function listServedVisits(ports: readonly Port[]): At<ServedVisit>[] {
+  const ofSockets: At<ServedVisit>[] = [];
+  const sockets = scanTcpSockets({ states: afterHandshake }, ({ local, remote, localPort, state }) => {
+    ofSockets.push({ address: local, client: remote, port: `tcp/${localPort}`, hasEnded: state === "TIME_WAIT" });
   });
   for (const _ of sockets) if (ofSockets.length >= listedMax) break;
   const wanted = new Set(ports);
   return [...ofSockets, ...trackedVisits()].filter(({ port }) => wanted.has(port));
 }
 
-function* trackedVisits(): Generator<At<Visit>> {
+function* trackedVisits(): Generator<At<ServedVisit>> {
   if (!conntrackUsage()?.count) return;
   using netfilter = openConntrack();
   let listed = 0;
   for (const records of streamConntrack(netfilter))
-    for (const { protocol, original, status } of records) {
+    for (const { protocol, original, status, tcpState } of records) {
       if (++listed > listedMax) return;
       if (status & assured)
         yield {
           address: original.destination,
           client: original.source,
           port: `${protocol}/${original.destinationPort}`,
+          hasEnded: tcpState === "TIME_WAIT",
         };
     }
 }

@@ -1,5 +1,7 @@
 /** What the leader makes of the target's reports about its clients. */
+
 import { describe, expect, it } from "vitest";
+import { readVisitReports, visitReportsToProto } from "../../../src/cluster/rpc/codec/visit-codec.ts";
 import { WatchedNodes } from "../../../src/coordinator/failovers/watched-nodes.ts";
 import { previewRemap } from "../../../src/coordinator/requests/preview.ts";
 import type { Snapshots } from "../../../src/coordinator/requests/snapshots.ts";
@@ -7,6 +9,7 @@ import { firstClientText } from "../../../src/core/api/report.ts";
 import { accept } from "../../../src/core/api/result.ts";
 import type { ClientReport, ClientWatch } from "../../../src/core/node/clients.ts";
 import type { Listener } from "../../../src/core/node/status.ts";
+import { clientEvidenceOf } from "../../../src/core/remap/client-evidence.ts";
 import { clientsReached } from "../../../src/core/remap/clients.ts";
 import type { RemapState } from "../../../src/core/remap/record.ts";
 import { failureBehind, reasonToReturn } from "../../../src/core/remap/returns.ts";
@@ -104,6 +107,32 @@ describe("the report of a remap (R30)", () => {
 });
 
 describe("after a remap (R31)", () => {
+  it("clients that arrived at the source stay a trouble until the target serves one, also for a new leader (V31)", async () => {
+    const { cluster, see, stateOf, troubles } = await watchedCluster();
+    const { id, generation } = await cluster.created(publicA, "vm-b");
+    await cluster.until(() => cluster.remap(id).phase === "draining");
+    const evidence = () => clientEvidenceOf(stateOf(id), cluster.cluster.world);
+    expect(evidence().outcome).toBe("unknown");
+    const source = { stage: "judging", known: [], strays: [{ port: "tcp/443", kind: "lasting" }] } as const;
+    const target = { wasAsked: false, hasServed: false, failures: [] };
+    const visits = readVisitReports(visitReportsToProto([{ address: publicA, generation, source, target }]));
+    for (const node of cluster.agents) {
+      const plain = node.status.bind(node);
+      node.status = () => ({ ...plain(), ...visits });
+    }
+    await see({});
+    const failure = { address: publicA, target: "vm-b", outcome: "at-source", ports: ["tcp/443"] };
+    expect(evidence()).toEqual(failure);
+    cluster.node("vm-a").close(publicA);
+    await cluster.until(() => cluster.remap(id).phase === "completed");
+    await see({});
+    expect([evidence(), troubles("vm-b")]).toEqual([failure, [expect.stringContaining("still reach the old host")]]);
+    await see({ reached: true, servedAgoMs: 0 });
+    expect(troubles("vm-b")).toEqual([]);
+    cluster.lead();
+    expect(stateOf(id).record.clientOutcome).toEqual({ outcome: "at-source", ports: ["tcp/443"] });
+  });
+
   it("a holder with all listeners watches nothing, and one that loses its server is watched until it is back", async () => {
     const { cluster, see, troubles } = await watchedCluster();
     const target = cluster.node("vm-b");

@@ -63,8 +63,9 @@ function readSource({ stage, known, strays }: proto.SourceVisits, field: string)
   };
 }
 
-function readTarget({ hasServed, failures }: proto.TargetVisits, field: string): TargetReport {
+function readTarget({ wasAsked, hasServed, failures }: proto.TargetVisits, field: string): TargetReport {
   return {
+    wasAsked,
     hasServed,
     failures: readList(`${field}.failures`, failures, reportedVisitsMax, (visit, at) =>
       fates.filter((fate) => fate === visit.fate).map((fate) => ({ ...readVisit(visit, at), fate })),

@@ -1,7 +1,9 @@
 /** Says which visits the rules of a cluster's agent note. */
-import { familyOf } from "../../../core/flow/address.ts";
+
+import { familyOf, formatPrefix } from "../../../core/flow/address.ts";
 import type { VisitWatch } from "../../../core/node/clients.ts";
 import type { AgentAddress, AgentState } from "../../../core/node/state.ts";
+import { oneOf } from "../nft/one-of.ts";
 import { familyWords } from "../nft/rule-family.ts";
 import type { VisitScope } from "../nft/visit-rules.ts";
 import type { RuleScope } from "./rule-scope.ts";
@@ -29,6 +31,7 @@ export function visitScopes(scopes: readonly RuleScope[]): VisitScope[] {
       const addresses = new Set(visited.map(({ address }) => address.private));
       const indirect = [...new Set(visited.map(({ scope }) => scope))].flatMap((scope) => [
         `${scope.words.saddr} ${scope.state.probeSource}`,
+        ...fromFabric(scope),
         ...scope.state.links
           .filter(({ localPrivate }) => addresses.has(localPrivate))
           .map((link) => scope.fromPeer(link)),
@@ -41,4 +44,12 @@ export function visitScopes(scopes: readonly RuleScope[]): VisitScope[] {
       };
     },
   );
+}
+
+/** Other hosts of the fabric use a private address without the public one. */
+function fromFabric({ state, words }: RuleScope): string[] {
+  const own = visitedAddresses(state).flatMap(({ address }) => (address.onHost === undefined ? address.private : []));
+  return own.length === 0
+    ? []
+    : state.fabric.map((prefix) => `${words.daddr} ${oneOf(own)} ${words.saddr} ${formatPrefix(prefix)}`);
 }

@@ -217,6 +217,7 @@ export interface VisitReport {
 
 /** The traffic of one sender to one port. */
 export interface Visit {
+  /** "0.0.0.0" stands for all senders. */
   client: string;
   port: string;
   /** Of a failure: "pending", "refused" or "unanswered". */
@@ -242,6 +243,8 @@ export interface TargetVisits {
   hasServed: boolean;
   /** A sample, which includes strangers. */
   failures: Visit[];
+  /** Any sender has come to a watched port. */
+  wasAsked: boolean;
 }
 
 /**
@@ -2398,7 +2401,7 @@ export const StrayVisits: MessageFns<StrayVisits> = {
 };
 
 function createBaseTargetVisits(): TargetVisits {
-  return { hasServed: false, failures: [] };
+  return { hasServed: false, failures: [], wasAsked: false };
 }
 
 export const TargetVisits: MessageFns<TargetVisits> = {
@@ -2408,6 +2411,9 @@ export const TargetVisits: MessageFns<TargetVisits> = {
     }
     for (const v of message.failures) {
       Visit.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.wasAsked !== false) {
+      writer.uint32(24).bool(message.wasAsked);
     }
     return writer;
   },
@@ -2441,6 +2447,14 @@ export const TargetVisits: MessageFns<TargetVisits> = {
             message.failures.push(Visit.decode(reader, reader.uint32()));
             continue;
           }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.wasAsked = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2460,6 +2474,7 @@ export const TargetVisits: MessageFns<TargetVisits> = {
     const message = createBaseTargetVisits();
     message.hasServed = object.hasServed ?? false;
     message.failures = object.failures?.map((e) => Visit.fromPartial(e)) || [];
+    message.wasAsked = object.wasAsked ?? false;
     return message;
   },
 };
