@@ -1,7 +1,7 @@
 /** What the leader does for a drain or a resume besides its evacuation. See src/core/evacuation/drain.ts. */
 
 import type { DrainTerms, EvacuationOrder, EvacuationPlan, PlannedMove } from "../../core/api/evacuation.ts";
-import { accept, type Failure, type Result } from "../../core/api/result.ts";
+import type { Failure } from "../../core/api/result.ts";
 import {
   cordoningOf,
   cutOrderOf,
@@ -67,24 +67,25 @@ export class Drains {
     });
   }
 
-  /** Cordons or uncordons the instance. Returns what the first record of the evacuation stores about that. */
-  async begin(order: EvacuationOrder, plan: EvacuationPlan): Promise<Result<Pick<EvacuationRecord, "drain">>> {
+  /** Passes the deadline to the open remaps. Returns what the first record of the evacuation stores about the drain. */
+  async begin(order: EvacuationOrder, plan: EvacuationPlan, earlier: readonly EvacuationRecord[]): Promise<Pick<EvacuationRecord, "drain">> {
     const { source, drain, undo, policy, requestedBy } = order;
-    if (drain === undefined) return accept({});
-    const { cluster, inventory, remaps } = this.#parts;
+    if (drain === undefined) return {};
+    const { cluster, remaps } = this.#parts;
     const changedCordon = cluster.inventory.cordoned.has(source) === (undo === true);
     // The remaps store the ports that matter only with clients.
     const serverPorts = undo ? [] : portsOutside(drain.ignorePorts, this.#serverPortsOf(source, isConfiguredServer));
     // The plan of a resume accepts that the instance lacks ports which only the present holders serve.
     const accepted = undo ? plan.moves.flatMap((move) => this.#outlookOf(move, plan, undefined).lacking) : [];
     const ignorePorts = [...new Set([...drain.ignorePorts, ...accepted])];
-    const changed = await inventory.cordonInstance(source, !undo, requestedBy);
-    if (!changed.ok) return changed;
-    const cutOrder = cutOrderOf(policy);
     // A remap refuses the order only if it is ending already.
-    if (cutOrder !== undefined)
-      await Promise.all(plan.underWay.map(({ id }) => remaps.command(id, cutOrder, requestedBy)));
-    return accept({ drain: { ignorePorts, serverPorts, changedCordon } });
+    await Promise.all(
+      plan.underWay.map((remap) => {
+        const cutOrder = cutOrderOf(remap, policy, drain, earlier);
+        return cutOrder && remaps.command(remap.id, cutOrder, requestedBy);
+      }),
+    );
+    return { drain: { ignorePorts, serverPorts, changedCordon } };
   }
 
   /** Restores the cordon if no address has moved. Returns the same object if it changes nothing. */

@@ -17,7 +17,7 @@ import {
 import type { Remap } from "../../core/api/remap.ts";
 import { accept, type Failure, type Result, refuse } from "../../core/api/result.ts";
 import { useCause } from "../../core/api/use.ts";
-import { cordoningOf } from "../../core/evacuation/drain.ts";
+import { cordoningOf, mayLackCordon } from "../../core/evacuation/drain.ts";
 import { confirmPlan, planEvacuation } from "../../core/evacuation/plan.ts";
 import {
   beginEvacuation,
@@ -29,7 +29,9 @@ import {
   failed,
   hasWaitingMoves,
   keyOfMove,
+  isRepeatOf,
   moveOf,
+  phaseOf,
   observe,
   type ProgressFacts,
   reasonNotToResume,
@@ -93,6 +95,7 @@ export class Evacuations {
     for (const record of this.#open()) {
       const reason = reasonNotToResume(observe(record, this.#facts), stored, options.clock.nowMs(), this.#facts);
       if (reason !== undefined) void this.#turns.take(() => this.#stop(record, reason, "coordinator"));
+      else if (mayLackCordon(record)) void this.#turns.take(() => this.#changeCordon(record.id));
     }
   }
 
@@ -131,7 +134,7 @@ export class Evacuations {
     return this.#turns.take(async () => {
       const { source, idempotencyKey, requestedBy: by } = order;
       const earlier = [...this.#records.values()].find((record) => record.idempotencyKey === idempotencyKey);
-      if (earlier !== undefined) return earlier.source === source ? this.get(earlier.id) : usedKey(earlier);
+      if (earlier !== undefined) return isRepeatOf(earlier, order) ? this.get(earlier.id) : usedKey(earlier);
       const planned = this.plan(order, failedTargets);
       const plan = planned.ok ? confirmPlan(planned.value, order.confirmed) : planned;
       if (!plan.ok) return plan;
@@ -141,15 +144,16 @@ export class Evacuations {
       const record = beginEvacuation(order, plan.value, newId().replace(/^r?/, "e"), clock.nowMs());
       if (record.moves.length > movesMax || this.#open().length >= openMax) return beyondLimits;
       const entry = { by, evacuation: record.id, instance: source, addresses: record.moves.length };
-      const ofDrain = await this.#drains.begin(order, plan.value);
-      if (!ofDrain.ok) return ofDrain;
+      const ofDrain = await this.#drains.begin(order, plan.value, notUndone(this.#recordsOf(source)));
       const first = {
         ...record,
-        ...ofDrain.value,
+        ...ofDrain,
+        ...(ofDrain.drain?.changedCordon && { phase: "moving" as const }),
         ...this.#hosts.fieldsOf(source),
         ...(running && { replaces: running.id }),
       };
-      const begun = await this.#store(first, { action: order.undo ? "evacuation-undo" : "evacuation-start", entry });
+      const stored = await this.#store(first, { action: order.undo ? "evacuation-undo" : "evacuation-start", entry });
+      const begun = stored.ok && first.drain?.changedCordon ? await this.#changeCordon(record.id) : stored;
       if (!begun.ok) return begun;
       if (running !== undefined) await this.#stop(running, replacedBy(record), by);
       this.#advanceLater([record]);
@@ -169,7 +173,7 @@ export class Evacuations {
   /** A user cordons the instance, so its agent may not end its drain any more. */
   overrule(source: string): Promise<Result<unknown>> {
     return this.#turns.take<unknown>(async () => {
-      const record = cordoningOf(notUndone([...this.#records.values()].filter((one) => one.source === source)));
+      const record = cordoningOf(notUndone(this.#recordsOf(source)));
       if (record?.drain === undefined || record.drain.overruled) return accept(undefined);
       return await this.#store({ ...record, drain: { ...record.drain, overruled: true } });
     });
@@ -202,6 +206,21 @@ export class Evacuations {
   noteRemap({ source, phase }: Remap): void {
     if (phase !== "draining" && phase !== "completed" && phase !== "aborted") return;
     this.#advanceLater(this.#open().filter((record) => record.source === source));
+  }
+
+  /** The second write of a drain or a resume. Its record stays `moving` until then, so that a new leader can repeat this. */
+  async #changeCordon(id: string): Promise<Result<Evacuation>> {
+    const record = this.#records.get(id);
+    if (record === undefined) return this.get(id);
+    const changed = await this.#options.inventory.cordonInstance(record.source, !record.undo, record.requestedBy);
+    if (!changed.ok) return changed;
+    this.#hosts.note(record, true);
+    return await this.#store({ ...record, phase: phaseOf(record.moves) });
+  }
+
+  /** Oldest first. */
+  #recordsOf(source: string): readonly EvacuationRecord[] {
+    return [...this.#records.values()].filter((record) => record.source === source);
   }
 
   #open(): readonly EvacuationRecord[] {

@@ -33,15 +33,16 @@ export interface EvacuateRequest extends EvacuationRequest {
   readonly idempotencyKey?: string;
 }
 
-export const drainPolicyOptions = ["deadlineMs", "onDeadline", "cutOverMs", "closeIdleMs"] as const;
+export const resumePolicyOptions = ["checks", "skipChecks", "skipSegmentProof"] as const;
+export const drainPolicyOptions = [...resumePolicyOptions, "deadlineMs", "onDeadline", "cutOverMs", "closeIdleMs"] as const;
 
-/** Takes an instance out of service, as `baton drain` does. */
+/** Starts the moves of a drain. Their end does not mean that the host may be switched off: see `HostRequest`. */
 export interface DrainRequest extends Pick<EvacuateRequest, "source" | "to" | "idempotencyKey"> {
-  /** Brings the instance back instead, as `baton resume` does. */
+  /** Starts the moves of a resume instead. */
   readonly resume?: boolean;
   /** Ports at which a target need not listen. */
   readonly ignorePorts?: readonly PortRange[];
-  /** Not with `resume`. It also applies to remaps from the instance that drain already. */
+  /** A resume takes no deadline and no cuts. They replace those of remaps from the instance that drain already. */
   readonly policy?: Partial<Pick<RemapPolicy, (typeof drainPolicyOptions)[number]>>;
 }
 

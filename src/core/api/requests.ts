@@ -94,11 +94,12 @@ export type RemapOrder =
   | { readonly kind: "abort"; readonly cut?: true }
   | ({ readonly kind: "cut-some" } & FlowSelection)
   | { readonly kind: "share"; readonly percent: number; readonly rampMs?: number }
-  /** Milliseconds from now; absent: no deadline. `cuts` replaces these options, and never removes a deadline. */
+  /** Milliseconds from now; absent: no deadline. With `cuts`, what is absent stays, unless `replaces` is set. */
   | {
       readonly kind: "deadline";
       readonly deadlineMs?: number;
       readonly cuts?: Partial<Pick<RemapPolicy, "onDeadline" | "cutOverMs" | "closeIdleMs">>;
+      readonly replaces?: boolean;
     };
 
 export interface AddressRequest {

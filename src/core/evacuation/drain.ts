@@ -60,15 +60,42 @@ function standbyRefusal({ source }: EvacuationPlan, { failedTries = [] }: DrainF
 
 type DeadlineOrder = Extract<RemapOrder, { readonly kind: "deadline" }>;
 
-/** Gives a remap that began before the drain the drain's cuts. Undefined if the drain cuts nothing. */
-export function cutOrderOf({ deadlineMs, onDeadline, cutOverMs, closeIdleMs }: RemapPolicy): DeadlineOrder | undefined {
-  if (deadlineMs === undefined && closeIdleMs === undefined) return undefined;
+/**
+ * Gives a remap that began before the drain the drain's cuts in place of its own (SPEC V15). An instance only adds to the cuts
+ * that a user has ordered. Undefined: nothing changes.
+ */
+export function cutOrderOf(
+  remap: Remap,
+  policy: RemapPolicy,
+  { isOwn }: DrainTerms,
+  earlier: readonly EvacuationRecord[],
+): DeadlineOrder | undefined {
+  const replaces = hasCuts(remap.policy) && !(isOwn && isCutByUser(remap, earlier));
+  if (!replaces && !hasCuts(policy)) return undefined;
+  const { deadlineMs, onDeadline, cutOverMs, closeIdleMs } = policy;
   const cuts = {
-    ...(deadlineMs !== undefined && { onDeadline }),
+    ...((replaces || deadlineMs !== undefined) && { onDeadline }),
     ...(cutOverMs !== undefined && { cutOverMs }),
     ...(closeIdleMs !== undefined && { closeIdleMs }),
   };
-  return { kind: "deadline", ...(deadlineMs !== undefined && { deadlineMs }), cuts };
+  return { kind: "deadline", ...(deadlineMs !== undefined && { deadlineMs }), cuts, replaces };
+}
+
+function hasCuts({ deadlineMs, closeIdleMs }: RemapPolicy): boolean {
+  return deadlineMs !== undefined || closeIdleMs !== undefined;
+}
+
+function isCutByUser({ id, policy }: Remap, earlier: readonly EvacuationRecord[]): boolean {
+  const kinds = [(one: RemapPolicy) => one.onDeadline === "cut", (one: RemapPolicy) => one.closeIdleMs !== undefined];
+  return kinds.some((cuts) => {
+    const order = earlier.findLast((one) => cuts(one.policy) && one.moves.some(({ remap }) => remap === id));
+    return cuts(policy) && (order === undefined || !isOwnRequest(order));
+  });
+}
+
+/** The leader stores a drain or a resume before it changes the cordon. Whether it may have stopped between the two. */
+export function mayLackCordon({ drain, step, phase }: EvacuationRecord): boolean {
+  return drain?.changedCordon === true && step === 1 && phase === "moving";
 }
 
 /** Of the evacuations that are not undone, the drain that has set the cordon. */
@@ -76,10 +103,10 @@ export function cordoningOf(earlier: readonly EvacuationRecord[]): EvacuationRec
   return earlier.findLast(({ drain }) => drain?.changedCordon);
 }
 
-/** Whether the drain or the resume has changed the cordon, and then failed to move any address. */
+/** Whether the drain or the resume has changed the cordon, and then failed to move any address. A user's cordon stays. */
 export function hasChangedCordonInVain({ drain, moves }: EvacuationRecord): boolean {
   const own = moves.filter(({ adopted }) => !adopted);
-  return drain?.changedCordon === true && own.length > 0 && own.every(({ state }) => state === "failed");
+  return drain?.changedCordon === true && !drain.overruled && own.length > 0 && own.every(({ state }) => state === "failed");
 }
 
 function lackText(move: PlannedMove, lacking: readonly Port[], { failedTries = [] }: MoveOutlook): string {
@@ -99,16 +126,11 @@ function withoutServer(message: string, target: string, ports: readonly Port[]):
 
 function deadlineRefusal(
   { source, policy, underWay }: EvacuationPlan,
-  { isOwn }: DrainTerms,
+  terms: DrainTerms,
   { earlier }: DrainFacts,
 ): Failure | undefined {
-  const isCutByUser = ({ id, policy: { onDeadline } }: Remap): boolean => {
-    const order = earlier.findLast(
-      (one) => one.policy.onDeadline === "cut" && one.moves.some(({ remap }) => remap === id),
-    );
-    return onDeadline === "cut" && (order === undefined || !isOwnRequest(order));
-  };
-  const foreign = isOwn && policy.deadlineMs !== undefined ? underWay.find(isCutByUser) : undefined;
+  const isForeign = (remap: Remap): boolean => remap.policy.onDeadline === "cut" && isCutByUser(remap, earlier);
+  const foreign = terms.isOwn && policy.deadlineMs !== undefined ? underWay.find(isForeign) : undefined;
   if (foreign !== undefined)
     return impossible(
       "ACCESS_DENIED",
@@ -116,8 +138,10 @@ function deadlineRefusal(
       `leave out the deadline, or run  baton drain ${source}  on a control host`,
     );
   // A remap takes a new deadline only while it drains.
-  const early = underWay.find(({ phase }) => phase !== "draining" && phase !== "finalizing");
-  if (early === undefined || cutOrderOf(policy) === undefined) return undefined;
+  const early = underWay
+    .filter(({ phase }) => phase !== "draining" && phase !== "finalizing")
+    .find((remap) => cutOrderOf(remap, policy, terms, earlier) !== undefined);
+  if (early === undefined) return undefined;
   return impossible("REMAP_IN_PROGRESS", `remap ${early.id} is moving ${early.address}`, "try again when it drains");
 }
 

@@ -123,6 +123,11 @@ export function keyOfMove({ id }: Evacuation, { address }: PlannedMove): string 
   return `evacuation.${id}.${address}`;
 }
 
+/** Whether an order with the key of this evacuation is of the same kind, and about the same instance. */
+export function isRepeatOf({ source, undo, drain }: EvacuationRecord, order: EvacuationOrder): boolean {
+  return source === order.source && undo === order.undo && (drain === undefined) === (order.drain === undefined);
+}
+
 /** Whether the evacuation will do all that this order asks for, so that it can take the place of a new one. */
 export function covers(running: Evacuation, order: EvacuationOrder, plan: EvacuationPlan): boolean {
   const targets = new Map(movesIn("waiting", running).map(({ address, target }) => [address, target]));
@@ -245,7 +250,7 @@ export function reasonNotToResume(
   return isIdle && !isThrottled(record, facts) ? "no coordinator has worked on it for more than an hour" : undefined;
 }
 
-function phaseOf(moves: readonly EvacuationMove[]): EvacuationPhase {
+export function phaseOf(moves: readonly EvacuationMove[]): EvacuationPhase {
   const states = new Set(moves.map(({ state }) => state));
   if (states.has("waiting") || states.has("switching")) return "moving";
   if (states.has("draining")) return "draining";

@@ -48,9 +48,10 @@ export function moveDeadline(state: StateIn<"draining">, event: EventOf<"deadlin
   if (refusal !== undefined) return refused(state, refusal.code, refusal.message);
   if (isCutOrdered(state.record))
     return refused(state, "WRONG_PHASE", "the remaining connections are already being reset");
-  const withCuts = { ...state.record.policy, ...event.cuts };
-  const { deadlineMs: _before, ...endless } = withCuts;
-  const policy = event.cuts === undefined ? endless : withCuts;
+  const { deadlineMs: _deadline, ...endless } = state.record.policy;
+  const { cutOverMs: _over, closeIdleMs: _idle, ...uncut } = endless;
+  const kept = event.replaces ? uncut : state.record.policy;
+  const policy = event.cuts === undefined ? endless : { ...kept, ...event.cuts };
   if (event.deadlineMs === undefined) return enter(state, state.record.phase, context, { policy });
   // Clients add the deadline to the date of the drain's start, so the count begins anew from that date.
   const countMs = Math.min(Math.floor(drainedByDateMs(state, context)), deadlineMaxMs - event.deadlineMs);

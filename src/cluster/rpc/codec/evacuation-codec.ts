@@ -1,6 +1,7 @@
 /** Converts evacuations, their plans and their requests to and from protobuf messages. */
 
 import { isDeepStrictEqual } from "node:util";
+import { partsOfCheck } from "../../../core/api/check.ts";
 import {
   type DrainRequest,
   drainPolicyOptions,
@@ -17,6 +18,7 @@ import {
   type PlannedMove,
   parallelDefault,
   parallelMax,
+  resumePolicyOptions,
 } from "../../../core/api/evacuation.ts";
 import { defaultPolicy } from "../../../core/api/policy.ts";
 import { receivedCause } from "../../../core/api/released-phrases.ts";
@@ -110,13 +112,22 @@ const ignoredRangesMax = 256;
 /** Throws a FieldFault. `isOwn`: an agent asks. */
 export function readDrainQuery(request: proto.DrainRequest, isOwn: boolean): EvacuationQuery {
   const query = readEvacuationQuery({ ...request, undo: request.resume });
-  const allowed: readonly string[] = request.resume ? [] : drainPolicyOptions;
+  const allowed: readonly string[] = request.resume ? resumePolicyOptions : drainPolicyOptions;
   const defaults = new Map(Object.entries(defaultPolicy));
   for (const [name, value] of Object.entries(query.policy))
     if (!allowed.includes(name) && !isDeepStrictEqual(value, defaults.get(name)))
-      throw new FieldFault("policy", request.resume ? "empty in a resume" : "only about deadlines and cuts", name);
+      throw new FieldFault("policy", `only about checks${request.resume ? "" : ", deadlines and cuts"}`, name);
+  if (isOwn) expectOwnChecks(query);
   const ignorePorts = readList("ignore_ports", request.ignorePorts, ignoredRangesMax, readPortRange);
   return { ...query, drain: { isOwn, ignorePorts } };
+}
+
+/** An agent may not leave out a user's checks, or have another host send a request behind its firewall. */
+function expectOwnChecks({ undo, policy: { checks = [], skipChecks } }: EvacuationQuery): void {
+  const unless = "unless the command runs on a control host or with a user's certificate";
+  if (skipChecks) throw new FieldFault("policy.skipChecks", `absent, ${unless}`, "true");
+  const request = checks.find((check) => !undo && partsOfCheck(check)?.kind.startsWith("http"));
+  if (request !== undefined) throw new FieldFault("policy.checks", `a TCP port or a name, ${unless}`, request);
 }
 
 /** Throws a FieldFault. */

@@ -10,6 +10,7 @@ import type { SimulatedCluster } from "../../../support/simulated-cluster.ts";
 import {
   allRemaps,
   answerTo,
+  crashAfterRecords,
   evacuationOrder,
   holders,
   remapRequest,
@@ -19,9 +20,13 @@ import {
 
 let keys = 0;
 
+function orderOf({ idempotencyKey = `${keys++}`, ...request }: Partial<DrainRequest>, isOwn = false) {
+  return readDrainOrder({ ...drainToProto({ source: "vm-a", ...request }), idempotencyKey, requestedBy: "ops" }, isOwn);
+}
+
 async function drain(cluster: SimulatedCluster, request: Partial<DrainRequest> = {}, isOwn = false) {
-  const message = { ...drainToProto({ source: "vm-a", ...request }), idempotencyKey: `${keys++}`, requestedBy: "ops" };
-  const answer = await answerTo(cluster, (leader) => leader.evacuations.start(readDrainOrder(message, isOwn)));
+  const order = orderOf(request, isOwn);
+  const answer = await answerTo(cluster, (leader) => leader.evacuations.start(order));
   await cluster.clock.advance(15_000);
   return answer.ok ? "started" : answer.error.message;
 }
@@ -117,7 +122,7 @@ test("a drain's deadline also cuts a remap that has begun before it", async () =
   await drain(cluster);
   await drain(cluster, { policy: { deadlineMs: 50_000, onDeadline: "cut" } });
   expect(await drain(cluster, { policy: { deadlineMs: 3_600_000 } }, true)).toContain("may not change the deadline");
-  await drain(cluster, { policy: { closeIdleMs: 3_600_000 } });
+  await drain(cluster, { policy: { closeIdleMs: 3_600_000 } }, true);
   const remap = async () => (await allRemaps(cluster)).find(({ address }) => address === publicA);
   expect(await remap()).toMatchObject({ phase: "draining" });
   await cluster.clock.advance(20_000);
@@ -182,7 +187,8 @@ test.each<[string, (cluster: SimulatedCluster) => Promise<unknown>]>([
 
 test.each([
   ["a resume that cuts the connections of others", { resume: true, policy: { deadlineMs: 1_000 } }],
-  ["a drain that runs a check at its target", { policy: { checks: ["tcp:22"] } }],
+  ["an agent's drain that sends a request to its target", { policy: { checks: ["http:80/admin"] } }],
+  ["an agent's drain that leaves out the checks of a user", { policy: { skipChecks: true } }],
 ])("%s is invalid", (_what, request) => {
   const message = { ...drainToProto({ source: "vm-a", ...request } as DrainRequest), idempotencyKey: "key" };
   expect(() => readDrainOrder(message, true)).toThrow("policy");
@@ -209,4 +215,55 @@ test("the cluster remembers a drain through any number of later evacuations (V6)
   expect(storedKeys(cluster, "evacuation.")).toContain(key);
   await drain(cluster, { resume: true });
   expect(await holders(cluster)).toEqual(["vm-a", "vm-a"]);
+});
+
+test.each([
+  ["absent", {}],
+  ["longer", { deadlineMs: 3_600_000, onDeadline: "cut" }],
+] as const)("the newest drain's deadline counts, also if it is %s (V15)", async (_what, policy) => {
+  const cluster = await serving();
+  cluster.node("vm-a").open(publicA, 1);
+  await drain(cluster, { policy: { deadlineMs: 40_000, onDeadline: "cut", closeIdleMs: 50_000 } }, true);
+  await drain(cluster, { policy }, true);
+  await cluster.clock.advance(40_000);
+  const remap = (await allRemaps(cluster)).find(({ address }) => address === publicA);
+  expect([remap?.phase, remap?.policy.closeIdleMs]).toEqual(["draining", undefined]);
+});
+
+test.each([
+  ["drain", "vm-a"],
+  ["resume", "vm-a"],
+  ["drain", "vm-c"],
+  ["resume", "vm-c"],
+])("the leader may crash after any first write of a %s of %s (V9)", async (step, source) => {
+  for (const records of [1, 2, 3]) {
+    using cluster = await serving();
+    const resume = step === "resume";
+    if (resume) await drain(cluster, { source }, true);
+    const request = { source, resume, idempotencyKey: "repeated" };
+    const crashing = crashAfterRecords(cluster, records);
+    void (await cluster.leader()).coordinator.evacuations.start(orderOf(request, true));
+    await cluster.clock.until("the crash", () => crashing.hasCrashed);
+    expect(await drain(cluster, request, true)).toBe("started");
+    expect(await cordoned(cluster), `record ${records}`).toEqual(resume ? [] : [source]);
+    if (!resume) expect(await drain(cluster, { source, resume: true }, true), `record ${records}`).toBe("started");
+    expect([await holders(cluster), await cordoned(cluster)]).toEqual([["vm-a", "vm-a"], []]);
+  }
+});
+
+test("a failed drain keeps the cordon that a user has set meanwhile (V9)", async () => {
+  const cluster = await serving();
+  for (const name of ["vm-b", "vm-c"]) listen(cluster, name);
+  await cluster.ask(async (leader) => {
+    await leader.evacuations.start(orderOf({}));
+    return await leader.cordonInstance("vm-a", true, "ops");
+  });
+  await cluster.clock.advance(15_000);
+  expect([await holders(cluster), await cordoned(cluster)]).toEqual([["vm-a", "vm-a"], ["vm-a"]]);
+});
+
+test("a resume with the key of its drain is refused", async () => {
+  const cluster = await serving();
+  await drain(cluster, { idempotencyKey: "upgrade" });
+  expect(await drain(cluster, { idempotencyKey: "upgrade", resume: true })).toContain("was already used");
 });
