@@ -1,18 +1,15 @@
 /** Fails a command while an instance is in use, so that a script does not stop it. */
 import type { BatonClient } from "../../src/cluster/rpc/client/baton-client.ts";
 import type { Remap } from "../../src/core/api/remap.ts";
-import { type Use, type UseFacts, usesOf, usesOfSource, useText } from "../../src/core/api/use.ts";
+import { type Use, type UseFacts, usesOf, usesOfSource } from "../../src/core/api/use.ts";
+import { inUse } from "../../src/core/maintenance/reasons.ts";
 import { exitCodes } from "./exit-code.ts";
 import { CommandFailed } from "./failure.ts";
 import type { Shell } from "./shell.ts";
 
 /** The instance has no part in any address. */
-export async function expectFree(
-  coordinators: BatonClient,
-  instance: string,
-  { withFloating }: { readonly withFloating: boolean } = { withFloating: true },
-): Promise<void> {
-  expectNone(withFloating ? await readUses(coordinators, instance) : usesOf(instance, await readFacts(coordinators)));
+export async function expectFree(coordinators: BatonClient, instance: string): Promise<void> {
+  expectNone(await readUses(coordinators, instance));
 }
 
 export async function readUses(coordinators: BatonClient, instance: string): Promise<readonly Use[]> {
@@ -35,12 +32,9 @@ async function readFacts(coordinators: BatonClient, address?: Remap["address"]):
   return { addresses, remaps: [...before, ...(await open())] };
 }
 
-function expectNone([use]: readonly Use[]): void {
-  if (use === undefined) return;
-  const next = use.kind.startsWith("floating")
-    ? `run baton floating on ${use.instance}`
-    : `see what has changed: baton remaps --address ${use.address}`;
-  throw new CommandFailed(exitCodes.failed, useText(use), next);
+function expectNone(uses: readonly Use[]): void {
+  const [reason] = inUse({ uses });
+  if (reason !== undefined) throw new CommandFailed(exitCodes.failed, reason.text, reason.next);
 }
 
 /** A host can take an address over without a leader, and only its agent reports that. */

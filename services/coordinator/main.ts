@@ -17,6 +17,7 @@ import { controlService } from "../../src/cluster/rpc/server/control-server.ts";
 import { coordinatorFlowService } from "../../src/cluster/rpc/server/coordinator-flows.ts";
 import { coordinatorServices } from "../../src/cluster/rpc/server/coordinator-server.ts";
 import { LeaderProxy } from "../../src/cluster/rpc/server/leader-proxy.ts";
+import { maintenanceService } from "../../src/cluster/rpc/server/maintenance-server.ts";
 import { nodeService } from "../../src/cluster/rpc/server/node-stream.ts";
 import { ownerService } from "../../src/cluster/rpc/server/owner-server.ts";
 import { serveGrpc } from "../../src/cluster/rpc/server/server.ts";
@@ -89,10 +90,8 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
   using peers = new TrackerPeers();
   const epochs = epochLog(config, bus, log);
   const processId = randomBytes(processIdBytes).toString("hex");
-  const metrics: CoordinatorMetrics = coordinatorMetrics({
-    leader: () => coordinator.leader,
-    epoch: () => epochs.current?.epoch,
-  });
+  const epoch = (): bigint | undefined => epochs.current?.epoch;
+  const metrics: CoordinatorMetrics = coordinatorMetrics({ leader: () => coordinator.leader, epoch });
   const layout = (address: IpAddress): Layout => layoutOf(coordinator.leader?.cluster.layouts, address);
   const store = new Store(config, bus, log);
   const publishing = new Publishing({ config, bus, layout, processId, store, metrics, clock, random, log });
@@ -122,6 +121,7 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
     services: [
       nodeService((hello, stream) => coordinator.greet(hello, stream)),
       ...coordinatorServices(calls.api(), onBug).map((service) => proxy.wrap(service)),
+      proxy.wrap(maintenanceService({ api: calls.api(), status, clock }, onBug)),
       proxy.wrap(flowService, ["listFlows"]),
       proxy.wrap(watchService(clusterChanges({ ...sources, status }), clock, onBug)),
       proxy.wrap(ownerService((query, stop) => coordinator.lookupOwners(query, trackers, stop), onBug)),

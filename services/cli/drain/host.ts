@@ -1,5 +1,6 @@
 /** `baton drain` and `baton resume`. They run the steps for floating addresses, those for a cluster's instance, or both. */
 
+import { resumeWaitMs } from "../../../src/core/api/maintenance.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import type { Alongside } from "../floating/alongside.ts";
@@ -8,9 +9,6 @@ import { hasOnlyFloating, type Shell } from "../shell.ts";
 import type { Instance } from "./instance.ts";
 import type { HostOptions } from "./options.ts";
 import { findSubject, type Subject } from "./subject.ts";
-
-/** How long a resume waits for the host's servers by default. */
-const serversMs = 5 * 60_000;
 
 export async function drainHost(shell: Shell, named: string | undefined, options: HostOptions): Promise<ExitCode> {
   const { terminal } = shell;
@@ -51,10 +49,10 @@ async function drainAlone(
 
 export async function resumeHost(shell: Shell, named: string | undefined, options: HostOptions): Promise<ExitCode> {
   const { clock } = shell;
-  const endMs = clock.monotonicMs() + (options.deadline ?? (options.dryRun ? 0 : serversMs));
+  const endMs = clock.monotonicMs() + (options.deadline ?? (options.dryRun ? 0 : resumeWaitMs));
   const subject = await findSubject("resume", named, options);
   await withInstance(shell, subject, options, async (instance) => {
-    const bringBack = instance && (await (await import("./resume-instance.ts")).planResume(instance, endMs));
+    const bringBack = instance && (await (await import("./resume-instance.ts")).planResume(instance));
     const waitMs = Math.max(0, Math.round((endMs - clock.monotonicMs()) / 1_000) * 1_000);
     if (subject.isInPair) await (await import("../floating/resume.ts")).resume(shell, { ...options, waitMs });
     if (!options.dryRun) await bringBack?.();

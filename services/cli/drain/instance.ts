@@ -1,13 +1,13 @@
-/** What the drain and the resume of a cluster's instance share: the connection, the wait for a plan, and its output. */
+/** What the drain and the resume of a cluster's instance share: the connection, the request and the output. */
 import type { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
-import { CallFailed } from "../../../src/cluster/rpc/client/failover.ts";
 import { isUnknownCall } from "../../../src/cluster/rpc/client/leader-calls.ts";
-import type { DrainRequest, EvacuationPlan } from "../../../src/core/api/evacuation.ts";
+import type { HostContext } from "../../../src/cluster/rpc/client/maintenance/host-steps.ts";
+import type { DrainHostRequest } from "../../../src/core/api/maintenance.ts";
 import { findEndpoints } from "../../../src/runtime/discovery.ts";
 import { coordinatorSocket, hostFiles } from "../../../src/runtime/host-paths.ts";
 import { hostSettings } from "../../../src/runtime/host-settings.ts";
 import { withEvacuations } from "../evacuation/calls.ts";
-import type { ProgressView } from "../evacuation/view.ts";
+import { connectionsLine, ProgressView } from "../evacuation/view.ts";
 import { followEvacuation } from "../evacuation/watch.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
@@ -27,8 +27,6 @@ export interface Instance {
 }
 
 type Unconnected = Omit<Instance, "coordinators">;
-
-const pollMs = 500;
 
 export async function connect(instance: Unconnected, body: (instance: Instance) => Promise<void>): Promise<void> {
   const { endpoint, asAgent } = await accessOf(instance);
@@ -50,48 +48,42 @@ async function accessOf({ shell, options, isHere }: Unconnected): Promise<Pick<H
   return { endpoint: actAsMember({ agent: host.agent ?? {} }, []).join(), asAgent: true };
 }
 
-export interface Patience {
-  /** Monotonic milliseconds. */
-  readonly endMs: number;
-  /** Whether to ask again after this refusal. */
-  waitsFor(refusal: CallFailed): boolean;
+export function requestOf({ name, options }: Instance): DrainHostRequest {
+  const { to = [], ignorePorts = [], ignore = [], onDeadline = "fail", dryRun = false } = options;
+  const { deadline, cutOver, closeIdle, check, skipChecks, skipSegmentProof } = options;
+  return {
+    ...{ instance: name, to, ignorePorts, ignore, onDeadline, dryRun },
+    ...(deadline !== undefined && { deadlineMs: deadline }),
+    ...(cutOver !== undefined && { cutOverMs: cutOver }),
+    ...(closeIdle !== undefined && { closeIdleMs: closeIdle }),
+    ...(check && { checks: check }),
+    ...(skipChecks && { skipChecks }),
+    ...(skipSegmentProof && { skipSegmentProof }),
+  };
 }
 
-/** Throws the last refusal. */
-export async function awaitPlan(
-  instance: Instance,
-  request: DrainRequest,
-  patience: Patience,
-): Promise<EvacuationPlan> {
-  const { clock, signal } = instance.shell;
-  for (; ; await clock.sleep(pollMs, signal)) {
-    try {
-      return await instance.coordinators.planDrain(request);
-    } catch (error) {
-      if (isUnknownCall(error)) throw olderLeader(request);
-      if (!(error instanceof CallFailed && clock.monotonicMs() < patience.endMs && patience.waitsFor(error)))
-        throw error;
-    }
-  }
+export function contextOf({ shell, options, coordinators, name, isInPair }: Instance): HostContext {
+  const view = new ProgressView(shell, { source: name, json: options.json, lineOf: connectionsLine });
+  return {
+    calls: coordinators,
+    clock: shell.clock,
+    signal: shell.signal,
+    isInPair,
+    onWaiting: (text) => shell.terminal.note(`Waiting, because ${text}`),
+    show: (id, goal, signal) => followEvacuation(coordinators, { id, goal }, view, signal),
+  };
 }
 
-function olderLeader({ source, resume }: DrainRequest): CommandFailed {
-  const [first, second] = resume ? ["uncordon", "--undo"] : ["cordon", "--wait completed"];
-  return new CommandFailed(
-    exitCodes.refused,
-    "the leading coordinator is too old for this command",
-    `upgrade the control hosts, or run  baton instances ${first} ${source}  and  baton evacuate ${source} ${second}`,
-  );
-}
-
-/** Returns when each address has moved or failed to. If none has moved, the leader has restored the cordon by then. */
-export async function untilSwitched({ shell, coordinators }: Instance, id: string, view: ProgressView): Promise<void> {
-  await followEvacuation(coordinators, { id, goal: "draining" }, view, shell.signal);
-  for await (const { phase } of coordinators.watchEvacuation(id)) if (phase !== "moving") return;
-}
-
-export async function isCordoned({ coordinators, name }: Instance): Promise<boolean> {
-  return (await coordinators.listInstances()).some((one) => one.name === name && one.cordoned);
+export function explainOlderLeader(name: string, command: "drain" | "resume"): (error: unknown) => never {
+  const [first, second] = command === "resume" ? ["uncordon", "--undo"] : ["cordon", "--wait completed"];
+  return (error) => {
+    if (!isUnknownCall(error)) throw error;
+    throw new CommandFailed(
+      exitCodes.refused,
+      "the leading coordinator is too old for this command",
+      `upgrade the control hosts, or run  baton instances ${first} ${name}  and  baton evacuate ${name} ${second}`,
+    );
+  };
 }
 
 /** With --json, standard output has only JSON. */

@@ -2,7 +2,7 @@
 import type { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
 import { CallFailed } from "../../../src/cluster/rpc/client/failover.ts";
 import { isUnknownCall } from "../../../src/cluster/rpc/client/leader-calls.ts";
-import { type ExitCode, exitCodes } from "../exit-code.ts";
+import { type ExitCode, exitCodeOf, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import { type CommonOptions, type Shell, withCoordinators } from "../shell.ts";
 
@@ -27,5 +27,8 @@ function explained(error: unknown): CommandFailed | undefined {
   // An option beyond its limit has the exit code of any other remap of an evacuation that is refused.
   if (error.code === "INVALID_ARGUMENT") return new CommandFailed(exitCodes.failed, error.message);
   const { next } = error.received.details;
-  return next === undefined ? undefined : new CommandFailed(exitCodes.refused, error.message, next);
+  const hasFailed = exitCodeOf[error.code] === exitCodes.failed;
+  return next === undefined
+    ? undefined
+    : new CommandFailed(hasFailed ? exitCodes.failed : exitCodes.refused, error.message, next);
 }

@@ -2,6 +2,8 @@
 export interface Alongside {
   /** Moves the other addresses. The peers have agreed to take the floating ones by then. */
   move(): Promise<void>;
+  /** Moves them back and throws if their clients fail. Call it regularly after the move. */
+  check(): Promise<void>;
   /** Returns when nothing but floating addresses needs the host. */
   untilFree(): Promise<void>;
   /** What has changed, for the message of a failure. Undefined: nothing. */

@@ -110,7 +110,7 @@ export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
         config,
         served,
         { ...options, ...rest, notKept, interruptions, isSuperseded: () => handover.isSuperseded },
-        watch,
+        () => options.alongside?.check().then(watch) ?? watch(),
       );
     },
   });

@@ -4,6 +4,7 @@ import { agentConfigSchema } from "../../../src/agent/config.ts";
 import { Identity } from "../../../src/cluster/authority/identity.ts";
 import { useIdentity } from "../../../src/cluster/authority/own-identity.ts";
 import { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
+import { type HostContext, HostSteps } from "../../../src/cluster/rpc/client/maintenance/host-steps.ts";
 import { knownEndpoints } from "../../../src/cluster/rpc/known-endpoints.ts";
 import { type Evacuation, isOpen } from "../../../src/core/api/evacuation.ts";
 import { loadConfig } from "../../../src/runtime/config.ts";
@@ -14,6 +15,8 @@ import type { Shell } from "../shell.ts";
 import { warningPrinter } from "../watch.ts";
 
 const pollMs = 500;
+/** A coordinator waits up to three seconds for a control host that is off. */
+const verdictMs = 4_000;
 /** A cluster that does not answer delays the shutdown by this much. */
 const firstAnswerMs = 10_000;
 
@@ -47,8 +50,17 @@ export async function evacuateSelf(shell: Shell, withinMs: number, options: Floa
   }
   if (evacuation === undefined) throw new CommandFailed(exitCodes.unreachable, "no leading coordinator has answered");
   expectEvacuated(evacuation);
+  warn(
+    await objectionsTo(name, { calls: coordinators, clock, signal: clock.timeout(verdictMs, signal), isInPair: true }),
+  );
   const back = `${name} is evacuated. To bring its addresses back: baton resume ${name}`;
   terminal.lines([[evacuation.moves.length === 0 ? `${name} has no address to evacuate.` : back]]);
+}
+
+/** Nothing prevents a shutdown, so the reasons against it are only for the journal. */
+async function objectionsTo(instance: string, context: HostContext): Promise<string[]> {
+  const judged = await new HostSteps(context, { instance }, {}).judge(context).catch(() => undefined);
+  return judged?.verdict.reasons.map(({ text }) => text) ?? [];
 }
 
 /** Floating addresses drain at the same time, and that drain has its own result. */

@@ -1,9 +1,9 @@
-/** Gathers the facts about a cluster, with calls that every member may make. */
+/** Gathers the facts about a cluster. Every member may ask. */
 
 import { natsUpgradeAdvice } from "../../../src/cluster/bus/nats-program.ts";
 import { AuthorityClient } from "../../../src/cluster/rpc/client/authority-client.ts";
 import { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
-import { CallFailed } from "../../../src/cluster/rpc/client/failover.ts";
+import { CallFailed, hasCause } from "../../../src/cluster/rpc/client/failover.ts";
 import { askStatus } from "../../../src/cluster/rpc/client/status-client.ts";
 import { type ControlStatus, groupShards, type ServiceStatus, serviceRoleOf } from "../../../src/core/api/status.ts";
 import type { MemberView } from "../../../src/core/api/views.ts";
@@ -74,7 +74,16 @@ export async function unlessSilent<T>(call: Promise<T>, signal: AbortSignal): Pr
 async function nodesOf(leader: BatonClient): Promise<NodeFacts> {
   const lists = [leader.listInstances(), leader.listGateways(), leader.listRemaps({ openOnly: true })] as const;
   const [instances, gateways, openRemaps, floating] = await Promise.all([...lists, leader.listFloatingAddresses()]);
-  return { instances, gateways, openRemaps, floating };
+  const nodes = { instances, gateways, openRemaps, floating };
+  if (!instances.some(({ drained }) => drained)) return nodes;
+  try {
+    const [addresses, members] = await Promise.all([leader.listAddresses(), leader.listMembers()]);
+    return { ...nodes, ofDrains: { addresses, members, remaps: openRemaps } };
+  } catch (error) {
+    // Gateways and trackers may not read these lists.
+    if (hasCause(error, "role")) return nodes;
+    throw error;
+  }
 }
 
 async function accessOf(endpoints: readonly string[], signal: AbortSignal): Promise<AccessFacts | undefined> {

@@ -6,9 +6,10 @@ import { nodeRoles } from "../../../src/cluster/authority/role.ts";
 import { AuthorityClient, type CreatedToken } from "../../../src/cluster/rpc/client/authority-client.ts";
 import { ControlClient } from "../../../src/cluster/rpc/client/control-client.ts";
 import type { CallOptions } from "../../../src/cluster/rpc/client/leader-calls.ts";
+import { HostSteps, type Patience } from "../../../src/cluster/rpc/client/maintenance/host-steps.ts";
 import { checkForms, parseCheck } from "../../../src/core/api/check.ts";
 import { durationForms, parseDuration } from "../../../src/core/api/duration.ts";
-import type { DrainRequest, Evacuation, EvacuationPlan } from "../../../src/core/api/evacuation.ts";
+import type { Evacuation, EvacuationPlan } from "../../../src/core/api/evacuation.ts";
 import { previewWithOptionNames } from "../../../src/core/api/option-names.ts";
 import type { RemapPolicy } from "../../../src/core/api/policy.ts";
 import type { Remap } from "../../../src/core/api/remap.ts";
@@ -42,6 +43,8 @@ function call<Input, Output>(
 const flowsSearchedMax = 200_000;
 const historyMax = 1_000;
 const previewedMovesMax = 20;
+/** The page asks again by itself. */
+const withoutWaiting: Patience = { endMs: 0, waitsFor: () => false };
 
 const text = z.string().max(256);
 const words = z.array(text).max(64).readonly();
@@ -68,12 +71,14 @@ export const calls = {
     shown(context, context.client.createRemap({ ...request, policy: context.parsePolicy(options) }, context.terms)),
   ),
   planDrain: call("read", drain, async (input, context) => {
-    const plan = await context.client.planDrain(drainRequestOf(input), context.terms);
-    return await withPreviews(plan, {}, context);
+    const { plan, verdict } = await stepsOf(input, context).plan(withoutWaiting, context.terms);
+    return { ...(await withPreviews(plan, {}, context)), notices: verdict.notices };
   }),
-  drain: call("change", drain.extend(once), ({ idempotencyKey, ...input }, { client, terms }) =>
-    client.drain({ ...drainRequestOf(input), idempotencyKey }, terms),
-  ),
+  drain: call("change", drain.extend(once), async ({ idempotencyKey, ...input }, context) => {
+    const steps = stepsOf(input, context);
+    await steps.plan(withoutWaiting, context.terms);
+    return await steps.start(context.terms, idempotencyKey);
+  }),
   plan: call("read", evacuation, async ({ options, ...request }, context) => {
     const policy = context.parsePolicy(options);
     return await withPreviews(
@@ -233,14 +238,18 @@ async function invite(
   return await authority.createToken(role, name, durationMsOf(valid));
 }
 
-function drainRequestOf({ cutAfter, ignorePorts, ...request }: z.output<typeof drain>): DrainRequest {
+function stepsOf(
+  { source, resume, cutAfter, ignorePorts }: z.output<typeof drain>,
+  { client, clock, terms }: CallContext,
+): HostSteps {
   const ranges = (ignorePorts.match(/[^\s,]+/g) ?? []).map((word) => {
     const range = word === "all" ? allPorts : parsePortRange(word);
     if (range === undefined) throw new Error(`expected all, or ${portRangeForms}`);
     return range;
   });
-  if (cutAfter === "") return { ...request, ignorePorts: ranges };
-  return { ...request, ignorePorts: ranges, policy: { deadlineMs: durationMsOf(cutAfter), onDeadline: "cut" } };
+  const policy = cutAfter === "" ? {} : { deadlineMs: durationMsOf(cutAfter), onDeadline: "cut" as const };
+  const context = { calls: client, clock, signal: terms.signal };
+  return new HostSteps(context, { instance: source, ignorePorts: ranges }, { resume, policy });
 }
 
 function checkOf(check: string): string {

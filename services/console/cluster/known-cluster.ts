@@ -15,6 +15,7 @@ import {
 import type { Remap } from "../../../src/core/api/remap.ts";
 import type { ControlStatus } from "../../../src/core/api/status.ts";
 import type { FloatingAddressView, GatewayView, InstanceView } from "../../../src/core/api/views.ts";
+import { dutiesIn } from "../../../src/core/status/duties.ts";
 import { judge } from "../../../src/core/status/judge.ts";
 import type { Board } from "../board.ts";
 import { type Link, plain, type Rows } from "../model/tables.ts";
@@ -162,6 +163,9 @@ export class KnownCluster {
     const known = { control, nodes: this.isLost ? undefined : nodes, access: this.#access };
     const nowMs = this.#connection.clock.nowMs();
     const judgement = judge({ ...known, nowMs, isPartial: false, natsUpgradeAdvice });
+    const dutiesOf = dutiesIn({ control, instances: nodes.instances });
+    const empty = nodes.instances.filter(({ addresses }) => addresses.length === 0);
+    this.#board.note("duties", Object.fromEntries(empty.map((one) => [one.name, dutiesOf(one)])));
     this.#board.note("status", judgement.health === "healthy" && this.#outdated.length > 0 ? null : judgement);
   }
 }

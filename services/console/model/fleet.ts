@@ -2,13 +2,15 @@
 
 import { type Explanation, troublesIn } from "../../../src/core/api/cause.ts";
 import { isFailing } from "../../../src/core/api/check.ts";
+import type { Verdict } from "../../../src/core/api/maintenance.ts";
 import { allUses, type Use } from "../../../src/core/api/use.ts";
-import type { SingleFailure } from "../../../src/core/status/single-failures.ts";
+import type { InstanceView } from "../../../src/core/api/views.ts";
+import { mayBeSwitchedOff } from "../../../src/core/maintenance/verdict.ts";
 import { isEnded } from "./curve.ts";
-import type { AddressRow, InstanceRow, RemapRow, Tables } from "./tables.ts";
+import type { AddressRow, InstanceRow, Notes, RemapRow, Tables } from "./tables.ts";
 
-/** `busy` and `idle` are what a host without a cluster knows of a peer. */
-export type InstanceState = "serving" | "draining" | "free" | "cordoned" | "trouble" | "busy" | "idle";
+/** `needed`: it has no clients, but may not be switched off. `busy` and `idle` are what a host without a cluster knows of a peer. */
+export type InstanceState = "serving" | "draining" | "needed" | "free" | "cordoned" | "trouble" | "busy" | "idle";
 
 /** An address of which an instance gets the packets. */
 export interface Holding {
@@ -30,6 +32,8 @@ export interface FleetInstance {
   readonly troubles: readonly string[];
   /** Why its addresses could not fail over. The instance itself works. */
   readonly risks: readonly string[];
+  /** Whether its host may be switched off. */
+  readonly verdict: Verdict;
   /** The most urgent one first. */
   readonly states: readonly InstanceState[];
 }
@@ -53,7 +57,7 @@ export function holdersOf({ addresses, remaps }: Pick<Tables, "addresses" | "rem
 }
 
 /** Instances in trouble come first, then those that drain; otherwise by name. */
-export function fleetOf(tables: FleetTables): readonly FleetInstance[] {
+export function fleetOf(tables: FleetTables, duties: Notes["duties"] = {}): readonly FleetInstance[] {
   const uses = Map.groupBy(usesIn(tables), ({ instance }) => instance);
   const open = [...tables.remaps.values()].filter((remap) => !isEnded(remap));
   const bySource = Map.groupBy(open, ({ source }) => source);
@@ -68,6 +72,12 @@ export function fleetOf(tables: FleetTables): readonly FleetInstance[] {
     const own = uses.get(row.name) ?? [];
     const known = {
       row,
+      verdict: mayBeSwitchedOff({
+        host: row.name,
+        uses: own,
+        clients: row.movedClients as InstanceView["movedClients"],
+        ...duties[row.name],
+      }),
       holdings: holdingsOf(own, tables),
       leaving,
       arriving,
@@ -140,7 +150,7 @@ function troublesOf(row: InstanceRow, leaving: readonly RemapRow[], arriving: re
 }
 
 function statesOf(
-  { row, troubles }: Pick<FleetInstance, "row" | "troubles">,
+  { row, troubles, verdict }: Pick<FleetInstance, "row" | "troubles" | "verdict">,
   uses: readonly Use[],
 ): readonly InstanceState[] {
   const isEnding = ({ kind }: Use): boolean => ["leaving", "floating-connections", "floating-packets"].includes(kind);
@@ -150,7 +160,8 @@ function statesOf(
     trouble: troubles.length > 0,
     draining: uses.some(isEnding),
     serving: !uses.every(isEnding),
-    free: isUnused && row.peer === undefined,
+    needed: isUnused && verdict.reasons.length > 0,
+    free: verdict.reasons.length === 0 && troubles.length === 0 && row.peer === undefined,
     busy: isBusy && troubles.length === 0,
     idle: isUnused && row.peer !== undefined && !isBusy,
     cordoned: row.cordoned === true,
@@ -167,13 +178,4 @@ export function matching(fleet: readonly FleetInstance[], search: string, state:
       (state === "" || states.some((one) => one === state)) &&
       (row.name.includes(wanted) || holdings.some(has) || leaving.some(has)),
   );
-}
-
-/** What stops while the instance's host is off. Undefined if the cluster has a leader without it. */
-export function outageText(
-  name: string,
-  failures: readonly Pick<SingleFailure, "instances">[] = [],
-): string | undefined {
-  const isNeeded = failures.some(({ instances }) => instances?.includes(name));
-  return isNeeded ? "commands and this console stop while this control host is off" : undefined;
 }

@@ -5,6 +5,7 @@ import type { DrainEstimate, DrainSample, FlowGroups } from "../../../src/core/a
 import type { Evacuation } from "../../../src/core/api/evacuation.ts";
 import type { Remap } from "../../../src/core/api/remap.ts";
 import type { AddressView, FloatingHostView, GatewayView, InstanceView } from "../../../src/core/api/views.ts";
+import type { Duties } from "../../../src/core/status/duties.ts";
 import type { Judgement } from "../../../src/core/status/judge.ts";
 import type { RecordedMove } from "../../../src/floating/history/moves.ts";
 import type { PeerView } from "../../../src/floating/survey.ts";
@@ -90,6 +91,8 @@ export interface Notes {
   readonly link: Link;
   /** Null while only the facts of a former leader say that the cluster is healthy. */
   readonly status: Judgement | null;
+  /** What the instances without an address do for the cluster, by their names. */
+  readonly duties: Readonly<Record<string, Duties>>;
   /** Why NATS can't be read; empty if it can. */
   readonly eventsFault: string;
   /** Whether the table `connections` is exact. */

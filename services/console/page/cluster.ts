@@ -50,8 +50,8 @@ export function useFollowedCluster(): Cluster {
   }, []);
   const { instances, addresses, floating, remaps, connections } = tables;
   const fleet = useMemo(
-    () => fleetOf({ instances, addresses, floating, remaps }),
-    [instances, addresses, floating, remaps],
+    () => fleetOf({ instances, addresses, floating, remaps }, notes.duties),
+    [instances, addresses, floating, remaps, notes.duties],
   );
   const counts = useMemo(() => connectionsByOwner(connections), [connections]);
   const isLive = stream === "open" && notes.link?.fault === undefined;

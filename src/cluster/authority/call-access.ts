@@ -46,6 +46,8 @@ export const callAccess: Readonly<Record<string, readonly CallerRole[]>> = {
   "baton.v1.EvacuationService/ListEvacuations": people,
   "baton.v1.EvacuationService/WatchEvacuation": drainReaders,
   "baton.v1.EvacuationService/StopEvacuation": operators,
+  "baton.v1.MaintenanceService/DrainHost": operators,
+  "baton.v1.MaintenanceService/ResumeHost": operators,
   "baton.v1.InventoryService/ListAddresses": drainReaders,
   "baton.v1.InventoryService/AddAddress": operators,
   "baton.v1.InventoryService/RemoveAddress": operators,

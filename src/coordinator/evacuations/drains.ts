@@ -68,7 +68,11 @@ export class Drains {
   }
 
   /** Passes the deadline to the open remaps. Returns what the first record of the evacuation stores about the drain. */
-  async begin(order: EvacuationOrder, plan: EvacuationPlan, earlier: readonly EvacuationRecord[]): Promise<Pick<EvacuationRecord, "drain">> {
+  async begin(
+    order: EvacuationOrder,
+    plan: EvacuationPlan,
+    earlier: readonly EvacuationRecord[],
+  ): Promise<Pick<EvacuationRecord, "drain">> {
     const { source, drain, undo, policy, requestedBy } = order;
     if (drain === undefined) return {};
     const { cluster, remaps } = this.#parts;

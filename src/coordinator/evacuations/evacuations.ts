@@ -18,6 +18,7 @@ import type { Remap } from "../../core/api/remap.ts";
 import { accept, type Failure, type Result, refuse } from "../../core/api/result.ts";
 import { useCause } from "../../core/api/use.ts";
 import { cordoningOf, mayLackCordon } from "../../core/evacuation/drain.ts";
+import { currentDrainOf } from "../../core/evacuation/drain-view.ts";
 import { confirmPlan, planEvacuation } from "../../core/evacuation/plan.ts";
 import {
   beginEvacuation,
@@ -28,12 +29,12 @@ import {
   evacuationOf,
   failed,
   hasWaitingMoves,
-  keyOfMove,
   isRepeatOf,
+  keyOfMove,
   moveOf,
-  phaseOf,
   observe,
   type ProgressFacts,
+  phaseOf,
   reasonNotToResume,
   replacedBy,
   stopped,
@@ -105,8 +106,7 @@ export class Evacuations {
     for (let choice = 0; query.drain !== undefined && choice < choicesMax; choice++) {
       const plan = this.plan(query, failedTargets);
       if (!plan.ok) break;
-      const own = [...this.#records.values()].filter(({ source }) => source === query.source);
-      const earlier = notUndone(own.map((record) => observe(record, this.#facts)));
+      const earlier = notUndone(this.#recordsOf(query.source).map((record) => observe(record, this.#facts)));
       const found = await findFailedTargets(this.#options, this.#drains.portsToTry(plan.value, query.drain, earlier));
       if (found.length === 0) break;
       failedTargets.push(...found);
@@ -323,6 +323,10 @@ export class Evacuations {
       this.#records.delete(oldest);
       this.#useCauses.delete(oldest);
     }
+    const { drains } = this.#options.cluster;
+    const drain = currentDrainOf(this.#recordsOf(record.source));
+    if (drain === undefined) drains.delete(record.source);
+    else drains.set(record.source, drain);
     for (const watcher of this.#watchers) watcher(record.id);
   }
 }

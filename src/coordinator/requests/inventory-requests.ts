@@ -256,6 +256,7 @@ export class InventoryRequests {
         ...(this.#cluster.failoverTroubles.get(name) ?? []),
       ]),
       ...(this.#cluster.inventory.cordoned.has(name) && { cordoned: true }),
+      ...this.#cluster.drainView(name),
       flowsUnknown: node?.connected !== true || status?.flowsUnpublished === true,
       ...(status?.tracking?.bySnapshot && { flowsOnDemand: true }),
       ...(coveredAddresses.length > 0 && { coveredAddresses }),

@@ -5,6 +5,7 @@
  */
 
 import type { Explanation } from "../../core/api/cause.ts";
+import { type CurrentDrain, type DrainView, drainViewOf } from "../../core/evacuation/drain-view.ts";
 import { type IpAddress, prefixContains } from "../../core/flow/address.ts";
 import { changedLayouts, type LayoutMap } from "../../core/flow/layout.ts";
 import {
@@ -55,6 +56,8 @@ export class ClusterState implements Holdings {
   readonly edges = new EdgeIndex();
   /** Why addresses of an instance have no working failover, by its name. */
   failoverTroubles: ReadonlyMap<string, readonly Explanation[]> = new Map();
+  /** By the name of each instance that is drained, or is being resumed. */
+  readonly drains = new Map<string, CurrentDrain>();
   /** Addresses that a standby is ready to take over without a leader. */
   covered: ReadonlySet<IpAddress> = new Set();
   /** The instances whose takeovers are not adopted yet. */
@@ -380,6 +383,11 @@ export class ClusterState implements Holdings {
   project(agents: Iterable<string>, gateways: boolean): void {
     for (const name of new Set(agents)) this.projectNode(name);
     if (gateways) for (const name of this.#gateways.keys()) this.projectNode(name);
+  }
+
+  drainView(name: string): DrainView {
+    const drain = this.drains.get(name);
+    return drain === undefined ? {} : drainViewOf(drain, this.inventory.cordoned.has(name), this);
   }
 
   setEvacuated(name: string, isEvacuated: boolean): void {

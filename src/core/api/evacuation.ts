@@ -34,9 +34,15 @@ export interface EvacuateRequest extends EvacuationRequest {
 }
 
 export const resumePolicyOptions = ["checks", "skipChecks", "skipSegmentProof"] as const;
-export const drainPolicyOptions = [...resumePolicyOptions, "deadlineMs", "onDeadline", "cutOverMs", "closeIdleMs"] as const;
+export const drainPolicyOptions = [
+  ...resumePolicyOptions,
+  "deadlineMs",
+  "onDeadline",
+  "cutOverMs",
+  "closeIdleMs",
+] as const;
 
-/** Starts the moves of a drain. Their end does not mean that the host may be switched off: see `HostRequest`. */
+/** Starts the moves of a drain. Their end does not mean that the host may be switched off: see `DrainHostRequest`. */
 export interface DrainRequest extends Pick<EvacuateRequest, "source" | "to" | "idempotencyKey"> {
   /** Starts the moves of a resume instead. */
   readonly resume?: boolean;

@@ -1,6 +1,9 @@
-/** Taking a host out of service and bringing it back: the evidence and the verdict. */
+/** Taking a host out of service and bringing it back: the requests, the evidence and the verdict. */
 import type { Port } from "../flow/port.ts";
+import type { PortRange } from "../flow/port-range.ts";
 import type { Cause, Explanation } from "./cause.ts";
+import type { PlannedMove, resumePolicyOptions } from "./evacuation.ts";
+import type { RemapPolicy } from "./policy.ts";
 
 /**
  * - `none`: no new client has come.
@@ -61,4 +64,32 @@ export interface Verdict {
   readonly reasons: readonly Reason[];
   /** Sentences that the operator should read in either case. */
   readonly notices: readonly string[];
+}
+
+/** How long a resume waits for the host by default. */
+export const resumeWaitMs = 5 * 60_000;
+
+export interface ResumeHostRequest extends Partial<Pick<RemapPolicy, (typeof resumePolicyOptions)[number]>> {
+  readonly instance: string;
+  /** Ports that the host which gets the clients need not serve. */
+  readonly ignorePorts?: readonly PortRange[];
+  readonly ignore?: readonly IgnorableCause[];
+  /** The call fails after this time. Default: a drain has no limit, and a resume waits five minutes for the host. */
+  readonly deadlineMs?: number;
+  /** Returns the plan or throws its refusal, and changes nothing. */
+  readonly dryRun?: boolean;
+}
+
+export const deadlineActions = ["fail", "cut", "wait", "keep"] as const;
+
+export interface DrainHostRequest extends ResumeHostRequest, Partial<Pick<RemapPolicy, "cutOverMs" | "closeIdleMs">> {
+  /** Possible targets. Default: all other instances. */
+  readonly to?: readonly string[];
+  /** Default: `fail`, after which the host stays drained. The others are those of a remap. */
+  readonly onDeadline?: (typeof deadlineActions)[number];
+}
+
+/** Of a drain or a resume that has succeeded, or of its dry run. */
+export interface HostReport extends Pick<Verdict, "notices"> {
+  readonly moves: readonly PlannedMove[];
 }

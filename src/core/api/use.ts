@@ -1,4 +1,4 @@
-/** Decides whether an instance is free: it is if it has no use. Commands, evacuations and the console all ask here. */
+/** The addresses and connections that need an instance. src/core/maintenance decides whether its host may be switched off. */
 import type { Cause } from "./cause.ts";
 
 /** Why clients of an address depend on an instance. */

@@ -8,6 +8,7 @@ import type { HostingReadiness } from "../placement/candidate.ts";
 import type { ReplicaPhase } from "../placement/replica-phase.ts";
 import type { Cause, TroubleLists } from "./cause.ts";
 import type { AddressEdge } from "./edge.ts";
+import type { ClientEvidence } from "./maintenance.ts";
 import type { AddressUpdate } from "./requests.ts";
 
 export interface PortView {
@@ -79,6 +80,10 @@ export interface InstanceView extends HeldBack, TroubleLists {
   readonly coveredAddresses?: readonly IpAddress[];
   /** Evacuations and failovers do not choose it. */
   readonly cordoned?: boolean;
+  /** It is cordoned after a drain, so its host may go off at any time. */
+  readonly drained?: boolean;
+  /** For each address that its drain or its open resume has moved. */
+  readonly movedClients?: readonly ClientEvidence[];
 }
 
 export interface GatewayView extends HeldBack, TroubleLists {

@@ -106,7 +106,9 @@ export function cordoningOf(earlier: readonly EvacuationRecord[]): EvacuationRec
 /** Whether the drain or the resume has changed the cordon, and then failed to move any address. A user's cordon stays. */
 export function hasChangedCordonInVain({ drain, moves }: EvacuationRecord): boolean {
   const own = moves.filter(({ adopted }) => !adopted);
-  return drain?.changedCordon === true && !drain.overruled && own.length > 0 && own.every(({ state }) => state === "failed");
+  return (
+    drain?.changedCordon === true && !drain.overruled && own.length > 0 && own.every(({ state }) => state === "failed")
+  );
 }
 
 function lackText(move: PlannedMove, lacking: readonly Port[], { failedTries = [] }: MoveOutlook): string {

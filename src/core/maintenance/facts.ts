@@ -57,6 +57,8 @@ export interface HostFacts {
   readonly isOffline?: boolean | undefined;
   /** A floating address of the host, if the drain does not run there. */
   readonly remoteFloating?: string | undefined;
+  /** Addresses of which it is a standby, and which no standby is ready to take over. */
+  readonly uncovered?: readonly string[] | undefined;
   readonly control?: ControlFacts | undefined;
   readonly shards?: ShardFacts | undefined;
 }

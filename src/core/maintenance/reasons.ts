@@ -7,7 +7,7 @@ import type { Fault, HostFacts } from "./facts.ts";
 
 const portsNamedMax = 5;
 
-export function inUse({ uses = [] }: HostFacts): Reason[] {
+export function inUse({ uses = [] }: Pick<HostFacts, "uses">): Reason[] {
   return uses.map((use) => {
     const cause = useCause(use);
     const next =
@@ -94,6 +94,17 @@ export function stoppedControlServices({ host, control }: HostFacts): Reason[] {
 export function offline({ host, isOffline }: HostFacts): Reason[] {
   if (!isOffline) return [];
   return refusal("offline", { found: `the agent of ${host} is not connected`, next: "start it, and try again" });
+}
+
+export function notYetStandby({ host, uncovered: [address] = [] }: HostFacts): Reason[] {
+  if (address === undefined) return [];
+  const text = `${host} is a standby of ${address}, and is not ready to take it over`;
+  return [{ cause: "mover", action: "wait", text, next: "mend what  baton instances  names" }];
+}
+
+/** A resume is the remedy for clients that fail at other hosts, so only those of this host count. */
+export function ofOwnClients(find: (facts: HostFacts) => Reason[]): (facts: HostFacts) => Reason[] {
+  return ({ host, clients }) => find({ host, clients: clients?.filter(({ target }) => target === host) });
 }
 
 export function drained({ host, isDrained }: HostFacts): Reason[] {

@@ -13,7 +13,9 @@ import {
   inUse,
   leavingShards,
   neededForMajority,
+  notYetStandby,
   offline,
+  ofOwnClients,
   ownMover,
   peersMover,
   pendingClients,
@@ -45,14 +47,15 @@ const switchOff: Question = {
 
 const service: Question = {
   reasons: [
-    failingClients,
+    ofOwnClients(failingClients),
     offline,
     stoppedServers,
     stoppedControlServices,
     ownMover,
     failedChecks,
     drained,
-    pendingClients,
+    notYetStandby,
+    ofOwnClients(pendingClients),
   ],
   notices: [],
 };

@@ -1,13 +1,21 @@
 /** Everything that the judgement of a cluster knows. */
 import type { Remap } from "../api/remap.ts";
 import type { ControlStatus } from "../api/status.ts";
-import type { FloatingAddressView, GatewayView, InstanceView } from "../api/views.ts";
+import type { AddressView, FloatingAddressView, GatewayView, InstanceView, MemberView } from "../api/views.ts";
 
 export interface NodeFacts {
   readonly instances: readonly InstanceView[];
   readonly gateways: readonly GatewayView[];
   readonly openRemaps: readonly Pick<Remap, "id" | "phase" | "waitingFor" | "stall">[];
   readonly floating?: readonly FloatingAddressView[];
+  /** What the verdict about a drained instance needs too. Absent if there is none, or the caller may not read this. */
+  readonly ofDrains?:
+    | {
+        readonly addresses: readonly AddressView[];
+        readonly remaps: readonly Remap[];
+        readonly members: readonly MemberView[];
+      }
+    | undefined;
 }
 
 export interface CertificateFact {

@@ -4,21 +4,16 @@ import { type Cause, troublesIn } from "../api/cause.ts";
 import type { ShardCopies } from "../api/status.ts";
 import { clientsUnserved, unservedCause } from "./clients.ts";
 import { certificatesFinding, clocksFinding, hasDateFault, nodeRoles } from "./dates.ts";
+import { drainedAndFree, drainedButNeeded, stillDraining } from "./drained-hosts.ts";
 import type { Facts, NodeFacts } from "./facts.ts";
 import { isRunning, type Layout, validCertificates } from "./layout.ts";
+import type { Observation } from "./observation.ts";
 import { serviceTroubles } from "./service-troubles.ts";
 import { count, listed, subject } from "./words.ts";
 
 /** `failure`: remaps or packets have stopped. `warning`: they work, and something needs mending. `note`: nothing is wrong. */
 export const severities = ["failure", "warning", "note"] as const;
 export type Severity = (typeof severities)[number];
-
-interface Observation {
-  readonly text: string;
-  readonly next?: string;
-  /** Of the refusal, waits, troubles or held-back nodes that the text sums up. */
-  readonly causes?: readonly Cause[];
-}
 
 export interface Finding extends Observation {
   /** Stays the same in later versions, unlike the texts. */
@@ -47,6 +42,7 @@ const checks: readonly Check[] = [
   ["shards-without-copy", "failure", shardsWithoutCopy],
   ["clients-unserved", "failure", clientsUnserved],
   ["remaps-stalled", "failure", remapsStalled],
+  ["drained-but-needed", "warning", drainedButNeeded],
   ["service-troubles", "warning", (_facts, layout) => serviceTroubles(layout)],
   ["clocks-differ", "warning", clocksFinding],
   ["certificates-invalid", "warning", certificatesFinding],
@@ -65,6 +61,8 @@ const checks: readonly Check[] = [
   ["remaps-waiting", "warning", remapsWaiting],
   ["certificates-expire", "warning", certificatesExpire],
   ["authority-expires", "warning", authorityExpires],
+  ["still-draining", "note", stillDraining],
+  ["drained-and-free", "note", drainedAndFree],
   ["store-adopted", "note", storeAdopted],
   ["no-nodes", "note", noNodes],
   ["nats-too-old-to-grow", "note", (facts, layout) => (hasCopies(facts) ? undefined : natsTooOld(facts, layout))],

@@ -3,7 +3,8 @@
  * is named after its coordinator. Pure.
  */
 import { hostNameOf } from "../api/control-host.ts";
-import type { NatsServerStatus, ServiceStatus } from "../api/status.ts";
+import type { ControlStatus, NatsServerStatus, ServiceStatus } from "../api/status.ts";
+import type { InstanceView } from "../api/views.ts";
 import type { CertificateFact, Facts } from "./facts.ts";
 
 export type Hosted<T> = T & { readonly host: string };
@@ -18,16 +19,19 @@ export interface Layout {
 }
 
 export function layoutOf(facts: Facts): Layout {
-  const services = expectedServices(facts);
+  return layoutOfServices(expectedServices(facts), facts.control);
+}
+
+export function layoutOfServices(services: readonly ServiceStatus[], control: ControlStatus): Layout {
   const hosts = new Map<string, string>();
   const named = ["coordinator", "hosted-tracker", "tracker"].flatMap((role) =>
     services.filter((one) => one.role === role),
   );
-  for (const { address, name } of [...named, ...facts.control.natsServers])
+  for (const { address, name } of [...named, ...control.natsServers])
     if (address !== "" && name !== "" && !isServerId(name) && !hosts.has(address)) hosts.set(address, hostNameOf(name));
   const placed = services.map((one) => ({ ...one, host: hosts.get(one.address) ?? hostNameOf(one.name) }));
   const trackers = placed.filter(({ role }) => role !== "coordinator");
-  const natsServers = facts.control.natsServers.map((one) => ({
+  const natsServers = control.natsServers.map((one) => ({
     ...one,
     host: hosts.get(one.address) ?? one.endpoint,
   }));
@@ -39,6 +43,13 @@ export function layoutOf(facts: Facts): Layout {
     hostOfTracker: (name) => ofTracker?.get(name) ?? hostNameOf(name),
     hostOfNats: (name) => ofNats?.get(name) ?? name,
   };
+}
+
+/** Undefined if the instance shares its host with no coordinator and no NATS server. */
+export function controlHostOf({ name, privateAddresses }: InstanceView, layout: Layout): string | undefined {
+  return [...layout.coordinators, ...layout.natsServers].find(
+    ({ host, address }) => host === name || privateAddresses.some((own) => own === address),
+  )?.host;
 }
 
 export function isRunning({ state }: ServiceStatus): boolean {

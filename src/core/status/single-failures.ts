@@ -1,6 +1,6 @@
 /** The hosts whose failure the cluster would not survive, given what runs now. Pure. */
 import type { Facts } from "./facts.ts";
-import { isRunning, type Layout } from "./layout.ts";
+import { controlHostOf, isRunning, type Layout } from "./layout.ts";
 import { count, listed } from "./words.ts";
 
 export interface SingleFailure {
@@ -51,11 +51,7 @@ function instancesOn(
   { nodes }: Facts,
   layout: Layout,
 ): Pick<SingleFailure, "instances" | "lostAddresses"> {
-  const own = [...layout.coordinators, ...layout.natsServers].filter((one) => one.host === host);
-  const here = (nodes?.instances ?? []).filter(
-    ({ name, privateAddresses }) =>
-      name === host || privateAddresses.some((one) => own.some(({ address }) => address === one)),
-  );
+  const here = (nodes?.instances ?? []).filter((instance) => controlHostOf(instance, layout) === host);
   const lost = here.flatMap(({ addresses, coveredAddresses }) =>
     addresses.filter((one) => !coveredAddresses?.includes(one)),
   );

@@ -33,6 +33,13 @@ export type {
   PlannedMove as Move,
 } from "../../core/api/evacuation.ts";
 export type { RemapGoal } from "../../core/api/goal.ts";
+export type {
+  ClientEvidence,
+  DrainHostRequest,
+  HostReport,
+  IgnorableCause,
+  ResumeHostRequest,
+} from "../../core/api/maintenance.ts";
 export type { Ownership } from "../../core/api/owner.ts";
 export type { ChannelKind, OnDeadline, RemapPolicy, ReturnPath, UnknownPolicy } from "../../core/api/policy.ts";
 export type {

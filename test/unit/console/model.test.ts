@@ -7,7 +7,7 @@ import { parsePolicy } from "../../../services/cli/console/command-line.ts";
 import { commandLine, optionWords } from "../../../services/console/model/command-line.ts";
 import { countText } from "../../../services/console/model/count.ts";
 import { isNoOlder, merged, type Sample, samplesMax, samplesOf } from "../../../services/console/model/curve.ts";
-import { connectionsByOwner, fleetOf, matching, outageText } from "../../../services/console/model/fleet.ts";
+import { connectionsByOwner, fleetOf, matching } from "../../../services/console/model/fleet.ts";
 import { outlookOf } from "../../../services/console/model/outlook.ts";
 import type { Tables } from "../../../services/console/model/tables.ts";
 import { trafficOf } from "../../../services/console/model/traffic.ts";
@@ -168,10 +168,14 @@ describe("the command line of a dialog", () => {
   });
 });
 
-it("says what stops without a free instance that is the only control host", () => {
-  const failures = [{}, { instances: ["vm-a"] }];
-  expect(outageText("vm-a", failures)).toContain("commands and this console stop");
-  expect(outageText("vm-b", failures)).toBeUndefined();
+it.each([
+  ["the only control host", { control: { need: "only", stopped: [], absent: [] } }, "free", "commands and connection"],
+  ["needed for the majority", { control: { need: "majority", stopped: [], absent: [] } }, "needed", "no leader"],
+  ["hosting shards", { shards: { leaving: 3, staying: 0 } }, "needed", "3 shards"],
+] as const)("shows the verdict about an empty instance that is %s", (_what, duties, state, text) => {
+  const [shown] = fleetOf(tablesOf([instance("vm-a")], []), { "vm-a": duties });
+  expect(shown?.states).toEqual([state]);
+  expect(JSON.stringify(shown?.verdict)).toContain(text);
 });
 
 it("names the account of a requester whose environment has no user", () => {

@@ -1,16 +1,13 @@
 /** The dialog that does what `baton drain` or `baton resume` does. It shows the plan first. */
 import type { JSX } from "preact";
 import { optionWords } from "../../model/command-line.ts";
-import { outageText } from "../../model/fleet.ts";
-import { useCall, useCluster } from "../cluster.ts";
-import { Command } from "../parts/command.tsx";
-import { Notice, sentence } from "../parts/layout.tsx";
+import { useCall } from "../cluster.ts";
+import { Notice } from "../parts/layout.tsx";
 import { ask } from "../server.ts";
 import { Dialog, Field, useFields, useIdempotencyKey } from "./dialog.tsx";
 import { PlanSection, previewEveryMs } from "./move.tsx";
 
 export function DrainDialog({ source, resume }: { readonly source: string; readonly resume: boolean }): JSX.Element {
-  const { tables, notes } = useCluster();
   const [fields, field] = useFields({ cutAfter: "", ignorePorts: "" });
   const request = { source, resume, cutAfter: fields.cutAfter.trim(), ignorePorts: fields.ignorePorts.trim() };
   const { cutAfter, ignorePorts } = request;
@@ -22,15 +19,14 @@ export function DrainDialog({ source, resume }: { readonly source: string; reado
     "--on-deadline": cutAfter && "cut",
     "--ignore-ports": ignorePorts,
   });
-  const isInPair = [...tables.floating.values()].some(({ hosts }) => hosts.some(({ instance }) => instance === source));
-  const outage = resume ? undefined : outageText(source, notes.status?.singleFailures);
+  const notices = answer?.value?.notices.join(" ");
   return (
     <Dialog
       title={`${verb} ${source}`}
       command={[verb.toLowerCase(), source, ...options]}
       confirm={verb}
       isDanger={cutAfter !== ""}
-      isReady={isCurrent && answer?.value !== undefined && !isInPair}
+      isReady={isCurrent && answer?.value !== undefined}
       run={() => ask("drain", { ...request, idempotencyKey })}
     >
       <p>
@@ -38,13 +34,7 @@ export function DrainDialog({ source, resume }: { readonly source: string; reado
           ? `${source} gets back the addresses that it had.`
           : `${source} gives its addresses and shards away, and gets no new ones until you resume it.`}
       </p>
-      {isInPair && (
-        <Notice tone="warn">
-          {source} also has floating addresses, which the console can't move. Run{" "}
-          <Command text={`baton ${verb.toLowerCase()}`} /> as root on that host.
-        </Notice>
-      )}
-      {outage && <Notice tone="warn">{sentence(outage)}</Notice>}
+      {notices && <Notice tone="warn">{notices}</Notice>}
       <div class="fields">
         {!resume && <Field label="Reset what is left after" hint="such as 10m" {...field("cutAfter")} />}
         <Field label="Ports that need no server" hint="such as tcp/9100" {...field("ignorePorts")} />

@@ -21,7 +21,7 @@ export const previewEveryMs = 5_000;
 function useTargets(source: string): readonly (readonly [string, string])[] {
   const { fleet } = useCluster();
   const cost = ({ states, holdings }: FleetInstance): number =>
-    states.every((state) => state === "free" || state === "serving") ? holdings.length : Number.MAX_SAFE_INTEGER;
+    states.every((state) => ["free", "needed", "serving"].includes(state)) ? holdings.length : Number.MAX_SAFE_INTEGER;
   const [targets] = useState(() =>
     fleet
       .filter(({ row }) => row.name !== source)

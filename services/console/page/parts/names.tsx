@@ -12,6 +12,7 @@ import { Badge, type Tone } from "./layout.tsx";
 export const stateLooks: Readonly<Record<InstanceState, { readonly name: string; readonly tone: Tone }>> = {
   serving: { name: "Serving", tone: "busy" },
   draining: { name: "Draining", tone: "warn" },
+  needed: { name: "Needed", tone: "warn" },
   free: { name: "Free", tone: "good" },
   cordoned: { name: "Cordoned", tone: "plain" },
   busy: { name: "Busy", tone: "warn" },

@@ -4,7 +4,7 @@ import type { ComponentChildren, JSX } from "preact";
 import { counted, formatCount } from "../../../../src/core/api/units.ts";
 import { countText } from "../../model/count.ts";
 import { isEnded } from "../../model/curve.ts";
-import { type FleetInstance, matching, outageText } from "../../model/fleet.ts";
+import { type FleetInstance, matching } from "../../model/fleet.ts";
 import type { RemapRow, Session } from "../../model/tables.ts";
 import { useCluster } from "../cluster.ts";
 import { AddHost } from "../dialogs/host.tsx";
@@ -188,14 +188,14 @@ export function Connections({
 
 /** When the instance will be free. */
 export function FreeWhen({
-  instance: { row, states, leaving, holdings, troubles },
+  instance: { row, states, leaving, holdings, troubles, verdict },
 }: {
   readonly instance: FleetInstance;
 }): ComponentChildren {
   const moves = useMoves((move) => move.state === "draining" && move.source === row.name && move.remaining > 0);
-  const outage = outageText(row.name, useCluster().notes.status?.singleFailures);
   if (troubles.length > 0) return <span class="dim">not known</span>;
-  if (states.includes("free")) return outage === undefined ? "now" : `now, but ${outage}`;
+  if (states.includes("free")) return verdict.notices.length === 0 ? "now" : `now. ${verdict.notices.join(" ")}`;
+  if (states.includes("needed")) return `not yet: ${verdict.reasons[0]?.text}`;
   if (!states.includes("serving")) {
     if (row.peer) return <span class="dim">not known here</span>;
     // Each holding is a floating address that has left. Only one with an open move has an estimate.

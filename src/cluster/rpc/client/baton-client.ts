@@ -16,6 +16,7 @@ import type {
   EvacuationRequest,
 } from "../../../core/api/evacuation.ts";
 import { hasReached, type RemapGoal } from "../../../core/api/goal.ts";
+import type { DrainHostRequest, HostReport, ResumeHostRequest } from "../../../core/api/maintenance.ts";
 import { type EndingOrder, remapBack, showsEffect } from "../../../core/api/order-effect.ts";
 import type { Ownership } from "../../../core/api/owner.ts";
 import { optionsToConfirm } from "../../../core/api/policy.ts";
@@ -29,6 +30,7 @@ import type {
   RemapFilter,
   RemapRequest,
 } from "../../../core/api/requests.ts";
+import type { ControlStatus } from "../../../core/api/status.ts";
 import type {
   AddressView,
   BucketsSet,
@@ -41,6 +43,7 @@ import type {
 } from "../../../core/api/views.ts";
 import { parseIpAddress, sortedIpAddresses } from "../../../core/flow/address.ts";
 import type { Flow } from "../../../core/flow/flow.ts";
+import { systemClock } from "../../../runtime/clock.ts";
 import { findIdentityFile, isServerList, namedEndpoints, type ServerList } from "../../../runtime/discovery.ts";
 import { Identity } from "../../authority/identity.ts";
 import { ClusterServiceClient } from "../../gen/baton/v1/cluster.ts";
@@ -301,6 +304,23 @@ export class BatonClient implements Disposable {
     return valid(
       evacuationFromProto(await this.#calls.change(EvacuationServiceClient, "evacuateSelf", message, options)),
     );
+  }
+
+  /** Does what `baton drain` does. Resolves when the instance's host may be switched off. */
+  async drainHost(request: DrainHostRequest, options?: CallOptions): Promise<HostReport> {
+    const { drainHost } = await import("./maintenance/host-drain.ts");
+    return await drainHost({ calls: this, clock: systemClock, signal: this.#calls.bounded(options) }, request);
+  }
+
+  /** Does what `baton resume` does. Resolves when the instance is in service. */
+  async resumeHost(request: ResumeHostRequest, options?: CallOptions): Promise<HostReport> {
+    const { resumeHost } = await import("./maintenance/host-resume.ts");
+    return await resumeHost({ calls: this, clock: systemClock, signal: this.#calls.bounded(options) }, request);
+  }
+
+  /** What one coordinator sees of the control plane. */
+  async getStatus(options?: CallOptions): Promise<ControlStatus> {
+    return await (await import("./status-client.ts")).getStatus(this.#calls, options);
   }
 
   /** Returns the moves of {@link drain}, or throws its refusal, and changes nothing. */

@@ -8,6 +8,7 @@ import { controlStatusFromProto } from "../codec/status-codec.ts";
 import { dial, unary } from "./client.ts";
 import { CallFailed } from "./failover.ts";
 import { hedge } from "./hedge.ts";
+import type { CallOptions, LeaderCalls } from "./leader-calls.ts";
 
 /** A coordinator waits up to three seconds for other servers. */
 const deadlineMs = 6_000;
@@ -52,4 +53,9 @@ export async function askStatus(endpoints: readonly string[], signal: AbortSigna
       true,
     );
   }
+}
+
+/** Asks the coordinator that has answered these calls last. */
+export async function getStatus(calls: LeaderCalls, options: CallOptions | undefined): Promise<ControlStatus> {
+  return controlStatusFromProto(await calls.ask(StatusServiceClient, "getStatus", {}, options));
 }

@@ -1,6 +1,7 @@
 /** Converts the addresses, instances and gateways of InventoryService to and from protobuf messages. */
 
 import type { AddressEdge } from "../../../core/api/edge.ts";
+import { clientOutcomes } from "../../../core/api/maintenance.ts";
 import { type AddressUpdate, standbysMax } from "../../../core/api/requests.ts";
 import type { Result } from "../../../core/api/result.ts";
 import type { AddressView, FloatingAddressView, GatewayView, InstanceView } from "../../../core/api/views.ts";
@@ -140,6 +141,8 @@ export function instanceToProto(view: InstanceView): InstanceMessage {
     flowsOnDemand: view.flowsOnDemand ?? false,
     coveredAddresses: [...(view.coveredAddresses ?? [])],
     cordoned: view.cordoned ?? false,
+    drained: view.drained ?? false,
+    movedClients: (view.movedClients ?? []).map((evidence) => ({ ...evidence, ports: [...evidence.ports] })),
   };
 }
 
@@ -163,6 +166,15 @@ export function instanceFromProto(message: InstanceMessage): Result<InstanceView
       ),
     }),
     ...(message.cordoned && { cordoned: true }),
+    ...(message.drained && { drained: true }),
+    ...(message.movedClients.length > 0 && {
+      movedClients: readList("moved_clients", message.movedClients, addressesMax, (one, field) => ({
+        address: readAddress(`${field}.address`, one.address),
+        target: readName(`${field}.target`, one.target),
+        outcome: clientOutcomes.find((known) => known === one.outcome) ?? "unknown",
+        ports: one.ports.map((port) => readServicePort(port, `${field}.ports`)),
+      })),
+    }),
   }));
 }
 

@@ -10,6 +10,7 @@ import { ClusterServiceService } from "../../../../src/cluster/gen/baton/v1/clus
 import { ControlServiceService } from "../../../../src/cluster/gen/baton/v1/control.ts";
 import { EvacuationServiceService } from "../../../../src/cluster/gen/baton/v1/evacuation.ts";
 import { InventoryServiceService } from "../../../../src/cluster/gen/baton/v1/inventory.ts";
+import { MaintenanceServiceService } from "../../../../src/cluster/gen/baton/v1/maintenance.ts";
 import { NodeServiceService } from "../../../../src/cluster/gen/baton/v1/node.ts";
 import { OwnerServiceService } from "../../../../src/cluster/gen/baton/v1/owner.ts";
 import { RemapServiceService } from "../../../../src/cluster/gen/baton/v1/remap.ts";
@@ -27,6 +28,7 @@ import { testAuthority, testIdentity } from "../../../support/identities.ts";
 const definitions: readonly ServiceDefinition[] = [
   AuthorityServiceService,
   ControlServiceService,
+  MaintenanceServiceService,
   ClusterServiceService,
   EvacuationServiceService,
   StatusServiceService,

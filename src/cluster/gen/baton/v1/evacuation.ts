@@ -142,8 +142,8 @@ export interface DrainRequest {
   /** Ports at which a target need not listen: "9100", "tcp/9100" or "udp/5000-5100". */
   ignorePorts: string[];
   /**
-   * Only `deadline_ms`, `on_deadline`, `cut_over_ms` and `close_idle_ms`, and none of them with `resume`. They also
-   * apply to remaps from the instance that drain already.
+   * Only the checks, `skip_checks` and `skip_segment_proof`. Without `resume` also `deadline_ms`, `on_deadline`,
+   * `cut_over_ms` and `close_idle_ms`. These four replace those of remaps from the instance that drain already.
    */
   policy:
     | RemapPolicyRequest
@@ -1543,7 +1543,7 @@ export const EvacuationServiceService = {
    * Cordons the instance and evacuates it. With `resume`, it uncordons the instance and brings its addresses back.
    * The refusal has the cause `no-server` if a target lacks a port that clients use. If no address could leave, the
    * leader removes its cordon again. An agent may name only its own instance, chooses no targets, and resumes only
-   * what it has drained itself.
+   * what it has drained itself. Only MaintenanceService says when the host may be switched off.
    */
   drain: {
     path: "/baton.v1.EvacuationService/Drain" as const,
@@ -1617,7 +1617,7 @@ export interface EvacuationServiceServer extends UntypedServiceImplementation {
    * Cordons the instance and evacuates it. With `resume`, it uncordons the instance and brings its addresses back.
    * The refusal has the cause `no-server` if a target lacks a port that clients use. If no address could leave, the
    * leader removes its cordon again. An agent may name only its own instance, chooses no targets, and resumes only
-   * what it has drained itself.
+   * what it has drained itself. Only MaintenanceService says when the host may be switched off.
    */
   drain: handleUnaryCall<DrainRequest, Evacuation>;
   getEvacuation: handleUnaryCall<GetEvacuationRequest, Evacuation>;
@@ -1703,7 +1703,7 @@ export interface EvacuationServiceClient extends Client {
    * Cordons the instance and evacuates it. With `resume`, it uncordons the instance and brings its addresses back.
    * The refusal has the cause `no-server` if a target lacks a port that clients use. If no address could leave, the
    * leader removes its cordon again. An agent may name only its own instance, chooses no targets, and resumes only
-   * what it has drained itself.
+   * what it has drained itself. Only MaintenanceService says when the host may be switched off.
    */
   drain(request: DrainRequest, callback: (error: ServiceError | null, response: Evacuation) => void): ClientUnaryCall;
   drain(

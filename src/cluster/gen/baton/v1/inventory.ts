@@ -177,6 +177,20 @@ export interface Instance {
   heldBackCause: string;
   /** The cause of each of `troubles`, in the same order. See WaitingFor.cause. */
   troubleCauses: string[];
+  /** It is cordoned after a drain, so its host may go off at any time. */
+  drained: boolean;
+  /** For each address that its drain or its open resume has moved. */
+  movedClients: MovedClients[];
+}
+
+/** What the new clients of an address have met since it moved to `target`. */
+export interface MovedClients {
+  address: string;
+  target: string;
+  /** "served", "none", "unproven", "unknown", "pending", "refused", "unanswered" or "at-source". Read other words as "unknown". */
+  outcome: string;
+  /** The ports at which they fail, such as "tcp/443". */
+  ports: string[];
 }
 
 export interface ListInstancesRequest {
@@ -1528,6 +1542,8 @@ function createBaseInstance(): Instance {
     coveredAddresses: [],
     heldBackCause: "",
     troubleCauses: [],
+    drained: false,
+    movedClients: [],
   };
 }
 
@@ -1577,6 +1593,12 @@ export const Instance: MessageFns<Instance> = {
     }
     for (const v of message.troubleCauses) {
       writer.uint32(250).string(v!);
+    }
+    if (message.drained !== false) {
+      writer.uint32(320).bool(message.drained);
+    }
+    for (const v of message.movedClients) {
+      MovedClients.encode(v!, writer.uint32(330).fork()).join();
     }
     return writer;
   },
@@ -1706,6 +1728,22 @@ export const Instance: MessageFns<Instance> = {
             message.troubleCauses.push(reader.string());
             continue;
           }
+          case 40: {
+            if (tag !== 320) {
+              break;
+            }
+
+            message.drained = reader.bool();
+            continue;
+          }
+          case 41: {
+            if (tag !== 330) {
+              break;
+            }
+
+            message.movedClients.push(MovedClients.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1739,6 +1777,99 @@ export const Instance: MessageFns<Instance> = {
     message.coveredAddresses = object.coveredAddresses?.map((e) => e) || [];
     message.heldBackCause = object.heldBackCause ?? "";
     message.troubleCauses = object.troubleCauses?.map((e) => e) || [];
+    message.drained = object.drained ?? false;
+    message.movedClients = object.movedClients?.map((e) => MovedClients.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseMovedClients(): MovedClients {
+  return { address: "", target: "", outcome: "", ports: [] };
+}
+
+export const MovedClients: MessageFns<MovedClients> = {
+  encode(message: MovedClients, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.address !== "") {
+      writer.uint32(10).string(message.address);
+    }
+    if (message.target !== "") {
+      writer.uint32(18).string(message.target);
+    }
+    if (message.outcome !== "") {
+      writer.uint32(26).string(message.outcome);
+    }
+    for (const v of message.ports) {
+      writer.uint32(34).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): MovedClients {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseMovedClients();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.target = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.outcome = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.ports.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<MovedClients>, I>>(base?: I): MovedClients {
+    return MovedClients.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<MovedClients>, I>>(object: I): MovedClients {
+    const message = createBaseMovedClients();
+    message.address = object.address ?? "";
+    message.target = object.target ?? "";
+    message.outcome = object.outcome ?? "";
+    message.ports = object.ports?.map((e) => e) || [];
     return message;
   },
 };

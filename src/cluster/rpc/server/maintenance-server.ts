@@ -1,0 +1,97 @@
+/** MaintenanceService: runs the library's drain and resume inside the leader, for callers that have only gRPC. */
+import { randomUUID } from "node:crypto";
+import { type DrainHostRequest, type HostReport, ignorableCauses } from "../../../core/api/maintenance.ts";
+import { accept, type Result, reject } from "../../../core/api/result.ts";
+import type { ControlStatus } from "../../../core/api/status.ts";
+import type { Clock } from "../../../runtime/clock.ts";
+import { type MaintenanceRequest, MaintenanceServiceService } from "../../gen/baton/v1/maintenance.ts";
+import { CallFailed } from "../client/failover.ts";
+import { checked } from "../client/leader-calls.ts";
+import { callFailed, type HostCalls } from "../client/maintenance/calls.ts";
+import { drainHost } from "../client/maintenance/host-drain.ts";
+import { resumeHost } from "../client/maintenance/host-resume.ts";
+import { drainToProto, readDrainOrder, readDrainQuery } from "../codec/evacuation-codec.ts";
+import { readOneOf, readText } from "../codec/fields.ts";
+import { readPolicy } from "../codec/policy-codec.ts";
+import type { CoordinatorApi } from "./coordinator-server.ts";
+import { handlers, type OnBug, Refusal } from "./handler.ts";
+import type { Service } from "./server.ts";
+
+export interface MaintenanceParts {
+  readonly api: CoordinatorApi;
+  readonly status: () => Promise<ControlStatus>;
+  readonly clock: Clock;
+}
+
+export function maintenanceService(parts: MaintenanceParts, onBug: OnBug): Service {
+  const handlerOf = (run: typeof drainHost, resume: boolean) =>
+    handlers(onBug)(
+      (message: MaintenanceRequest) => ({
+        request: readRequest(message, resume),
+        by: readText("requested_by", message.requestedBy),
+      }),
+      async ({ request, by }, signal): Promise<Result<HostReport>> => {
+        try {
+          return accept(await run({ calls: localCalls(parts, by), clock: parts.clock, signal }, request));
+        } catch (error) {
+          if (error instanceof CallFailed) return reject(error.received);
+          if (signal.aborted)
+            return reject({ code: "ABORTED_BY_OPERATOR", message: "the caller has cancelled the call" });
+          throw error;
+        }
+      },
+      ({ moves, notices }) => ({ moves: [...moves], notices: [...notices] }),
+    );
+  return [
+    MaintenanceServiceService,
+    { drainHost: handlerOf(drainHost, false), resumeHost: handlerOf(resumeHost, true) },
+  ];
+}
+
+/** Throws a FieldFault. */
+function readRequest(message: MaintenanceRequest, resume: boolean): DrainHostRequest {
+  const policy = message.policy && { ...message.policy, ...(resume && { deadlineMs: undefined }) };
+  const query = readDrainQuery({ ...message, source: message.instance, resume, policy, idempotencyKey: "" }, false);
+  return {
+    ...readPolicy(message.policy),
+    ...(!message.policy?.onDeadline && { onDeadline: "fail" }),
+    instance: query.source,
+    to: query.to,
+    ignorePorts: query.drain?.ignorePorts ?? [],
+    ignore: message.ignore.map((word) => readOneOf("ignore", ignorableCauses, word)),
+    dryRun: message.dryRun,
+  };
+}
+
+export function localCalls({ api, status }: MaintenanceParts, requestedBy: string): HostCalls {
+  const { evacuations } = api;
+  const all = { pageSize: 0, pageToken: "" };
+  return {
+    planDrain: (request) => answerOf(evacuations.plan(checked(() => readDrainQuery(drainToProto(request), false)))),
+    drain: (request) => {
+      const message = { ...drainToProto(request), idempotencyKey: randomUUID(), requestedBy };
+      return answerOf(evacuations.start(checked(() => readDrainOrder(message, false))));
+    },
+    watchEvacuation: (id, { signal }) => evacuations.watch(id, signal),
+    stopEvacuation: (id) => answerOf(evacuations.stop(id, requestedBy)),
+    cordonInstance: (name, cordoned) => answerOf(api.cordonInstance(name, cordoned, requestedBy)),
+    listInstances: async () => (await answerOf(api.listInstances(all))).items,
+    listAddresses: async () => (await answerOf(api.listAddresses({ ...all, instance: "" }))).items,
+    listFloatingAddresses: () => answerOf(api.listFloatingAddresses("")),
+    listRemaps: async (_open, { signal }) =>
+      (
+        await answerOf(
+          api.listRemaps({ ...all, address: undefined, openOnly: true, pageSize: Number.MAX_SAFE_INTEGER }, signal),
+        )
+      ).items,
+    listMembers: () => answerOf(api.listMembers()),
+    getStatus: status,
+  };
+}
+
+/** A coordinator that does not lead ends the call at once, so that the caller asks the leader. */
+async function answerOf<T>(call: Promise<Result<T>>): Promise<T> {
+  const result = await call;
+  if (result.ok) return result.value;
+  throw result.error.code === "NOT_LEADER" ? new Refusal(result.error) : callFailed(result.error);
+}
