@@ -9,7 +9,6 @@ import { isNodeRole } from "../../authority/role.ts";
 import { AuthorityServiceClient } from "../../gen/baton/v1/authority.ts";
 import { knownEndpoints } from "../known-endpoints.ts";
 import { Failover } from "./failover.ts";
-import { Renewal } from "./renewal.ts";
 
 const intervalMs = 30_000;
 const ownerWrites = 0o200;
@@ -64,6 +63,7 @@ export class PersonEndpoints implements Disposable {
     if (answer.rotating) this.#rotation = mayChange(identity) ? "followed" : "missed";
     if (!mayChange(identity)) return;
     known.save();
+    const { Renewal } = await import("./renewal.ts");
     await new Renewal({ identity, coordinators, endpoints: () => [] }).follow(answer, this.#end.signal);
   }
 }

@@ -196,9 +196,11 @@ it.each([
 
 it("a drain passes only its own cuts to an earlier remap", () => {
   const policies = [{}, { closeIdleMs: 1 }, { deadlineMs: 2, cutOverMs: 3, onDeadline: "cut" }] as const;
-  expect(policies.map((policy) => cutOrderOf({ ...defaultPolicy, ...policy }))).toStrictEqual([
+  const remap = { id: "earlier", policy: defaultPolicy } as Remap;
+  const terms = { ignorePorts: [], isOwn: false };
+  expect(policies.map((policy) => cutOrderOf(remap, { ...defaultPolicy, ...policy }, terms, []))).toStrictEqual([
     undefined,
-    { kind: "deadline", cuts: { closeIdleMs: 1 } },
-    { kind: "deadline", deadlineMs: 2, cuts: { onDeadline: "cut", cutOverMs: 3 } },
+    { kind: "deadline", cuts: { closeIdleMs: 1 }, replaces: false },
+    { kind: "deadline", deadlineMs: 2, cuts: { onDeadline: "cut", cutOverMs: 3 }, replaces: false },
   ]);
 });
