@@ -19,6 +19,7 @@ export const smallAndLong: readonly string[] = [
   "test/system/tour/connection-log.test.ts",
   "test/system/tour/hosting.test.ts",
   "test/system/troubles/troubles.test.ts",
+  "test/system/unfit/drains.test.ts",
   "test/system/unfit/unfit-targets.test.ts",
   "test/unit/cli/slow/baton.test.ts",
   "test/unit/coordinator/slow/power-cut.test.ts",

@@ -10,7 +10,7 @@ import { hasEnded } from "../../../src/core/api/goal.ts";
 import { repositoryRoot } from "../../check/files.ts";
 import { provider } from "../edges/provider.ts";
 import { OperatedLab } from "../operated-lab.ts";
-import { type Outcome, type Service, Site, type SiteKind, web, withinMs } from "./site.ts";
+import { type Outcome, type Service, Site, type SiteKind, type Step, web, withinMs } from "./site.ts";
 
 const patiently = { timeout: withinMs, interval: 100 };
 
@@ -22,6 +22,8 @@ export class ClusterSite extends Site {
   readonly target = "vm-c";
   readonly others = ["vm-b"];
   readonly client = "client1";
+  readonly clientsNetwork = "198.51.100.0/24";
+  readonly stranger = "neighbour1";
   /** Has the source's configuration, as `--directory` expects it. */
   readonly directory = mkdtempSync(join(tmpdir(), "baton-unfit-"));
   #markerPort = 20_000;
@@ -49,7 +51,29 @@ export class ClusterSite extends Site {
   }
 
   inside(host: string): string[] {
-    return this.lab.fixture.inside(host);
+    const { fixture } = this.lab;
+    return host === "switch" ? ["ip", "netns", "exec", fixture.lab.plan.fabricNamespace] : fixture.inside(host);
+  }
+
+  switchPortOf(host: string): string {
+    return hostOf(this.lab.fixture.lab, host).cables.at(-1)?.port ?? "";
+  }
+
+  protected override setCables(host: string, state: "up" | "down"): Promise<void> {
+    return this.lab.setCable(host, state);
+  }
+
+  untilBack(host: string): Promise<void> {
+    return this.lab.connected(host);
+  }
+
+  async nameStandbys(): Promise<void> {
+    await this.lab.calls.updateAddress(this.address, { standbys: [this.source, this.target] });
+  }
+
+  operate(program: readonly string[], step: Step, options: readonly string[]): Promise<Outcome> {
+    const to = step === "drain" ? ["--to", this.target] : [];
+    return this.#runAsOperator(...program, step, this.source, ...to, ...options);
   }
 
   ownAddress(host: string): string {
@@ -58,9 +82,13 @@ export class ClusterSite extends Site {
 
   /** Runs a command as an operator sees it, without `--json`. */
   baton(...args: readonly string[]): Promise<Outcome> {
+    return this.#runAsOperator(join(repositoryRoot, "bin/baton"), ...args);
+  }
+
+  #runAsOperator(...command: readonly string[]): Promise<Outcome> {
     const { plan, directory } = this.lab.fixture.lab;
     const endpoint = `BATON_ENDPOINT=${outsideEndpoints(plan, directory).join(",")}`;
-    return this.run("coordinator1", "env", endpoint, join(repositoryRoot, "bin/baton"), ...args);
+    return this.run("coordinator1", "env", endpoint, ...command);
   }
 
   holder(): Promise<string | undefined> {
@@ -88,12 +116,12 @@ export class ClusterSite extends Site {
         }),
       );
     await this.serve(this.source, marker);
-    await expect.poll(warned, patiently).not.toContain(false);
+    await vi.waitFor(async () => expect(await warned()).not.toContain(false), patiently);
     await Promise.all(targets.map((host) => this.serve(host, marker)));
-    await expect.poll(warned, patiently).not.toContain(true);
+    await vi.waitFor(async () => expect(await warned()).not.toContain(true), patiently);
   }
 
-  async reset(): Promise<void> {
+  async reset(remaps?: "cut"): Promise<void> {
     const { lab, source, address } = this;
     await lab.calls.updateAddress(address, { standbys: [], checks: [] });
     await lab.setCable(source, "up");
@@ -102,7 +130,11 @@ export class ClusterSite extends Site {
       await lab.calls.cordonInstance(host, false);
     }
     if ((await this.holder()) !== source) await vi.waitFor(() => this.#moveBack(), { ...patiently, interval: 500 });
-    for (const { id } of await lab.calls.listRemaps()) await lab.remapWhere(id, "ends", hasEnded);
+    for (const { id, phase } of await lab.calls.listRemaps({ openOnly: true })) {
+      // The remap may end by itself meanwhile.
+      if (remaps === "cut" && phase === "draining") await lab.calls.cutRemap(id).catch(() => undefined);
+      await lab.remapWhere(id, "ends", hasEnded);
+    }
   }
 
   /** It fails while a host that has been unplugged has not connected again. */

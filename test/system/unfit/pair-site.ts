@@ -1,7 +1,7 @@
 /** A pair with keepalived as a site of the table. */
-import { expect } from "vitest";
+import { expect, vi } from "vitest";
 import { Lan } from "../floating/lan.ts";
-import { type Outcome, Site, withinMs } from "./site.ts";
+import { type Outcome, Site, type Step, withinMs } from "./site.ts";
 
 export class PairSite extends Site {
   readonly lan = new Lan(4);
@@ -11,11 +11,12 @@ export class PairSite extends Site {
   readonly target = "lb2";
   readonly others = [];
   readonly client = "far";
+  readonly clientsNetwork = "10.0.2.0/24";
+  readonly stranger = "near";
 
   static async start(): Promise<PairSite> {
     const site = new PairSite();
-    site.lan.startKeepalived("lb1", 150);
-    site.lan.startKeepalived("lb2", 100);
+    for (const host of site.lan.hosts) site.startKeepalived(host);
     await site.lan.install();
     await site.lan.untilHeldBy("lb1");
     return site;
@@ -27,6 +28,36 @@ export class PairSite extends Site {
 
   ownAddress(host: string): string {
     return this.lan.own(host);
+  }
+
+  switchPortOf(host: string): string {
+    return `to-${host}`;
+  }
+
+  /** `more`: further lines of its instance. */
+  startKeepalived(host: string, more = ""): void {
+    this.lan.startKeepalived(host, host === this.source ? 150 : 100, more);
+  }
+
+  async restartKeepalived(more = ""): Promise<void> {
+    await Promise.all(this.lan.hosts.map((host) => this.stopKeepalived(host)));
+    for (const host of this.lan.hosts) this.startKeepalived(host, more);
+    await this.lan.untilHeldBy(this.source);
+  }
+
+  stopKeepalived(host: string): Promise<void> {
+    return this.lan.kill(`keepalived-${host}`, "SIGTERM");
+  }
+
+  /** keepalived makes each host the other's standby. */
+  async nameStandbys(): Promise<void> {}
+
+  operate(program: readonly string[], step: Step, options: readonly string[]): Promise<Outcome> {
+    return this.run(this.source, ...program, step, ...options, "--directory", this.lan.directory(this.source));
+  }
+
+  untilBack(host: string): Promise<void> {
+    return this.lan.untilHealthy(host);
   }
 
   /** Runs a command at the source. */
@@ -51,13 +82,13 @@ export class PairSite extends Site {
   /** A drain asks the peer itself, but the kernel keeps the answers to an earlier drain for two seconds. */
   async untilKnown(): Promise<void> {
     const answers = () => this.lan.sh(this.source, "nft list ruleset").match(/set \w*answers\w* \{[^}]*elements/g);
-    await expect.poll(answers, { timeout: withinMs }).toBeNull();
+    await vi.waitFor(() => expect(answers()).toBeNull(), { timeout: withinMs, interval: 200 });
   }
 
   async reset(): Promise<void> {
     await this.baton("floating", "resume");
     await this.lan.untilHeldBy(this.source);
-    for (const host of this.lan.hosts) await this.lan.untilHealthy(host);
+    await Promise.all(this.lan.hosts.map((host) => this.lan.untilHealthy(host)));
   }
 
   logs(): string {

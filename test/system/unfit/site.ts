@@ -1,4 +1,4 @@
-/** What the rows and the ways of the table share: hosts with a moving address, servers on them, and a client. */
+/** What the rows and the ways of both tables share: hosts with a moving address, servers on them, and a client. */
 import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { until } from "../../support/until.ts";
@@ -8,6 +8,9 @@ export const withinMs = 60_000;
 /** `lan`, `gateways`, `bgp` and `cloud` are labs with that edge. `pair` has keepalived and no cluster. */
 export type SiteKind = "lan" | "gateways" | "bgp" | "cloud" | "pair";
 
+export const steps = ["drain", "resume"] as const;
+export type Step = (typeof steps)[number];
+
 export interface Outcome {
   readonly code: number;
   /** Standard output and standard error. */
@@ -16,6 +19,8 @@ export interface Outcome {
 
 export interface Service {
   readonly port: number;
+  /** Default: TCP. */
+  readonly protocol?: "udp";
   /** The command of a server that answers with `name`. */
   server(name: string, options: string): string[];
   /** The command of a client that prints the answer. */
@@ -56,17 +61,29 @@ export abstract class Site implements AsyncDisposable {
   /** Further hosts, which stay fit. */
   abstract readonly others: readonly string[];
   abstract readonly client: string;
+  abstract readonly clientsNetwork: string;
+  /** A neighbour of the hosts, outside the clients' network. */
+  abstract readonly stranger: string;
   readonly #servers = new Map<string, ChildProcess>();
 
+  /** The host `switch` has the bridges. */
   abstract inside(host: string): string[];
   abstract ownAddress(host: string): string;
+  /** Where the host's cable to the clients ends. */
+  abstract switchPortOf(host: string): string;
   abstract holder(): Promise<string | undefined>;
   /** What `baton status` prints. */
   abstract status(): Promise<Outcome>;
   /** Returns when baton knows the present listeners. */
   abstract untilKnown(): Promise<void>;
-  /** Brings the address back to the source, and undoes what a way has set. */
-  abstract reset(): Promise<void>;
+  /** Lets the source and the target take the address over from each other. */
+  abstract nameStandbys(): Promise<void>;
+  /** Drains the source to the target, or resumes it, with `baton` or a program that takes the same arguments. */
+  abstract operate(program: readonly string[], step: Step, options: readonly string[]): Promise<Outcome>;
+  /** Returns when baton has contact with a host that was switched off. */
+  abstract untilBack(host: string): Promise<void>;
+  /** Brings the address back to the source, and undoes what a way has set. `remaps`: what ends those that drain. Default: a wait. */
+  abstract reset(remaps?: "cut"): Promise<void>;
   abstract logs(): string;
   abstract [Symbol.asyncDispose](): Promise<void>;
 
@@ -85,21 +102,47 @@ export abstract class Site implements AsyncDisposable {
     return text;
   }
 
+  /** Runs a script now, and its reverse with `undo`. */
+  async change(host: string, script: string, reverse: string, undo: AsyncDisposableStack): Promise<void> {
+    await this.sh(host, script);
+    undo.defer(async () => void (await this.sh(host, reverse)));
+  }
+
+  /** Pulls all cables of the host. No packet leaves it or reaches it any more. */
+  async switchOff(host: string): Promise<void> {
+    await this.setCables(host, "down");
+  }
+
+  async switchOn(host: string): Promise<void> {
+    await this.setCables(host, "up");
+  }
+
+  protected async setCables(host: string, state: "up" | "down"): Promise<void> {
+    await this.sh("switch", `ip link set ${this.switchPortOf(host)} ${state}`);
+  }
+
   /** Returns when the server listens. */
   async serve(host: string, service: Service, options = ""): Promise<void> {
     const [program = "", ...args] = [...this.inside(host), ...service.server(host, options)];
     this.#servers.set(`${host} ${service.port}`, spawn(program, args, { stdio: "ignore" }));
-    const listens = async () => (await this.sh(host, `ss -Hltn sport = ${service.port}`)) !== "";
+    const listing = `ss -Hln --${service.protocol ?? "tcp"} sport = ${service.port}`;
+    const listens = async () => (await this.sh(host, listing)) !== "";
     await until(`a server at ${host}`, withinMs, listens);
   }
 
   /** Without a host, it ends all servers. */
   async stopServers(host?: string): Promise<void> {
-    for (const [key, server] of this.#servers) {
-      if (host !== undefined && !key.startsWith(`${host} `)) continue;
-      this.#servers.delete(key);
-      if (server.kill("SIGKILL")) await once(server, "exit");
-    }
+    for (const key of this.#servers.keys()) if (host === undefined || key.startsWith(`${host} `)) await this.#stop(key);
+  }
+
+  stopServer(host: string, { port }: Service): Promise<void> {
+    return this.#stop(`${host} ${port}`);
+  }
+
+  async #stop(key: string): Promise<void> {
+    const server = this.#servers.get(key);
+    this.#servers.delete(key);
+    if (server?.kill("SIGKILL")) await once(server, "exit");
   }
 
   /** The host that has answered a new client; undefined if none has. */
