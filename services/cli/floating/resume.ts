@@ -7,7 +7,7 @@ import { Handover } from "../../../src/floating/handover/handover.ts";
 import { findWithoutPeer } from "../../../src/floating/handover/healthy-peers.ts";
 import { findMoverFault } from "../../../src/floating/handover/mover-facts.ts";
 import { isOfThisBoot } from "../../../src/floating/handover/record.ts";
-import { untilBack } from "../../../src/floating/handover/return.ts";
+import { returnMsOf, untilBack } from "../../../src/floating/handover/return.ts";
 import type { Overrides } from "../../../src/floating/handover/settings.ts";
 import { drainHost, type PairFacts } from "../../../src/floating/handover/steps.ts";
 import { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
@@ -36,8 +36,6 @@ interface Resumption {
 
 /** `logged`: a server or keepalived logs each look. */
 const pollMs = { plain: 250, logged: 1_000 } as const;
-/** keepalived preempts within four of its usual intervals. */
-const returnMs = 6_000;
 
 /** @throws CommandFailed if the host can't serve after `waitMs`, or fails its clients. It then stays drained. */
 export async function resume(shell: Shell, options: ResumeOptions): Promise<ExitCode> {
@@ -120,8 +118,9 @@ async function expectServing(resumption: Resumption, wasDrained: boolean): Promi
   const { shell, options, handover, endMs } = resumption;
   const { terminal, clock, signal } = shell;
   const warn = (text: string): void => terminal.note(`warning: ${text}`);
-  if (wasDrained && handover.mover.instances().every(({ preempts }) => preempts))
-    await untilBack(handover, Math.min(returnMs, endMs - clock.monotonicMs()), signal);
+  const instances = handover.mover.instances();
+  if (wasDrained && instances.every(({ preempts }) => preempts))
+    await untilBack(handover, Math.min(returnMsOf(instances), endMs - clock.monotonicMs()), signal);
   const checks = await handover.checks.afterMove((address) => handover.has(address), warn, endMs);
   for (;;) {
     const [reason] = judge({ checks, clients: handover.clients() }, options).reasons;

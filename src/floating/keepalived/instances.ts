@@ -4,6 +4,7 @@ import { addressesIn, linesOf, named, type Statement } from "./statements.ts";
 
 export const ownerPriority = 255;
 const defaultPriority = 100;
+const defaultIntervalMs = 1_000;
 
 export interface Instance {
   readonly name: string;
@@ -17,6 +18,8 @@ export interface Instance {
   readonly healthyPriority: number | undefined;
   /** As a backup, the instance replaces a master of a lower priority without a delay. */
   readonly preempts: boolean;
+  /** The time between two advertisements. */
+  readonly intervalMs: number;
   readonly hasHmac: boolean;
   /** The commands that keepalived runs or informs when the instance becomes a backup. */
   readonly backupScripts: readonly string[];
@@ -58,6 +61,7 @@ export function instancesOf(root: readonly Statement[]): Instance[] {
       priority,
       healthyPriority: gains.length > 0 ? Math.min(ownerPriority - 1, Math.max(1, total)) : undefined,
       preempts: !waits,
+      intervalMs: Math.round(Number(settingOf(block, "advert_int")) * 1_000) || defaultIntervalMs,
       hasHmac: named(block, "auth_hmac").length > 0,
       backupScripts: scripts.flatMap(({ words }) => words[1] ?? []),
     };

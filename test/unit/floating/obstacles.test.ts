@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { findInVrf } from "../../../src/floating/handover/obstacles.ts";
+import { returnMsOf } from "../../../src/floating/handover/return.ts";
 import { readAddresses } from "../../../src/floating/keepalived/addresses.ts";
 import { readKeepalived } from "../../../src/floating/keepalived/host-source.ts";
 import { keepalivedObstacles } from "../../../src/floating/movers/keepalived-obstacles.ts";
@@ -120,4 +121,14 @@ it.each([
   const answers = new Set(instances("").map(priorityAnswerOf));
   const { floors } = floorsOf(instances("priority 150"), () => [answers], [{ ...master, addresses: [address] }]);
   expect(floors).toMatchObject([{ priority: floor }]);
+});
+
+it.each([
+  ["", 6_000],
+  ["advert_int 0.2", 6_000],
+  ["advert_int 2.3333", 11_332],
+  ["advert_int 4", 18_000],
+  ["advert_int $UNKNOWN", 6_000],
+])("expects the addresses back after keepalived's preemption with %j", (lines, returnMs) => {
+  expect(returnMsOf(read(lines).instances)).toBe(returnMs);
 });
