@@ -10,6 +10,7 @@ import { benchComparing, comparingDefaults, comparingTable } from "./comparing.t
 import { connectionsTable } from "./connections/report.ts";
 import { benchConnections, connectionsDefaults } from "./connections.ts";
 import { benchConsole, consoleDefaults, consoleTable } from "./console.ts";
+import { benchDrain, drainDefaults, drainTable } from "./drain.ts";
 import { benchEvents, eventsDefaults, eventsTable } from "./events.ts";
 import { benchFailover, failoverDefaults, failoverTable } from "./failover.ts";
 import { Installation } from "./floating/installation.ts";
@@ -86,6 +87,8 @@ const usage = `usage: npm run bench -- NAME [--json] [OPTIONS]
              --rounds ${switchDefaults.rounds}
   lan-remap  time of a remap between healthy hosts on a LAN, beside another checkout
              --rounds ${lanRemapDefaults.rounds}  --peer FOLDER
+  drain    time of baton drain between healthy hosts of a pair and of a cluster, beside another checkout
+             --rounds ${drainDefaults.rounds}  --peer FOLDER
   owners   time of a fresh look-up of an owner; remaps and processor time during a flood of them
              --rounds ${ownersDefaults.rounds}
   tls      cost of TLS for batched look-ups and for the switch of a remap
@@ -350,6 +353,16 @@ const measurements: Readonly<
       return async (surroundings) => {
         const result = await benchLanRemap({ rounds, peer, ...surroundings });
         return { result, table: lanRemapTable(result) };
+      };
+    },
+  },
+  drain: {
+    options: ["rounds", "peer"],
+    of: ({ peer, ...values }) => {
+      const rounds = Math.trunc(within(values["rounds"] ?? drainDefaults.rounds, 1, 1_000));
+      return async (surroundings) => {
+        const result = await benchDrain({ rounds, peer, ...surroundings });
+        return { result, table: drainTable(result) };
       };
     },
   },

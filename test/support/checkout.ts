@@ -15,6 +15,7 @@ export const releases = {
   "0.3.0": "6a57899",
   "0.4.0": "8daa5462",
   "0.5.0": "09e86b60",
+  "0.6.0": "21369ead",
 } as const;
 export type Release = keyof typeof releases;
 

@@ -4,12 +4,12 @@ import { startDrain } from "./draining.ts";
 import { Lan } from "./lan.ts";
 import { current, startPairOf, upgradeDrainingHost, useRelease } from "./versions.ts";
 
-const lastRelease = useRelease("0.5.0");
+const lastRelease = useRelease("0.6.0");
 
-it("continues a drain of version 0.5.0 with its history, and drains to a peer of that version (Z1, Z5)", () =>
+it("continues a drain of version 0.6.0 with its history, and drains to a peer of that version (Z1, Z5)", () =>
   upgradeDrainingHost(lastRelease()));
 
-it("a pair with version 0.5.0 on one host drains in both directions (Z1)", async () => {
+it("a pair with version 0.6.0 on one host drains in both directions (Z1)", async () => {
   await using lan = new Lan(4);
   // With preemption, the resume would move the address back before the second drain.
   const traffic = await startPairOf(lan, current, lastRelease(), "nopreempt");
@@ -23,7 +23,7 @@ it("a pair with version 0.5.0 on one host drains in both directions (Z1)", async
   expect(await lan.baton("lb1", "resume", "--directory", lan.directory("lb1"))).toMatchObject({ code: 0 });
   expect(lan.hosts.filter((host) => lan.holds(host))).toEqual(["lb2"]);
 
-  const back = startDrain(lan, "lb2", ["floating", "drain"], lastRelease());
+  const back = startDrain(lan, "lb2", ["drain"], lastRelease());
   await back.prints(/has taken \S+ over/);
   await traffic.open("new", "lb1");
   await traffic.close("at the released host");

@@ -12,6 +12,7 @@ import { withinMs } from "./site.ts";
 import { Traffic } from "./traffic.ts";
 
 export const current: string = join(repositoryRoot, "bin/baton");
+const versionOfProgram = new Map<string, Release>();
 
 /** Unpacks the version for the tests of a file. The result returns its program. */
 export function useRelease(version: Release): () => string {
@@ -19,6 +20,7 @@ export function useRelease(version: Release): () => string {
   beforeAll(async () => {
     const checkout = await unpackCheckout(releases[version]);
     program = join(checkout.root, "bin/baton");
+    versionOfProgram.set(program, version);
     return () => checkout[Symbol.dispose]();
   });
   return () => program;
@@ -37,8 +39,9 @@ async function replaceAgent(lan: Lan, host: string, program: string): Promise<vo
   const earlier = lan.log(`agent-${host}`).length;
   lan.startAgent(host, program);
   await expect.poll(() => lan.log(`agent-${host}`).slice(earlier), { timeout: withinMs }).toContain("agent started");
-  // The released versions lack this set.
-  expect(lan.sh(host, "nft --terse list sets").includes("set outgoing ")).toBe(program === current);
+  const version = versionOfProgram.get(program);
+  const hasSet = version === undefined || version >= "0.6.0";
+  expect(lan.sh(host, "nft --terse list sets").includes("set outgoing ")).toBe(hasSet);
   await Promise.all(lan.hosts.map((each) => lan.untilHealthy(each)));
 }
 

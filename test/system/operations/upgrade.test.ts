@@ -2,4 +2,4 @@
 import { describe } from "vitest";
 import { upgradeAndBack } from "./upgrade.ts";
 
-describe("an upgrade from version 0.5.0, and back", () => upgradeAndBack("0.5.0"));
+describe("an upgrade from version 0.6.0, and back", () => upgradeAndBack("0.6.0"));
