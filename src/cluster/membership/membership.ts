@@ -10,6 +10,7 @@ import { once } from "node:events";
 import type { Registry } from "prom-client";
 import { Gauge } from "prom-client";
 import type { HostingReadiness } from "../../core/placement/candidate.ts";
+import type { Unreached } from "../../core/reach/report.ts";
 import { type Clock, systemClock } from "../../runtime/clock.ts";
 import { ListenFault } from "../../runtime/listen-fault.ts";
 import type { Logger } from "../../runtime/log.ts";
@@ -62,6 +63,8 @@ export interface ClusterMember {
   readonly version?: string;
   /** What an operator should mend on its host. Agents report that to the leader instead. */
   readonly trouble?: string;
+  /** The services that it needs and can't reach. Undefined up to version 0.6.0. */
+  readonly unreached?: readonly Unreached[];
   /** Address of the member's gossip port. */
   readonly gossip: string;
   /** Only the member itself increases it: at each start, refutation and change of its metadata. */
