@@ -10,6 +10,11 @@ export const messageBytesMax = 16 * 1024 * 1024;
 export const keepaliveTimeMs = 10_000;
 export const keepaliveTimeoutMs = 5_000;
 
+/** A client gives up an attempt to connect after this time, and begins the next. So a SYN leaves at least every 2 s. */
+export const connectTimeoutMs = 5_000;
+/** A client leaves a server that has accepted its connection and has not begun HTTP/2 after this time. */
+export const greetingTimeoutMs = 10_000;
+
 /** Length of an error message on the wire. All trailers together are limited to 8 KiB. */
 export const errorMessageCharactersMax = 2_000;
 

@@ -18,6 +18,7 @@ import { withResolvers } from "../../../runtime/with-resolvers.ts";
 import { Identity } from "../../authority/identity.ts";
 import { ownIdentity } from "../../authority/own-identity.ts";
 import { keepaliveTimeMs, keepaliveTimeoutMs, messageBytesMax } from "../limits.ts";
+import { limitAttempts } from "./connection-attempt.ts";
 import { MemberCredentials } from "./secure-channel.ts";
 import { tlsCredentials } from "./tls-credentials.ts";
 
@@ -59,7 +60,7 @@ export function dial<C extends Client>(
     security instanceof Identity
       ? new MemberCredentials(security, Constructor.serviceName)
       : channelCredentials(endpoint, security);
-  return new Constructor(endpoint, channel, {
+  const client = new Constructor(endpoint, channel, {
     "grpc.max_receive_message_length": messageBytesMax,
     "grpc.max_send_message_length": messageBytesMax,
     "grpc.keepalive_time_ms": keepaliveTimeMs,
@@ -72,6 +73,8 @@ export function dial<C extends Client>(
     "grpc.enable_http_proxy": 0,
     ...options,
   });
+  limitAttempts(client);
+  return client;
 }
 
 function channelCredentials(endpoint: string, tls: TlsOptions | undefined): ChannelCredentials {

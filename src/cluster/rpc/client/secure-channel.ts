@@ -6,12 +6,14 @@
 import { connect as connectSocket, type Socket } from "node:net";
 import { connect as connectTls, type PeerCertificate } from "node:tls";
 import { type CallCredentials, ChannelCredentials, credentials } from "@grpc/grpc-js";
+import { connected } from "../../../runtime/connected.ts";
 import { withResolvers } from "../../../runtime/with-resolvers.ts";
 import { mayServe, needsTls } from "../../authority/call-access.ts";
 import type { Identity, Trust } from "../../authority/identity.ts";
 import { readSubject } from "../../authority/subject.ts";
 import { issuerIn } from "../../authority/trusted-authorities.ts";
 import { isDateCode } from "../../authority/validity.ts";
+import { connectTimeoutMs } from "../limits.ts";
 
 type SecureConnector = ReturnType<ChannelCredentials["_createSecureConnector"]>;
 type SecureConnection = Awaited<ReturnType<SecureConnector["connect"]>>;
@@ -78,7 +80,7 @@ async function secured(socket: Socket, identity: Identity, service: string): Pro
     if (!mayBePlain)
       throw new Error(`the server does not speak TLS: give it an identity with \`baton join\` (${cause})`);
     plainServers.set(server, performance.now() + plainMs);
-    return plain(await plainConnection(host, port));
+    return plain(await connected(connectSocket({ host, port, noDelay: true }), connectTimeoutMs));
   }
 }
 
@@ -140,13 +142,4 @@ function explained(error: unknown, cause: string): string {
   if (code.includes("SELF_SIGNED") || code.includes("VERIFY") || code.includes("ISSUER"))
     return `the server's certificate was issued by another cluster's CA (${code}), or this identity has missed a rotation of the CA`;
   return cause;
-}
-
-async function plainConnection(host: string, port: number): Promise<Socket> {
-  const socket = connectSocket({ host, port, noDelay: true });
-  await new Promise<void>((resolve, reject) => {
-    socket.once("connect", resolve);
-    socket.once("error", reject);
-  });
-  return socket;
 }

@@ -1,0 +1,69 @@
+/**
+ * Time limits for gRPC's attempts to connect, and every access to private parts of grpc-js 1.14.7 that they need.
+ *
+ * grpc-js has no such limit. It waits as long as the kernel repeats its SYN, at last once a minute, and for ever at a server
+ * that accepts and says nothing. Only the given client changes, because an application may share the package.
+ */
+import { connect, type NetConnectOpts, type Socket } from "node:net";
+import type { Client } from "@grpc/grpc-js";
+import { connected } from "../../../runtime/connected.ts";
+import { connectTimeoutMs, greetingTimeoutMs } from "../limits.ts";
+
+interface SecureConnector {
+  waitForReady(): Promise<void>;
+  connect(socket: Socket): Promise<{ readonly socket: Socket }>;
+}
+
+/** It makes the connections to one address of a server, one attempt at a time. */
+interface Connector {
+  connect(address: NetConnectOpts, secure: SecureConnector, options: unknown): Promise<unknown>;
+  tcpConnect(address: NetConnectOpts): Promise<Socket>;
+}
+
+interface ChannelInternals {
+  readonly internalChannel: {
+    readonly subchannelPool: { getOrCreateSubchannel(...terms: unknown[]): { readonly connector: Connector } };
+  };
+}
+
+/** The client must have a pool of subchannels of its own, and must not have begun to connect. It uses no proxy. */
+export function limitAttempts(client: Client): void {
+  const pool = (client.getChannel() as unknown as ChannelInternals).internalChannel.subchannelPool;
+  const subchannelOf = pool.getOrCreateSubchannel.bind(pool);
+  const limited = new WeakSet<Connector>();
+  pool.getOrCreateSubchannel = (...terms) => {
+    const subchannel = subchannelOf(...terms);
+    if (!limited.has(subchannel.connector)) limitConnector(subchannel.connector);
+    limited.add(subchannel.connector);
+    return subchannel;
+  };
+}
+
+function limitConnector(connector: Connector): void {
+  const attempt = connector.connect.bind(connector);
+  /** The socket of the attempt that is under way. */
+  let pending: Socket | undefined;
+  connector.tcpConnect = (address) => {
+    pending = connect(address);
+    return connected(pending, connectTimeoutMs);
+  };
+  connector.connect = async (address, secure, options) => {
+    let timer: NodeJS.Timeout | undefined;
+    const giveUp = (): void => void pending?.destroy(new Error(`no greeting within ${greetingTimeoutMs / 1_000} s`));
+    const timed: SecureConnector = {
+      waitForReady: () => secure.waitForReady(),
+      connect: async (socket) => {
+        timer = setTimeout(giveUp, greetingTimeoutMs).unref();
+        const secured = await secure.connect(socket);
+        pending = secured.socket;
+        return secured;
+      },
+    };
+    try {
+      return await attempt(address, timed, options);
+    } finally {
+      clearTimeout(timer);
+      pending = undefined;
+    }
+  };
+}
