@@ -102,6 +102,7 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
     const tries = resources.use(new PortTries(config, systemClock));
     const handlers = {
       ...clientHandlers({ agent, edges, pace, log }),
+      onAdmission: (isAdmitted: boolean) => flowEvents.nameHold.note(isAdmitted),
       ownersOf: flows.ownersOf,
       tryPorts: tries.run.bind(tries),
     };

@@ -11,6 +11,7 @@ import { removeKernelClaims } from "../../src/agent/claims/kernel-claims.ts";
 import { type AgentConfig, agentConfigSchema, agentStateFile } from "../../src/agent/config.ts";
 import { runFileIn } from "../../src/agent/connections/run-file.ts";
 import { flowEventMetrics } from "../../src/agent/flows/flow-events.ts";
+import { hostFileIn } from "../../src/agent/host-file.ts";
 import { hostedPlaces, hostedPorts, planHosting } from "../../src/agent/hosting/config.ts";
 import { Hosting } from "../../src/agent/hosting/hosting.ts";
 import { ControlPeers } from "../../src/agent/kernel/control-peers.ts";
@@ -42,6 +43,7 @@ import { createLog, type Logger } from "../../src/runtime/log.ts";
 import { isAbort, sleep } from "../../src/runtime/retry.ts";
 import { ServiceError } from "../../src/runtime/service-error.ts";
 import { prepareStateDirectory, readStateFile } from "../../src/runtime/state-file.ts";
+import { awaitAdmission } from "./admission.ts";
 import { assemble, type Parts, stateCodec } from "./assembly.ts";
 import { warnBeforeCleanup } from "./cleanup-warnings.ts";
 import { ClusterFloating } from "./cluster-floating.ts";
@@ -107,6 +109,7 @@ async function cleanUp(config: AgentConfig, kernel: KernelState, log: Logger): P
     agentStateFile(config),
     receiptFileIn(config.stateDirectory),
     runFileIn(config.stateDirectory),
+    hostFileIn(config.stateDirectory),
     sysctlFile(config),
     wireguardFile(config),
     lowMarksFile(config),
@@ -165,6 +168,10 @@ async function serve(
   if (admin !== undefined) resources.use(await openOptionalPort(admin.listen.port, log, () => serveAdmin(admin)));
   let drain = (): void => log.warn("this agent hosts no tracker: there is nothing to drain");
   onDrainSignal(log, () => drain());
+  const onWait = (reason: string): void => {
+    reasons = () => [reason];
+  };
+  if (!(await awaitAdmission({ config, kernel, onWait, log }, signal))) return;
   const { hosting, fault, troubles = [] } = await openMember(config, log, resources);
   kernel.begin();
   const floating = resources.use(new ClusterFloating(config, log));

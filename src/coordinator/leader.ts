@@ -262,6 +262,7 @@ export async function lead(leader: Leader, term: Term, options: LeaderOptions): 
       if (leader.cluster.rollCall !== undefined) continue;
       await addFirstAddresses(options.firstAddresses, leader.cluster, leader.inventory);
       leader.reconciler.observeAll();
+      leader.reconciler.disputes.advance();
       leader.evacuations.advanceAll();
       leader.drift.advance();
       leader.failovers.advance();

@@ -18,6 +18,7 @@ import type { Logger } from "../runtime/log.ts";
 import type { Audit, Dependencies } from "./dependencies.ts";
 import { Leadership, noLongerLeader } from "./election/leadership.ts";
 import type { FencedNode, NodeSession } from "./nodes/fenced-node.ts";
+import { NameDisputes } from "./nodes/name-disputes.ts";
 import { NodeStreams } from "./nodes/node-streams.ts";
 import { RemapSteps } from "./remaps/remap-steps.ts";
 import type { CommandEffect } from "./remaps/remap-writes.ts";
@@ -34,6 +35,7 @@ export interface NewRemap {
 const writtenAtOnce = 16;
 
 export class Reconciler {
+  readonly disputes: NameDisputes;
   readonly #cluster: ClusterState;
   readonly #dependencies: Dependencies;
   readonly #log: Logger;
@@ -48,7 +50,9 @@ export class Reconciler {
     this.#leadership = new Leadership(dependencies);
     this.#steps = new RemapSteps(cluster, dependencies, bounds, log, this.#leadership);
     const record = (entry: InventoryEntry): void => void this.change(entry);
-    this.#nodes = new NodeStreams({ cluster, leadership: this.#leadership, clock: dependencies.clock, log, record });
+    const parts = { cluster, leadership: this.#leadership, clock: dependencies.clock, log };
+    this.disputes = new NameDisputes({ ...parts, bounds });
+    this.#nodes = new NodeStreams({ ...parts, disputes: this.disputes, record });
   }
 
   /** Ends the leadership. From now on nothing is sent or stored. */
@@ -125,7 +129,8 @@ export class Reconciler {
     const before = entry.kind === "address-removed" ? this.#cluster.addressRemaps(entry.address) : undefined;
     const { mayTranslate } = this.#cluster.edges;
     this.#cluster.apply(entry);
-    // A node that registers, and what an operator sets, changes no desired state.
+    if (entry.kind === "node-set") this.#renumber(entry.record.name);
+    // Otherwise a node that registers changes no desired state, and neither does what an operator sets.
     if (entry.kind === "node-set" || entry.kind === "address-settings" || entry.kind === "cordon") return accept(entry);
     const agents =
       entry.kind === "address-set" ? [entry.record.instance] : before === undefined ? [] : instancesOf(before);
@@ -133,6 +138,14 @@ export class Reconciler {
     this.#cluster.project(changesSpares ? this.#cluster.world.agents.keys() : agents, true);
     this.observeAll();
     return accept(entry);
+  }
+
+  #renumber(instance: string): void {
+    const agents = this.#cluster.renumber(instance);
+    if (agents.length === 0) return;
+    this.#log.info({ node: instance }, "the addresses of an instance use its new private address");
+    this.#cluster.project(agents, false);
+    this.observeAll();
   }
 
   /** Applies the bucket layouts of the newest epoch. */

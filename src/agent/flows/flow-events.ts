@@ -17,6 +17,7 @@ import { FlowObserver } from "./flow-observer.ts";
 import type { HostListings } from "./host-listings.ts";
 import { HostLookups } from "./host-lookups.ts";
 import type { ListedFlows } from "./listings.ts";
+import { NameHold } from "./name-hold.ts";
 import type { ObserverParts } from "./observer-parts.ts";
 
 export interface FlowEvents {
@@ -24,6 +25,7 @@ export interface FlowEvents {
   readonly observer: FlowObserver;
   readonly publisher: FlowPublisher;
   readonly connections: ConnectionEvents;
+  readonly nameHold: NameHold;
 }
 
 export interface FlowEventsParts extends Required<Pick<ObserverParts, "onClientEnded">> {
@@ -55,6 +57,7 @@ export function openFlowEvents(parts: FlowEventsParts, resources: AsyncDisposabl
     clock: systemClock,
     log,
   });
+  const nameHold = new NameHold();
   const publisher = resources.use(
     new FlowPublisher({
       bus,
@@ -62,7 +65,7 @@ export function openFlowEvents(parts: FlowEventsParts, resources: AsyncDisposabl
       shards,
       layouts,
       boot,
-      hold: () => connections.lastRun.hold,
+      hold: () => nameHold.hold ?? connections.lastRun.hold,
       // After a crash, the next run can report only the ends of flows that the trackers still have.
       beforeEnds: () => connections.sender.untilStored(),
       flush: config.events,
@@ -90,7 +93,7 @@ export function openFlowEvents(parts: FlowEventsParts, resources: AsyncDisposabl
     clock: systemClock,
     log,
   });
-  return { bus, observer: resources.use(observer), publisher, connections };
+  return { bus, observer: resources.use(observer), publisher, connections, nameHold };
 }
 
 export function flowEventMetrics(registry: Registry, { observer, publisher, connections }: FlowEvents): void {

@@ -141,8 +141,10 @@ export class WatchedNodes {
     const { hosts, checks } = (world.agents.get(name) ?? world.gateways.get(name))?.status ?? {};
     const snapshots = [...this.#snapshots].flatMap(([request, asked]) => (asked === name ? request : []));
     const ofClaims = this.#claimsOf(name);
+    const probed = this.#cluster.nameProbes.get(name);
     const hasOrder =
       this.#orders.has(name) ||
+      probed !== undefined ||
       this.#clientWatches.has(name) ||
       snapshots.length > 0 ||
       ofClaims.inquiries !== undefined;
@@ -150,8 +152,10 @@ export class WatchedNodes {
     const mayHaveOne = hosts || checks || nodes.get(name)?.hello?.features?.includes("claims");
     if (!(hasOrder || mayHaveOne || this.#sent.has(session))) return;
     const clientWatches = this.#clientWatches.get(name);
+    const ofFailovers = this.#orders.get(name) ?? noWatch;
     const order = {
-      ...(this.#orders.get(name) ?? noWatch),
+      ...ofFailovers,
+      ...(probed && { hosts: [...new Set([...ofFailovers.hosts, ...probed])], heartbeat: true }),
       ...(clientWatches && { clientWatches }),
       ...(snapshots.length > 0 && { snapshots }),
       ...ofClaims,

@@ -27,7 +27,6 @@ import type { Clock } from "../../runtime/clock.ts";
 import type { Audit } from "../dependencies.ts";
 import type { FenceOrigin, OwnTerm, TermHistory } from "../election/term-history.ts";
 import { digestWithPosition, includesState, isSameContent, type WritePosition } from "../election/write-position.ts";
-import { describeHost, isSameHost } from "./same-host.ts";
 
 /** The coordinator's end of a node's stream. */
 export interface NodeSession {
@@ -177,13 +176,6 @@ export class FencedNode {
   /** The node has acknowledged the newest state meant for it. */
   get current(): boolean {
     return this.#desired !== undefined && this.#applied === this.#desired.content;
-  }
-
-  /** Why the node may not connect: another host with the same name is connected (SPEC F6). Undefined if it may. */
-  rivalOf(hello: NodeHello): string | undefined {
-    const first = this.#session === undefined ? undefined : this.#hello;
-    if (first === undefined || isSameHost(first, hello)) return undefined;
-    return `${this.name} is connected from ${describeHost(first)}: give this node another name, or stop that one`;
   }
 
   /** Replaces an older stream of the same node. Returns the node's fence if it shows that this leader is outdated. */

@@ -1,9 +1,10 @@
 /**
  * The nodes' streams under one leader: connections, reports and refusals.
  *
- * What a node reports takes effect at once. New nodes, and changed versions or private addresses, are also stored in
- * the inventory.
+ * What a node reports takes effect at once. New nodes, and changed versions, private addresses or hosts, are also
+ * stored in the inventory.
  */
+import { hostOf } from "../../core/inventory/host.ts";
 import type { InventoryEntry, NodeRecord } from "../../core/inventory/inventory.ts";
 import type { NodeHello, NodeStatus } from "../../core/node/status.ts";
 import type { Clock } from "../../runtime/clock.ts";
@@ -11,11 +12,13 @@ import type { Logger } from "../../runtime/log.ts";
 import { type Leadership, noLongerLeader } from "../election/leadership.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
 import type { FencedNode, NodeSession } from "./fenced-node.ts";
+import type { NameDisputes } from "./name-disputes.ts";
 import { paceOf } from "./node-pace.ts";
 
 export interface NodeStreamsOptions {
   readonly cluster: ClusterState;
   readonly leadership: Leadership;
+  readonly disputes: Pick<NameDisputes, "refusalOf">;
   readonly clock: Clock;
   readonly log: Logger;
   /** Stores an inventory entry and applies it. */
@@ -42,14 +45,8 @@ export class NodeStreams {
       const message = `${hello.name} is already the name of a node of kind ${node.kind}: choose another name`;
       return refuse(session, { code: "INVALID_ARGUMENT", message });
     }
-    const rival = node.rivalOf(hello);
-    if (rival !== undefined) {
-      log.warn(
-        { node: hello.name, from: hello.privateAddresses },
-        "refused a node: another host with the same name is connected",
-      );
-      return refuse(session, { code: "INVALID_ARGUMENT", message: rival });
-    }
+    const refusal = this.#options.disputes.refusalOf(node, hello);
+    if (refusal !== undefined) return refuse(session, refusal);
     // Before the node gets a new watermark, which would lack these gateways.
     for (const name of cluster.addLostGateways(hello))
       this.#register({ name, kind: "gateway", privateAddresses: [], version: "unknown" });
@@ -60,7 +57,7 @@ export class NodeStreams {
     }
     cluster.noteFacts(node);
     this.#noteHeldBack(node, undefined);
-    this.#register(hello);
+    this.#register(recordOf(hello));
     cluster.projectNode(hello.name);
     cluster.projectChannelsOf(hello.name);
     node.pace(paceOf(cluster.nodes.size));
@@ -81,7 +78,9 @@ export class NodeStreams {
     }
     this.#noteHeldBack(node, before);
     cluster.noteFacts(node);
-    if (node.hello !== hello) cluster.projectChannelsOf(name);
+    if (node.hello === undefined || node.hello === hello) return node;
+    this.#register(recordOf(node.hello));
+    cluster.projectChannelsOf(name);
     return node;
   }
 
@@ -123,14 +122,24 @@ export class NodeStreams {
       this.#options.log.error({ node: name }, `a node is held back and gets no new state: ${unexplained}`);
   }
 
-  #register({ name, kind, privateAddresses, version }: Omit<NodeRecord, "firstSeenMs">): void {
+  #register(node: Registration): void {
     const { cluster, clock, record } = this.#options;
-    const known = cluster.inventory.nodes.get(name);
-    const same = known?.version === version && known.privateAddresses.join() === privateAddresses.join();
-    if (same) return;
-    const firstSeenMs = known?.firstSeenMs ?? clock.nowMs();
-    record({ kind: "node-set", record: { name, kind, privateAddresses, version, firstSeenMs } });
+    const known = cluster.inventory.nodes.get(node.name);
+    if (known !== undefined && essenceOf(known) === essenceOf(node)) return;
+    record({ kind: "node-set", record: { ...node, firstSeenMs: known?.firstSeenMs ?? clock.nowMs() } });
   }
+}
+
+type Registration = Omit<NodeRecord, "firstSeenMs">;
+
+function recordOf(hello: NodeHello): Registration {
+  const { name, kind, privateAddresses, version } = hello;
+  return { name, kind, privateAddresses, version, ...(kind === "agent" && { host: hostOf(hello) }) };
+}
+
+/** A host's other devices come and go, which is not worth a write. */
+function essenceOf({ version, privateAddresses, host }: Registration): string {
+  return JSON.stringify([version, privateAddresses, host?.addresses, host?.linkAddresses]);
 }
 
 function refuse(session: NodeSession, error: Parameters<NodeSession["end"]>[0]): false {

@@ -1,6 +1,6 @@
 /** The leader's handlers for requests about addresses, instances and gateways. */
 
-import { troubleLists, withCause } from "../../core/api/cause.ts";
+import { type Explanation, troubleLists, withCause } from "../../core/api/cause.ts";
 import type { AddressQuery, AddressRequest, AddressUpdate, Page, PageQuery } from "../../core/api/requests.ts";
 import { accept, type Result, refuse, reject } from "../../core/api/result.ts";
 import type { AddressView, GatewayView, HeldBack, InstanceView } from "../../core/api/views.ts";
@@ -11,6 +11,7 @@ import { planSettings, withoutStandby } from "../../core/inventory/settings.ts";
 import { holderOf, placementOf } from "../../core/remap/address-remaps.ts";
 import { clientTroubles } from "../../core/remap/holder-clients.ts";
 import { hasEnded, isPending } from "../../core/remap/phase.ts";
+import { strandedTexts } from "../../core/remap/renumbering.ts";
 import { addressViewOf } from "../../core/remap/view.ts";
 import { standbysOf } from "../failovers/watched-nodes.ts";
 import type { FencedNode } from "../nodes/fenced-node.ts";
@@ -21,6 +22,8 @@ import { type AdditionParts, AddressAdditions } from "./address-additions.ts";
 import type { SerialQueue } from "./serial-queue.ts";
 
 const allItems: PageQuery = { pageSize: 0, pageToken: "" };
+/** Number of addresses of an instance that its troubles name as mapped to a former private address. */
+const strandedMax = 10;
 
 export class InventoryRequests {
   readonly #cluster: ClusterState;
@@ -140,7 +143,10 @@ export class InventoryRequests {
         version,
         current: node?.connected === true && node.current,
         ...heldBackOf(node),
-        ...troubleLists(faults.map(({ message }) => ({ cause: "node-fault", text: message }))),
+        ...troubleLists([
+          ...this.#nameTroubles(name),
+          ...faults.map(({ message }): Explanation => ({ cause: "node-fault", text: message })),
+        ]),
       };
     });
   }
@@ -250,6 +256,8 @@ export class InventoryRequests {
       ...heldBackOf(node),
       ...troubleLists([
         ...withCause("clients-unserved", this.#clientTroubles(name)),
+        ...this.#nameTroubles(name),
+        ...withCause("private-address", this.#stranded(name, addresses)),
         ...claims.troubles(name),
         ...withCause("floating", this.#mappedFloating(name)),
         ...withCause("edge", ofEdges),
@@ -261,6 +269,20 @@ export class InventoryRequests {
       ...(status?.tracking?.bySnapshot && { flowsOnDemand: true }),
       ...(coveredAddresses.length > 0 && { coveredAddresses }),
     };
+  }
+
+  #nameTroubles(name: string): readonly Explanation[] {
+    const text = this.#cluster.nameTroubles.get(name);
+    return text === undefined ? [] : [{ cause: "name-in-use", text }];
+  }
+
+  #stranded(instance: string, held: readonly IpAddress[]): readonly string[] {
+    const hello = this.#cluster.nodes.get(instance)?.hello;
+    const texts = held.flatMap((address) => {
+      const remaps = this.#cluster.addressRemaps(address);
+      return remaps === undefined || hello === undefined ? [] : strandedTexts(hello, remaps);
+    });
+    return texts.slice(0, strandedMax);
   }
 
   #clientTroubles(instance: string): readonly string[] {

@@ -22,9 +22,11 @@ import { type AddressRemaps, addressRemapsOf, instancesOf, laterOf } from "../..
 import { ownChecks } from "../../core/remap/checks.ts";
 import { withCurrentLinks } from "../../core/remap/current-links.ts";
 import { type Survey, surveyOf } from "../../core/remap/edges/survey.ts";
+import { hasEnded } from "../../core/remap/phase.ts";
 import { type ProjectionConfig, projectAgent, withSpares } from "../../core/remap/projection.ts";
 import type { Holdings } from "../../core/remap/proposal.ts";
 import type { RemapRecord, RemapState } from "../../core/remap/record.ts";
+import { renumberedAddress, renumberedRemap } from "../../core/remap/renumbering.ts";
 import { isHeldBack } from "../../core/remap/switching.ts";
 import type { View } from "../../core/remap/waits.ts";
 import type { AgentFacts, GatewayFacts, World } from "../../core/remap/world.ts";
@@ -56,6 +58,10 @@ export class ClusterState implements Holdings {
   readonly edges = new EdgeIndex();
   /** Why addresses of an instance have no working failover, by its name. */
   failoverTroubles: ReadonlyMap<string, readonly Explanation[]> = new Map();
+  /** Says which hosts are refused a node's name, by that name. */
+  nameTroubles: ReadonlyMap<string, string> = new Map();
+  /** The addresses of the owners of such names, by the node that is to send them echo requests. */
+  nameProbes: ReadonlyMap<string, readonly IpAddress[]> = new Map();
   /** By the name of each instance that is drained, or is being resumed. */
   readonly drains = new Map<string, CurrentDrain>();
   /** Addresses that a standby is ready to take over without a leader. */
@@ -117,6 +123,7 @@ export class ClusterState implements Holdings {
     }
     for (const record of inventory.addresses.values()) {
       this.apply({ kind: "address-set", record });
+      this.#renumber(record.address);
       if (++loaded % loadedAtOnce === 0) yield;
     }
     yield* this.#gatewayProjection.load();
@@ -305,7 +312,11 @@ export class ClusterState implements Holdings {
   }
 
   apply(entry: InventoryEntry): void {
-    applyEntry(this.#inventory, entry);
+    const { nodes } = this.#inventory;
+    applyEntry(
+      this.#inventory,
+      entry.kind === "address-set" ? { ...entry, record: renumberedAddress(entry.record, nodes) } : entry,
+    );
     switch (entry.kind) {
       case "address-set":
         this.edges.set(entry.record.address, entry.record.edge);
@@ -338,7 +349,36 @@ export class ClusterState implements Holdings {
     }
   }
 
-  putRemap(state: RemapState): void {
+  /** Call it when an instance's record has changed. Returns the agents whose desired states may change. */
+  renumber(instance: string): readonly string[] {
+    const changed = this.addressesAt(instance).filter((address) => this.#renumber(address));
+    return changed.flatMap((address) => [...this.instancesAt(address)]);
+  }
+
+  /** Returns whether a record of the address had a private address that its instance has replaced. */
+  #renumber(address: IpAddress): boolean {
+    const { addresses, nodes } = this.#inventory;
+    const base = addresses.get(address);
+    if (base?.edge?.onHost !== true) return false;
+    const outdated = this.rememberedOf(address).filter((state) => this.#renumbered(state) !== state);
+    for (const state of outdated) this.putRemap(state);
+    const record = renumberedAddress(base, nodes);
+    if (record !== base) this.apply({ kind: "address-set", record });
+    return record !== base || outdated.length > 0;
+  }
+
+  /** A remap that is only history keeps its addresses. */
+  #renumbered(state: RemapState): RemapState {
+    const { addresses, nodes } = this.#inventory;
+    const { address, generation } = state.record;
+    if (hasEnded(state.record) && generation < (addresses.get(address)?.generation ?? 0n)) return state;
+    const record = renumberedRemap(state.record, nodes);
+    return record === state.record ? state : { ...state, record };
+  }
+
+  putRemap(given: RemapState): void {
+    // An instance may have got its new address while the record was being stored.
+    const state = this.#renumbered(given);
     const { id, step, address } = state.record;
     const known = this.#remaps.all.get(id);
     if (known === undefined) this.#noteLinks(state);

@@ -35,7 +35,7 @@ export class HostClaims {
       const remedy = "correct privateAddresses in its agent's configuration, or add the address to an interface";
       return { code: "UNKNOWN_PRIVATE", message: `${found}: ${remedy}` };
     }
-    const other = this.#holdersOf(address).find((name) => name !== instance);
+    const other = this.holdersOf(address).find((name) => name !== instance);
     if (other !== undefined) {
       const message = `the hosts of ${instance} and ${other} both have ${address}: give each host addresses of its own`;
       return { code: "PRIVATE_IN_USE", message };
@@ -64,7 +64,8 @@ export class HostClaims {
     return [...new Map(all.map((trouble) => [trouble.text, trouble])).values()];
   }
 
-  #holdersOf(address: IpAddress): readonly string[] {
+  /** The connected agents whose hosts have the address. */
+  holdersOf(address: IpAddress): readonly string[] {
     return this.#hosts.agentsAt(address).filter((name) => this.#world.agents.get(name)?.connected === true);
   }
 

@@ -11,6 +11,7 @@ import { withEarlierPolicy, withEarlierSettings } from "./later-settings.ts";
 import {
   acceptedKey,
   encodeEntry,
+  encodeNodeEntry,
   encodeRemap,
   evacuationKey,
   type History,
@@ -74,7 +75,9 @@ export class LeaderStore implements RemapStore, EvacuationStore {
   async putInventory(entry: InventoryEntry, audit?: Audit): Promise<void> {
     const write = entry.kind === "address-set" || entry.kind === "address-removed" ? ++this.#writesBegun : undefined;
     const encode: Encode<InventoryEntry> = (value, writer, stored) =>
-      encodeEntry(value, writer, stored, write, withEarlierSettings(value));
+      value.kind === "node-set"
+        ? encodeNodeEntry(value.record, writer, stored)
+        : encodeEntry(value, writer, stored, write, withEarlierSettings(value));
     await this.#create(inventoryKey(++this.#lastEntry), entry, audit, encode);
     this.#writes = Math.max(this.#writes, write ?? 0);
   }

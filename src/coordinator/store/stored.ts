@@ -14,7 +14,7 @@ import { evacuationPhases, isOpen, moveStates } from "../../core/api/evacuation.
 import { storedCheck, storedPort } from "../../core/api/option.ts";
 import { storedPolicy } from "../../core/api/policy.ts";
 import type { EvacuationRecord } from "../../core/evacuation/progress.ts";
-import type { InventoryEntry } from "../../core/inventory/inventory.ts";
+import type { InventoryEntry, NodeRecord } from "../../core/inventory/inventory.ts";
 import { hasEnded } from "../../core/remap/phase.ts";
 import type { RemapRecord } from "../../core/remap/record.ts";
 import { withRetirementAsStage, withRetirementInDrain } from "../../core/remap/retirement.ts";
@@ -105,6 +105,9 @@ const inventoryEntry: CompleteSchema<InventoryEntry> = complete(
         privateAddresses: z.array(address),
         version: text,
         firstSeenMs: z.number(),
+        host: z.exactOptional(
+          z.object({ addresses: z.array(address), linkAddresses: z.array(text), otherLinkAddresses: z.array(text) }),
+        ),
       }),
     }),
     z.strictObject({ kind: z.literal("node-removed"), name: text }),
@@ -195,6 +198,11 @@ export function encodeEntry(
   return encode({ writer, value: earlier, audit, write, ...laterForm(value, earlier) });
 }
 
+/** Versions up to 0.6.0 refuse a node's record with a `host`, so that field stands beside the value. */
+export function encodeNodeEntry({ host, ...record }: NodeRecord, writer: string, audit?: StoredAudit): Uint8Array {
+  return encode({ writer, value: { kind: "node-set", record }, audit, host });
+}
+
 /** Version 0.3.0 reads `earlier`, and ignores `later`; see later-settings.ts. */
 function laterForm(later: unknown, earlier: unknown): { readonly later?: unknown } {
   return isDeepStrictEqual(later, earlier) ? {} : { later };
@@ -253,6 +261,7 @@ const envelopeForm = z
     value: z.unknown(),
     later: z.unknown().optional(),
     whole: z.unknown().optional(),
+    host: z.unknown().optional(),
     audit: z.exactOptional(storedAudit),
     /** See src/core/remap/withdrawal.ts. */
     group: z.exactOptional(z.array(z.string())),
@@ -260,7 +269,15 @@ const envelopeForm = z
     write: z.exactOptional(count),
     sourceRetiring: trueOrAbsent,
   })
-  .transform(({ later, whole, ...envelope }) => ({ ...envelope, value: later ?? whole ?? envelope.value }));
+  .transform(({ later, whole, host, ...envelope }) => ({
+    ...envelope,
+    value: withHost(later ?? whole ?? envelope.value, host),
+  }));
+
+/** The inverse of {@link encodeNodeEntry}. */
+function withHost(value: unknown, host: unknown): unknown {
+  return host === undefined ? value : { ...Object(value), record: { ...Object(value).record, host } };
+}
 
 const utf8 = new TextDecoder();
 const jsonOf = (data: Uint8Array): unknown => JSON.parse(utf8.decode(data));

@@ -15,6 +15,7 @@ export class StaleRows implements Disposable {
   readonly #agents = new Copy<string, AgentFacts>();
   readonly #heldBack = new Copy<string, unknown>();
   readonly #failoverTroubles = new Copy<string, readonly Explanation[]>();
+  readonly #nameTroubles = new Copy<string, string>();
   readonly #drains = new Copy<string, string>();
   readonly #ofAll = new Copy<string, unknown>();
   readonly #takers = new Copy<IpAddress, unknown>();
@@ -45,6 +46,7 @@ export class StaleRows implements Disposable {
     this.#failoverTroubles.update(failoverTroubles, (name, before, now) => {
       if (JSON.stringify(before) !== JSON.stringify(now)) this.instances.add(name);
     });
+    this.#nameTroubles.update(this.#cluster.nameTroubles, (name) => this.instances.add(name));
     const drainOf = (name: string): [string, string] => [name, JSON.stringify(this.#cluster.drainView(name))];
     this.#drains.update(new Map(Array.from(this.#cluster.drains.keys(), drainOf)), (name) => this.instances.add(name));
     const noteAddress = (address: IpAddress): void => this.#noteAddress(address);

@@ -51,6 +51,7 @@ export const causes = {
   "node-fault": "The node has refused its desired state, or could not apply a part of it.",
   "flows-unpublished": "The agent can't publish flow events.",
   "private-address": "A private address is missing, outside the fabric, or also at another host.",
+  "name-in-use": "Another host has asked for the node's name. The refusal of that host has this cause too.",
   "default-route": "The default route does not lead to a gateway.",
   disk: "A disk is full or can't be written.",
   takeover: "The host has taken an address over, or can't take one.",

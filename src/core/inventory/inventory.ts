@@ -13,6 +13,7 @@ import { type Result, refuse } from "../api/result.ts";
 import { familyOf, type IpAddress, type Prefix, prefixContains } from "../flow/address.ts";
 import type { Port } from "../flow/port.ts";
 import type { NodeKind } from "../node/status.ts";
+import type { Host } from "./host.ts";
 
 /** A private address of an instance. */
 export interface InstanceAddress {
@@ -43,6 +44,8 @@ export interface NodeRecord {
   readonly privateAddresses: readonly IpAddress[];
   readonly version: string;
   readonly firstSeenMs: number;
+  /** The host that has an agent's name. Absent if a coordinator up to version 0.6.0 has stored the record. */
+  readonly host?: Host;
 }
 
 export interface Inventory {

@@ -89,7 +89,7 @@ export function chooseChannel(
   const targetDevice = deviceOf(target);
   if (ownerDevice === undefined)
     return unavailable(
-      `${noDevice(owner)}: add it to an interface, or give up its connections with policy.follow=false`,
+      `${noDevice(owner)}: add it to an interface, ${owner.hello.privateAddresses.includes(owner.private) ? "correct privateAddresses of its agent, " : ""}or give up its connections with policy.follow=false`,
     );
   if (targetDevice === undefined) return unavailable(noDevice(target));
   const packetSize = Math.min(ownerDevice.mtu, limits.clientMtu);

@@ -5,12 +5,12 @@
  * disconnected therefore counts as lost only if its kernel has answered probes through the channel before, has left
  * every probe unanswered for `bounds.sourceLostMs`, and no other packet has come back in that time. While the holder's
  * agent is disconnected too, nothing can be concluded. A source that comes back with another kernel has lost its
- * connections.
+ * connections. ../inventory/succession.ts keeps a clone from passing as such a source.
  */
 
 import { hasSourceRebooted, linkReportOf } from "./figures.ts";
 import type { RemapRecord, RemapState } from "./record.ts";
-import type { Context } from "./transition.ts";
+import type { Bounds, Context } from "./transition.ts";
 import type { World } from "./world.ts";
 
 /**
@@ -55,14 +55,13 @@ export function lossOf(state: RemapState, context: Context): string | undefined 
   if (hasSourceRebooted(state, context.view.world))
     return `${source} has restarted with another kernel, which ended its connections`;
   const silentMs = context.now.monotonicMs - (state.live.silence?.sinceMs ?? context.now.monotonicMs);
-  if (!isSilent(state, context) || silentMs < lostMs(state, context)) return undefined;
-  return `neither the agent nor the kernel of ${source} answered for ${lostMs(state, context) / 1000} s`;
+  if (!isSilent(state, context) || silentMs < lostMs(state.record, context.bounds)) return undefined;
+  return `neither the agent nor the kernel of ${source} answered for ${lostMs(state.record, context.bounds) / 1000} s`;
 }
 
 /** The source of a failover has failed before, so it gets less time. */
-function lostMs(state: RemapState, context: Context): number {
-  const { sourceLostMs, failoverLostMs = sourceLostMs } = context.bounds;
-  return state.record.failover === undefined ? sourceLostMs : failoverLostMs;
+export function lostMs({ failover }: RemapRecord, { sourceLostMs, failoverLostMs = sourceLostMs }: Bounds): number {
+  return failover === undefined ? sourceLostMs : failoverLostMs;
 }
 
 /** Describes a source whose agent is not connected. */
@@ -70,7 +69,7 @@ export function absenceText(state: RemapState, context: Context): string {
   const { silence } = state.live;
   if (silence === undefined) return "; it is not connected";
   if (isSilent(state, context))
-    return `; neither its agent nor its kernel answers, and after ${lostMs(state, context) / 1000} s it counts as lost`;
+    return `; neither its agent nor its kernel answers, and after ${lostMs(state.record, context.bounds) / 1000} s it counts as lost`;
   return hasAnswered(state, context) ? "; it is not connected, but its kernel answers" : "; it is not connected";
 }
 

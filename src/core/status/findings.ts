@@ -3,6 +3,7 @@
 import { type Cause, troublesIn } from "../api/cause.ts";
 import type { ShardCopies } from "../api/status.ts";
 import { clientsUnserved, unservedCause } from "./clients.ts";
+import { cloneCause, clones } from "./clones.ts";
 import { certificatesFinding, clocksFinding, hasDateFault, nodeRoles } from "./dates.ts";
 import { drainedAndFree, drainedButNeeded, stillDraining } from "./drained-hosts.ts";
 import type { Facts, NodeFacts } from "./facts.ts";
@@ -54,6 +55,7 @@ const checks: readonly Check[] = [
   ["shard-copies", "warning", shardCopies],
   ["nats-users-outdated", "warning", natsUsersOutdated],
   ["nats-too-old", "warning", (facts, layout) => (hasCopies(facts) ? natsTooOld(facts, layout) : undefined)],
+  ["clones", "warning", clones],
   ["gateways-down", "warning", gatewaysDown],
   ["agents-down", "warning", agentsDown],
   ["floating-unheld", "warning", floatingUnheld],
@@ -315,7 +317,10 @@ function nodeTroubles({ nodes }: Facts): Observation | undefined {
   const all = [...(nodes?.gateways ?? []), ...(nodes?.instances ?? [])];
   const [first, ...others] = all
     .filter(({ connected }) => connected)
-    .map((node) => ({ name: node.name, troubles: troublesIn(node).filter(({ cause }) => cause !== unservedCause) }))
+    .map((node) => ({
+      name: node.name,
+      troubles: troublesIn(node).filter(({ cause }) => cause !== unservedCause && cause !== cloneCause),
+    }))
     .filter(({ troubles }) => troubles.length > 0);
   if (first === undefined) return undefined;
   const more =

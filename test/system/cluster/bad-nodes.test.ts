@@ -1,6 +1,6 @@
 /** Faulty nodes: an agent that never answers, a gateway that is offline, two hosts with the same name. */
 
-import { readFileSync, writeFileSync } from "node:fs";
+import { cpSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { BatonResult } from "../../../services/lab/demo/baton.ts";
@@ -65,17 +65,25 @@ describe("a cluster with faulty nodes", () => {
       expect(kind).toMatchObject({ states: { open: connections }, servers: { "vm-a": connections }, failures: none });
   }
 
-  it("refuses a host that uses the name of a connected one (F6)", async () => {
+  it("refuses and shows a clone, also while the original's agent is stopped (F6)", async () => {
     await stopService(fixture.lab, service("agent-vm-c"), signal());
     const file = join(fixture.lab.directory.data("vm-c"), "rival.yaml");
     const own = readFileSync(fixture.lab.directory.config("agent-vm-c"), "utf8");
-    writeFileSync(file, own.replace(/^name: .*$/m, "name: vm-a"));
+    const disk = join(fixture.lab.directory.data("vm-c"), "copy");
+    cpSync(fixture.lab.directory.data("vm-a"), disk, { recursive: true });
+    writeFileSync(file, own.replace(/^name: .*$/m, "name: vm-a").replace(fixture.lab.directory.data("vm-c"), disk));
     await using rival = new Service(fixture.inside("vm-c"), "agent", "--config", file);
     await rival.says(
       "vm-a is connected from the host with 10.77.0.11, 10.77.0.111: give this node another name, or stop that one",
     );
+    await stopService(fixture.lab, service("agent-vm-a"), signal());
+    await rival.says("vm-a is the name of the host with 10.77.0.11, 10.77.0.111, which still answers");
+    const status = JSON.stringify((await fixture.baton("status")).json);
+    expect(status).toMatch(/"clones".*?vm-a: .*?10\.77\.0\.11.*?refused to the host with 10\.77\.0\.13/);
+    await start("agent-vm-a");
     const instances = await list("instances");
     expect(instances.find(({ name }) => name === "vm-a")).toMatchObject({ connected: true });
+    expect(rival.stdout).not.toMatch(/state applied|agent started/);
     expect(await rival.end("SIGTERM")).toMatchObject({ code: 0 });
     await start("agent-vm-c");
     await nothingBroken();

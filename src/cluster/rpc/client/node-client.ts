@@ -57,6 +57,8 @@ export interface NodeClientOptions<K extends NodeKind> {
   readonly ownersOf?: (keys: readonly FlowKey[]) => readonly Ownership[];
   /** Returns an outcome for each request. */
   readonly tryPorts?: (query: TryQuery) => Promise<TryOutcome[]>;
+  /** Called when a leader accepts the node, or refuses it because another host has its name. */
+  readonly onAdmission?: (isAdmitted: boolean) => void;
   /** Called for events of the connection, for the log. */
   readonly onEvent: (event: NodeClientEvent) => void;
   /** Returns a number from 0 to below 1. */
@@ -175,6 +177,7 @@ export class NodeClient<K extends NodeKind> implements AsyncDisposable {
     const changes = new GatewayChangeReader();
     using silence = new SilenceWatch((ms) => resolve(new Silence(`the coordinator was not heard for ${ms} ms`)));
     stream.on("data", ({ directive }) => {
+      if (!served) this.#options.onAdmission?.(true);
       served = true;
       silence.heard();
       if (this.#stream !== stream || directive === undefined) return;
@@ -259,6 +262,7 @@ export class NodeClient<K extends NodeKind> implements AsyncDisposable {
       return { kind: "silent" };
     }
     const received = fromServiceError(error);
+    if (received.cause === "name-in-use") this.#options.onAdmission?.(false);
     if (received.code !== "NOT_LEADER") return this.#lost(endpoint, received.message, served);
     const hint = received.details.leader;
     const leader = hint === undefined || parseEndpoint(hint) === undefined ? undefined : hint;
