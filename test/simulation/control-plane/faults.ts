@@ -1,6 +1,7 @@
 /** The faults of a run, one entry each. Every fault ends by itself. */
 import type { SimulatedClock } from "../../support/simulated-clock.ts";
 import type { SimulatedCoordinator } from "../../support/simulated-coordinator.ts";
+import { bootClone, renumber } from "./host-changes.ts";
 import { type Disturbance, storeHost } from "./network.ts";
 import type { conducts } from "./provider.ts";
 import type { World } from "./world.ts";
@@ -32,6 +33,8 @@ export const faults = {
   "coordinator-stop": { about: "a coordinator is stopped, and starts again", cause: stopCoordinator },
   "node-crash": { about: "an agent or a gateway is killed, and starts again", cause: crashNode },
   "host-crash": { about: "a node's host loses its power, and boots again", cause: crashHost },
+  clone: { about: "a copy of an instance's disk boots, and the original's agent may restart", cause: bootClone },
+  renumbering: { about: "an instance gets other private addresses", cause: renumber },
   "failed-check": { about: "the checks of an instance fail", cause: failChecks },
   "late-trackers": { about: "the trackers do not answer", cause: delayTrackers },
   "stalled-watch": { about: "a coordinator's watch of the store brings nothing more", cause: stallWatch },

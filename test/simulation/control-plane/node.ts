@@ -146,10 +146,10 @@ export class SimulatedNode extends FakeNode {
   #sendEchoRequests(): void {
     for (const host of this.watched.hosts) {
       const watched = this.#world.agentWith(host);
-      if (watched === undefined || (this.isReachable && watched.isReachable)) this.silentHosts.delete(host);
+      if (this.isReachable && watched?.isReachable === true) this.silentHosts.delete(host);
       else {
         this.silentHosts.add(host);
-        this.#world.ledger.suspects.add(watched.name);
+        if (watched !== undefined) this.#world.ledger.suspects.add(watched.name);
       }
     }
   }
