@@ -34,6 +34,7 @@ import { LostConnections } from "../../src/coordinator/events/lost-connections.t
 import { Publishing } from "../../src/coordinator/events/publishing.ts";
 import { ClusterCalls } from "../../src/coordinator/requests/cluster-calls.ts";
 import { controlStatus } from "../../src/coordinator/requests/control-status.ts";
+import { drainedInstances } from "../../src/coordinator/shards/hosts.ts";
 import { adoptLostEpochs } from "../../src/coordinator/shards/lost-epochs.ts";
 import { placeShards } from "../../src/coordinator/shards/placing.ts";
 import { settleLayouts } from "../../src/coordinator/shards/settling.ts";
@@ -207,10 +208,12 @@ async function place(parts: PlaceParts, signal: AbortSignal): Promise<void> {
   const reports = (stop: AbortSignal) => calls.reports(stop);
   const assignmentAt = peers.assignment.bind(peers);
   const trackers = { epochs, membership, peers, revoked, firstTrackers: config.hosting ? [] : config.trackers };
+  const leadership = { leads: () => leader() !== undefined, otherLeader: () => coordinator.otherLeader() };
+  const duty = { leadership, drained: () => drainedInstances(leader()?.cluster) };
   const dedicated = liveEndpoints("trackers", config.trackers);
   await Promise.all([
     adoptLostEpochs({ epochs, reports, assignmentAt, dedicated, clock, log }, signal),
-    placeShards({ name, shards, ...trackers, bus, log, clock, random, onMove, ...begin }, signal),
+    placeShards({ name, shards, ...trackers, ...duty, bus, log, clock, random, onMove, ...begin }, signal),
     settleLayouts({ name, epochs, bus, leader, reports, clock, log }, signal),
   ]);
 }

@@ -10,7 +10,6 @@
 import { BusError } from "../cluster/bus/bus.ts";
 import { flowStreamName } from "../core/flow/events.ts";
 import { type Assignment, holdersOf, type TrackerMember } from "../core/placement/assignment.ts";
-import type { Peers } from "../core/placement/peers.ts";
 import {
   caughtUpLagMax,
   isCaughtUp,
@@ -26,6 +25,7 @@ import { type Asked, candidatesFor, chooseCopySource, isReplayCheaper } from "./
 import { DatabaseFault } from "./database-fault.ts";
 import type { FlowStore } from "./flow-store.ts";
 import { type ReplicaOptions, type ReplicaStatus, ShardReplica } from "./replica.ts";
+import { receiveRows, type TransferOptions } from "./transfer.ts";
 
 export interface Epochs {
   readonly current: Assignment;
@@ -33,11 +33,10 @@ export interface Epochs {
   readonly earlier: readonly Assignment[];
 }
 
-export interface ShardCopyOptions extends Omit<ReplicaOptions, "refill"> {
+export interface ShardCopyOptions extends Omit<ReplicaOptions, "refill">, TransferOptions {
   /** Name of this tracker. */
   readonly self: string;
   readonly store: FlowStore;
-  readonly peers: Peers;
   /** Undefined: no epoch is known yet. */
   readonly epochs: () => Epochs | undefined;
   /** Limits how many shards this tracker copies at a time. */
@@ -175,13 +174,13 @@ export class ShardCopy {
 
   /** Returns false if the transfer failed or the copy cannot be read. */
   async #take(copySource: TrackerMember, stop: AbortSignal): Promise<boolean> {
-    const { bus, log, peers, shard, store, clock, handoffs } = this.#options;
+    const { bus, log, shard, store, clock, handoffs } = this.#options;
     const beganMs = clock.monotonicMs();
     try {
       using _turn = await handoffs.take(stop);
       const isCopied = !isReplayCheaper(await bus.streamRange(flowStreamName, stop));
       if (isCopied) {
-        await store.takeOver(shard, peers.rows(copySource.endpoint, shard, stop));
+        await store.takeOver(shard, receiveRows(this.#options, copySource, stop));
         await this.replica.load();
         if (!this.replica.isStored) return false;
       }

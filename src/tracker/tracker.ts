@@ -47,6 +47,7 @@ export class Tracker {
   readonly #handoffs = new Permits(handoffsMax);
   readonly #hosted = new Map<number, ShardCopy>();
   #epochs: Epochs | undefined;
+  #transferSteps = 0n;
   #running:
     | { readonly stop: AbortSignal; readonly fail: (error: unknown) => void; readonly tasks: Set<Promise<void>> }
     | undefined;
@@ -65,6 +66,11 @@ export class Tracker {
 
   get shards(): number {
     return this.#options.shards;
+  }
+
+  /** Grows while this tracker receives shards, so that coordinators can tell a long transfer from one that hangs. */
+  get transferSteps(): bigint {
+    return this.#transferSteps;
   }
 
   /** The newest assignment that this tracker knows. */
@@ -159,6 +165,7 @@ export class Tracker {
       self: name,
       shard,
       handoffs: this.#handoffs,
+      onTransferStep: () => this.#transferSteps++,
       epochs: () => this.#epochs,
       onPhase: (of, phase) => onPhase?.(of, phase),
     });

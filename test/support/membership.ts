@@ -17,6 +17,7 @@ export function member(name: string, state: ClusterMember["state"] = "alive", in
     characteristics,
     gossip: `${name}:2`,
     incarnation,
+    featureLevel: 1,
   };
 }
 

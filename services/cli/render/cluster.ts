@@ -17,13 +17,15 @@ const hostingPaint: Record<NonNullable<MemberView["hosting"]>, Paint> = {
 };
 
 export function memberJson(view: MemberView): Json {
-  const { name, roles, address, state, load, hosting, shards, lastMove } = view;
+  const { name, roles, address, state, load, loadUnknown, instance, hosting, shards, lastMove } = view;
   return {
     name,
     roles: [...roles],
     address,
     state,
     load,
+    ...(loadUnknown && { loadUnknown }),
+    ...(instance !== undefined && { instance }),
     ...(hosting !== undefined && { hosting }),
     ...(shards && { shards: { ...shards } }),
     ...(lastMove && { lastMove: { at: new Date(lastMove.atMs).toISOString(), text: lastMove.text } }),
@@ -36,13 +38,19 @@ export function memberTable(views: readonly MemberView[], nowMs: number): Line[]
     view.roles.join(" "),
     view.address,
     paint(view.state, statePaint[view.state]),
-    view.address === "" ? "-" : `${Math.round(view.load * 100)}%`,
+    loadText(view),
     view.hosting === undefined ? "" : paint(view.hosting, hostingPaint[view.hosting]),
     String(view.shards?.primaries ?? ""),
     String(view.shards?.standbys ?? ""),
   ]);
   const header = ["MEMBER", "ROLES", "ADDRESS", "STATE", "LOAD", "HOSTING", "PRIMARIES", "STANDBYS"];
   return [...table(header, rows, ["LOAD", "PRIMARIES", "STANDBYS"]), ...lastMoveTable(views, nowMs)];
+}
+
+function loadText({ address, load, loadUnknown }: MemberView): string {
+  // Only members of the gossip have an address, and measure their load.
+  if (address === "") return "-";
+  return loadUnknown ? "unknown" : `${Math.round(load * 100)}%`;
 }
 
 function lastMoveTable(views: readonly MemberView[], nowMs: number): Line[] {

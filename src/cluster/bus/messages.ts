@@ -25,6 +25,7 @@ const member = z.object({
   address: z.string().describe("endpoint of its gRPC calls, or its gossip address if it has none"),
   state: z.enum(["alive", "suspect", "dead", "left"]),
   load: z.number().min(0).max(1),
+  loadUnknown: z.boolean().optional().describe("the member has reported no load yet, and load is 0"),
   services: z.record(z.string(), z.string()),
   labels: z.record(z.string(), z.string()),
   hosting: z.enum(["ready", "closed", "draining"]).optional(),

@@ -1,7 +1,7 @@
 /**
  * Spreads the members' loads without delaying membership messages.
  *
- * A load is a level with hysteresis that changes at most once in `loadIntervalMs`. Each ping and ack carries a fixed
+ * A load is a level with hysteresis that changes at most as often as {@link changeDelayMs} allows. Each ping and ack carries a fixed
  * number of reports: first new ones, beginning with those that were sent least, then the known loads of random members.
  * The cost is therefore the same in every cluster, and a lost report is replaced sooner or later.
  */
@@ -16,6 +16,8 @@ const loadVersionMax = 0xffff_ffff;
 
 /** How far a load must exceed the border of its level, in levels, before the level changes. */
 const hysteresis = 0.25;
+
+const largeChangesPerInterval = 6;
 
 /** Maximum number of new reports that wait to be sent. Beyond it, those that were sent most are dropped. */
 const loadNewsMax = 256;
@@ -36,8 +38,9 @@ export class LoadLane {
 
   /** When a delayed change of this member's load may be published. */
   get nextMs(): number {
-    if (!this.#hasPublished || this.#wanted === this.#roster.table.load(self)) return Number.POSITIVE_INFINITY;
-    return this.#publishedMs + this.#roster.config.loadIntervalMs;
+    if (!this.#hasPublished) return Number.POSITIVE_INFINITY;
+    const { table, config } = this.#roster;
+    return this.#publishedMs + changeDelayMs(table.load(self), this.#wanted, config.loadIntervalMs);
   }
 
   /** `load`: 0 to 1. */
@@ -56,7 +59,7 @@ export class LoadLane {
     const slot = table.find(report.name);
     if (slot === self) this.#supersede(report);
     if (slot <= self) return;
-    const before = table.load(slot);
+    const before = table.loadReport(slot)?.level;
     if (!table.setLoad(slot, report.incarnation, report.version, report.level)) return;
     this.#news.put(report.name, report, reportBytes(report));
     if (before !== report.level && table.isLive(slot))
@@ -66,8 +69,8 @@ export class LoadLane {
   /** Handles a newer report of this member, which dates from before a restart: publishes one that replaces it. */
   #supersede(report: LoadReport): void {
     const { table } = this.#roster;
-    if (!table.setLoad(self, report.incarnation, report.version, table.load(self))) return;
-    if (this.#hasPublished) this.#publish(table.load(self));
+    const level = this.#hasPublished ? table.load(self) : report.level;
+    if (table.setLoad(self, report.incarnation, report.version, level) && this.#hasPublished) this.#publish(level);
   }
 
   #change(nowMs: number): void {
@@ -106,8 +109,17 @@ export class LoadLane {
   }
 }
 
+/**
+ * The least time between the report of one level and that of the next. A change by several levels waits less. Otherwise, when
+ * the load of all hosts rises, the one that reports first would look overloaded until the others may report again.
+ */
+export function changeDelayMs(from: number, to: number, loadIntervalMs: number): number {
+  if (from === to) return Number.POSITIVE_INFINITY;
+  return Math.abs(to - from) > 1 ? loadIntervalMs / largeChangesPerInterval : loadIntervalMs;
+}
+
 /** `current` is the present level. It is kept while the load is close to it. */
-function levelOf(load: number, current: number | undefined): number {
+export function levelOf(load: number, current: number | undefined): number {
   const scaled = Math.min(1, Math.max(0, load)) * loadLevels;
   if (current !== undefined && scaled > current - hysteresis && scaled < current + 1 + hysteresis) return current;
   return Math.min(loadLevels - 1, Math.floor(scaled));

@@ -154,7 +154,7 @@ export class MemberTable {
       incarnation: this.incarnation(slot),
       state: this.state(slot),
       changedAtMs: this.changedAtMs(slot),
-      load: this.load(slot),
+      load: this.#loadVersions[slot] === 0 ? undefined : this.load(slot),
     };
   }
 

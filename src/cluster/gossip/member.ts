@@ -38,8 +38,8 @@ export interface Member {
   readonly state: MemberState;
   /** When the state changed, by the clock of the member that reports it. */
   readonly changedAtMs: number;
-  /** 0 (idle) to 7. */
-  readonly load: number;
+  /** 0 (idle) to 7. Undefined if the member has not published its load. */
+  readonly load: number | undefined;
 }
 
 export type MemberEvent =

@@ -149,13 +149,13 @@ export class ClusterEvents {
 }
 
 function memberJson(member: ClusterMember): object {
-  const { name, roles, state, load, services, labels, hosting, characteristics, gossip, incarnation } = member;
+  const { name, roles, state, services, labels, hosting, characteristics, gossip, incarnation } = member;
   return {
     name,
     roles,
     address: addressOf(member),
     state,
-    load,
+    ...loadFieldsOf(member),
     services,
     labels,
     // Released subscribers reject the value "reserve".
@@ -164,6 +164,11 @@ function memberJson(member: ClusterMember): object {
     gossip,
     incarnation,
   };
+}
+
+/** Released readers expect `load` to be a number. */
+export function loadFieldsOf({ load }: Pick<ClusterMember, "load">): { load: number; loadUnknown?: true } {
+  return load === undefined ? { load: 0, loadUnknown: true } : { load };
 }
 
 /** The member's gRPC endpoint, or its gossip address if it has none. */

@@ -98,6 +98,17 @@ export function smoothed(before: number, load: number, elapsedMs: number): numbe
   return load + (before - load) * 0.5 ** (elapsedMs / halfLifeMs);
 }
 
+/**
+ * The average load of a member that has measured for `measuredMs`. `sum` began at 0 and was {@link smoothed} with each sample,
+ * so it counts the time before the start as idle. This removes that part.
+ */
+export function averageLoad(sum: number, measuredMs: number): number {
+  return Math.min(1, sum / smoothed(0, 1, Math.max(1, measuredMs)));
+}
+
+/** The part of `loadIntervalMs` for which a new member publishes no load. The work of its start does not predict later load. */
+export const warmUpPart = 1 / 3;
+
 /** Measures this process and its host between two calls of `sample`. */
 export class LoadMeter implements Disposable {
   readonly #delay = new LoopDelay();

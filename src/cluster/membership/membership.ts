@@ -34,12 +34,14 @@ import { type Characteristics, characteristics } from "./characteristics.ts";
 import type { GossipSection } from "./config.ts";
 import {
   applicationLoadOf,
+  averageLoad,
   type BatonUse,
   isApplicationCause,
   LoadMeter,
   loadOf,
   samplePeriodMs,
   smoothed,
+  warmUpPart,
 } from "./load.ts";
 import { literalSeeds, type Resolve, resolveBySystem, watchSeeds } from "./seeds.ts";
 
@@ -47,8 +49,11 @@ export interface ClusterMember {
   readonly name: string;
   readonly roles: readonly MemberRole[];
   readonly state: MemberState;
-  /** 0 to 1, in steps of 1/7, as published by the member. A change may be published up to half a minute late. */
-  readonly load: number;
+  /**
+   * 0 to 1, in steps of 1/7, as published by the member. A change may be published up to half a minute late.
+   * Undefined if it is unknown.
+   */
+  readonly load?: number | undefined;
   /** Most of the load comes from other programs than baton's. Only agents report it. */
   readonly isApplicationLoad?: boolean;
   /** Endpoints of its services: `grpc`. */
@@ -61,6 +66,8 @@ export interface ClusterMember {
   readonly characteristics?: Characteristics;
   /** Of baton. Undefined before 0.3.0. */
   readonly version?: string;
+  /** What its version can do; see {@link featureLevel}. Undefined up to version 0.6.0. */
+  readonly featureLevel?: number;
   /** What an operator should mend on its host. Agents report that to the leader instead. */
   readonly trouble?: string;
   /** The services that it needs and can't reach. Undefined up to version 0.6.0. */
@@ -114,6 +121,10 @@ export interface MembershipOptions extends Offer {
   readonly resolve?: Resolve;
 }
 
+/** 1: the member publishes no load before it has measured one. As a coordinator, it places shards by host. */
+const featureLevel = 1;
+/** Earlier versions publish a load of 0 at their start, and may correct it only after half a minute. */
+const firstLoadDoubtMs = 45_000;
 const firstSampleMs = 1_000;
 const troublePeriodMs = 1_000;
 
@@ -202,7 +213,12 @@ export class ClusterMembership implements Membership, AsyncDisposable {
   }
 
   members(): readonly ClusterMember[] {
-    return this.#gossip.members().map(memberOf);
+    const nowMs = (this.#options.clock ?? systemClock).monotonicMs();
+    return this.#gossip.members().map((member) => {
+      const known = memberOf(member);
+      const isNew = known.featureLevel === undefined && nowMs - member.changedAtMs < firstLoadDoubtMs;
+      return isNew && known.load === 0 ? { ...known, load: undefined } : known;
+    });
   }
 
   async *changes(signal: AbortSignal): AsyncGenerator<MembershipChange, void, undefined> {
@@ -251,10 +267,10 @@ export class ClusterMembership implements Membership, AsyncDisposable {
     const { clock = systemClock, section, loadElsewhere = () => 0, batonUse } = this.#options;
     using meter = new LoadMeter();
     using _troubles = everyPulse(systemClock, troublePeriodMs, () => this.#updateTrouble());
-    // Starts at 0 and not at the first sample: the load of a start does not predict later load, and would stay
-    // published for a while.
+    const warmUpMs = (this.#options.config ?? lanConfig).loadIntervalMs * warmUpPart;
+    const startMs = clock.monotonicMs();
     let load = 0;
-    let atMs = clock.monotonicMs();
+    let atMs = startMs;
     try {
       await systemClock.sleep(firstSampleMs, signal);
       for (;;) {
@@ -265,8 +281,8 @@ export class ClusterMembership implements Membership, AsyncDisposable {
         if (batonUse !== undefined)
           this.#publishCause(load, applicationLoadOf(sample, await batonUse(signal), section.load), nowMs - atMs);
         atMs = nowMs;
-        this.#load = load;
-        this.#gossip.setLoad(load);
+        this.#load = averageLoad(load, nowMs - startMs);
+        if (nowMs - startMs >= warmUpMs) this.#gossip.setLoad(this.#load);
         await nextPulse(systemClock, samplePeriodMs(Math.max(load, now)), signal);
       }
     } catch (error) {
@@ -310,7 +326,18 @@ function metadataOf(
 ): Uint8Array {
   const { cpus, memoryMiB } = characteristics();
   const labels = { ...section.labels, cpus: String(cpus), memoryMiB: String(memoryMiB) };
-  const encoded = encodeMetadata({ roles, services, labels, hosting, release: version, isApplicationLoad, trouble });
+  // No configured label begins with an underscore. Labels that fitted before the level existed must still fit.
+  const withLevel = { ...labels, _level: String(featureLevel) };
+  const fits = encodeMetadata({ roles, services, labels: withLevel, hosting: "draining" }).ok;
+  const encoded = encodeMetadata({
+    roles,
+    services,
+    labels: fits ? withLevel : labels,
+    hosting,
+    release: version,
+    isApplicationLoad,
+    trouble,
+  });
   if (!encoded.ok) throw new ServiceError(`gossip.labels: ${encoded.message}`);
   return encoded.bytes;
 }
@@ -334,20 +361,21 @@ function memberOf({ profile, state, incarnation, load }: Member): ClusterMember 
     isApplicationLoad,
     trouble,
   } = decodeMetadata(profile.metadata);
-  const { cpus, memoryMiB, ...labels } = published;
+  const { cpus, memoryMiB, _level: level, ...labels } = published;
   const measured = { cpus: Number(cpus), memoryMiB: Number(memoryMiB) };
   const isMeasured = measured.cpus > 0 && measured.memoryMiB > 0;
   return {
     name: profile.name,
     roles,
     state,
-    load: load / (loadLevels - 1),
+    ...(load !== undefined && { load: load / (loadLevels - 1) }),
     ...(isApplicationLoad && { isApplicationLoad }),
     services,
     labels,
     hosting,
     ...(isMeasured && { characteristics: measured }),
     ...(release !== undefined && { version: release }),
+    ...(level !== undefined && { featureLevel: Number(level) }),
     ...(trouble !== undefined && { trouble }),
     gossip: profile.address,
     incarnation,

@@ -1,12 +1,13 @@
 /** Views for operators: members as known from gossip and node streams, and shards as reported by the trackers. */
 
-import { addressOf } from "../../cluster/membership/events.ts";
+import { addressOf, loadFieldsOf } from "../../cluster/membership/events.ts";
 import type { ClusterMember } from "../../cluster/membership/membership.ts";
 import type { AddressShardsView, MemberView, ShardView } from "../../core/api/views.ts";
 import { shardsOf as addressShards } from "../../core/flow/layout.ts";
 import type { Assignment } from "../../core/placement/assignment.ts";
 import type { PeerReplica, PeerReport } from "../../core/placement/peers.ts";
 import type { Leader } from "../leader.ts";
+import { drainedInstances, instancesOfTrackers } from "../shards/hosts.ts";
 
 /**
  * Trackers, coordinators and agents that may host a tracker are known from gossip. Other agents and gateways are known
@@ -24,13 +25,27 @@ export function membersOf(
   const isPlain = ({ name, state }: ClusterMember): boolean =>
     (state === "left" || state === "dead") && nodes.get(name)?.connected === true;
   const shown = gossiping.filter((member) => !isPlain(member));
+  const agents = [...leader.cluster.inventory.nodes.values()].filter(({ kind }) => kind === "agent");
+  const present = gossiping.filter(({ name }) => !revoked?.has(name));
+  const instances = instancesOfTrackers(present, agents);
+  const draining = instancesOfTrackers(present, drainedInstances(leader.cluster));
   const members = shown.map((member) => {
-    const { name, roles, load, hosting } = member;
+    const { name, roles } = member;
+    const hosting = draining.has(name) ? "draining" : member.hosting;
+    const instance = draining.get(name) ?? instances.get(name);
     // The gossip still has the last word of a retired host.
     const isRetired = revoked?.has(name) === true && !nodes.has(name);
     const state = isRetired ? "left" : member.state;
     const hosts = roles.includes("tracker") && { ...(!isRetired && { hosting }), ...heldBy(name, assignment) };
-    return { name, roles, address: addressOf(member), state, load, ...hosts };
+    return {
+      name,
+      roles,
+      address: addressOf(member),
+      state,
+      ...loadFieldsOf(member),
+      ...hosts,
+      ...(instance && { instance }),
+    };
   });
   const gossips = new Set(shown.filter(({ roles }) => roles.includes("agent")).map(({ name }) => name));
   const plain = [...nodes.values()].filter(({ name }) => !gossips.has(name));
@@ -39,7 +54,7 @@ export function membersOf(
     roles: [kind],
     address: "",
     state: isConnected ? ("alive" as const) : ("dead" as const),
-    load: 0,
+    ...loadFieldsOf({}),
   }));
   return [...members.toSorted((a, b) => (a.name < b.name ? -1 : 1)), ...connected];
 }

@@ -27,6 +27,7 @@ import type { CoordinatorConfig } from "../config.ts";
 import type { ControlHosts } from "../control-hosts/control-hosts.ts";
 import type { ControlHost } from "../control-hosts/plan.ts";
 import type { Coordinator } from "../coordinator.ts";
+import { hostPartOf, ipAddressOf } from "../shards/hosts.ts";
 import type { ClusterCalls } from "./cluster-calls.ts";
 
 export interface StatusSources {
@@ -76,7 +77,7 @@ export async function controlStatus(sources: StatusSources, signal: AbortSignal)
   const leader = members.find(({ services }) => other !== undefined && services["grpc"] === other)?.name ?? other;
   // A loopback address means this coordinator's host.
   const placed = <T extends { readonly address: string }>(one: T): T =>
-    isLoopback(one.address) ? { ...one, address: addressOf(self) } : one;
+    isLoopback(one.address) ? { ...one, address: ipAddressOf(self) } : one;
   const authorityExpiresAtMs = identity === undefined ? 0 : authorityExpiry(identity.content.authority);
   // A new store with an old CA means that the cluster has lost its store.
   const hasOldAuthority =
@@ -124,7 +125,7 @@ function serviceOf(
   return stateOf(member, sources, signal).then((state) => ({
     name,
     role,
-    address: addressOf(member),
+    address: ipAddressOf(member),
     state,
     version,
     trouble,
@@ -148,23 +149,18 @@ async function stateOf(
   return health.serving ? "ready" : "not-ready";
 }
 
-function addressOf({ gossip, services }: ClusterMember): string {
-  const first = hostOf(gossip);
-  const second = hostOf(services["grpc"] ?? "");
-  return isLoopback(first) && second !== "" ? second : first;
-}
-
-function hostOf(text: string): string {
-  const endpoint = parseEndpoint(text);
-  return endpoint?.kind === "tcp" ? endpoint.host : "";
-}
-
 /** Trackers that answer although they are no members of the gossip. */
 function withoutGossip(reports: readonly PeerReport[], gossiping: readonly ServiceStatus[]): ServiceStatus[] {
   const known = new Set(gossiping.filter(({ role }) => role !== "coordinator").map(({ name }) => name));
   return reports
     .filter(({ name }) => !known.has(name))
-    .map(({ name, endpoint }) => ({ name, role: "tracker", address: hostOf(endpoint), state: "ready", version: "" }));
+    .map(({ name, endpoint }) => ({
+      name,
+      role: "tracker",
+      address: hostPartOf(endpoint),
+      state: "ready",
+      version: "",
+    }));
 }
 
 function shardCopies(assignment: Assignment | undefined, reports: readonly PeerReport[]): readonly ShardCopies[] {

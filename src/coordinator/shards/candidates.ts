@@ -1,21 +1,26 @@
 /**
  * The members that may hold shards, as known from gossip and from the trackers' own reports.
  *
- * Gossip provides each member's state, zone, size and load. Trackers report by gRPC which of their copies are complete.
+ * Gossip provides each member's state, host, zone, size and load, and who can't reach it.
+ * Trackers report by gRPC which of their copies are complete.
  * A tracker that gossip does not know, or considers dead, keeps its shards as long as it answers by gRPC.
  * A revoked tracker is no candidate, even if it stays in the gossip because it has not learnt of its revocation.
  */
 
 import type { ClusterMember, Membership } from "../../cluster/membership/membership.ts";
 import { type Assignment, holdersOf, type TrackerMember } from "../../core/placement/assignment.ts";
-import type { Candidate, Candidates } from "../../core/placement/candidate.ts";
+import { type Candidate, type Candidates, unknownProgress } from "../../core/placement/candidate.ts";
 import type { EpochLog } from "../../core/placement/epoch-log.ts";
 import type { PeerReport, Peers } from "../../core/placement/peers.ts";
 import { isCaughtUp } from "../../core/placement/replica-phase.ts";
+import { pathToTracker, reachTable, trackerObstacle } from "../../core/reach/table.ts";
+import { pathText } from "../../core/reach/words.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import { endpointField, nameField } from "../../runtime/config-fields.ts";
 import { nextPulse } from "../../runtime/pulse.ts";
 import { isAbort } from "../../runtime/retry.ts";
+import { hostsOf, type InstanceHost, instancesOfTrackers, isLiving, placesByHost } from "./hosts.ts";
+import { withoutOwnFaults } from "./own-faults.ts";
 
 export interface TrackerCandidatesOptions {
   readonly membership: Membership;
@@ -24,6 +29,8 @@ export interface TrackerCandidatesOptions {
   readonly clock: Clock;
   /** Names of the members that are revoked. */
   readonly revoked?: () => ReadonlySet<string> | undefined;
+  /** The instances that are drained. Only the leader knows them. */
+  readonly drained?: () => readonly InstanceHost[];
 }
 
 /** Maximum number of trackers that an epoch record can name. */
@@ -46,7 +53,9 @@ export class TrackerCandidates implements Candidates {
   }
 
   now(): readonly Candidate[] {
-    return candidatesOf(this.#members(), this.#options.epochs.current, this.#reports);
+    const { epochs, membership, drained } = this.#options;
+    const observer = { self: membership.self.name, drained: drained?.() ?? [] };
+    return candidatesOf(this.#members(), epochs.current, this.#reports, observer);
   }
 
   onChange(listener: () => void): Disposable {
@@ -95,8 +104,24 @@ export class TrackerCandidates implements Candidates {
   }
 }
 
+/** The coordinator that places the shards. */
+interface Observer {
+  readonly self: string;
+  readonly drained: readonly InstanceHost[];
+}
+
 /** `reports`: latest reports of the trackers that answered, by name. */
 export function candidatesOf(
+  members: readonly ClusterMember[],
+  current: Assignment | undefined,
+  reports: ReadonlyMap<string, PeerReport>,
+  { self, drained }: Observer = { self: "", drained: [] },
+): readonly Candidate[] {
+  const candidates = trackersAmong(members, current, reports);
+  return placesByHost(members) ? withBrokenPaths(withHosts(candidates, members, drained), members, self) : candidates;
+}
+
+function trackersAmong(
   members: readonly ClusterMember[],
   current: Assignment | undefined,
   reports: ReadonlyMap<string, PeerReport>,
@@ -122,7 +147,7 @@ export function candidatesOf(
         // A dedicated tracker that does not answer may still have its copies, so they are unknown. An agent is alive
         // even if its tracker does not run, so an agent's tracker that does not answer counts as having none.
         ...(report !== undefined
-          ? { caughtUp: caughtUpIn(report), reportedEpoch: report.epoch }
+          ? { caughtUp: caughtUpIn(report), reportedEpoch: report.epoch, progress: progressIn(report) }
           : besideAgent && { caughtUp: [] }),
       },
     ];
@@ -134,9 +159,42 @@ export function candidatesOf(
     const report = reports.get(tracker.name);
     if (report === undefined || known.has(tracker.name)) return [];
     const size = { cpus: defaultSize.cpus, memoryBytes: defaultSize.memoryMiB * bytesPerMiB };
-    return [{ ...tracker, ...size, state: "suspect", load: 0, hosting: "closed", caughtUp: caughtUpIn(report) }];
+    return [{ ...tracker, ...size, state: "suspect", hosting: "closed", caughtUp: caughtUpIn(report) }];
   });
   return storable([...gossiping, ...answering], holders);
+}
+
+/** A standalone tracker on the host of a drained instance drains too. */
+function withHosts(
+  candidates: readonly Candidate[],
+  members: readonly ClusterMember[],
+  drained: readonly InstanceHost[],
+): readonly Candidate[] {
+  const [hosts, draining] = [hostsOf(members), instancesOfTrackers(members, drained)];
+  return candidates.map((candidate) => {
+    const host = hosts.get(candidate.name);
+    return {
+      ...candidate,
+      ...(host !== undefined && { host }),
+      ...(draining.has(candidate.name) && { hosting: "draining" }),
+    };
+  });
+}
+
+function withBrokenPaths(
+  candidates: readonly Candidate[],
+  members: readonly ClusterMember[],
+  self: string,
+): readonly Candidate[] {
+  const reported = reachTable(members);
+  const table = withoutOwnFaults(reported);
+  return candidates.map((candidate) => {
+    const { name } = candidate;
+    const obstacle = trackerObstacle(table, name);
+    const isHidden =
+      pathToTracker(reported, self, name) !== undefined && pathToTracker(table, self, name) === undefined;
+    return { ...candidate, ...(obstacle && { obstacle: pathText(obstacle) }), ...(isHidden && { isHidden }) };
+  });
 }
 
 /**
@@ -162,12 +220,10 @@ function trackersToAsk(members: readonly ClusterMember[], current: Assignment | 
  * it.
  */
 export function livingTrackers(members: readonly ClusterMember[]): readonly (TrackerMember & ClusterMember)[] {
-  return members
-    .filter(({ state }) => state === "alive" || state === "suspect")
-    .flatMap((member) => {
-      const tracker = trackerOf(member);
-      return tracker === undefined ? [] : [{ ...member, ...tracker }];
-    });
+  return members.filter(isLiving).flatMap((member) => {
+    const tracker = trackerOf(member);
+    return tracker === undefined ? [] : [{ ...member, ...tracker }];
+  });
 }
 
 /** Undefined if the member is no tracker, or if its name or endpoint is not valid in an epoch record. */
@@ -189,6 +245,14 @@ function caughtUpIn({ replicas }: PeerReport): readonly number[] {
     const answers = phase === "serving" || phase === "leaving";
     return answers && isCaughtUp({ lag, complete, taken: false }) ? [shard] : [];
   });
+}
+
+/** A joining copy may wait for the transfers of other copies, so each transfer of its tracker counts as its progress. */
+function progressIn({ replicas, transferSteps }: PeerReport): ReadonlyMap<number, string> {
+  const joining = transferSteps === undefined ? unknownProgress : `joining ${transferSteps}`;
+  return new Map(
+    [...replicas].map(([shard, { phase, applied }]) => [shard, phase === "joining" ? joining : `${phase} ${applied}`]),
+  );
 }
 
 function textOf(reports: ReadonlyMap<string, PeerReport>): string {

@@ -19,12 +19,16 @@ export interface PlacerOptions extends DeciderOptions {
   readonly log: Logger;
   /** Returns a number from 0 to 1. */
   readonly random: () => number;
+  /** False while another coordinator creates the epochs. Any one may create the first. Default: true. */
+  readonly isOnDuty?: () => boolean;
   /** Called with the moves of an epoch that this placer created. */
   readonly onMoves?: (epoch: bigint, moves: readonly CopyMove[]) => void;
 }
 
 /** Interval between evaluations if nothing changes. */
 const evaluateMs = 5_000;
+/** The same while this placer would move shards, but is not on duty. It may become the leader at any time. */
+const offDutyMs = 1_000;
 /** Minimum interval between evaluations. */
 const evaluateMinMs = 100;
 /** Maximum random delay before an epoch is created. Other placers that computed the same moves then find them done. */
@@ -55,9 +59,10 @@ export class Placer {
     try {
       for (;;) {
         this.#observe();
-        if (this.#decides()) await this.#takeTurn(stop);
+        const [isOnDuty, decides] = [this.#isOnDuty(), this.#decides()];
+        if (isOnDuty && decides) await this.#takeTurn(stop);
         await this.#options.clock.sleep(evaluateMinMs, stop);
-        if (!this.#hasChanged) await this.#pause(evaluateMs, stop);
+        if (!this.#hasChanged) await this.#pause(decides && !isOnDuty ? offDutyMs : evaluateMs, stop);
       }
     } finally {
       failed.abort(signal.reason);
@@ -85,6 +90,10 @@ export class Placer {
     if (epochs.current !== undefined) this.#decider.epoch(epochs.current, nowMs);
   }
 
+  #isOnDuty(): boolean {
+    return (this.#options.isOnDuty?.() ?? true) || this.#decider.current === undefined;
+  }
+
   #decides(): boolean {
     return this.#decider.decide(this.#options.clock.monotonicMs()).kind === "changed";
   }
@@ -94,7 +103,7 @@ export class Placer {
     if (!this.#decider.canBegin) await clock.sleep(random() * turnMaxMs, signal);
     this.#observe();
     const placement = this.#decider.decide(clock.monotonicMs());
-    if (placement.kind === "unchanged") return;
+    if (placement.kind === "unchanged" || !this.#isOnDuty()) return;
     const { next, moves } = placement;
     const limit = clock.timeout(createMaxMs, signal);
     try {

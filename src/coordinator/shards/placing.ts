@@ -7,12 +7,15 @@ import { type CopyMove, moveText } from "../../core/placement/move.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { isAbort } from "../../runtime/retry.ts";
 import { TrackerCandidates, type TrackerCandidatesOptions } from "./candidates.ts";
+import { Duty, type Leadership } from "./duty.ts";
 import { Placer } from "./placer.ts";
 
 export interface PlacingOptions extends TrackerCandidatesOptions, Pick<DeciderOptions, "firstTrackers"> {
   /** Name of this coordinator. */
   readonly name: string;
   readonly shards: number;
+  /** Without it, this coordinator is always on duty. */
+  readonly leadership?: Leadership;
   readonly bus: Pick<Bus, "announce">;
   readonly log: Logger;
   readonly random: () => number;
@@ -25,10 +28,12 @@ const defaultBeginMs = 30_000;
 
 /** Places shards until the signal aborts. Throws errors that placement can't recover from. */
 export async function placeShards(options: PlacingOptions, signal: AbortSignal): Promise<void> {
-  const { name, bus, clock, onMove, beginMs = defaultBeginMs, ...parts } = options;
+  const { name, bus, clock, onMove, leadership, beginMs = defaultBeginMs, ...parts } = options;
   const candidates = new TrackerCandidates(options);
+  const duty = leadership && new Duty(leadership, options.membership, clock);
   const placer = new Placer({
     ...parts,
+    isOnDuty: () => duty?.isOnDuty() ?? true,
     candidates,
     clock,
     onMoves: (epoch, moves) => {

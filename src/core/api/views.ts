@@ -100,8 +100,12 @@ export interface MemberView {
   readonly roles: readonly string[];
   readonly address: string;
   readonly state: "alive" | "suspect" | "dead" | "left";
-  /** 0 to 1. */
+  /** 0 to 1. It is 0 if `loadUnknown` is set. */
   readonly load: number;
+  /** The member does not gossip, or has not measured its load yet. */
+  readonly loadUnknown?: true;
+  /** For a standalone tracker: the instance on its host. It drains while that instance is drained. */
+  readonly instance?: string;
   /** Absent: the member can't hold shards. */
   readonly hosting?: HostingReadiness;
   /** By the newest epoch. Absent if `hosting` is, and from coordinators up to version 0.4.0. */

@@ -26,7 +26,7 @@ export interface ControlFacts {
 export interface ShardFacts {
   /** Shards that another host will take over from this one. */
   readonly leaving: number;
-  /** Shards that its agent keeps, because no other member accepts them. */
+  /** Shards that its trackers keep, because no other member accepts them. */
   readonly staying: number;
 }
 

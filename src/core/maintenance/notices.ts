@@ -11,8 +11,9 @@ export function outageNotice({ host, control }: HostFacts): string[] {
   ];
 }
 
-export function keptShardsNotice({ host, shards }: HostFacts): string[] {
-  if (shards === undefined || shards.staying === 0) return [];
+/** {@link outageNotice} says what stops with the only control host, also if it keeps the shards. */
+export function keptShardsNotice({ host, shards, control }: HostFacts): string[] {
+  if (shards === undefined || shards.staying === 0 || control?.need === "only") return [];
   return [`No other member accepts shards, so ${host} keeps ${counted(shards.staying, "shard")}.`];
 }
 

@@ -1,7 +1,7 @@
-/** Chooses the member that gets a copy: by the shard's own order of members, limited by shares, loads and zones. */
-import { type Candidate, sharesZone, takesShards } from "./candidate.ts";
+/** Chooses the member that gets a copy: by the shard's own order of members, limited by hosts, shares, loads and zones. */
+import { type Candidate, sharesHost, sharesZone, takesShards } from "./candidate.ts";
 import type { Draft } from "./draft.ts";
-import { meanOfOthers } from "./load-history.ts";
+import { gapMin, meanOfOthers } from "./load-history.ts";
 import { noShare } from "./share.ts";
 
 type Count = "copies" | "primaries";
@@ -10,9 +10,9 @@ type Count = "copies" | "primaries";
 type Score = readonly number[];
 
 /**
- * Returns the first member in the shard's order that has room, is not overloaded, and is in another zone than the other
- * copy. If there is no such member, room counts most, then the zone, then the load. Among members without room, the one
- * that exceeds its share the least is preferred.
+ * Returns the first member in the shard's order that has room, is not overloaded, and is on another host and in another
+ * zone than the other copy. If there is no such member, the host counts most, then that the member is not on trial, then
+ * room, the zone and the load. Among members without room, the one that exceeds its share the least is preferred.
  */
 export function chooseRecipient(
   draft: Draft,
@@ -52,7 +52,9 @@ function choose(
     const isFull = !hasRoom(draft, name, "copies") || !hasRoom(draft, name, count);
     const isNear = otherMember !== undefined && sharesZone(candidate, otherMember);
     const excess = isFull ? ratio(draft, name, "copies") : 0;
-    return [Number(isFull), Number(isNear), Number(isOverloaded(draft, name)), excess, ranks.get(name) ?? 0];
+    const isBeside = otherMember !== undefined && sharesHost(candidate, otherMember);
+    const drawbacks = [isBeside, candidate.isOnTrial === true, isFull, isNear, isOverloaded(draft, name)];
+    return [...drawbacks.map(Number), excess, ranks.get(name) ?? 0];
   });
 }
 
@@ -70,19 +72,25 @@ export function isOverloaded({ situation }: Draft, name: string): boolean {
   return situation.loads.members.get(name)?.overloadedSinceMs !== undefined;
 }
 
-/** Returns the member's load in eighths, or 0 if the member has not reported one. */
-export function levelAt({ situation }: Draft, name: string): number {
-  return situation.loads.members.get(name)?.level ?? 0;
+/** Returns the member's load in eighths; undefined if the member has not reported one. */
+export function levelAt({ situation }: Draft, name: string): number | undefined {
+  return situation.loads.members.get(name)?.level;
+}
+
+/** True if both loads are known, and the first is clearly the lower one. */
+export function isLessBusy(draft: Draft, name: string, than: string): boolean {
+  const [level, other] = [levelAt(draft, name), levelAt(draft, than)];
+  return level !== undefined && other !== undefined && level <= other - gapMin;
 }
 
 /**
- * True if the member can be given more work without need: its load does not exceed that of the others, and it has not
- * been overloaded for a long time.
+ * True if the member can be given more work without need: its load is not known to exceed that of the others, and it
+ * has not been overloaded for a long time.
  */
 export function isIdle(draft: Draft, name: string): boolean {
   if (wasOverloaded(draft, name)) return false;
-  const mean = meanLevelOfOthers(draft, name);
-  return mean === undefined || levelAt(draft, name) <= mean + idleMargin;
+  const [level, mean] = [levelAt(draft, name), meanLevelOfOthers(draft, name)];
+  return level === undefined || mean === undefined || level <= mean + idleMargin;
 }
 
 const idleMargin = 0.5;
@@ -96,9 +104,9 @@ export function wasOverloaded(draft: Draft, name: string): boolean {
 
 /** True if the member was overloaded and is still busier than the others. More copies would overload it again. */
 export function staysBusy(draft: Draft, name: string): boolean {
-  if (draft.situation.loads.members.get(name)?.lastOverloadedMs === undefined) return false;
-  const level = levelAt(draft, name);
-  return level > (meanLevelOfOthers(draft, name) ?? level) + levelTolerance;
+  const load = draft.situation.loads.members.get(name);
+  if (load?.lastOverloadedMs === undefined) return false;
+  return load.level > (meanLevelOfOthers(draft, name) ?? load.level) + levelTolerance;
 }
 
 /** Smoothed levels approach each other, but never become equal. */
@@ -106,7 +114,11 @@ const levelTolerance = 0.1;
 
 export function meanLevelOfOthers(draft: Draft, name: string): number | undefined {
   const alive = [...draft.members.values()].filter((member) => isAlive(member) && member.hosting !== "draining");
-  return meanOfOthers(new Map(alive.map((member) => [member.name, levelAt(draft, member.name)])), name);
+  const known = alive.flatMap((member) => {
+    const level = levelAt(draft, member.name);
+    return level === undefined ? [] : [[member.name, level] as const];
+  });
+  return meanOfOthers(new Map(known), name);
 }
 
 /** Returns the first item with the lowest score. */

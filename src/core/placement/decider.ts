@@ -1,6 +1,6 @@
 /**
- * Keeps what a coordinator has to remember for placement decisions: loads, the times of shard moves, and the members
- * that it has seen. Pure: the caller passes all input, including the time.
+ * Keeps what a coordinator has to remember for placement decisions: loads, the progress of copies, the times of shard
+ * moves, and the members that it has seen. Pure: the caller passes all input, including the time.
  *
  * A restart of the process loses this information. Therefore, members that were never seen are not considered gone for
  * a while. In addition, an epoch may assign shards to members that are gone from the view of this process. Its author
@@ -12,6 +12,7 @@ import type { Candidate } from "./candidate.ts";
 import { foldLoads, isShedding, type LoadHistory, noLoads } from "./load-history.ts";
 import { nextAssignment, type Placement, pinsOf } from "./next-assignment.ts";
 import { defaultPolicy, type PlacementPolicy } from "./policy.ts";
+import { foldProgress, noProgress, type ProgressHistory, withFailure } from "./progress.ts";
 import type { Relief } from "./situation.ts";
 
 export interface DeciderOptions {
@@ -47,6 +48,7 @@ export class Decider {
   readonly #options: DeciderOptions;
   #candidates: readonly Candidate[] = [];
   #loads: LoadHistory = noLoads;
+  #progress: ProgressHistory = noProgress;
   #current: Assignment | undefined;
   #epochAtMs: number | undefined;
   readonly #unseenSinceMs = new Map<string, number>();
@@ -78,14 +80,15 @@ export class Decider {
 
   /**
    * Takes the current members. It must also be called regularly without any change, because it measures how long an
-   * overload lasts.
+   * overload lasts, and how long a copy makes no progress.
    */
   members(told: readonly Candidate[], nowMs: number): void {
     const candidates = this.#expected(told, nowMs);
     if (!isSame(candidates, this.#candidates)) this.#changedMs = nowMs;
     this.#candidates = candidates;
-    const { overloadedMs } = this.#options.policy ?? defaultPolicy;
-    this.#loads = foldLoads(this.#loads, candidates, nowMs, overloadedMs);
+    const { policy = defaultPolicy } = this.#options;
+    this.#loads = foldLoads(this.#loads, candidates, nowMs, policy.overloadedMs);
+    this.#progress = foldProgress(this.#progress, candidates, this.#current, nowMs, policy);
     for (const { name } of candidates) {
       this.#seen.delete(name);
       this.#seen.add(name);
@@ -114,7 +117,10 @@ export class Decider {
     if (previous === undefined && !this.canBegin && nowMs - this.#changedMs < quietMs) return { kind: "unchanged" };
     return nextAssignment({
       shards,
-      candidates: [...this.#candidates, ...this.#presumed(nowMs)],
+      candidates: [
+        ...this.#candidates.map((one) => withFailure(this.#progress, one, policy)),
+        ...this.#presumed(nowMs),
+      ],
       previous,
       pins: pinsOf(previous),
       loads: this.#loads,
@@ -211,7 +217,7 @@ export class Decider {
     const absent = new Map(trackers.filter(({ name }) => !present.has(name)).map((it) => [it.name, it]));
     return [...absent.values()]
       .filter(({ name }) => isInDoubt || (!this.#seen.has(name) && this.#isNewHere(name, nowMs)))
-      .map((tracker) => ({ ...tracker, state: "suspect", hosting: "closed", load: 0, cpus: 1, memoryBytes: 0 }));
+      .map((tracker) => ({ ...tracker, state: "suspect", hosting: "closed", cpus: 1, memoryBytes: 0 }));
   }
 }
 

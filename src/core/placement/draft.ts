@@ -6,7 +6,7 @@
  * reason.
  */
 import { holdersOf, type ShardHolders, type TrackerMember } from "./assignment.ts";
-import { type Candidate, takesShards } from "./candidate.ts";
+import { type Candidate, type MemberFault, takesShards } from "./candidate.ts";
 import { isShedding } from "./load-history.ts";
 import type { CopyMove, MoveReason } from "./move.ts";
 import { resolveReserves } from "./reserve.ts";
@@ -41,7 +41,9 @@ export class Draft {
     const sorted = resolveReserves(situation).toSorted((a, b) => (a.name < b.name ? -1 : 1));
     this.members = new Map(sorted.map((candidate) => [candidate.name, candidate]));
     if (this.members.size !== candidates.length) throw new RangeError("two members have the same name");
-    const staying = sorted.filter(({ name, hosting }) => hosting !== "draining" && !isShedding(situation.loads, name));
+    const staying = sorted.filter(
+      ({ name, hosting, fault }) => hosting !== "draining" && fault === undefined && !isShedding(situation.loads, name),
+    );
     this.shares = sharesOf(staying.length > 0 ? staying : sorted, shards, policy.slack);
     this.#caughtUp = new Map(sorted.map(({ name, caughtUp }) => [name, caughtUp && new Set(caughtUp)]));
     this.#holders = Array.from({ length: shards }, (_, shard) => namesOf(previous?.holders[shard]));
@@ -61,7 +63,13 @@ export class Draft {
   }
 
   recipients(): Candidate[] {
-    return [...this.members.values()].filter(takesShards);
+    return [...this.members.values()].filter((member) => this.accepts(member));
+  }
+
+  /** True if the member can be given a copy now. */
+  accepts(member: Candidate): boolean {
+    const isBehind = (shard: number): boolean => this.holds(member.name, shard) && !this.isCaughtUp(member.name, shard);
+    return takesShards(member) && !(member.isOnTrial && this.#holders.some((_, shard) => isBehind(shard)));
   }
 
   primaryOf(shard: number): string | undefined {
@@ -113,7 +121,13 @@ export class Draft {
   isSettled(shard: number): boolean {
     const { primary, standby } = this.#holders[shard] ?? {};
     if (primary === undefined || standby === undefined || this.#touched.has(shard)) return false;
-    return this.members.has(primary) && this.members.has(standby) && this.isCaughtUp(standby, shard);
+    return this.members.has(primary) && this.#mayWork(standby, shard) && this.isCaughtUp(standby, shard);
+  }
+
+  /** The fault for which the member must give up its copy of the shard, if there is one. */
+  faultOf(name: string, shard: number): MemberFault | undefined {
+    const fault = this.members.get(name)?.fault;
+    return fault?.kind === "copy-stalled" && this.isCaughtUp(name, shard) ? undefined : fault;
   }
 
   isPinnedTo(name: string, shard: number): boolean {
@@ -194,9 +208,13 @@ export class Draft {
     return holdersOf(previous, shard).some((holder) => holder.name === name);
   }
 
+  #mayWork(name: string, shard: number): boolean {
+    return this.members.has(name) && this.faultOf(name, shard) === undefined;
+  }
+
   #isBeingCopied(shard: number): boolean {
     const standby = this.standbyOf(shard);
-    if (standby === undefined || !this.members.has(standby)) return false;
+    if (standby === undefined || !this.#mayWork(standby, shard)) return false;
     return !this.isCaughtUp(standby, shard) && this.#heldMs(standby, shard) < this.situation.policy.handoffMaxMs;
   }
 

@@ -43,8 +43,8 @@ export function levelOf(load: number): number {
 }
 
 /**
- * Adds the current loads to the history. Members that are not alive report no load and keep their last one. Overloads
- * shorter than `lastingMs` are not remembered.
+ * Adds the current loads to the history. A member that is not alive, or reports no load, keeps its last one. Without
+ * one, it is compared with nobody. Overloads shorter than `lastingMs` are not remembered.
  */
 export function foldLoads(
   history: LoadHistory,
@@ -55,10 +55,11 @@ export function foldLoads(
   const weight = Math.exp(-Math.max(0, atMs - history.atMs) / smoothingMs);
   const alive = candidates.filter(({ state }) => state === "alive");
   const smoothed = new Map(
-    alive.map(({ name, load }) => {
+    alive.flatMap(({ name, load }): [string, number][] => {
+      if (load === undefined) return [];
       const told = levelOf(load);
       const before = history.members.get(name)?.level ?? told;
-      return [name, told + (before - told) * weight];
+      return [[name, told + (before - told) * weight]];
     }),
   );
   // A reserve is usually idle, or shares its machine with another member. Both would distort the mean.

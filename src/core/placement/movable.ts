@@ -1,5 +1,5 @@
 /** Chooses the copy that a member hands over to another one. */
-import { sharesZone } from "./candidate.ts";
+import { joinsHosts, sharesZone } from "./candidate.ts";
 import { hasRoom, isOverloaded, least, ratio } from "./choice.ts";
 import type { Draft } from "./draft.ts";
 
@@ -18,7 +18,9 @@ export interface ShardCriteria {
  */
 export function shardToMove(draft: Draft, from: string, to: string, criteria: ShardCriteria): number | undefined {
   const recipient = draft.members.get(to);
-  if (recipient === undefined || from === to || !hasRoom(draft, to, "copies")) return undefined;
+  const donor = draft.members.get(from);
+  if (recipient === undefined || donor === undefined || from === to) return undefined;
+  if (!draft.accepts(recipient) || !hasRoom(draft, to, "copies")) return undefined;
   const movable: { readonly shard: number; readonly mixes: boolean; readonly swaps: number; readonly rank: number }[] =
     [];
   for (let shard = 0; shard < draft.shards; shard++) {
@@ -29,8 +31,8 @@ export function shardToMove(draft: Draft, from: string, to: string, criteria: Sh
     if (isPrimary && isOverloaded(draft, from)) continue;
     const other = draft.members.get((isPrimary ? draft.standbyOf(shard) : draft.primaryOf(shard)) ?? "");
     if (other === undefined || (isPrimary && (draft.isPinnedTo(from, shard) || other.hosting === "draining"))) continue;
-    const donor = draft.members.get(from);
-    const mixes = sharesZone(recipient, other) && donor !== undefined && !sharesZone(donor, other);
+    if (joinsHosts(donor, recipient, other)) continue;
+    const mixes = sharesZone(recipient, other) && !sharesZone(donor, other);
     if (mixes && criteria.keepsZones) continue;
     movable.push({
       shard,

@@ -1,4 +1,5 @@
 /** A change from one assignment to the next, with its reason. */
+import type { MemberFault } from "./candidate.ts";
 import { percentOf } from "./load-history.ts";
 
 export type MoveReason =
@@ -8,6 +9,8 @@ export type MoveReason =
   | { readonly kind: "member-left"; readonly member: string }
   /** The holder of the copy will stop and hands over its shards. */
   | { readonly kind: "member-draining"; readonly member: string }
+  /** The holder is alive, but has failed. */
+  | (MemberFault & { readonly member: string })
   /**
    * The standby becomes the primary. If the previous primary also loses its copy to another member, that is a separate
    * move.
@@ -23,6 +26,8 @@ export type MoveReason =
   | Overload
   /** The holder is a reserve, and enough other members accept shards. */
   | { readonly kind: "reserve-unneeded"; readonly member: string }
+  /** Both copies were on the same host. */
+  | { readonly kind: "host-shared"; readonly host: string }
   /** Both copies were in the same zone. */
   | { readonly kind: "zone-shared"; readonly zone: string }
   /** The previous primary serves more primaries than its share, or the new one serves fewer. */
@@ -62,6 +67,10 @@ function reasonText(reason: MoveReason, from: string, to: string): string {
       return `${reason.member} is gone`;
     case "member-draining":
       return `${reason.member} is draining`;
+    case "copy-stalled":
+      return `the copy at ${reason.member} made no progress`;
+    case "member-unreachable":
+      return reason.obstacle;
     case "promoted":
       return reason.cause === undefined
         ? `promoted in place of ${reason.insteadOf}`
@@ -83,6 +92,8 @@ function reasonText(reason: MoveReason, from: string, to: string): string {
           : `${reason.applicationOf} is overloaded by its application`;
       return `${what} (${percentOf(reason.level)}%, others ${percentOf(reason.mean)}%)`;
     }
+    case "host-shared":
+      return `both copies were on the host ${reason.host}`;
     case "zone-shared":
       return `both copies were in zone ${reason.zone}`;
     case "primaries-uneven":

@@ -8,7 +8,8 @@
  * - Shards stay where they are until a rule moves them. In the paper, every change of the members moves as little as
  *   the bound allows. Here, a move copies a database, so nothing moves while each member is between a lower and an
  *   upper bound.
- * - Each shard has two copies, never on one member, and in different zones where the members' shares allow it.
+ * - Each shard has two copies, never on one member. They are on different hosts whenever two hosts accept them, and in
+ *   different zones where the members' shares allow it.
  * - Shares depend on the members' sizes. In addition, a member that is far busier than the others hands over shards,
  *   however many it has, because only the load of the member that serves an address shows what the address costs.
  * - The rate of moves is limited. Necessary moves come first, and all others wait for them. Only the primaries of an
@@ -87,7 +88,7 @@ export function pinsOf(assignment: Assignment | undefined): ReadonlyMap<number, 
  */
 export function assignShards(epoch: bigint, shards: number, trackers: readonly TrackerMember[]): Assignment {
   const candidates = trackers.map(
-    (tracker) => ({ ...tracker, state: "alive", load: 0, cpus: 1, memoryBytes: 1024 ** 4, hosting: "ready" }) as const,
+    (tracker) => ({ ...tracker, state: "alive", cpus: 1, memoryBytes: 1024 ** 4, hosting: "ready" }) as const,
   );
   const first = nextAssignment({ ...nothingKnown, shards, candidates });
   if (first.kind === "unchanged") throw new RangeError("there is no tracker to hold a shard");

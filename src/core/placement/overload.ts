@@ -23,14 +23,12 @@ export function relieveOfPrimaries(draft: Draft): void {
 }
 
 export function relieveOfCopies(draft: Draft): void {
-  for (const name of membersDue(draft)) {
-    const reason = overloadOf(draft, name);
-    giveCopies(draft, name, reason.mean, reason);
-  }
+  for (const name of membersDue(draft)) giveCopies(draft, name, overloadOf(draft, name));
 }
 
+/** For a member that is overloaded, so that its load is known. */
 export function overloadOf(draft: Draft, name: string): Overload {
-  return { kind: "over-loaded", level: levelAt(draft, name), mean: meanLevelOfOthers(draft, name) ?? 0 };
+  return { kind: "over-loaded", level: levelAt(draft, name) ?? 0, mean: meanLevelOfOthers(draft, name) ?? 0 };
 }
 
 function membersDue(draft: Draft): string[] {
@@ -48,15 +46,16 @@ function membersDue(draft: Draft): string[] {
  * Hands over half of the copies that would equalize the loads, assuming that the load comes from the copies alone and
  * is spread evenly over them. If this assumption is wrong, half of them does not overload another member.
  */
-function giveCopies(draft: Draft, from: string, mean: number, reason: MoveReason): void {
+function giveCopies(draft: Draft, from: string, reason: Overload): void {
   const copies = draft.copies(from);
-  const level = levelAt(draft, from);
+  const { level, mean } = reason;
   const wanted = Math.max(1, Math.round((copies * (1 - mean / level)) / 2));
   const perCopy = level / Math.max(1, copies);
   const added = new Map<string, number>();
   let given = 0;
   while (given < Math.min(wanted, copies - keptBy(draft, from, "copies")) && draft.handoffsLeft > 0) {
-    const levelOf = (name: string): number => levelAt(draft, name) + (added.get(name) ?? 0);
+    // A member whose load is unknown may be as busy.
+    const levelOf = (name: string): number => (levelAt(draft, name) ?? level) + (added.get(name) ?? 0);
     const recipients = draft
       .recipients()
       .map(({ name }) => name)
@@ -95,7 +94,8 @@ function givePrimaries(draft: Draft, from: string, reason: MoveReason): void {
     if (draft.primaries(from) <= keptBy(draft, from, "primaries")) return;
     const standby = draft.standbyOf(shard);
     if (standby === undefined || !recipients.has(standby) || !draft.isSettled(shard)) continue;
-    if (isIdle(draft, standby) && hasRoom(draft, standby, "primaries")) draft.swap(shard, reason);
+    const isKnownIdle = levelAt(draft, standby) !== undefined && isIdle(draft, standby);
+    if (isKnownIdle && hasRoom(draft, standby, "primaries")) draft.swap(shard, reason);
   }
 }
 

@@ -18,6 +18,8 @@ export interface PeerReport {
   readonly epoch: bigint;
   /** By shard. */
   readonly replicas: ReadonlyMap<number, PeerReplica>;
+  /** Grows while the tracker receives shards from others. Absent up to version 0.6.0. */
+  readonly transferSteps?: bigint;
 }
 
 /** A row of another tracker's database, exactly as stored. */

@@ -27,6 +27,14 @@ export interface PlacementPolicy {
   readonly handoffMs: number;
   /** A copy that has not caught up after this time no longer delays others. */
   readonly handoffMaxMs: number;
+  /**
+   * A member has failed if a copy makes no progress there for this long, or if others can't reach it for this long. It is
+   * shorter than `handoffMs`, so that the copy of a tracker that never answers does not count as caught up.
+   */
+  readonly stallMs: number;
+  /** For this long after a failure, a member gets no copies. The time doubles with each further one, up to the maximum. */
+  readonly backOffMs: number;
+  readonly backOffMaxMs: number;
   /** Minimum time after a move before a shard is copied again because of the load of shards. */
   readonly restMs: number;
   /** How long a member must be overloaded before it is relieved. */
@@ -47,6 +55,9 @@ export const defaultPolicy: PlacementPolicy = {
   toldMs: 10_000,
   handoffMs: 30_000,
   handoffMaxMs: 600_000,
+  stallMs: 20_000,
+  backOffMs: 60_000,
+  backOffMaxMs: 480_000,
   restMs: 120_000,
   overloadedMs: 10_000,
   calmMs: 600_000,

@@ -5,7 +5,7 @@
  * No rule reverts the moves of another: shares have room between their bounds, a member only gets shards if it is below
  * its share and idle, and a member is only relieved if its load is far above that of the others.
  */
-import { sharesZone } from "./candidate.ts";
+import { joinsHosts, sharesZone } from "./candidate.ts";
 import { hasRoom, isIdle, isOverloaded, least, ratio, staysBusy, wasOverloaded } from "./choice.ts";
 import type { Draft } from "./draft.ts";
 import { shardToMove } from "./movable.ts";
@@ -59,7 +59,8 @@ function separateZones(draft: Draft): void {
     if (primary?.zone === undefined || standby === undefined || !sharesZone(primary, standby)) continue;
     const apart = draft
       .recipients()
-      .filter((recipient) => !sharesZone(recipient, primary) && hasRoom(draft, recipient.name, "copies"));
+      .filter((recipient) => !sharesZone(recipient, primary) && !joinsHosts(standby, recipient, primary))
+      .filter(({ name }) => hasRoom(draft, name, "copies"));
     const idle = apart.filter(({ name }) => !isOverloaded(draft, name));
     const ranks = draft.ranks(shard);
     const to = least(idle, ({ name }) => [ranks.get(name) ?? 0]);

@@ -1,9 +1,11 @@
 /**
- * Necessary moves: replaces copies of members that are gone or draining, adds missing standbys, and applies pins.
+ * Necessary moves: replaces copies of members that are gone, have failed or are draining, adds missing standbys, separates
+ * copies that share a host, and applies pins.
  *
  * Only standbys are copied, and only a limited number at a time. A primary changes by promoting a standby that has
  * caught up. So a shard always has a copy that can answer, as long as one is left.
  */
+import { hostOf, sharesHost } from "./candidate.ts";
 import { choosePrimary, chooseRecipient } from "./choice.ts";
 import type { Draft } from "./draft.ts";
 import type { MoveReason } from "./move.ts";
@@ -14,7 +16,9 @@ export function repair(draft: Draft): void {
   const lost = new Map<number, string>();
   for (let shard = 0; shard < draft.shards; shard++) replaceLost(draft, shard, lost);
   for (let shard = 0; shard < draft.shards; shard++) addStandby(draft, shard, lost.get(shard));
+  for (let shard = 0; shard < draft.shards; shard++) replaceFailed(draft, shard);
   for (let shard = 0; shard < draft.shards; shard++) drain(draft, shard);
+  for (let shard = 0; shard < draft.shards; shard++) separateHosts(draft, shard);
   for (let shard = 0; shard < draft.shards; shard++) applyPin(draft, shard);
 }
 
@@ -68,6 +72,36 @@ function addStandby(draft: Draft, shard: number, lost: string | undefined): void
   draft.setStandby(shard, recipient?.name, lost === undefined ? { kind: "standby-missing" } : memberLeft(lost));
 }
 
+/** A copy that no other member accepts stays, because its holder may recover. */
+function replaceFailed(draft: Draft, shard: number): void {
+  const primary = draft.primaryOf(shard) ?? "";
+  const cause = failureOf(draft, primary, shard);
+  if (cause !== undefined && canTakeOver(draft, shard))
+    draft.swap(shard, { kind: "promoted", insteadOf: primary, cause });
+  const reason = failureOf(draft, draft.standbyOf(shard) ?? "", shard);
+  if (reason === undefined || draft.handoffsLeft === 0) return;
+  const recipient = chooseRecipient(draft, shard, draft.primaryOf(shard));
+  if (recipient !== undefined || (delaysDrain(draft, shard) && isEnough(draft, shard)))
+    draft.setStandby(shard, recipient?.name, reason);
+}
+
+function failureOf(draft: Draft, member: string, shard: number): MoveReason | undefined {
+  const fault = draft.faultOf(member, shard);
+  return fault && { ...fault, member };
+}
+
+function canTakeOver(draft: Draft, shard: number): boolean {
+  const standby = draft.standbyOf(shard);
+  return standby !== undefined && draft.faultOf(standby, shard) === undefined && draft.isCaughtUp(standby, shard);
+}
+
+/** A former holder keeps its copy until all assigned ones serve (SPEC H1). */
+function delaysDrain(draft: Draft, shard: number): boolean {
+  return draft.situation.candidates.some(
+    ({ name, hosting, caughtUp }) => hosting === "draining" && caughtUp?.includes(shard) && !draft.holds(name, shard),
+  );
+}
+
 function drain(draft: Draft, shard: number): void {
   const isDraining = (name: string | undefined): name is string =>
     name !== undefined &&
@@ -79,7 +113,7 @@ function drain(draft: Draft, shard: number): void {
   });
   const primary = draft.primaryOf(shard);
   const standby = draft.standbyOf(shard);
-  if (isDraining(primary) && standby !== undefined && !isDraining(standby) && draft.isCaughtUp(standby, shard))
+  if (isDraining(primary) && !isDraining(standby) && canTakeOver(draft, shard))
     draft.swap(shard, { kind: "promoted", insteadOf: primary, cause: causeOf(primary) });
   const leaving = draft.standbyOf(shard);
   if (!isDraining(leaving) || draft.handoffsLeft === 0) return;
@@ -94,15 +128,29 @@ function drain(draft: Draft, shard: number): void {
 function isEnough(draft: Draft, shard: number): boolean {
   const primary = draft.members.get(draft.primaryOf(shard) ?? "");
   if (primary?.state !== "alive" || primary.hosting === "draining") return false;
+  if (draft.faultOf(primary.name, shard) !== undefined) return false;
   // A suspect member may return soon and then accept the copy.
-  const mayTake = [...draft.members.values()].some(({ name, hosting }) => name !== primary.name && hosting === "ready");
+  const mayTake = [...draft.members.values()].some(
+    ({ name, hosting, fault }) => name !== primary.name && hosting === "ready" && fault === undefined,
+  );
   return !mayTake && draft.isCaughtUp(primary.name, shard);
+}
+
+function separateHosts(draft: Draft, shard: number): void {
+  const primary = draft.members.get(draft.primaryOf(shard) ?? "");
+  const standby = draft.members.get(draft.standbyOf(shard) ?? "");
+  if (primary?.state !== "alive" || standby === undefined || !sharesHost(primary, standby)) return;
+  if (draft.handoffsLeft === 0 || !draft.isSettled(shard) || draft.isPinnedTo(standby.name, shard)) return;
+  const apart = draft.recipients().filter((recipient) => !sharesHost(recipient, primary));
+  const recipient = chooseRecipient(draft, shard, primary.name, apart);
+  if (recipient !== undefined) draft.setStandby(shard, recipient.name, { kind: "host-shared", host: hostOf(primary) });
 }
 
 function applyPin(draft: Draft, shard: number): void {
   const wanted = draft.situation.pins.get(shard);
   const member = wanted === undefined ? undefined : draft.members.get(wanted);
   if (member === undefined || member.hosting === "draining" || draft.primaryOf(shard) === wanted) return;
+  if (member.fault !== undefined) return;
   if (draft.standbyOf(shard) === wanted) {
     if (draft.isSettled(shard)) draft.swap(shard, { kind: "pinned" });
     return;

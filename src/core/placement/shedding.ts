@@ -2,10 +2,10 @@
  * Empties members that their application has overloaded. That load does not follow the shards, so such a member keeps only
  * what no less loaded member can take.
  */
-import { type Candidate, sharesZone } from "./candidate.ts";
-import { chooseRecipient, isOverloaded, levelAt } from "./choice.ts";
+import { type Candidate, joinsHosts, sharesZone } from "./candidate.ts";
+import { chooseRecipient, isLessBusy, isOverloaded } from "./choice.ts";
 import type { Draft } from "./draft.ts";
-import { gapMin, isShedding } from "./load-history.ts";
+import { isShedding } from "./load-history.ts";
 import type { MoveReason } from "./move.ts";
 import { overloadOf } from "./overload.ts";
 
@@ -38,7 +38,9 @@ function replaceStandby(draft: Draft, shard: number, { name, reason, recipients 
   const standby = draft.members.get(draft.standbyOf(shard) ?? "");
   if (primary?.state !== "alive" || standby?.state !== "alive" || draft.isPinnedTo(name, shard)) return;
   if (!draft.isSettled(shard) || !draft.isCaughtUp(primary.name, shard)) return;
-  const keepingZones = recipients.filter((one) => !sharesZone(one, primary) || sharesZone(standby, primary));
+  const keepingZones = recipients
+    .filter((one) => !joinsHosts(standby, one, primary))
+    .filter((one) => !sharesZone(one, primary) || sharesZone(standby, primary));
   const recipient = chooseRecipient(draft, shard, primary.name, keepingZones);
   if (recipient !== undefined) draft.setStandby(shard, recipient.name, reason);
 }
@@ -53,6 +55,6 @@ function sheddersOf(draft: Draft): readonly Shedder[] {
       recipients: draft
         .recipients()
         .filter((other) => !isOverloaded(draft, other.name) && !isShedding(loads, other.name))
-        .filter((other) => levelAt(draft, other.name) <= levelAt(draft, name) - gapMin),
+        .filter((other) => isLessBusy(draft, other.name, name)),
     }));
 }

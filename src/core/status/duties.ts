@@ -97,13 +97,17 @@ function stoppedAt(host: string, { streams }: ControlStatus, layout: Layout): st
 
 function shardFactsOf(name: string, host: string, { control, members }: DutyFacts, layout: Layout): ShardFacts {
   const running = new Set(layout.trackers.filter(isRunning).map((one) => one.name));
+  const isOnHost = (tracker: string): boolean => tracker === name || layout.hostOfTracker(tracker) === host;
+  // A leader that names no instance leaves the shards of a standalone tracker where they are.
+  const beside = members?.flatMap((one) => (one.instance === name ? one.name : [])) ?? [...running].filter(isOnHost);
+  const draining = [name, ...beside].filter((tracker) => running.has(tracker));
   const accepting = members?.flatMap((one) => (replacesOthers(one.hosting) ? one.name : [])) ?? [...running];
-  const canMove = accepting.some((other) => other !== name && running.has(other));
-  const isHere = (tracker: string): boolean => tracker === name || layout.hostOfTracker(tracker) === host;
+  const canMove = accepting.some((other) => !draining.includes(other) && running.has(other));
+  const isHere = (tracker: string): boolean => draining.includes(tracker) || isOnHost(tracker);
   const counts = { leaving: 0, staying: 0 };
   for (const { shards, assigned, serving } of control.shards) {
     const isOnlyHere = serving.length > 0 && serving.every(isHere);
-    if (running.has(name) && (assigned.includes(name) || serving.includes(name)))
+    if (draining.some((tracker) => assigned.includes(tracker) || serving.includes(tracker)))
       counts[canMove ? "leaving" : "staying"] += shards;
     else if (isOnlyHere && assigned.some((other) => !isHere(other) && running.has(other))) counts.leaving += shards;
   }

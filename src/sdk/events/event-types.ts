@@ -178,6 +178,8 @@ export type MemberMessage = Member & {
   state: Member["state"];
   /** From 0 (idle) to 1. */
   load: number;
+  /** The member has reported no load yet, and `load` is 0. */
+  loadUnknown?: boolean | undefined;
   /** Present if an agent hosts shards. */
   hosting?: Member["hosting"];
   /** Its gossip address. */

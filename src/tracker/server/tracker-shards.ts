@@ -22,13 +22,14 @@ export function listReplicas(tracker: Tracker, request: ListReplicasRequest): Re
   if (!asked.ok) return { ok: false, error: { code: "INVALID_ARGUMENT", message: asked.error } };
   const wanted = new Set(asked.value);
   const told = tracker.status().filter(({ shard }) => wanted.size === 0 || wanted.has(shard));
-  const { name, endpoint, assignment } = tracker;
+  const { name, endpoint, assignment, transferSteps } = tracker;
   const replicas = new Map(
     told.map(({ shard, phase, lag, flows, complete, committed: applied }) => {
       return [shard, { phase, lag, flows, complete, applied }];
     }),
   );
-  return { ok: true, value: reportToProto({ name, endpoint, epoch: assignment?.epoch ?? 0n, replicas }) };
+  const epoch = assignment?.epoch ?? 0n;
+  return { ok: true, value: reportToProto({ name, endpoint, epoch, replicas, transferSteps }) };
 }
 
 /** The handler of TransferShard, which limits the number of concurrent transfers. */

@@ -105,7 +105,8 @@ export class Checks {
     let making = 0;
     for (let shard = 0; shard < shards; shard++) {
       const standby = members.get(current.holders[shard]?.standby?.name ?? "");
-      if (standby?.isAlive === true && standby.island === island && !standby.caughtUp.has(shard)) making++;
+      if (standby?.isAlive === true && standby.island === island && !standby.isUseless && !standby.caughtUp.has(shard))
+        making++;
     }
     if (making > defaultPolicy.handoffsMax) this.fail(`${making} copies are being made at a time`);
   }

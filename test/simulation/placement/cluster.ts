@@ -7,7 +7,8 @@
  */
 
 import { lanConfig } from "../../../src/cluster/gossip/config.ts";
-import { isApplicationCause, smoothed } from "../../../src/cluster/membership/load.ts";
+import { changeDelayMs, levelOf } from "../../../src/cluster/gossip/load-lane.ts";
+import { averageLoad, isApplicationCause, smoothed, warmUpPart } from "../../../src/cluster/membership/load.ts";
 import { type Assignment, shardsOf } from "../../../src/core/placement/assignment.ts";
 import type { Candidate } from "../../../src/core/placement/candidate.ts";
 import { Decider } from "../../../src/core/placement/decider.ts";
@@ -42,10 +43,10 @@ export interface Epoch {
 }
 
 const beatMs = 5_000;
+const firstSampleMs = 1_000;
 const turnMaxMs = 1_000;
 const { loadIntervalMs } = lanConfig;
 const levels = 8;
-const hysteresis = 0.25;
 /** Load of a standby relative to a primary: it applies the same messages, but answers hardly any look-ups. */
 const standbyCost = 0.5;
 
@@ -59,6 +60,10 @@ export class Member {
   /** Shards that the member holds by the newest epoch that it knows. */
   held: ReadonlySet<number> = new Set();
   isAlive = true;
+  /** Its tracker answers calls, and makes no copy. */
+  isStuck = false;
+  /** It is stuck, or others can't reach it. Only the checks read this. */
+  isUseless = false;
   hosting: Candidate["hosting"] = "ready";
   /** Load from other work on its machine. */
   otherWork = 0;
@@ -70,7 +75,8 @@ export class Member {
   applicationLoad = 0;
   island = 0;
   deviation = 0;
-  level = 0;
+  measuredMs = 0;
+  level: number | undefined;
   levelAtMs = Number.NEGATIVE_INFINITY;
   known = 0n;
 
@@ -88,6 +94,13 @@ export class SimulatedCluster {
   readonly lookUpCosts = new Map<number, number>();
   nowMs = 0;
   onEpoch: (epoch: Epoch) => void = () => {};
+  /** The candidates as a member sees them. Undefined: it places no shards. */
+  candidatesAt = (member: Member): readonly Candidate[] | undefined => {
+    // A coordinator asks the trackers for their progress, so the delays of the gossip don't apply.
+    const mark = String(this.nowMs);
+    const progress = new Map(this.current?.holders.map((_, shard) => [shard, mark]));
+    return [this.candidateOf(member), ...member.view.values()].map((one) => ({ ...one, progress }));
+  };
   /** Without content, a copy only needs some time to catch up. */
   copies: Copies = {
     give: (member, shard) => this.#catchUp(member, shard),
@@ -202,7 +215,7 @@ export class SimulatedCluster {
   #beat(member: Member): void {
     if (!member.isAlive) return;
     this.#measure(member);
-    const candidate = this.#candidateOf(member);
+    const candidate = this.candidateOf(member);
     for (const other of this.alive) {
       if (other === member || other.island !== member.island || this.#random.chance(this.#wanted.loss)) continue;
       this.after(this.#between(50, 2_000), () => {
@@ -218,29 +231,32 @@ export class SimulatedCluster {
   }
 
   #measure(member: Member): void {
-    member.load = smoothed(member.load, this.loadOf(member), beatMs);
+    const elapsedMs = member.measuredMs === 0 ? firstSampleMs : beatMs;
+    member.load = smoothed(member.load, this.loadOf(member), elapsedMs);
     member.applicationLoad = smoothed(
       member.applicationLoad,
       Math.min(1, member.otherWork * (1 + member.deviation)),
-      beatMs,
+      elapsedMs,
     );
     member.isApplicationLoad =
       member.isAgent && isApplicationCause(member.load, member.applicationLoad, member.isApplicationLoad);
-    if (this.nowMs - member.levelAtMs < loadIntervalMs) return;
-    const scaled = member.load * levels;
-    if (scaled > member.level - hysteresis && scaled < member.level + 1 + hysteresis) return;
-    member.level = Math.min(levels - 1, Math.floor(scaled));
+    member.measuredMs += elapsedMs;
+    if (member.measuredMs < loadIntervalMs * warmUpPart) return;
+    const level = levelOf(averageLoad(member.load, member.measuredMs), member.level);
+    const delayMs = member.level === undefined ? 0 : changeDelayMs(member.level, level, loadIntervalMs);
+    if (this.nowMs - member.levelAtMs < delayMs) return;
+    member.level = level;
     member.levelAtMs = this.nowMs;
   }
 
-  #candidateOf({ name, zone, hosting, level, caughtUp, known, isApplicationLoad }: Member): Candidate {
+  candidateOf({ name, zone, hosting, level, caughtUp, known, isApplicationLoad }: Member): Candidate {
     const size = { cpus: 4, memoryBytes: 16 * 1024 ** 3 };
     const state = "alive";
     return {
       name,
       endpoint: `${name}:1`,
       state,
-      load: level / levels,
+      load: level === undefined ? undefined : level / levels,
       ...size,
       zone,
       hosting,
@@ -260,8 +276,9 @@ export class SimulatedCluster {
   }
 
   #wants(member: Member): { readonly next: Assignment; readonly moves: readonly CopyMove[] } | undefined {
-    if (!member.isAlive) return undefined;
-    member.decider.members([this.#candidateOf(member), ...member.view.values()], this.nowMs);
+    const candidates = member.isAlive ? this.candidatesAt(member) : undefined;
+    if (candidates === undefined) return undefined;
+    member.decider.members(candidates, this.nowMs);
     const placement = member.decider.decide(this.nowMs);
     return placement.kind === "changed" ? placement : undefined;
   }
@@ -304,7 +321,7 @@ export class SimulatedCluster {
 
   #catchUp(member: Member, shard: number): void {
     this.after(this.#between(2_000, 20_000), () => {
-      if (member.isAlive && member.held.has(shard)) member.caughtUp.add(shard);
+      if (member.isAlive && !member.isStuck && member.held.has(shard)) member.caughtUp.add(shard);
     });
   }
 

@@ -1,7 +1,8 @@
 /** `npm run simulate -- placement`: simulates the placement of shards, and their content. */
 import { parseArgs } from "node:util";
 import { type PlacementResult, runPlacement } from "./run.ts";
-import { type PlacementScenario, placementScenarios } from "./scenarios.ts";
+import type { PlacementScenario } from "./scenario.ts";
+import { placementScenarios } from "./scenarios.ts";
 
 const seedsMax = 10_000;
 

@@ -7,7 +7,8 @@ import { Random } from "../random.ts";
 import { SimulatedCluster } from "./cluster.ts";
 import { Content } from "./content.ts";
 import { runPlacement } from "./run.ts";
-import { type PlacementScenario, placementScenarios } from "./scenarios.ts";
+import type { PlacementScenario } from "./scenario.ts";
+import { placementScenarios } from "./scenarios.ts";
 
 function scenario(name: string): PlacementScenario {
   const found = placementScenarios.find((it) => it.name === name);

@@ -2,7 +2,7 @@
 import { Random } from "../random.ts";
 import { Checks } from "./checks.ts";
 import { SimulatedCluster } from "./cluster.ts";
-import type { PlacementScenario } from "./scenarios.ts";
+import type { PlacementScenario } from "./scenario.ts";
 
 export interface PlacementResult {
   readonly scenario: string;

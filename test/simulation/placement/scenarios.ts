@@ -2,26 +2,11 @@
 
 import { type CopyMove, moveText } from "../../../src/core/placement/move.ts";
 import type { Random } from "../random.ts";
-import type { Checks } from "./checks.ts";
-import type { Member, SimulatedCluster, Wanted } from "./cluster.ts";
+import type { Member, Wanted } from "./cluster.ts";
 import { Content, type ContentOptions } from "./content.ts";
+import { hostScenarios } from "./host-scenarios.ts";
+import { type Context, copiesOf, minuteMs, type PlacementScenario, pass, secondMs } from "./scenario.ts";
 
-export interface Context {
-  readonly cluster: SimulatedCluster;
-  readonly checks: Checks;
-  readonly random: Random;
-  readonly figure: (what: string, value: string) => void;
-}
-
-export interface PlacementScenario {
-  readonly name: string;
-  readonly about: string;
-  readonly wanted: (random: Random) => Wanted;
-  readonly run: (context: Context) => void;
-}
-
-const secondMs = 1_000;
-const minuteMs = 60 * secondMs;
 const hourMs = 60 * minuteMs;
 const shards = 32;
 /**
@@ -58,14 +43,6 @@ function usual(random: Random, loss = 0.02): Wanted {
 function join({ cluster, checks }: Context, numbers: readonly number[]): void {
   checks.cause();
   for (const number of numbers) cluster.join(`m${number}`, zones[number % zones.length] ?? "");
-}
-
-function pass({ cluster }: Context, ms: number): void {
-  cluster.runUntil(cluster.nowMs + ms);
-}
-
-function copiesOf({ cluster }: Context, name: string): number {
-  return (cluster.current?.holders ?? []).filter((it) => [it.primary.name, it.standby?.name].includes(name)).length;
 }
 
 export const placementScenarios: readonly PlacementScenario[] = [
@@ -250,6 +227,7 @@ export const placementScenarios: readonly PlacementScenario[] = [
       checks.isWithinBounds();
     },
   },
+  ...hostScenarios,
   {
     name: "content",
     about:

@@ -108,7 +108,7 @@ describe("the members of a lab with three trackers and two coordinators", () => 
         ["vm-a", "agent"],
         ["gw1", "gateway"],
       ] as const)
-        expect(listed).toContainEqual({ name, roles: [role], address: "", state: "alive", load: 0 });
+        expect(listed).toContainEqual({ name, roles: [role], address: "", state: "alive", load: 0, loadUnknown: true });
       for (const { load } of listed) expect(load >= 0 && load <= 1).toBe(true);
       expect(listed.filter(({ name }) => all.includes(name))).toHaveLength(all.length);
     },

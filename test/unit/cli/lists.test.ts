@@ -160,6 +160,8 @@ describe("the cluster", () => {
               ...member,
               name: "vm-a",
               roles: ["agent", "tracker"],
+              load: 0,
+              loadUnknown: true,
               hosting: "draining",
               shards: { primaries: 0, standbys: 3 },
               lastMove: { atMs: 0, text: "shard 7: standby vm-a → vm-b: vm-a is draining" },
@@ -170,9 +172,9 @@ describe("the cluster", () => {
       ),
     ).toMatchInlineSnapshot(`
       "
-      MEMBER    ROLES          ADDRESS          STATE    LOAD  HOSTING   PRIMARIES  STANDBYS
-      tracker1  tracker        10.77.0.31:7946  suspect   25%
-      vm-a      agent tracker  10.77.0.31:7946  suspect   25%  draining          0         3
+      MEMBER    ROLES          ADDRESS          STATE       LOAD  HOSTING   PRIMARIES  STANDBYS
+      tracker1  tracker        10.77.0.31:7946  suspect      25%
+      vm-a      agent tracker  10.77.0.31:7946  suspect  unknown  draining          0         3
 
       MEMBER  LAST MOVE
       vm-a    4m10s ago  shard 7: standby vm-a → vm-b: vm-a is draining

@@ -55,10 +55,30 @@ describe("a request to move a shard", () => {
 });
 
 describe("the list of members", () => {
+  function leaderWith(nodes: ReadonlyMap<string, object>, drained = ""): Leader {
+    const records = new Map([...nodes].map(([name, node]) => [name, { ...node, privateAddresses: [] }]));
+    const inventory = { nodes: records, cordoned: new Set([drained]) };
+    return { cluster: { nodes, inventory, drains: new Map([[drained, { isDrain: true }]]) } } as unknown as Leader;
+  }
+
+  test("shows that a load is unknown, and that a control host's tracker drains with its instance (P6, P17)", () => {
+    const nodes = new Map(["vm-a", "vm-b"].map((name) => [name, { name, kind: "agent", connected: true }]));
+    const gossiping = [{ ...member("vm-a-tracker"), load: undefined }, member("vm-b-tracker")];
+    const views = membersOf(gossiping, leaderWith(nodes, "vm-a"), undefined);
+    expect(
+      views.map(({ name, load, loadUnknown, instance, hosting }) => [name, load, loadUnknown, instance, hosting]),
+    ).toEqual([
+      ["vm-a-tracker", 0, true, "vm-a", "draining"],
+      ["vm-b-tracker", 0, undefined, "vm-b", "ready"],
+      ["vm-a", 0, true, undefined, undefined],
+      ["vm-b", 0, true, undefined, undefined],
+    ]);
+  });
+
   test("has one entry for each agent that gossips, with its hosting state, and lists other nodes by their streams", () => {
     const node = (name: string, kind: string) => [name, { name, kind, connected: true }] as const;
     const nodes = new Map([node("vm-a", "agent"), node("vm-b", "agent"), node("gw1", "gateway")]);
-    const leader = { cluster: { nodes } } as unknown as Leader;
+    const leader = leaderWith(nodes);
     const coordinator = { ...member("c1"), roles: ["coordinator"] as const };
     const views = membersOf([host("vm-a", { hosting: "closed" }), coordinator], leader, undefined);
     expect(views.map(({ name, roles, hosting }) => [name, roles.join(" "), hosting])).toEqual([

@@ -1,6 +1,8 @@
 import { describe, expect, test } from "vitest";
+import type { ClusterMember } from "../../../src/cluster/membership/membership.ts";
 import { candidatesMax, candidatesOf, TrackerCandidates } from "../../../src/coordinator/shards/candidates.ts";
 import type { Assignment } from "../../../src/core/placement/assignment.ts";
+import type { Candidate } from "../../../src/core/placement/candidate.ts";
 import type { PeerReplica, PeerReport } from "../../../src/core/placement/peers.ts";
 import { SharedEpochs } from "../../support/epochs.ts";
 import { Believed, member } from "../../support/membership.ts";
@@ -29,14 +31,53 @@ describe("tracker candidates", () => {
     const known = [busy, coordinator, beside, member("t3", "dead"), member("t4", "left")];
     expect(candidatesOf(known, undefined, new Map())).toEqual([
       {
-        ...{ name: "t1", endpoint: "t1:1", state: "alive", load: 3 / 7, zone: "a" },
+        ...{ name: "t1", endpoint: "t1:1", state: "alive", load: 3 / 7, host: "t1", zone: "a" },
         ...{ cpus: 2, memoryBytes: 4_096 * mebibyte, hosting: "ready", besideAgent: false },
       },
       {
-        ...{ name: "t2", endpoint: "t2:1", state: "suspect", load: 0, zone: "a" },
+        ...{ name: "t2", endpoint: "t2:1", state: "suspect", load: 0, host: "t2", zone: "a" },
         ...{ cpus: 2, memoryBytes: 4_096 * mebibyte, hosting: "ready", besideAgent: true, caughtUp: [] },
       },
     ]);
+  });
+
+  const at = (name: string, host: number, ...roles: ClusterMember["roles"]): ClusterMember => {
+    const port = roles.length === 0 ? 7410 : 7411;
+    const place = { gossip: `10.0.0.${host}:${port + 10}`, services: { grpc: `10.0.0.${host}:${port}` } };
+    return { ...member(name), ...place, roles: roles.length === 0 ? ["tracker"] : roles, unreached: [] };
+  };
+  const seen = (known: readonly ClusterMember[], show: (one: Candidate) => unknown): object => {
+    const drained = [{ name: "vm-a", privateAddresses: ["10.0.0.1"] }];
+    const found = candidatesOf(known, undefined, new Map(), { self: "c1", drained });
+    return Object.fromEntries(found.map((one) => [one.name, show(one)]));
+  };
+  const site = [at("t1", 1), at("vm-a-tracker", 9), at("t2", 2), at("vm-b", 2, "agent", "tracker")];
+
+  test("share a host by address or by name, and drain with the instance there (P1, P17)", () => {
+    expect(seen(site, ({ host, hosting }) => `${host} ${hosting}`)).toEqual({
+      t1: "t1 draining",
+      "vm-a-tracker": "vm-a draining",
+      t2: "t2 ready",
+      "vm-b": "t2 ready",
+    });
+  });
+
+  test("have neither hosts nor drains while a coordinator of version 0.6.0 runs, but do beside such a tracker (P20)", () => {
+    const old = ({ featureLevel: _, ...rest }: ClusterMember): ClusterMember => rest;
+    const show = ({ host, hosting }: Candidate): string => `${host} ${hosting}`;
+    expect(seen([...site, old(at("c1", 3, "coordinator"))], show)).toMatchObject({ t1: "undefined ready" });
+    expect(seen(site.map(old), show)).toMatchObject({ t1: "t1 draining" });
+  });
+
+  test.each([
+    ["one tracker", [2], { t2: expect.stringContaining("c1 can't reach the tracker on t2"), t3: undefined }],
+    ["all trackers, which reach each other", [2, 3], { t2: "hidden", t3: "hidden" }],
+  ])("have an obstacle unless the reporter is at fault: the coordinator misses %s (P19)", (_what, missed, expected) => {
+    const unreached = missed.map(
+      (host) => ({ service: "tracker", endpoint: `10.0.0.${host}:7410`, fault: "refused" }) as const,
+    );
+    const known = [{ ...at("c1", 1, "coordinator"), unreached }, at("t2", 2), at("t3", 3)];
+    expect(seen(known, ({ obstacle, isHidden }) => (isHidden ? "hidden" : obstacle))).toEqual(expected);
   });
 
   test("leave out a revoked tracker that is alive in the gossip (A4)", () => {

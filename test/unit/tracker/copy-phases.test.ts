@@ -81,6 +81,7 @@ async function started(setting: Setting) {
     },
   };
   const copy = new ShardCopy({
+    onTransferStep: () => undefined,
     shard: 0,
     self: "a",
     bus,

@@ -113,8 +113,8 @@ const memberColumns: readonly Column<Member>[] = [
   {
     name: "Load",
     // Only members of the gossip have an address. They measure their load while they run.
-    cell: ({ load, address, state }) =>
-      address === "" || state === "dead" || state === "left" ? (
+    cell: ({ load, loadUnknown, address, state }) =>
+      loadUnknown || address === "" || state === "dead" || state === "left" ? (
         <span class="dim">not measured</span>
       ) : (
         <span class="unbroken">

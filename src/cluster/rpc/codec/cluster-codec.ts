@@ -44,6 +44,8 @@ export function memberToProto(view: MemberView): MemberMessage {
     roles: [...view.roles],
     state: memberStates[view.state],
     hosting: view.hosting ?? "",
+    loadUnknown: view.loadUnknown ?? false,
+    instance: view.instance ?? "",
     shards: view.shards,
     lastMove: view.lastMove && { ...view.lastMove, atMs: BigInt(view.lastMove.atMs) },
   };
@@ -58,6 +60,8 @@ export function memberFromProto(message: MemberMessage): Result<MemberView, stri
       address: readText("address", message.address),
       state: readEnum("state", memberStates, message.state),
       load: message.load,
+      ...(message.loadUnknown && { loadUnknown: true }),
+      ...(message.instance !== "" && { instance: readName("instance", message.instance) }),
       ...(message.hosting !== "" && { hosting: readinessOf(message.hosting) }),
       ...(message.shards && { shards: message.shards }),
       ...(message.lastMove && {

@@ -19,10 +19,11 @@ const phaseNumbers = {
   gone: PhaseNumber.GONE,
 } as const satisfies Record<ReplicaPhase, PhaseNumber>;
 
-export function reportToProto({ name, endpoint, epoch, replicas }: PeerReport): ListReplicasResponse {
+export function reportToProto({ name, endpoint, epoch, replicas, transferSteps }: PeerReport): ListReplicasResponse {
   return {
     tracker: { name, endpoint },
     epoch,
+    transferSteps,
     replicas: [...replicas].map(([shard, { phase, lag, flows, complete, applied }]) => ({
       shard,
       phase: phaseNumbers[phase],
@@ -39,7 +40,8 @@ export function readReport(message: ListReplicasResponse): PeerReport {
   const { name, endpoint } = readTracker("tracker", readPresent("tracker", message.tracker));
   const replicas = new Map(readList("replicas", message.replicas, shardsMax, readReplica));
   if (replicas.size !== message.replicas.length) throw new FieldFault("replicas", "distinct shards", "a duplicate");
-  return { name, endpoint, epoch: message.epoch, replicas };
+  const { epoch, transferSteps } = message;
+  return { name, endpoint, epoch, replicas, ...(transferSteps !== undefined && { transferSteps }) };
 }
 
 function readReplica(message: ReplicaMessage, field: string): [number, PeerReplica] {

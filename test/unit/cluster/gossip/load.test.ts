@@ -17,16 +17,27 @@ describe("a member's load", () => {
     expect(cluster.node(0).events).toContainEqual(expect.objectContaining({ kind: "load" }));
   });
 
-  it("changes at most once in thirty seconds, and then takes its latest value", () => {
+  it("changes by one level at most once in thirty seconds, and then takes its latest value", () => {
     const cluster = SmallCluster.settled(4);
-    setLoad(cluster, 0, 0.1);
+    setLoad(cluster, 0, 0.45);
     cluster.run(5_000);
-    setLoad(cluster, 0, 0.9);
-    setLoad(cluster, 0, 0.5);
+    setLoad(cluster, 0, 0.3);
+    setLoad(cluster, 0, 0.6);
     cluster.run(20_000);
-    expect(loadAt(cluster, 1, "n0")).toBe(0);
+    expect(loadAt(cluster, 1, "n0")).toBe(3);
     cluster.run(10_000);
     expect(loadAt(cluster, 1, "n0")).toBe(4);
+  });
+
+  it("is unknown until it is published, and changes by several levels after five seconds (P6)", () => {
+    const cluster = SmallCluster.settled(4);
+    expect(loadAt(cluster, 1, "n0")).toBeUndefined();
+    setLoad(cluster, 0, 0.1);
+    setLoad(cluster, 0, 0.6);
+    cluster.run(4_000);
+    expect(loadAt(cluster, 0, "n0")).toBe(0);
+    cluster.run(2_000);
+    expect(loadAt(cluster, 0, "n0")).toBe(4);
   });
 
   it("keeps its level while it is close to the border of that level", () => {

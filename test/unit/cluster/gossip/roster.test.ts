@@ -170,8 +170,9 @@ describe("a load", () => {
     expect(member.did()).toHaveLength(level === 1 ? 1 : 2);
   });
 
-  it("is no event if it is unchanged, or its member is dead or this one", () => {
+  it("is an event when it becomes known, but not if it is unchanged, or its member is dead or this one", () => {
     const member = new LoneMember(2).hear(0, dead(2));
+    member.loads.receive({ name: "n1", incarnation: 0, version: 1, level: 0 });
     for (const [name, level] of [
       ["n0", 3],
       ["n1", 0],
@@ -179,7 +180,7 @@ describe("a load", () => {
       ["stranger", 3],
     ] as const)
       member.loads.receive({ name, incarnation: 1, version: 1, level });
-    expect(member.did()).toEqual(["n2 dead"]);
+    expect(member.did()).toEqual(["n2 dead", "n1 load"]);
   });
 
   it.each([

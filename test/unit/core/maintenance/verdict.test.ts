@@ -147,6 +147,25 @@ it.each([
   expect(factsOfInstance(lists.instances[0], { ...lists, control, members }).shards).toEqual(counts);
 });
 
+it.each([
+  ["a", "ready", { leaving: 4, staying: 0 }],
+  ["a", "closed", { leaving: 0, staying: 4 }],
+  [undefined, "ready", { leaving: 0, staying: 0 }],
+])(
+  "counts the shards of a control host's own tracker, which drains with %s, beside a %s member (P17)",
+  (instance, hosting, counts) => {
+    const lists = cluster({});
+    const tracker = { name: "a-tracker", role: "tracker", address: "10.0.0.1", state: "ready", version: "" } as const;
+    const shards = [{ shards: 4, assigned: ["a-tracker", "b"], serving: ["a-tracker", "b"] }];
+    const control = { ...lists.control, services: [...lists.control.services, tracker], shards };
+    const members = [
+      { name: "a-tracker", hosting: "reserve", instance },
+      { name: "b", hosting },
+    ] as MemberView[];
+    expect(factsOfInstance(lists.instances[0], { ...lists, control, members }).shards).toEqual(counts);
+  },
+);
+
 it("a standby is in service only when it could take its address over (V13)", () => {
   const lists = cluster({});
   const address = { address: "10.0.1.100", instance: "b", standbys: ["a"], edge: { name: "lan" } };

@@ -12,7 +12,7 @@ export const overloaded: MemberLoad = { level: 6, overloadedSinceMs: 0 };
 export const shedding: MemberLoad = { ...overloaded, lastSheddingMs: nowMs };
 
 export interface Given
-  extends Partial<Omit<Situation, "loads" | "policy" | "pins">>,
+  extends Partial<Omit<Situation, "policy" | "pins">>,
     Partial<Record<"a" | "b" | "c" | "d", Partial<Candidate & MemberLoad>>> {
   /** Default: "abc". */
   readonly members?: string;

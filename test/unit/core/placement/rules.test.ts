@@ -2,6 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { meanLevelOfOthers } from "../../../../src/core/placement/choice.ts";
 import type { Draft } from "../../../../src/core/placement/draft.ts";
+import { foldLoads, type MemberLoad, noLoads } from "../../../../src/core/placement/load-history.ts";
 import { shardToMove } from "../../../../src/core/placement/movable.ts";
 import { moveText } from "../../../../src/core/placement/move.ts";
 import { nextAssignment, type Placement } from "../../../../src/core/placement/next-assignment.ts";
@@ -10,6 +11,7 @@ import { evenPrimaries } from "../../../../src/core/placement/primaries.ts";
 import { rebalance } from "../../../../src/core/placement/rebalance.ts";
 import { repair } from "../../../../src/core/placement/repair.ts";
 import { shedCopies, shedPrimaries } from "../../../../src/core/placement/shedding.ts";
+import { candidate } from "../../../support/placement.ts";
 import { draftOf, type Given, nowMs, overloaded, shedding, textOf } from "./drafts.ts";
 
 /** Without `after`, nothing moves. */
@@ -210,6 +212,67 @@ describe("a repair", () => {
     const draft = draftOf(holders, given);
     repair(draft);
     expect(draft.moves.map(moveText)).toEqual(texts.map((text) => `shard 0: ${text}`));
+  });
+});
+
+describe("the copies of a shard are on different hosts (P1)", () => {
+  const one = { host: "one" };
+  const reserve = { hosting: "reserve" } as const;
+  check(repair, [
+    ["a standby leaves its primary's host", "ab", { a: one, b: one }, "ac"],
+    [
+      "also for an overloaded member in the same zone",
+      "ab",
+      { a: { ...one, ...east }, b: one, c: { ...overloaded, ...east } },
+      "ac",
+    ],
+    ["it stays if no other host accepts it", "ab", { a: one, b: one, c: closed }],
+    ["it waits while too many copies are made", "ab", { a: one, b: one, ...noHandoffs }],
+    ["a missing standby goes to another host", "a", { a: one, b: one, c: overloaded }, "ac"],
+    ["or else to the same one", "a", { a: one, b: one, c: closed }, "ab"],
+    ["a reserve is needed while all ready members share a host", "ab", { a: one, b: one, c: reserve }, "ac"],
+    ["but not on that host", "ba", { a: { ...one, ...reserve }, b: one, c: reserve }, "bc"],
+    ["unless there is no other", "ba", { members: "ab", a: { ...one, ...reserve }, b: one }],
+  ]);
+  check(shedCopies, [["no load brings them onto one host", "ba", { a: shedding, b: one, c: one }]]);
+  check(rebalance, [["nor does a zone", "ab", { a: { ...one, ...east }, b: east, c: one }]]);
+
+  it("nor does a share", () => {
+    const draft = draftOf(times(6, "ba"), { b: one, c: one });
+    expect(shardToMove(draft, "a", "c", { keepsZones: false, restMs: 0 })).toBeUndefined();
+    expect([...draft.shares.copies].map(([name, { fair }]) => `${name} ${fair}`).sort()).toEqual(["a 6", "b 3", "c 3"]);
+  });
+});
+
+describe("a member that has failed (P18, P19)", () => {
+  const stalled = { fault: { kind: "copy-stalled" }, ...lagging } as const;
+  const unreachable = { fault: { kind: "member-unreachable", obstacle: "no path" } } as const;
+  const leaving = { ...draining, caughtUp: [0] };
+  check(repair, [
+    ["loses a copy that has not caught up, which takes no slot", "ab", { b: stalled, ...oneHandoff }, "ac"],
+    ["keeps one that has", "ab", { b: { ...stalled, caughtUp: [0] } }],
+    ["loses that one too if others can't reach it", "ab", { a: unreachable }, "bc"],
+    ["keeps a primary whose standby lags", "ab", { a: unreachable, b: lagging }],
+    ["keeps a copy that no other member accepts", "ab", { b: stalled, c: closed }],
+    ["unless a drain waits for it", "ab", { b: stalled, c: leaving }, "a"],
+    ["is replaced by a reserve", "ab", { b: stalled, c: { hosting: "reserve" } }, "ac"],
+    ["does not take over from a draining primary", "ab", { a: draining, b: unreachable, c: closed }],
+    ["gets no copy", "a", { b: stalled, c: { obstacle: "no path" } }],
+    ["gets one copy at a time while it is on trial", "a a", { b: { isOnTrial: true }, c: closed }, "ab a"],
+    ["gets it only if no other member accepts it", "a", { b: { isOnTrial: true }, c: overloaded }, "ac"],
+  ]);
+});
+
+describe("a member whose load is unknown (P6)", () => {
+  const loads = (a: MemberLoad): Given => ({ loads: { atMs: nowMs, members: new Map([["a", a]]) } });
+  check(shedPrimaries, [["does not count as less busy", "ab", loads(shedding)]]);
+  check(relieveOfPrimaries, [["relieves nobody of primaries", "ab ab ca", loads(overloaded)]]);
+  check(relieveOfCopies, [["nor of copies", times(8, "ba"), loads(overloaded)]]);
+
+  it("does not lower the mean, and makes nobody overloaded", () => {
+    expect(meanLevelOfOthers(draftOf("ab", loads({ level: 4 })), "b")).toBe(4);
+    const { members } = foldLoads(noLoads, [candidate("a", { load: 0.6 }), candidate("b", { load: undefined })], 1);
+    expect([...members]).toEqual([["a", { level: 4.5 }]]);
   });
 });
 

@@ -41,8 +41,8 @@ import { BucketLayout } from "./flow.ts";
  *
  * "at" is the time at which the publisher learned of the change, "term" its term as leader, and "by" its name.
  * name, roles, address, state, load and hosting are those of Member below; an empty hosting is omitted. cpus and
- * memoryMiB are omitted if the member does not report them. Only the member itself raises its incarnation; of two
- * messages about a member, the one with the higher incarnation is newer.
+ * memoryMiB are omitted if the member does not report them. "loadUnknown" is true, or omitted. Only the member itself
+ * raises its incarnation; of two messages about a member, the one with the higher incarnation is newer.
  *
  * Guarantees for subscribers:
  * - The leading coordinator publishes changes in the order in which it learned of them, within about a second.
@@ -123,7 +123,7 @@ export interface Member {
   /** Endpoint of its gRPC calls; empty if it serves none. */
   address: string;
   state: MemberState;
-  /** 0 (idle) to 1, in eight levels, at most half a minute old; 0 for members that don't gossip. */
+  /** 0 (idle) to 1, in eight levels, at most half a minute old; 0 if load_unknown is set. */
   load: number;
   /**
    * For a tracker, or an agent that may host one: "ready", "closed" (keeps its shards and takes no more),
@@ -136,7 +136,16 @@ export interface Member {
     | MemberShards
     | undefined;
   /** The last move of a shard from or to this member. */
-  lastMove: LastShardMove | undefined;
+  lastMove:
+    | LastShardMove
+    | undefined;
+  /** The member does not gossip, or has not measured its load yet. */
+  loadUnknown: boolean;
+  /**
+   * For a tracker that runs as a service of its own on the host of an instance: that instance. The tracker is "draining"
+   * while the instance is drained. Empty while a coordinator of version 0.6.0 or earlier runs.
+   */
+  instance: string;
 }
 
 export interface MemberShards {
@@ -232,7 +241,18 @@ export interface SetBucketsResponse {
 }
 
 function createBaseMember(): Member {
-  return { name: "", roles: [], address: "", state: 0, load: 0, hosting: "", shards: undefined, lastMove: undefined };
+  return {
+    name: "",
+    roles: [],
+    address: "",
+    state: 0,
+    load: 0,
+    hosting: "",
+    shards: undefined,
+    lastMove: undefined,
+    loadUnknown: false,
+    instance: "",
+  };
 }
 
 export const Member: MessageFns<Member> = {
@@ -260,6 +280,12 @@ export const Member: MessageFns<Member> = {
     }
     if (message.lastMove !== undefined) {
       LastShardMove.encode(message.lastMove, writer.uint32(66).fork()).join();
+    }
+    if (message.loadUnknown !== false) {
+      writer.uint32(72).bool(message.loadUnknown);
+    }
+    if (message.instance !== "") {
+      writer.uint32(82).string(message.instance);
     }
     return writer;
   },
@@ -341,6 +367,22 @@ export const Member: MessageFns<Member> = {
             message.lastMove = LastShardMove.decode(reader, reader.uint32());
             continue;
           }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.loadUnknown = reader.bool();
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.instance = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -370,6 +412,8 @@ export const Member: MessageFns<Member> = {
     message.lastMove = (object.lastMove !== undefined && object.lastMove !== null)
       ? LastShardMove.fromPartial(object.lastMove)
       : undefined;
+    message.loadUnknown = object.loadUnknown ?? false;
+    message.instance = object.instance ?? "";
     return message;
   },
 };

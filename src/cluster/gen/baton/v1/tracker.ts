@@ -358,6 +358,11 @@ export interface ListReplicasResponse {
   /** Newest epoch that the tracker knows; 0: none yet. */
   epoch: bigint;
   replicas: Replica[];
+  /**
+   * Grows with each batch of rows that the tracker receives from another one, and with each transfer that ends. It shows
+   * that joining copies make progress. Absent up to version 0.6.0.
+   */
+  transferSteps?: bigint | undefined;
 }
 
 export interface Replica {
@@ -2963,7 +2968,7 @@ export const ListReplicasRequest: MessageFns<ListReplicasRequest> = {
 };
 
 function createBaseListReplicasResponse(): ListReplicasResponse {
-  return { tracker: undefined, epoch: 0n, replicas: [] };
+  return { tracker: undefined, epoch: 0n, replicas: [], transferSteps: undefined };
 }
 
 export const ListReplicasResponse: MessageFns<ListReplicasResponse> = {
@@ -2979,6 +2984,12 @@ export const ListReplicasResponse: MessageFns<ListReplicasResponse> = {
     }
     for (const v of message.replicas) {
       Replica.encode(v!, writer.uint32(26).fork()).join();
+    }
+    if (message.transferSteps !== undefined) {
+      if (BigInt.asUintN(64, message.transferSteps) !== message.transferSteps) {
+        throw new globalThis.Error("value provided for field message.transferSteps of type uint64 too large");
+      }
+      writer.uint32(32).uint64(message.transferSteps);
     }
     return writer;
   },
@@ -3020,6 +3031,14 @@ export const ListReplicasResponse: MessageFns<ListReplicasResponse> = {
             message.replicas.push(Replica.decode(reader, reader.uint32()));
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.transferSteps = reader.uint64() as bigint;
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3042,6 +3061,9 @@ export const ListReplicasResponse: MessageFns<ListReplicasResponse> = {
       : undefined;
     message.epoch = (object.epoch !== undefined && object.epoch !== null) ? BigInt(object.epoch) : 0n;
     message.replicas = object.replicas?.map((e) => Replica.fromPartial(e)) || [];
+    message.transferSteps = (object.transferSteps !== undefined && object.transferSteps !== null)
+      ? BigInt(object.transferSteps)
+      : undefined;
     return message;
   },
 };

@@ -19,6 +19,7 @@ const config: GossipConfig = {
   reconnectIntervalMs: 100,
   streamTimeoutMs: 500,
   reclaimMs: 500,
+  loadIntervalMs: 1_500,
 };
 const log = createLog({ service: "test", name: "test", level: "error" });
 const key = Buffer.alloc(32, 1).toString("base64");
@@ -125,7 +126,8 @@ describe("the cluster membership", () => {
   it("includes the load of other processes that work for a member", async () => {
     await using busy = await open("busy", { load: ["delay"] }, () => 1);
     busy.join();
-    await soon("its load to be published", () => busy.self.load > 0);
+    await soon("its load to be published", () => busy.self.load !== undefined);
+    expect(busy.self.load, "the first load is a measurement (P6)").toBe(1);
   });
 
   it("reports the current members first, then changes such as a join and a leave", async () => {
