@@ -50,6 +50,8 @@ export class SimulatedCluster extends FakeNodes implements Disposable {
   readonly orders: Order[] = [];
   /** Names of nodes that reach no coordinator. They keep forwarding. */
   readonly cutOff = new Set<string>();
+  /** If false, the trackers leave new calls unanswered. */
+  hasTrackers = true;
   readonly #connections = new Map<FakeNode, Connection>();
   readonly #random: Random;
   readonly #sealKey: string | undefined;
@@ -77,9 +79,10 @@ export class SimulatedCluster extends FakeNodes implements Disposable {
   /** Starts one more coordinator. */
   start(): SimulatedCoordinator {
     const number = this.coordinators.length + 1;
+    const answer = <T>(value: T): Promise<T> => (this.hasTrackers ? Promise.resolve(value) : new Promise(() => {}));
     const tracker: TrackerQueries = {
-      barrier: async () => undefined,
-      count: async (address, owner) => this.node(owner).flowsOf(address),
+      barrier: () => answer(undefined),
+      count: async (address, owner) => answer(this.node(owner).flowsOf(address)),
     };
     const { store, clock } = this;
     const random = this.#random.fork(number);

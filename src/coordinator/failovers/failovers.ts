@@ -2,6 +2,7 @@
 
 import { type Explanation, withCause } from "../../core/api/cause.ts";
 import { defaultPolicy } from "../../core/api/policy.ts";
+import { abortedFailover } from "../../core/failover/aborts.ts";
 import { Brake, type BrakeLimits } from "../../core/failover/brake.ts";
 import type { Guarded } from "../../core/failover/guarded.ts";
 import { StandbyOrder } from "../../core/failover/standby-order.ts";
@@ -182,12 +183,14 @@ export class Failovers {
     const troubles = new Map<string, Explanation[]>();
     for (const guarded of this.#guarded) {
       const { address, holder } = guarded;
-      const trouble = this.#troubleOf(guarded, facts);
+      const aborted = this.#abortOf(guarded, facts);
+      const trouble = aborted ?? this.#troubleOf(guarded, facts);
       if (trouble === undefined) continue;
       sinceMs.set(address, this.#troubledSinceMs.get(address) ?? nowMs);
       const known = troubles.get(holder.instance) ?? [];
       const isNew = known.every(({ text }) => text !== trouble.text);
-      if (nowMs - (sinceMs.get(address) ?? nowMs) >= troubleMs && known.length < namedMax && isNew)
+      if (aborted !== undefined) troubles.set(holder.instance, [aborted, ...known].slice(0, namedMax));
+      else if (nowMs - (sinceMs.get(address) ?? nowMs) >= troubleMs && known.length < namedMax && isNew)
         troubles.set(holder.instance, [...known, trouble]);
     }
     for (const state of cluster.openRemaps()) {
@@ -202,6 +205,13 @@ export class Failovers {
       troubles.set(instance, [...(troubles.get(instance) ?? []), { cause: "takeover", text }]);
     this.#troubledSinceMs = sinceMs;
     cluster.failoverTroubles = troubles;
+  }
+
+  /** Undefined unless the address still has to move. */
+  #abortOf(guarded: Guarded, facts: FailoverFacts): Explanation | undefined {
+    if (failureOf(guarded, facts) === undefined && !this.#takeovers.isAdopting(guarded.address)) return undefined;
+    const records = this.#parts.cluster.rememberedOf(guarded.address).map(({ record }) => record);
+    return abortedFailover(guarded, records);
   }
 
   #troubleOf(guarded: Guarded, facts: FailoverFacts): Explanation | undefined {

@@ -50,6 +50,7 @@ const besideRecord = {
     schema: z.object({ outcome: z.enum([...failingOutcomes, ...plainOutcomes]), ports: z.array(storedPort) }),
     inReceipts: false,
   },
+  withoutTrackers: { schema: z.literal(true), inReceipts: false },
 } satisfies Partial<Record<keyof RemapRecord, BesideRow>>;
 
 type BesideName = keyof typeof besideRecord;

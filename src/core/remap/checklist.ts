@@ -23,6 +23,7 @@ import {
   type Wait,
 } from "./record.ts";
 import { returnPathOf } from "./return-path.ts";
+import { onFlowTable } from "./table-waits.ts";
 import { addressOf, agentWait, type View } from "./waits.ts";
 import type { NodeFacts } from "./world.ts";
 
@@ -64,12 +65,12 @@ export function preparingWaits(state: RemapState, view: View): Wait[] {
     "to publish a snapshot of its connections",
   );
   const proofs = isUnattended(state) ? [] : proofWaits(state, view);
-  const nodes = [...edgeWaits("prepare", state, view), ...links, ...barriers];
+  const nodes = [...edgeWaits("prepare", state, view), ...links, ...onFlowTable(state, barriers)];
   const id = snapshotBarrierId(state.record.id);
   const missing = barriers.length > 0 || state.live.barriersPassed.includes(id);
   const barrier =
     missing || awaitedOwners(state, view).length === 0 ? [] : [trackerWait("the snapshot", state, view, id)];
-  return [...nodes, ...proofs, ...barrier];
+  return [...nodes, ...proofs, ...onFlowTable(state, barrier)];
 }
 
 export function armingWaits(state: RemapState, view: View): Wait[] {
@@ -99,7 +100,7 @@ export function armingWaits(state: RemapState, view: View): Wait[] {
         return egress?.kind === "armed" && egress.link === link;
       }),
     );
-  return [...edgeWaits("arm", state, view), ...ready, ...loads, ...source];
+  return [...edgeWaits("arm", state, view), ...ready, ...onFlowTable(state, loads), ...source];
 }
 
 /** What the remap's edge has to do in a step. */
@@ -154,8 +155,9 @@ function resetWaits(state: RemapState, view: View): Wait[] {
 export function barrierWaits(state: RemapState, view: View): Wait[] {
   const id = switchBarrierId(state.record.id);
   const barriers = publishedWaits(state, view, id, "to publish a barrier after the switch");
-  if (barriers.length > 0 || state.live.barriersPassed.includes(id)) return barriers;
-  return awaitedOwners(state, view).length === 0 ? [] : [trackerWait("all events up to the switch", state, view, id)];
+  if (barriers.length > 0 || state.live.barriersPassed.includes(id)) return onFlowTable(state, barriers);
+  if (awaitedOwners(state, view).length === 0) return [];
+  return onFlowTable(state, [trackerWait("all events up to the switch", state, view, id)]);
 }
 
 export function settleWaits(state: RemapState, view: View): Wait[] {

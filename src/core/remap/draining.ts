@@ -36,6 +36,7 @@ import { advanceRamp, noteSides, shareWaits } from "./share.ts";
 import { absenceText, lossOf, noteSilence } from "./source-loss.ts";
 import { stallRemarks, stallWaits, watchStall } from "./stall-watch.ts";
 import { noteTrouble } from "./switching.ts";
+import { onFlowTable } from "./table-waits.ts";
 import {
   amend,
   awaiting,
@@ -177,6 +178,7 @@ function isUncounted(state: RemapState, { view }: Context): boolean {
 
 /** Trackers count flows by owner, so their number says nothing about a source that keeps other ports of the address. */
 function awaitsTrackers(state: RemapState, { view }: Context): boolean {
+  if (state.record.withoutTrackers) return false;
   return !isCutting(state) && state.live.tracked !== 0 && stayingAt(view.remaps, state.record.source) === undefined;
 }
 
@@ -213,7 +215,7 @@ function drainWaits(state: RemapState, cut: boolean, context: Context): readonly
       live.tracked === undefined
         ? `to count the connections of ${node}`
         : `to remove ${live.tracked} connections that ${node} no longer has`;
-    return [{ node: trackerNode, what, kind: "tracker" }];
+    return onFlowTable(state, [{ node: trackerNode, what, kind: "tracker" }]);
   }
   const quietMs = context.now.monotonicMs - (live.quiet?.sinceMs ?? context.now.monotonicMs);
   if (quietMs >= record.policy.lingerMs) return [];

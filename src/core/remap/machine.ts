@@ -16,6 +16,7 @@ import { observeFinalizing } from "./finalizing.ts";
 import type { RemapState } from "./record.ts";
 import { orderShare } from "./share.ts";
 import { commitSwitching, observeSwitching } from "./switching.ts";
+import { limitTableWait } from "./table-waits.ts";
 import {
   amend,
   type Context,
@@ -139,5 +140,6 @@ export function step(state: RemapState, event: RemapEvent, context: Context): St
     event: RemapEvent,
     context: Context,
   ) => Step;
-  return transition(state, event, context);
+  const result = transition(state, event, context);
+  return event.kind === "observed" ? limitTableWait(result, context) : result;
 }

@@ -133,6 +133,8 @@ export interface RemapRecord {
   /** Ids of the remaps that move the other addresses of the group. */
   readonly companions?: readonly string[];
   readonly failover?: Failover;
+  /** The failover has stopped waiting for the flow table; see table-waits.ts. */
+  readonly withoutTrackers?: true;
   /** When the target took the address over by itself. The phases began later, when a leader learnt of that. */
   readonly takenOverAtMs?: number;
   /** The moving ports that the source served when the remap was requested. Absent: none, or not known. */
@@ -190,6 +192,8 @@ export interface Wait {
   readonly kind: "node" | "proof" | "size" | "tracker" | "edge" | "packets" | "check" | "share" | "group";
   /** Absent: the cause that follows from `kind`. */
   readonly cause?: Cause;
+  /** A failover goes on without this after a short time; see table-waits.ts. */
+  readonly isOptional?: true;
   /** The wait ends by itself after this time. It must be the only one of its step. */
   readonly forMs?: number;
   /** When that time has passed, by the monotonic clock. The wall clock may jump. */
@@ -225,6 +229,8 @@ export interface RemapLive {
   readonly barriersPassed: readonly string[];
   /** Error of the trackers about a barrier that has not passed yet. */
   readonly barrierTrouble?: string;
+  /** Since when a failover has waited for nothing but the flow table, monotonic milliseconds. */
+  readonly tableWaitSinceMs?: number;
   /** When the flip was sent to the gateways, monotonic milliseconds. */
   readonly flipSentMs?: number;
   /** From when the deadline counts, monotonic milliseconds. */

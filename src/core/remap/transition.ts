@@ -139,7 +139,8 @@ export function enter(
 
 function atStart(live: RemapLive): RemapLive {
   const { enteredMs: _entered, quiet: _quiet, barrierTrouble: _trouble, unstored: _unstored, ...kept } = live;
-  return { ...kept, waits: [], resumed: false };
+  const { tableWaitSinceMs: _since, ...lasting } = kept;
+  return { ...lasting, waits: [], resumed: false };
 }
 
 export function amend<S extends RemapState>(state: S, change: Partial<RemapLive>): S {

@@ -7,6 +7,7 @@ import { cloneCause, clones } from "./clones.ts";
 import { certificatesFinding, clocksFinding, hasDateFault, nodeRoles } from "./dates.ts";
 import { drainedAndFree, drainedButNeeded, stillDraining } from "./drained-hosts.ts";
 import type { Facts, NodeFacts } from "./facts.ts";
+import { abortedCause, failoversAbort } from "./failovers.ts";
 import { isRunning, type Layout, validCertificates } from "./layout.ts";
 import type { Observation } from "./observation.ts";
 import { serviceTroubles } from "./service-troubles.ts";
@@ -42,6 +43,7 @@ const checks: readonly Check[] = [
   ["no-gateway-connected", "failure", noGatewayConnected],
   ["shards-without-copy", "failure", shardsWithoutCopy],
   ["clients-unserved", "failure", clientsUnserved],
+  ["failover-aborts", "failure", failoversAbort],
   ["remaps-stalled", "failure", remapsStalled],
   ["drained-but-needed", "warning", drainedButNeeded],
   ["service-troubles", "warning", (_facts, layout) => serviceTroubles(layout)],
@@ -313,13 +315,15 @@ function floatingUnheld({ nodes }: Facts): Observation | undefined {
   return { text: `No connected instance holds ${listed(unheld.map(({ address }) => address))}.`, next: moverAdvice };
 }
 
+const causesWithFindings: readonly Cause[] = [unservedCause, cloneCause, abortedCause];
+
 function nodeTroubles({ nodes }: Facts): Observation | undefined {
   const all = [...(nodes?.gateways ?? []), ...(nodes?.instances ?? [])];
   const [first, ...others] = all
     .filter(({ connected }) => connected)
     .map((node) => ({
       name: node.name,
-      troubles: troublesIn(node).filter(({ cause }) => cause !== unservedCause && cause !== cloneCause),
+      troubles: troublesIn(node).filter(({ cause }) => !causesWithFindings.includes(cause)),
     }))
     .filter(({ troubles }) => troubles.length > 0);
   if (first === undefined) return undefined;

@@ -3,6 +3,7 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { Client } from "../../../services/lab/traffic/driver.ts";
 import { hasEnded } from "../../../src/core/api/goal.ts";
+import { ports } from "../../../src/core/api/ports.ts";
 import { none } from "../../support/none.ts";
 import { until } from "../lab-fixture.ts";
 import { OperatedLab, withinMs } from "../operated-lab.ts";
@@ -78,5 +79,21 @@ describe("an address with standbys", { timeout: 180_000 }, () => {
     });
     const failures = async () => (await client.report({ group })).kinds[0]?.failures;
     await expect.poll(failures, { timeout: withinMs }).toEqual({ reset: 20 });
+  });
+
+  it("serves new clients, keeps the old ones and ends its drain, although no tracker answers (W16)", async () => {
+    const { group } = await lab.open(client, 20);
+    const closed = `add table inet closed; add chain inet closed input { type filter hook input priority 0; }; add rule inet closed input tcp dport ${ports.tracker} drop`;
+    for (const { name, role } of lab.fixture.lab.plan.hosts)
+      if (role === "tracker") await lab.fixture.exec(name, "nft", closed);
+    const earlier = new Set((await lab.calls.listRemaps()).map(({ id }) => id));
+    await lab.setSick("vm-c", true);
+    const { id } = await lab.nextRemap((remap) => !earlier.has(remap.id));
+    const remap = await lab.remapWhere(id, "drains", ({ phase }) => phase === "draining");
+    expect(remap.remarks).toContainEqual(expect.stringContaining("went on without the trackers"));
+    expect((await lab.open(client, 1)).servers).toEqual({ "vm-a": 1 });
+    expect((await client.ping(group))[0]).toMatchObject({ states: { open: 20 }, servers: { "vm-c": 20 } });
+    await client.close(group);
+    expect(await lab.remapWhere(id, "ends", hasEnded)).toMatchObject({ outcome: "completed" });
   });
 });

@@ -4,6 +4,7 @@ import { describe, expect, it, onTestFinished } from "vitest";
 import type { RemapPolicy } from "../../../../src/core/api/policy.ts";
 import type { AddressUpdate } from "../../../../src/core/api/requests.ts";
 import { nodeFeatures } from "../../../../src/core/node/status.ts";
+import { failoversAbort } from "../../../../src/core/status/failovers.ts";
 import { ip, publicA, publicB } from "../../../support/fake-cluster.ts";
 import { SimulatedCluster } from "../../../support/simulated-cluster.ts";
 import {
@@ -271,6 +272,85 @@ describe("the report of a failover (W9)", () => {
     await cluster.clock.advance(20_000);
     expect(await allRemaps(cluster)).toMatchObject([{ flowsUnknown: true }]);
   });
+});
+
+describe("a failover without trackers (W16)", () => {
+  const checks = ["tcp:443"];
+  const loadsNothing = (cluster: SimulatedCluster): void => {
+    const node = cluster.node("vm-b");
+    const status = node.status.bind(node);
+    node.status = () => ({ ...status(), loads: [] });
+  };
+  const loseTrackers = (cluster: SimulatedCluster): void => void Object.assign(cluster, { hasTrackers: false });
+
+  it.each([
+    ["the standby reaches none", loadsNothing, "vm-b to load the connections of vm-a"],
+    ["none answers the leader", loseTrackers, "tracker to apply the snapshot"],
+  ])("moves the address, follows the holder, says so and ends, if %s", async (_, fail, cause) => {
+    const cluster = await guarded({ standbys, checks });
+    cluster.node("vm-a").open(publicA, 3);
+    fail(cluster);
+    cluster.node("vm-a").failsChecks = true;
+    expect(await holdersAfter(cluster, 5_000)).toEqual(["vm-b"]);
+    expect(cluster.node("vm-b").agentState?.addresses[0]?.follows).toMatchObject([
+      { owner: "vm-a", unknown: "follow" },
+    ]);
+    (await cluster.leader()).crash();
+    await cluster.leader();
+    cluster.node("vm-a").close(publicA);
+    await cluster.clock.advance(15_000);
+    const remarks = [expect.stringMatching(`without the trackers.*${cause}.*Old TCP connections continue`)];
+    expect(await allRemaps(cluster)).toMatchObject([{ outcome: "completed", flows: { atSwitch: 3 }, remarks }]);
+  });
+
+  it("ends its drain if they fail after the move", async () => {
+    const cluster = await guarded({ standbys, checks });
+    cluster.node("vm-a").open(publicA, 3);
+    cluster.node("vm-a").failsChecks = true;
+    await cluster.clock.advance(20_000);
+    expect((await allRemaps(cluster))[0]).not.toHaveProperty("remarks");
+    loseTrackers(cluster);
+    cluster.node("vm-a").close(publicA);
+    await cluster.clock.advance(15_000);
+    const remarks = [expect.stringContaining("to count the connections of vm-a")];
+    expect(await allRemaps(cluster)).toMatchObject([{ outcome: "completed", remarks }]);
+  });
+
+  it("moves all addresses of a group", async () => {
+    const cluster = await twoAddresses();
+    await cluster.ask((leader) => leader.updateAddress(publicB, { group: "web" }, "ops"));
+    await cluster.ask((leader) => leader.updateAddress(publicA, { group: "web", standbys: ["vm-b"], checks }, "ops"));
+    await cluster.clock.advance(2_000);
+    loadsNothing(cluster);
+    cluster.node("vm-a").failsChecks = true;
+    expect(await holdersAfter(cluster, 5_000)).toEqual(["vm-b", "vm-b"]);
+  });
+
+  it("differs from an operator's remap, which aborts", async () => {
+    const cluster = await guarded({ standbys });
+    loadsNothing(cluster);
+    await cluster.ask((leader) => leader.createRemap(remapRequest(publicA, "vm-b")));
+    expect(await holdersAfter(cluster, 60_000)).toEqual(["vm-a"]);
+    expect(await allRemaps(cluster)).toMatchObject([{ phase: "aborted" }]);
+  });
+});
+
+it("a failover that aborts is a failure of the cluster, also at the next leader, until the holder works (W17)", async () => {
+  const cluster = await guarded({ standbys: ["vm-b"], checks: ["tcp:443"] });
+  const findingAfter = async (ms: number) => {
+    await cluster.clock.advance(ms);
+    const { items } = await cluster.ask((leader) => leader.listInstances({ pageSize: 0, pageToken: "" }));
+    return failoversAbort({ nodes: { instances: items, gateways: [], openRemaps: [] } })?.text;
+  };
+  const text = /203.0.113.10 must fail over, because the check tcp:443 fails at vm-a.*has aborted: vm-b: no room/;
+  cluster.node("vm-b").faults = [{ code: "NODE_FAILED", message: "no room" }];
+  cluster.node("vm-a").failsChecks = true;
+  expect(await findingAfter(3_000)).toMatch(text);
+  (await cluster.leader()).crash();
+  await cluster.leader();
+  expect(await findingAfter(2_000)).toMatch(text);
+  cluster.node("vm-a").failsChecks = false;
+  expect(await findingAfter(2_000)).toBeUndefined();
 });
 
 describe("new connections (W8)", () => {

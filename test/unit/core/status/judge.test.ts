@@ -168,6 +168,12 @@ describe("the health", () => {
     ["degraded agents-down", { nodes: { instances: [instance("vm-a", { connected: false })] } }],
     ["degraded node-troubles", { nodes: { instances: [instance("vm-a", { troubles: ["a firewall"] })] } }],
     [
+      "failing failover-aborts",
+      {
+        nodes: { instances: [instance("vm-a", { troubles: ["it has aborted"], troubleCauses: ["failover-aborted"] })] },
+      },
+    ],
+    [
       "failing remaps-stalled",
       {
         nodes: {
