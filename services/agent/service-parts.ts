@@ -55,6 +55,7 @@ export function serviceParts(
     clock,
     log,
   });
+  const hosts: HostWatch = new HostWatch(resources.use(new EchoSocket()), () => keeper.patience);
   const services = new ServiceWatch({
     checks: resources.use(checks),
     listeners: listeners,
@@ -62,7 +63,7 @@ export function serviceParts(
     summaries: resources.use(
       new FlowSummaryWatch({ flowsOf: (address) => observer.flowsOf(address), onChange, clock }),
     ),
-    hosts: new HostWatch(resources.use(new EchoSocket())),
+    hosts,
     kernel,
     clock,
   });
@@ -81,6 +82,7 @@ export function serviceParts(
     restorations: () => kernel.restorations,
     devices: () => kernel.devices(),
     checks: () => checks.reports(),
+    missesReply: () => hosts.missesReply,
     budgets: lanBudgets(config, () => clock.monotonicMs()),
     onChange,
     clock,

@@ -4,6 +4,7 @@
  */
 import { controlPlaneUsage, simulateControlPlane } from "./control-plane/command.ts";
 import { gossipUsage, simulateGossip } from "./gossip-command.ts";
+import { badCables } from "./incidents/bad-cables.ts";
 import { lanIncidents } from "./incidents/scenario.ts";
 import { placementUsage, simulatePlacement } from "./placement/command.ts";
 
@@ -15,6 +16,7 @@ const commands: Readonly<Record<string, (args: readonly string[]) => Holds | Pro
   placement: simulatePlacement,
   "control-plane": simulateControlPlane,
   incidents: (args) => simulateControlPlane(args, lanIncidents),
+  "bad-cables": (args) => simulateControlPlane(args, badCables),
 };
 
 async function main([name = "", ...args]: readonly string[]): Promise<number> {

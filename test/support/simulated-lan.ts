@@ -12,8 +12,13 @@ export class LanHost {
   readonly name: string;
   /** `isolated`: it keeps its carrier. */
   cable: "plugged" | "unplugged" | "isolated" = "plugged";
+  /** Draws whether its cable loses a frame. */
+  loses: (way: "in" | "out") => boolean = () => false;
+  isRouterUp = true;
   hasAgent = true;
   isHealthy = true;
+  /** One of its echo requests has had no reply. */
+  missesReply = false;
   /** The addresses on its devices. */
   has = new Set<IpAddress>();
   claims = new Claims(() => this.has);
@@ -38,6 +43,10 @@ export class LanHost {
   /** What its kernel has. */
   get state(): AgentState {
     return this.claims.applyTo(this.#ordered);
+  }
+
+  get patience(): number {
+    return this.cable === "unplugged" ? 0 : this.#link.patience.standby;
   }
 
   take(state: Partial<AgentState>, origin: StateOrigin = "leader"): void {
@@ -71,15 +80,17 @@ export class LanHost {
     this.#nowMs += 250;
     if (!this.hasAgent) return;
     const heard = this.#hasRouterAnswered ? "router" : inbox.length > 0 ? "others" : "nobody";
-    const link = this.#link.round({ hasCarrier: this.cable !== "unplugged", heard, isAtRest: !this.claims.isBusy });
+    const [watch, plan] = [this.#link, this.#plan];
+    const missing = plan.missing === "nothing" && this.missesReply ? "answer" : plan.missing;
+    const link = watch.round({ hasCarrier: this.cable !== "unplugged", heard, isAtRest: !this.claims.isBusy, missing });
     this.#hasRouterAnswered = false;
     const askRouter = (): void => {
       this.sentMs.probes.push(this.#nowMs);
-      this.#hasRouterAnswered = this.cable === "plugged";
+      this.#hasRouterAnswered = this.isRouterUp && this.cable === "plugged" && !this.loses("out") && !this.loses("in");
     };
-    this.#link.askRouter(() => !hasRouter || this.#budgets.probes.spend(0, {}, askRouter));
+    watch.askRouter(() => (!hasRouter ? "no-router" : this.#budgets.probes.spend(0, {}, askRouter) ? "sent" : "later"));
     this.#reached = lan.filter((other) => other !== this && other.cable === "plugged" && this.cable === "plugged");
-    const segment = { link, linkAddress: this.name, seen: Map.groupBy(inbox, (one) => one.address), plan: this.#plan };
+    const segment = { link, linkAddress: this.name, seen: Map.groupBy(inbox, (one) => one.address), plan, watch };
     this.claims.round({ segmentOf: () => segment, passesChecks: () => this.isHealthy, ticks: 1 });
     this.#plan.confirmSilence((address) => this.#inbox.some((one) => one.address === address));
     this.#apply();
@@ -96,12 +107,14 @@ export class LanHost {
 
   #send({ address, to, claim }: Question, kind: "probes" | "claims"): void {
     this.sentMs[kind].push(this.#nowMs);
+    if (this.loses("out")) return;
     for (const other of this.#reached.filter(({ name }) => to === undefined || to === name)) {
+      if (other.loses("in")) continue;
       if (claim !== undefined)
         other.#inbox.push({ address, from: this.name, claimant: claimantOf(this.name), ...claim });
       if (!other.has.has(address)) continue;
       other.sentMs.answers.push(this.#nowMs);
-      this.#inbox.push({ address, from: other.name, holds: true });
+      if (!other.loses("out") && !this.loses("in")) this.#inbox.push({ address, from: other.name, holds: true });
     }
   }
 

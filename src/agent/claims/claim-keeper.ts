@@ -25,6 +25,8 @@ import { TakeoverTimes } from "./takeover-times.ts";
 
 export interface ClaimKeeperParts extends ManualTakeoversParts {
   readonly checks: () => readonly CheckReport[];
+  /** Whether a watched host has just missed an echo request. */
+  readonly missesReply: () => boolean;
   readonly instance: string;
   readonly identity: Pick<Identity, "isRevoked" | "serial"> | undefined;
   /** How often the agent has restored rules that another program had removed. */
@@ -73,6 +75,11 @@ export class ClaimKeeper implements AsyncDisposable {
     return this.#parts.budgets;
   }
 
+  /** The unanswered questions that prove nothing, because this host has lost packets lately. */
+  get patience(): number {
+    return this.#segments.patience;
+  }
+
   get peers(): readonly PeerEnd[] {
     return this.#order.peers ?? [];
   }
@@ -119,7 +126,7 @@ export class ClaimKeeper implements AsyncDisposable {
     this.#followRevocation();
     const byHand = this.#takeByHand(state);
     const isStandby = this.#order.claims?.some(({ turn }) => turn !== undefined) === true;
-    segments.read(claims.places, { isStandby, isAtRest: !claims.isBusy });
+    segments.read(claims.places, { isStandby, isAtRest: !claims.isBusy, missesReply: this.#parts.missesReply() });
     const keyOf = ({ address, check }: Pick<CheckReport, "address" | "check">): string => `${address} ${check}`;
     const healthy = new Set(this.#parts.checks().flatMap((result) => (isFailing(result) ? [] : keyOf(result))));
     const sick = new Set(this.#order.checks.flatMap((request) => (healthy.has(keyOf(request)) ? [] : request.address)));

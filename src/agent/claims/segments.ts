@@ -28,6 +28,8 @@ interface Listening extends Segment {
 
 interface Role extends Pick<LinkFacts, "isAtRest"> {
   readonly isStandby: boolean;
+  /** An echo request has had no reply. */
+  readonly missesReply: boolean;
 }
 
 export class Segments implements Disposable {
@@ -38,6 +40,8 @@ export class Segments implements Disposable {
   readonly #frames = new FrameSocket();
   /** By the index of the device. */
   readonly #listening = new Map<number, Listening>();
+  /** They outlast a time without claims, such as between a failover and the former holder's next order. */
+  readonly #watches = new Map<number, LinkWatch>();
   readonly #ofAddress = new Map<IpAddress, Listening>();
   #ownLinkAddresses: ReadonlySet<string> = new Set();
 
@@ -47,7 +51,7 @@ export class Segments implements Disposable {
     this.#devices = devices;
   }
 
-  /** Begins a round. Only a standby asks its router whether its link works. */
+  /** Begins a round. Only a standby, or a host that has lost packets, asks its router whether its link works. */
   read(places: readonly LanAddress[], role: Role): void {
     const devices = places.length === 0 ? [] : this.#devices();
     this.#ofAddress.clear();
@@ -58,6 +62,8 @@ export class Segments implements Disposable {
       this.#listening.set(device.index, Object.assign(listening, { device, linkAddress: device.linkAddress }));
       this.#ofAddress.set(address, listening);
     }
+    for (const index of places.length === 0 ? [] : this.#watches.keys())
+      if (!devices.some((device) => device.index === index)) this.#watches.delete(index);
     const used = new Set(this.#ofAddress.values());
     this.#ownLinkAddresses = new Set(devices.map(({ linkAddress }) => linkAddress));
     for (const [index, listening] of this.#listening) {
@@ -75,6 +81,12 @@ export class Segments implements Disposable {
 
   get plans(): readonly ProbePlan[] {
     return Array.from(this.#listening.values(), ({ plan }) => plan);
+  }
+
+  /** The most that a standby needs on any LAN to which this host has a carrier. */
+  get patience(): number {
+    const plugged = [...this.#listening.values()].filter(({ link }) => link !== "down");
+    return Math.max(0, ...plugged.map(({ watch }) => watch.patience.standby));
   }
 
   deviceOf(address: IpAddress): string | undefined {
@@ -96,16 +108,18 @@ export class Segments implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    this.read([], { isStandby: false, isAtRest: true });
+    this.read([], { isStandby: false, isAtRest: true, missesReply: false });
     this.#routes[Symbol.dispose]();
     this.#frames[Symbol.dispose]();
   }
 
   #open(device: NetworkDevice): Listening {
     const { probes, announcements } = this.#budgets;
+    const watch = this.#watches.get(device.index) ?? new LinkWatch();
+    this.#watches.set(device.index, watch);
     const listening: Listening = {
       sockets: new Map(),
-      watch: new LinkWatch(),
+      watch,
       plan: new ProbePlan({
         probesPerSecond: probes.perSecond,
         ask: (question, kind) => this.#probe(question, listening, kind),
@@ -129,8 +143,8 @@ export class Segments implements Disposable {
     }
   }
 
-  #receive(listening: Listening, { isStandby, isAtRest }: Role): void {
-    const { early, watch, device, router } = listening;
+  #receive(listening: Listening, { isStandby, isAtRest, missesReply }: Role): void {
+    const { early, watch, plan, device, router } = listening;
     this.#readAhead(listening);
     const all = [...early.values()].flat();
     listening.seen = new Map(early);
@@ -138,10 +152,12 @@ export class Segments implements Disposable {
     const holders = new Set(all.filter(({ address }) => this.#ofAddress.has(address)).map(({ from }) => from));
     const isRouter = ({ address, from }: Sighting): boolean => address === router?.address && !holders.has(from);
     const heard = all.some(isRouter) ? "router" : all.length > 0 || router === undefined ? "others" : "nobody";
-    listening.link = watch.round({ hasCarrier: hasCarrier(this.#routes, device.index), heard, isAtRest });
+    const missing = plan.missing === "nothing" && missesReply ? "answer" : plan.missing;
+    listening.link = watch.round({ hasCarrier: hasCarrier(this.#routes, device.index), heard, isAtRest, missing });
     watch.askRouter(() => {
-      if (heard !== "nobody") listening.router = isStandby ? routerAt(device) : undefined;
-      return listening.router === undefined || this.#probe(listening.router, listening, "failover");
+      if (heard !== "nobody") listening.router = isStandby || watch.hasLosses ? routerAt(device) : undefined;
+      if (listening.router === undefined) return "no-router";
+      return this.#probe(listening.router, listening, "failover") ? "sent" : "later";
     });
   }
 

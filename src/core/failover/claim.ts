@@ -7,6 +7,7 @@
  * The waits count rounds and not time, so a pause of this process makes no address look free.
  */
 import { type ClaimOrder, type ClaimReport, type LanAddress, questionsMin } from "../node/claim.ts";
+import { longSilence } from "./silence-memory.ts";
 
 export interface Rank {
   readonly generation: bigint;
@@ -34,9 +35,17 @@ export interface Question extends LanAddress {
 /** `doubtful`: the device has a carrier, but this host may be cut off. */
 export type LinkHealth = "works" | "doubtful" | "down";
 
+/** The unanswered questions that a host needs before it takes an address, because packets were lost lately. 0 on a clean LAN. */
+export interface Patience {
+  readonly standby: number;
+  /** For a host that was told to hold the address, and has left it to another one. Its claim can't win while that one lives. */
+  readonly formerHolder: number;
+}
+
 export interface RoundFacts {
   readonly sightings: readonly Sighting[];
   readonly link: LinkHealth;
+  readonly patience: Patience;
   readonly linkAddress: string;
   /** The checks of the address pass here. */
   readonly isHealthy: boolean;
@@ -51,6 +60,8 @@ export interface RoundResult {
   readonly hasConflict: boolean;
   /** Neighbours may have learnt another machine's link-layer address. */
   readonly announces: boolean;
+  /** The length of a silence that has ended in this round, and so was no death. Otherwise 0. */
+  readonly endedSilence: number;
 }
 
 /** An operator's claim is newer than all that a leader has ordered. */
@@ -120,6 +131,10 @@ export class Claim {
   #intruder: Sighting | undefined;
   #holderKernel: string | undefined;
   #link: LinkHealth = "works";
+  #patience: Patience = { standby: 0, formerHolder: 0 };
+  /** Another machine has had the address since this host last held it. */
+  #hasYielded = false;
+  #endedSilence = 0;
   #downRounds = 0;
   /** Ticks that are left of each wait. */
   readonly #left = { ...noWaits };
@@ -181,6 +196,12 @@ export class Claim {
     return this.#mayTake || this.#unanswered < this.#silenceMin;
   }
 
+  /** This host may take the address from a machine that has missed a question. */
+  get isSuspicious(): boolean {
+    const isWatching = this.wants ? this.#hasYielded : this.wasAnswered && this.order?.turn !== undefined;
+    return !this.#holds && isWatching && this.#unanswered > 0 && this.isPressing;
+  }
+
   get hasLink(): boolean {
     return this.#link === "works";
   }
@@ -215,6 +236,7 @@ export class Claim {
   /** Holds the address without asking. */
   hold(): void {
     this.#holds = true;
+    this.#hasYielded = false;
     this.#rival = undefined;
     this.#isHostKnown = false;
     this.isInherited = this.#lastRival !== undefined && this.#unanswered > 0;
@@ -241,6 +263,7 @@ export class Claim {
   /** The host is alive, so only the questions for this very address still count. */
   hearHost(): void {
     if (this.#asked === "host") this.#asked = undefined;
+    if (this.#unanswered > this.#ownUnanswered) this.#noteAnswer();
     this.#unanswered = this.#ownUnanswered;
     this.#missedHeartbeats = 0;
     if (!this.isFree) this.#rival = this.#lastRival;
@@ -269,6 +292,7 @@ export class Claim {
     this.release();
     this.forgetHost();
     this.#rival = undefined;
+    this.#hasYielded = false;
     this.taken = this.#rankAfter(byHandGeneration);
     if (isForced) this.#begin();
   }
@@ -278,6 +302,7 @@ export class Claim {
       this.#left[wait] = Math.max(0, this.#left[wait] - facts.ticks);
     this.unaskedTicks += Math.max(1, facts.ticks);
     this.unheardTicks += facts.ticks;
+    this.#patience = facts.patience;
     const held = this.#holds;
     const hadRival = this.#rival !== undefined;
     // A machine that answers all the time and has no claim must not hold back resets forever.
@@ -290,7 +315,9 @@ export class Claim {
     this.#asked = undefined;
     const hasConflict = this.isRanked && !hadRival && this.#rival !== undefined;
     const isAloneAgain = hadRival && this.#rival === undefined;
-    return { hasConflict, announces: this.#holds && (!held || hasWon || isAloneAgain) };
+    const endedSilence = this.#endedSilence;
+    this.#endedSilence = 0;
+    return { hasConflict, announces: this.#holds && (!held || hasWon || isAloneAgain), endedSilence };
   }
 
   /** It is above that of a departed host, so that host gives way by the usual rule. */
@@ -303,12 +330,19 @@ export class Claim {
 
   /** The unanswered questions that this host waits for. */
   get #silenceMin(): number {
-    const turn = this.wants ? undefined : this.order?.turn;
-    return turn === undefined ? questionsMin : takeoverRounds + turn * roundsPerTurn;
+    const { standby, formerHolder } = this.#patience;
+    if (this.wants) return Math.max(questionsMin, this.#hasYielded ? formerHolder : 0);
+    const turn = this.order?.turn;
+    return turn === undefined ? questionsMin : Math.max(takeoverRounds, standby) + turn * roundsPerTurn;
   }
 
   get #ignored(): string | undefined {
     return this.#holds || this.#left.intrusion === 0 ? undefined : this.#intruder?.from;
+  }
+
+  /** The silent host has answered. Nobody answers a holder, so its count means nothing. */
+  #noteAnswer(): void {
+    if (!this.#holds) this.#endedSilence = Math.max(this.#endedSilence, this.#unanswered);
   }
 
   #resetSilence(): void {
@@ -345,6 +379,8 @@ export class Claim {
     this.#heard = holders.findLast(({ rank }) => rank !== undefined)?.rank ?? this.#heard;
     if (from !== undefined && !(this.#holds && this.#left.overlap > 0)) {
       if (this.#rival === undefined) this.#left.conflict = overlapTicks;
+      if (from === this.#lastRival) this.#noteAnswer();
+      this.#hasYielded = !this.#holds;
       this.#rival = from;
       this.#lastRival = from;
       this.#isHostKnown = true;
@@ -370,6 +406,9 @@ export class Claim {
     if (isOutranked || (this.order !== undefined && this.#downRounds >= unpluggedRounds)) {
       this.release();
       this.#left.waiting = waitingTicks;
+      this.#hasYielded = isOutranked;
+      // The other host has taken this one for dead. On a lossy link, this host would make the same mistake next.
+      if (isOutranked) this.#endedSilence = longSilence;
       return false;
     }
     return ranked.some(({ holds }) => holds);
@@ -380,7 +419,7 @@ export class Claim {
     if (isRevoked) return;
     if (this.#rival !== undefined) this.taken = undefined;
     if (this.wants) {
-      if (this.isFree) this.#begin();
+      if (this.#unanswered >= this.#silenceMin) this.#begin();
       return;
     }
     const { turn, generation = 0n } = this.order ?? {};

@@ -8,6 +8,7 @@ import { type AgentAddress, type AgentState, hasSwitched, noWatch, type WatchOrd
 import { byHandGeneration, Claim, type Rank, type RoundFacts, type Sighting } from "./claim.ts";
 import { claimantOf } from "./departed.ts";
 import type { LanFacts } from "./former-holders.ts";
+import type { LinkWatch } from "./link-watch.ts";
 import type { ProbePlan } from "./probe-plan.ts";
 
 /** What must survive a restart of the agent, besides the watch order. */
@@ -30,6 +31,7 @@ export interface Segment extends Pick<RoundFacts, "link" | "linkAddress"> {
   /** What has arrived since the last round. */
   readonly seen: ReadonlyMap<IpAddress, readonly Sighting[]>;
   readonly plan: ProbePlan;
+  readonly watch: Pick<LinkWatch, "patience" | "silences" | "loss">;
 }
 
 export interface ClaimsFacts {
@@ -40,6 +42,13 @@ export interface ClaimsFacts {
 }
 
 const troublesMax = 10;
+const noPatience = { standby: 0, formerHolder: 0 } as const;
+const lossTexts = {
+  own: (address: IpAddress): string =>
+    `its link to the LAN of ${address} loses packets, or its router there does not answer, so it takes addresses over late or never: check its cable and its switch port`,
+  path: (address: IpAddress): string =>
+    `the path between it and a holder on the LAN of ${address} loses packets: check the cables and switch ports of both`,
+} as const;
 
 export class Claims {
   /** A revoked host keeps what a leader has given it, so no connection breaks. It takes no address. */
@@ -53,6 +62,7 @@ export class Claims {
   #entries: ReadonlyMap<IpAddress, AgentAddress> = new Map();
   /** Routed addresses with standbys that only the disk assigns to this host, with their generations. */
   readonly #unconfirmed = new Map<IpAddress, bigint>();
+  #lossTroubles: string[] = [];
 
   /** @param onDevices lists the addresses that the host has now */
   constructor(onDevices: () => ReadonlySet<IpAddress>, order = noWatch, saved: readonly SavedClaim[] = []) {
@@ -176,8 +186,11 @@ export class Claims {
     for (const [address, claim] of this.#claims)
       if (!claim.wants && claim.order?.turn === undefined && !inquired.has(address)) this.#claims.delete(address);
     const common = { ticks, isRevoked: this.isRevoked, departedClaimants: this.#departedClaimants };
+    this.#lossTroubles = [];
     for (const [segment, claims] of Map.groupBy(this.#claims.values(), ({ place }) => segmentOf(place.address))) {
       const { link = "down", linkAddress = "" } = segment ?? {};
+      const { patience = noPatience, loss } = segment?.watch ?? {};
+      if (loss && claims[0]) this.#lossTroubles.push(lossTexts[loss](claims[0].place.address));
       let hasConflict = false;
       segment?.plan.hear(claims, segment.seen);
       for (const claim of claims) {
@@ -185,7 +198,8 @@ export class Claims {
         if (this.isRevoked) endTakeover(claim);
         const isHealthy = passesChecks(claim.order?.checked ?? address);
         const sightings = segment?.seen.get(address) ?? [];
-        const result = claim.round({ link, linkAddress, sightings, ...common, isHealthy });
+        const result = claim.round({ link, patience, linkAddress, sightings, ...common, isHealthy });
+        segment?.watch.silences.note(result.endedSilence);
         if (result.announces) announced.push(address);
         // The source of a remap may hear the target before it learns of the flip.
         hasConflict ||= result.hasConflict && this.#entries.get(address)?.egress.kind !== "armed";
@@ -231,7 +245,7 @@ export class Claims {
     });
     const waits = (address: IpAddress): string =>
       `it announces ${address} only when a leader confirms that no standby has it: start a coordinator, or run baton addresses take ${address}`;
-    return [...ofLan, ...[...this.#unconfirmed.keys()].map(waits)].slice(0, troublesMax);
+    return [...this.#lossTroubles, ...ofLan, ...[...this.#unconfirmed.keys()].map(waits)].slice(0, troublesMax);
   }
 
   #assign(claim: Claim, entry: AgentAddress, origin: StateOrigin, isOnDevice: (address: IpAddress) => boolean): void {

@@ -1,8 +1,13 @@
 /**
- * Decides whether a host's own link to a LAN works. A virtual machine keeps its carrier when it is cut off. So if its router
- * answers, the host must also hear some machine.
+ * Decides whether a host's own link to a LAN works, and how long another host must be silent to count as dead. A virtual
+ * machine keeps its carrier when it is cut off. So if its router answers, the host must also hear some machine.
  */
-import type { LinkHealth } from "./claim.ts";
+import type { LinkHealth, Patience } from "./claim.ts";
+import { RouterAnswers } from "./router-answers.ts";
+import { SilenceMemory } from "./silence-memory.ts";
+
+/** `host`: a watched host has fallen silent. `answer`: an answer is missing, although no host is silent. */
+export type Missing = "host" | "answer" | "nothing";
 
 export interface LinkFacts {
   readonly hasCarrier: boolean;
@@ -10,37 +15,81 @@ export interface LinkFacts {
   readonly heard: "router" | "others" | "nobody";
   /** The host holds all its addresses, so it expects to hear nobody unless it asks its router. */
   readonly isAtRest: boolean;
+  readonly missing: Missing;
 }
+
+/** `later`: the budget is used up. `no-router`: the host has none, or need not watch its link. */
+export type RouterQuestion = "sent" | "later" | "no-router";
 
 const silentRoundsMax = 3;
 /** After a fault of the switch, holders get this time to answer again. */
 const recoveryRounds = 12;
 const roundsPerQuestion = 8;
+/** The router is down if it misses so many questions in a row while other machines are heard. */
+const routerMissesMax = 8;
 
 export class LinkWatch {
+  readonly silences = new SilenceMemory();
+  #router = new RouterAnswers();
   #hasRouter = false;
+  #routerMisses = 0;
   #silentRounds = 0;
   #doubtRounds = 0;
   #rounds = 0;
   #question: "none" | "due" | "sent" = "none";
 
-  /** Call it after each round. It calls `ask` if a question for the router is due. `ask` returns false if that has to wait. */
-  askRouter(ask: () => boolean): void {
-    if (this.#question === "due" && ask()) this.#question = "sent";
+  /** Without a router, a host can't tell its own losses from those of the holder. */
+  get patience(): Patience {
+    const ofSilences = this.silences.patience;
+    const standby = this.#hasRouter ? this.#router.patience : ofSilences;
+    return { standby, formerHolder: Math.max(standby, ofSilences) };
   }
 
-  round({ hasCarrier, heard, isAtRest }: LinkFacts): LinkHealth {
+  /** `own`: this host's link loses packets. `path`: that link or a holder's does. */
+  get loss(): "own" | "path" | undefined {
+    if (this.#hasRouter && this.#router.isLossy) return "own";
+    return this.silences.isLossy ? "path" : undefined;
+  }
+
+  /** A host with recent losses keeps asking its router, because it may soon be a standby. */
+  get hasLosses(): boolean {
+    return this.#hasRouter && this.#router.patience > 0;
+  }
+
+  /** Call it after each round. It calls `ask` if a question for the router is due. */
+  askRouter(ask: () => RouterQuestion): void {
+    if (this.#question !== "due") return;
+    const outcome = ask();
+    if (outcome !== "later") this.#question = outcome === "sent" ? "sent" : "none";
+    if (outcome === "no-router") [this.#hasRouter, this.#router] = [false, new RouterAnswers()];
+  }
+
+  round(facts: LinkFacts): LinkHealth {
+    const { hasCarrier, heard, isAtRest, missing } = facts;
     const isWaiting = this.#question === "due";
-    if (this.#question === "sent" && heard !== "nobody") this.#hasRouter = heard === "router";
+    const hasAsked = this.#question === "sent";
+    this.#noteRouter(facts, hasAsked && hasCarrier);
+    this.silences.round(missing !== "nothing");
     this.#rounds++;
-    const expectsAnswer = this.#question === "sent" || (!isAtRest && !isWaiting);
+    const expectsAnswer = hasAsked || (!isAtRest && !isWaiting);
     this.#silentRounds = heard === "nobody" ? this.#silentRounds + Number(expectsAnswer) : 0;
-    // A host that is cut off asks in every second round, which leaves room for a segment test.
-    const isSilent = this.#silentRounds > silentRoundsMax ? this.#rounds % 2 === 1 : this.#silentRounds > 0;
-    this.#question = isWaiting || isSilent || this.#rounds % roundsPerQuestion === 1 ? "due" : "none";
-    const fails = !hasCarrier || (this.#hasRouter && this.#silentRounds >= silentRoundsMax);
-    this.#doubtRounds = fails ? recoveryRounds : Math.max(0, this.#doubtRounds - 1);
+    // A host in doubt asks in every second round, which leaves room for a segment test.
+    const isInDoubt = this.#silentRounds > 0 || (this.#hasRouter && (missing !== "nothing" || this.#router.isMissing));
+    const isNewlySilent = this.#silentRounds > 0 && this.#silentRounds <= silentRoundsMax;
+    const isDue = isWaiting || isNewlySilent || (!hasAsked && (isInDoubt || this.#rounds % roundsPerQuestion === 1));
+    this.#question = isDue ? "due" : "none";
+    // A lossy link is often silent for a few rounds, and its host must still replace a dead holder.
+    const isCutOff = this.#hasRouter && this.#silentRounds >= silentRoundsMax + 2 * this.#router.earlierLosses;
+    this.#doubtRounds = !hasCarrier || isCutOff ? recoveryRounds : Math.max(0, this.#doubtRounds - 1);
     if (!hasCarrier) return "down";
     return this.#doubtRounds > 0 ? "doubtful" : "works";
+  }
+
+  #noteRouter({ heard, missing }: LinkFacts, hasAsked: boolean): void {
+    this.#router.round(!hasAsked ? "none" : heard === "router" ? "answered" : "lost");
+    if (!hasAsked) return;
+    // A host that can't send still hears others, but none of them answers it.
+    this.#routerMisses = heard === "others" && missing !== "answer" ? this.#routerMisses + 1 : 0;
+    this.#hasRouter = heard === "router" || (this.#hasRouter && this.#routerMisses < routerMissesMax);
   }
 }

@@ -7,6 +7,7 @@
  */
 import type { IpAddress } from "../flow/address.ts";
 import type { Claim, Question, Sighting } from "./claim.ts";
+import type { Missing } from "./link-watch.ts";
 import type { ProbeKind } from "./packet-budget.ts";
 
 /** Both methods return false if their budget is used up. */
@@ -39,6 +40,7 @@ export class ProbePlan {
   #heard = new Set<string>();
   #firstProbes: readonly Probe[] = [];
   #unannounced = new Set<Claim>();
+  #missing: Missing = "nothing";
   #rounds = 0;
   readonly #ticksSince = { heartbeat: 0, audit: 0, conflict: conflictPauseTicks };
 
@@ -49,6 +51,11 @@ export class ProbePlan {
   /** Whether {@link confirmSilence} must follow this round. */
   get awaitsAnswers(): boolean {
     return this.#firstProbes.length > 0;
+  }
+
+  /** As of the last round. */
+  get missing(): Missing {
+    return this.#missing;
   }
 
   /** Before the claims' round: applies what a host has said about one address to its other addresses. */
@@ -85,6 +92,9 @@ export class ProbePlan {
     this.#announceClaims(claims, hasConflict);
     const oldestFirst = claims.filter(({ canAsk }) => canAsk).sort((a, b) => b.unaskedTicks - a.unaskedTicks);
     const { suspects, polls, first } = this.#hostProbes(oldestFirst);
+    const lacksAnswer = claims.some(({ isSuspicious }) => isSuspicious);
+    const missesHost = suspects.some(({ claim }) => claim.isSuspicious);
+    this.#missing = missesHost ? "host" : lacksAnswer ? "answer" : "nothing";
     const { pressing, idle, audit } = this.#addressProbes(oldestFirst);
     const heartbeats = this.#heartbeatProbes(oldestFirst, ticks);
     const rivals = [...byHost(oldestFirst.filter(({ holds }) => holds)).values()].flatMap(probeOf);
@@ -111,8 +121,11 @@ export class ProbePlan {
    * unanswered question. So the standby takes over, and warns the leader, as early as if it had asked in every round.
    */
   confirmSilence(isAnswered: (address: IpAddress) => boolean): void {
-    for (const { claim, group = [] } of this.#firstProbes)
-      if (!isAnswered(claim.place.address)) for (const member of group) member.missHeartbeat();
+    for (const { claim, group = [] } of this.#firstProbes) {
+      if (isAnswered(claim.place.address)) continue;
+      for (const member of group) member.missHeartbeat();
+      this.#missing = "host";
+    }
     this.#firstProbes = [];
   }
 

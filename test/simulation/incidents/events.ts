@@ -56,7 +56,7 @@ function retire(world: World, host: Host): (() => void) | undefined {
   };
 }
 
-function reboot(world: World, host: Host, forMs: number): () => void {
+export function reboot(world: World, host: Host, forMs: number): () => void {
   const coordinator = world.coordinators.get(host.name);
   part(world, host, forMs);
   host.cutPower();
@@ -79,7 +79,7 @@ function cutOff(cable: Host["lan"]["cable"]): Incident {
 }
 
 /** A host always reaches itself, so a single control host keeps leading. */
-function part(world: World, host: Host, forMs: number): void {
+export function part(world: World, host: Host, forMs: number): void {
   const others = world.layout.instances.filter((name) => name !== host.name);
   const peers = hasOnlyStore(world, host) ? others : [...others, storeHost];
   world.network.disturb({ kind: "partition", host: host.name, peers, untilMs: world.clock.monotonicMs() + forMs });

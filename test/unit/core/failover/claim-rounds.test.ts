@@ -8,6 +8,7 @@ import {
   type Sighting,
 } from "../../../../src/core/failover/claim.ts";
 import { Claims } from "../../../../src/core/failover/claims.ts";
+import { LinkWatch } from "../../../../src/core/failover/link-watch.ts";
 import { ProbePlan } from "../../../../src/core/failover/probe-plan.ts";
 import type { ClaimOrder } from "../../../../src/core/node/claim.ts";
 import type { AgentAddress, AgentState } from "../../../../src/core/node/state.ts";
@@ -18,6 +19,7 @@ const order: ClaimOrder = { ...place, generation: 5n, checked: address, turn: 0,
 const calm: RoundFacts = {
   sightings: [],
   link: "works",
+  patience: { standby: 0, formerHolder: 0 },
   linkAddress: "m",
   isHealthy: true,
   isRevoked: false,
@@ -244,6 +246,7 @@ describe("the claims of a host", () => {
       ...calm,
       ...facts,
       seen: new Map(),
+      watch: new LinkWatch(),
       plan: new ProbePlan({ probesPerSecond: 10, ask, announce: ask }),
     };
     return { questions, announced: claims.round({ segmentOf: () => segment, passesChecks: () => true, ticks: 1 }) };

@@ -2,6 +2,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { IpAddress } from "../../../../src/core/flow/address.ts";
 import type { AgentAddress } from "../../../../src/core/node/state.ts";
+import { Random } from "../../../simulation/random.ts";
 import { LanHost } from "../../../support/simulated-lan.ts";
 
 const address = "10.0.1.100" as IpAddress;
@@ -192,6 +193,70 @@ describe("two holders (X9)", () => {
       expect(run(30).join()).toMatch(/^[abc]$/);
     });
     fc.assert(property, { numRuns: 300, seed: 1 });
+  });
+});
+
+describe("a host whose cable loses frames (W15)", () => {
+  const seeds = Array.from({ length: 20 }, (_, index) => index + 1);
+  const spoil = (host: LanHost, share: number, seed: number): void => {
+    const random = new Random(seed);
+    host.loses = () => random.chance(share);
+  };
+
+  it.each([0.3, 0.5, 0.7, 0.9])("takes no address from a living holder at a loss of %s, and says why", (share) => {
+    for (const seed of seeds.slice(0, 6)) {
+      const { b, run } = lan(true);
+      spoil(b, share, seed);
+      expect(run(600), `seed ${seed}`).toEqual(["a"]);
+      expect(b.claims.troubles().join(), `seed ${seed}`).toContain("loses packets");
+    }
+  });
+
+  it.each([true, false])("does not take back what it has lost to a standby (router: %s)", (hasRouter) => {
+    for (const seed of seeds.slice(0, 6)) {
+      const { a, c, run } = lan(hasRouter);
+      c.hasAgent = false;
+      a.cable = "isolated";
+      run(8);
+      a.cable = "plugged";
+      spoil(a, 0.7, seed);
+      expect(run(600), `seed ${seed}`).toEqual(["ab", "b"]);
+    }
+  });
+
+  it.each([
+    [0.1, true, 10],
+    [0.3, true, 25],
+    [0.3, false, 10],
+  ])("replaces a dead holder at a loss of %s (router: %s) within %i s", (share, hasRouter, seconds) => {
+    for (const seed of seeds) {
+      const { a, b, c, run } = lan(hasRouter);
+      c.hasAgent = false;
+      spoil(b, share, seed);
+      run(240);
+      a.cable = "unplugged";
+      expect(run(4 * seconds), `seed ${seed}`).toEqual(["", "b"]);
+    }
+  });
+
+  it("is as fast as before once its cable is mended, and has no trouble", () => {
+    const { a, b, run } = lan(true);
+    spoil(b, 0.5, 1);
+    run(240);
+    spoil(b, 0, 1);
+    run(125);
+    expect(b.claims.troubles()).toEqual([]);
+    a.cable = "unplugged";
+    expect(run(5)).toEqual(["", "b"]);
+  });
+
+  it("differs from one whose router is down, which takes over in the usual time", () => {
+    const { a, b, hosts, run } = lan(true);
+    for (const host of hosts) host.isRouterUp = false;
+    expect(run(40)).toEqual(["a"]);
+    expect(b.claims.troubles()).toEqual([]);
+    a.cable = "unplugged";
+    expect(run(5)).toEqual(["", "b"]);
   });
 });
 
