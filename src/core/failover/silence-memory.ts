@@ -11,6 +11,8 @@ const patienceMax = 160;
 const rememberedRounds = 240;
 /** So many rounds in a row without a silence show that the network is mended. */
 const mendedRounds = 32;
+/** After a long silence, a single answer may be the only packet that a very lossy link has let through. */
+const confirmedRounds = 4;
 /** So many silences are worth a report. */
 const frequentMin = 5;
 
@@ -22,9 +24,11 @@ export class SilenceMemory {
   #silences: { readonly round: number; length: number }[] = [];
   #rounds = 0;
   #soundRounds = 0;
+  #isUnconfirmed = false;
 
   /** The unanswered questions that prove nothing yet. */
   get patience(): number {
+    if (this.#isUnconfirmed) return patienceMax;
     const longest = Math.max(0, ...this.#silences.map(({ length }) => length));
     return Math.min(longest * patienceFactor, this.#silences.length * patiencePerSilence, patienceMax);
   }
@@ -40,6 +44,7 @@ export class SilenceMemory {
     if (last?.round === this.#rounds) last.length = Math.max(last.length, length);
     else this.#silences.push({ round: this.#rounds, length });
     this.#soundRounds = 0;
+    this.#isUnconfirmed ||= length >= longSilence;
   }
 
   /** `isSilent`: a question has no answer yet. */
@@ -49,5 +54,6 @@ export class SilenceMemory {
     if (!isSilent) this.#soundRounds++;
     const oldest = this.#soundRounds >= mendedRounds ? this.#rounds : this.#rounds - rememberedRounds;
     this.#silences = this.#silences.filter(({ round }) => round > oldest);
+    this.#isUnconfirmed &&= this.#soundRounds < confirmedRounds && this.#silences.length > 0;
   }
 }
