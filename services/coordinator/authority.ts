@@ -15,6 +15,7 @@ import { accessBucketName } from "../../src/coordinator/authority/access-store.t
 import { type AuthorityKeys, ClusterAuthority } from "../../src/coordinator/authority/cluster-authority.ts";
 import { keepNatsCertificate } from "../../src/coordinator/authority/nats-certificate.ts";
 import { NatsUsersFile } from "../../src/coordinator/authority/nats-users-file.ts";
+import type { StoredNodes } from "../../src/coordinator/authority/reusable-tokens.ts";
 import type { CoordinatorConfig } from "../../src/coordinator/config.ts";
 import { type ControlPlan, natsEndpoints, storeHosts } from "../../src/coordinator/control-hosts/plan.ts";
 import { formatPrefix } from "../../src/core/flow/address.ts";
@@ -39,7 +40,11 @@ const keysSchema = z.strictObject({
 });
 
 /** Undefined if this coordinator issues no certificates. Throws a ServiceError if the authority's file can't be used. */
-export async function openAuthority(parts: ControlParts, clocks: ClockReadings): Promise<OpenAuthority | undefined> {
+export async function openAuthority(
+  parts: ControlParts,
+  clocks: ClockReadings,
+  storedNodes: StoredNodes,
+): Promise<OpenAuthority | undefined> {
   const { config, bus, audit, log } = parts;
   const { authority: section } = config;
   if (section === undefined) return undefined;
@@ -85,6 +90,7 @@ export async function openAuthority(parts: ControlParts, clocks: ClockReadings):
     isRemoved: () => identity.isRevoked || control.keeper?.hasLeft === true,
     hostIdentities: () => [identity, ...identitiesBeside(section.file)],
     notYetValid: () => clocks.notYetValid(),
+    storedNodes,
     audit,
     clock: systemClock,
     log,

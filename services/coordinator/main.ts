@@ -97,7 +97,7 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
   const store = new Store(config, bus, log);
   const publishing = new Publishing({ config, bus, layout, processId, store, metrics, clock, random, log });
   const parts = { config, bus, store, renewal, trackers, processId, endpoint, publishing, metrics, clock, log };
-  const coordinator: Coordinator = assemble(parts, () => authority);
+  const coordinator: Coordinator = assemble(parts, () => ({ authority, membership }));
   const onBug = (error: unknown): void => log.error({ error }, "a call failed");
   await using membership = await openMembership(config, endpoint, log);
   membership.register(metrics.registry);
@@ -107,8 +107,8 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
   const calls = new ClusterCalls({ ...parts, ...members, coordinator, epochs, peers, trackerEndpoints, audit });
   const hasLeader = (): boolean => coordinator.settled;
   const clocks = new ClockReadings(clock);
-  const { authority, control } =
-    (await openAuthority({ config, bus, membership, endpoint, hasLeader, audit, log }, clocks)) ?? {};
+  const ofControl = { config, bus, membership, endpoint, hasLeader, audit, log };
+  const { authority, control } = (await openAuthority(ofControl, clocks, () => coordinator.storedNodes)) ?? {};
   await using disks = watchDisks(parts, control?.keeper);
   membership.publishTrouble(() => disks.trouble() ?? publishing.trouble);
   using proxy = new LeaderProxy(() => (coordinator.leader === undefined ? coordinator.otherLeader() : undefined));
@@ -132,6 +132,7 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
     ],
     onRefused: refusedCalls(audit, log),
     clocks,
+    wasForgotten: (serial) => authority?.ephemeralHosts.wasForgotten(serial) === true,
     signal,
     ready: () => ready().length === 0,
   });
@@ -231,12 +232,25 @@ interface CoreParts {
   readonly log: Logger;
 }
 
-function assemble(parts: CoreParts, authority: () => ClusterAuthority | undefined): Coordinator {
+/** They are set up after the coordinator. */
+interface LaterParts {
+  readonly authority: ClusterAuthority | undefined;
+  readonly membership: ClusterMembership;
+}
+
+function assemble(parts: CoreParts, later: () => LaterParts): Coordinator {
   const { config, bus, store, renewal, trackers, processId, endpoint, publishing, metrics, log } = parts;
   return new Coordinator({
     renewal,
-    sealKey: async (stop) => await authority()?.receipts.secret(stop),
-    revokedNodes: () => authority()?.revokedNodes,
+    sealKey: async (stop) => await later().authority?.receipts.secret(stop),
+    revokedNodes: () => later().authority?.revokedNodes,
+    ephemeralHosts: () => later().authority?.ephemeralHosts,
+    gossiping: () =>
+      new Set(
+        later()
+          .membership.members()
+          .flatMap(({ name, state }) => (state === "alive" ? name : [])),
+      ),
     name: config.name,
     process: processId,
     shards: config.shards,

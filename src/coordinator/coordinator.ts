@@ -111,6 +111,11 @@ export class Coordinator {
     return this.#mirror?.stored.lastAdoption;
   }
 
+  /** The nodes in the store. Undefined until this coordinator has read it, and during the roll call after a restore. */
+  get storedNodes(): ReadonlyMap<string, unknown> | undefined {
+    return this.#election === undefined ? undefined : this.#mirror?.stored.nodes;
+  }
+
   /** This coordinator leads, or knows the leader. */
   get settled(): boolean {
     return this.#leader !== undefined || this.otherLeader() !== undefined;

@@ -21,6 +21,7 @@ import { Adoption } from "./adoption/adoption.ts";
 import { ReceiptIssuer } from "./adoption/receipt-issuer.ts";
 import { RollCall } from "./adoption/roll-call.ts";
 import { Seal } from "./adoption/seal.ts";
+import { Forgetting, type ForgettingOptions } from "./authority/forgetting.ts";
 import type { Dependencies, EndedRemap, EventPublisher, RemapStore, TrackerQueries } from "./dependencies.ts";
 import { DriftWatch } from "./edges/drift-watch.ts";
 import type { Drivers } from "./edges/driver.ts";
@@ -48,7 +49,7 @@ import { removeObsoleteKeys } from "./store/obsolete-keys.ts";
 import { LeaderStore } from "./store/store.ts";
 import type { Recovered } from "./store/stored-cluster.ts";
 
-export interface LeaderOptions {
+export interface LeaderOptions extends ForgettingOptions {
   readonly name: string;
   readonly process: string;
   /** Number of shards of the cluster. It never changes. */
@@ -255,6 +256,7 @@ export async function lead(leader: Leader, term: Term, options: LeaderOptions): 
     const delayMs = 2 * paceOf(leader.cluster.nodes.size).reconnectWithinMs;
     void removeObsoleteKeys({ ...options, delayMs, signal });
     void paceNodes(leader.cluster, options.clock, signal);
+    const forgetting = new Forgetting({ ...options, ...leader });
     const nextTick = leaderTicks(options, signal);
     for (; ; await nextTick(leader.cluster.openRemaps().length > 0 || leader.failovers.isGuarding)) {
       await leader.adoption.advance();
@@ -267,6 +269,7 @@ export async function lead(leader: Leader, term: Term, options: LeaderOptions): 
       leader.drift.advance();
       leader.failovers.advance();
       leader.returns.advance();
+      forgetting.advance();
     }
   } catch (error) {
     if (!isAbort(error, signal)) throw error;

@@ -16,13 +16,14 @@ import type { FakeNode } from "./fake-node.ts";
 import { FakeNodes, type FakeNodesOptions } from "./fake-nodes.ts";
 import { MemoryKv } from "./memory-kv.ts";
 import { SimulatedClock } from "./simulated-clock.ts";
-import { SimulatedCoordinator } from "./simulated-coordinator.ts";
+import { SimulatedCoordinator, type SimulatedCoordinatorOptions } from "./simulated-coordinator.ts";
 
 export interface SimulatedClusterOptions extends FakeNodesOptions {
   readonly coordinators?: number;
   readonly seed?: number;
   /** The secret of a cluster with an authority. */
   readonly sealKey?: string;
+  readonly settings?: SimulatedCoordinatorOptions["settings"];
 }
 
 /** A state that a node has received. */
@@ -55,11 +56,13 @@ export class SimulatedCluster extends FakeNodes implements Disposable {
   readonly #connections = new Map<FakeNode, Connection>();
   readonly #random: Random;
   readonly #sealKey: string | undefined;
+  readonly #settings: SimulatedCoordinatorOptions["settings"];
 
   constructor(options: SimulatedClusterOptions = {}) {
     super(options);
     this.#random = new Random(options.seed ?? 1);
     this.#sealKey = options.sealKey;
+    this.#settings = options.settings;
     for (const node of this.nodes) node.receipts = new ReceiptBook();
     for (let count = 0; count < (options.coordinators ?? 3); count++) this.start();
     this.clock.every(exchangeMs, () => {
@@ -93,6 +96,7 @@ export class SimulatedCluster extends FakeNodes implements Disposable {
       clock: clock.fork(),
       random,
       sealKey: this.#sealKey,
+      settings: this.#settings ?? {},
     });
     this.coordinators.push(started);
     return started;

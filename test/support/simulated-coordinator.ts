@@ -26,7 +26,9 @@ export interface SimulatedCoordinatorOptions {
   readonly sealKey?: string | undefined;
   /** Makes the path of a connection to the store. With it, the lease has a connection of its own, as in the product. */
   readonly storePath?: () => KvPath;
-  readonly settings?: Partial<Pick<CoordinatorOptions, "bounds" | "drivers" | "revokedNodes">>;
+  readonly settings?: Partial<
+    Pick<CoordinatorOptions, "bounds" | "drivers" | "revokedNodes" | "ephemeralHosts" | "gossiping">
+  >;
 }
 
 export class SimulatedCoordinator {

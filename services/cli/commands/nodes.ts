@@ -14,6 +14,7 @@ import { tokenLifetimeMs } from "../setup/command-parts.ts";
 import { type CommonOptions, type Shell, withAuthority } from "../shell.ts";
 import { registerRemove } from "./nodes-remove.ts";
 import { registerRotateAuthority } from "./nodes-rotate-authority.ts";
+import { registerTokens } from "./nodes-tokens.ts";
 
 interface AddOptions extends CommonOptions {
   readonly role: NodeRole | typeof controlRole;
@@ -44,6 +45,7 @@ export function registerNodes(program: Command, host: Host): void {
     .addOption(new Option("--role <role>", "role of the node").choices([...nodeRoles, controlRole]).default("agent"))
     .option("--valid <duration>", "how long the token is valid (default: 24h)", durationArgument)
     .action(action(host, (name: string, options: AddOptions) => addNode(shell, name, options)));
+  registerTokens(group, host);
   registerRemove(group, host);
   registerRetry(group, host);
   revokeCommand(group, host, "node");

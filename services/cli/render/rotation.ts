@@ -23,13 +23,19 @@ const kinds = {
     text: (_: string, name: string) => `the unused token of ${name}`,
     advice: "use each token, or withdraw it with  baton nodes revoke NAME",
   },
+  reusable: {
+    text: (_: string, name: string) => `the reusable token for ${name}`,
+    advice:
+      "revoke each reusable token with  baton nodes revoke-token ID  and create a new one when the CA is replaced",
+  },
   nats: {
     text: (_: string, name: string) => `NATS at ${name}`,
     advice: "give each NATS server nats.pem and nats.key of a coordinator's host, and reload it",
   },
 } as const;
 
-function kindOf({ kind, role }: RotationProgress["awaited"][number]) {
+function kindOf({ kind, role, name }: RotationProgress["awaited"][number]) {
+  if (kind === "token" && name.endsWith("*")) return kinds.reusable;
   if (kind === "token" || kind === "nats") return kinds[kind];
   return isNodeRole(roleOf(role) ?? "agent") ? kinds.node : kinds.person;
 }

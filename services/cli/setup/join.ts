@@ -5,14 +5,15 @@ import { hostname } from "node:os";
 import { join } from "node:path";
 import type { controlRole } from "../../../src/cluster/authority/control-token.ts";
 import { type IdentityContent, writeSecretFile } from "../../../src/cluster/authority/identity.ts";
-import { createKeyPair } from "../../../src/cluster/authority/key-pair.ts";
+import { createKeyPair, type KeyPair } from "../../../src/cluster/authority/key-pair.ts";
 import { createNatsKey } from "../../../src/cluster/authority/nats-key.ts";
 import { type NodeRole, nodeRoles } from "../../../src/cluster/authority/role.ts";
 import { parseToken, type Token } from "../../../src/cluster/authority/token.ts";
 import { trustOf } from "../../../src/cluster/rpc/client/identity-keeper.ts";
 import { type JoinAnswer, join as joinCluster } from "../../../src/cluster/rpc/client/join-client.ts";
 import { causeOf, fromServiceError, isServiceError, isUnreachable } from "../../../src/cluster/rpc/codec/errors.ts";
-import type { BatonError, ErrorCode } from "../../../src/core/api/error.ts";
+import type { Cause } from "../../../src/core/api/cause.ts";
+import type { DetailedError, ErrorCode } from "../../../src/core/api/error.ts";
 import { ports } from "../../../src/core/api/ports.ts";
 import {
   formatPrefix,
@@ -78,12 +79,17 @@ export interface Admitted {
 }
 
 export async function joinHost(options: JoinOptions): Promise<JoinedHost> {
-  const { files, hasNats, nowMs } = options;
+  const { files, hasNats } = options;
   const token = checkedToken(options.token, files, hasNats);
   const { role } = token;
   checkHostingOption(options, role);
   prepareFiles(files);
-  const admitted = await admit(options, token);
+  return await setUp(options, role, await admit(options, token));
+}
+
+/** Writes the files of the service, and starts it. */
+export async function setUp(options: JoinOptions, role: NodeRole, admitted: Admitted): Promise<JoinedHost> {
+  const { files, hasNats, nowMs } = options;
   const { answer, identity } = admitted;
   const added = role === "coordinator" ? { authority: await writeAuthority(files, answer, hasNats, nowMs) } : {};
   const configuration = isConfigured(files, role)
@@ -107,20 +113,38 @@ export function checkHostingOption({ hosting }: JoinOptions, role: JoinedHost["r
 
 export class JoinRefused extends CommandFailed {
   readonly code: ErrorCode;
+  readonly errorCause: Cause | undefined;
 
-  constructor({ code, message }: BatonError, next?: string) {
+  constructor(
+    { code, message, cause }: Pick<DetailedError, "code" | "message"> & { readonly cause?: Cause | undefined },
+    next?: string,
+  ) {
     super(code === "ACCESS_DENIED" ? exitCodes.refused : exitCodes.failed, message, next);
     this.code = code;
+    this.errorCause = cause;
   }
 }
 
+/** Of the certificate, and for NATS. */
+export interface HostKeys extends KeyPair {
+  readonly natsSeed: string;
+  readonly natsKey: string;
+}
+
+export function newKeys(): HostKeys {
+  const { seed, publicKey } = createNatsKey();
+  return { ...createKeyPair(), natsSeed: seed, natsKey: publicKey };
+}
+
 /** Uses the token up. */
-export async function admit({ files, fabric, endpoint, nowMs, signal }: JoinOptions, token: Token): Promise<Admitted> {
+export async function admit(
+  { files, fabric, endpoint, nowMs, signal }: JoinOptions,
+  token: Token,
+  { key, publicKey, natsSeed, natsKey }: HostKeys = newKeys(),
+): Promise<Admitted> {
   if (fabric !== undefined) withinOption(lastingFacts(files, fabric.map(formatPrefix)), fabric);
   const { role } = token;
-  const pair = createKeyPair();
-  const nats = createNatsKey();
-  const request = { publicKey: pair.publicKey, natsKey: nats.publicKey, nowMs: BigInt(nowMs) };
+  const request = { publicKey, natsKey, nowMs: BigInt(nowMs) };
   const answer = await joinCluster(endpoint, token, request, signal).catch((error: unknown) => {
     if (!isServiceError(error)) throw error;
     const received = fromServiceError(error);
@@ -139,8 +163,8 @@ export async function admit({ files, fabric, endpoint, nowMs, signal }: JoinOpti
     );
   const identity: IdentityContent = {
     ...{ cluster: answer.cluster, role, name: answer.name, authority: answer.authority },
-    ...{ certificate: answer.certificate, key: pair.key, coordinators: settings.coordinators },
-    ...(role !== "gateway" && { natsSeed: nats.seed }),
+    ...{ certificate: answer.certificate, key, coordinators: settings.coordinators },
+    ...(role !== "gateway" && { natsSeed }),
     trust: trustOf(answer.trust ?? { plainAccepted: false, revoked: [], gossipMode: "", gossipKeys: [] }),
   };
   return { answer, settings, identity };

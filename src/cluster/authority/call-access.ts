@@ -80,6 +80,9 @@ export const callAccess: Readonly<Record<string, readonly CallerRole[]>> = {
   "baton.v1.AuthorityService/GetTrust": members,
   "baton.v1.AuthorityService/WatchEndpoints": members,
   "baton.v1.AuthorityService/CreateToken": administrators,
+  "baton.v1.AuthorityService/CreateReusableToken": administrators,
+  "baton.v1.AuthorityService/ListReusableTokens": people,
+  "baton.v1.AuthorityService/RevokeReusableToken": administrators,
   "baton.v1.AuthorityService/AddUser": administrators,
   "baton.v1.AuthorityService/ListCredentials": statusReaders,
   "baton.v1.AuthorityService/Revoke": administrators,
@@ -150,6 +153,13 @@ export function refusalOf(caller: Caller, call: string, plainAccepted: boolean):
 /** The refusal by which a member learns that it is revoked. */
 export function revokedRefusal(name: string): Explanation {
   return { cause: "revoked", text: `the certificate of ${name} is revoked` };
+}
+
+/** The same for a host that the leader has forgotten. */
+export function forgottenRefusal(name: string): Explanation {
+  const next = "to join again, run  baton join  with a reusable token on that host";
+  const { text, cause } = revokedRefusal(name);
+  return { cause, text: `${text}, because the host was away for too long and the cluster has forgotten it: ${next}` };
 }
 
 /** `code`: OpenSSL's. */

@@ -54,7 +54,7 @@ const othersMask = 0o077;
 export class Identity {
   #content: IdentityContent;
   #context: SecureContext | undefined;
-  #isRevoked = false;
+  #revocation: string | undefined;
   #isStored = true;
   #follows = false;
   readonly #file: string | undefined;
@@ -99,13 +99,18 @@ export class Identity {
   }
 
   get isRevoked(): boolean {
-    return this.#isRevoked;
+    return this.#revocation !== undefined;
+  }
+
+  /** The refusal from which this process has learnt of its revocation. */
+  get revocation(): string | undefined {
+    return this.#revocation;
   }
 
   /** Not stored: by now, `baton join` may have written a new identity to the file. */
-  noteRevoked(): void {
-    if (this.#isRevoked) return;
-    this.#isRevoked = true;
+  noteRevoked(refusal = ""): void {
+    if (this.isRevoked) return;
+    this.#revocation = refusal;
     for (const listener of [...this.#listeners]) listener();
   }
 

@@ -2,16 +2,17 @@
  * Lets members keep encrypted copies of access records, and takes back what a restored backup lacks (SPEC F14). A member can
  * neither read nor change its receipts, and an old receipt changes nothing, because records never change.
  *
- * Every member keeps the revocations, the gossip keys and the people, and its own certificates. Gateways and trackers are
- * few, so they keep the certificates of all nodes, and the tokens that were used.
+ * Every member keeps the revocations, the gossip keys and the people, and its own certificates and admission. Gateways and
+ * trackers are few, so they keep those of all nodes, and the tokens that were used.
  */
 import { createCipheriv, createDecipheriv, createHmac, hkdfSync } from "node:crypto";
 import { digestOfReceipts, type HeldReceipts, type ReceiptAnswer } from "../../cluster/authority/access-receipt.ts";
 import { isNodeRole, type Subject } from "../../cluster/authority/role.ts";
-import { accept, type Result } from "../../core/api/result.ts";
+import { accept, type Result, refuse } from "../../core/api/result.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { AccessStore } from "./access-store.ts";
+import { nextAdmissionKey, openAdmissions } from "./admissions.ts";
 import { AccessRecords, type RecordOf } from "./records.ts";
 
 export interface AccessReceiptsOptions {
@@ -91,8 +92,11 @@ export class AccessReceipts {
     const missing = missingOf(shown, records, clock.nowMs());
     if (missing.length === 0) return accept(undefined);
     for (const [id, record] of missing) {
-      const created = await store.create(id, record);
+      // The restored store may have given the number of an admission to another one.
+      const isAdmission = id.startsWith("admission.");
+      const created = await store.create(isAdmission ? nextAdmissionKey(records) : id, record);
       if (!created.ok) return created;
+      if (isAdmission && created.value === "taken") return refuse("STORE_UNAVAILABLE", "a host is joining; try again");
     }
     const revocations = missing.filter(([id]) => id.startsWith("revoked.")).length;
     const entry = { from: name, records: String(missing.length), revocations: String(revocations) };
@@ -111,7 +115,10 @@ function partsOf(records: AccessRecords, nowMs: number): ReadonlyMap<string, rea
       .slice(-gossipKeysKept)
       .map(([number, record]): Entry => [`gossip.${number}`, record]),
   ];
-  const nodes = entriesOf(records, "used").filter(([key]) => isOfOpenToken(key, records, nowMs));
+  const used = entriesOf(records, "used").filter(([key]) => isOfOpenToken(key, records, nowMs));
+  const isReusable = ([key]: Entry): boolean => records.has(`reusable.${idOf(key)}`);
+  const nodes = used.filter((entry) => !isReusable(entry));
+  all.push(...used.filter(isReusable));
   const parts = new Map([
     ["all", all],
     ["nodes", nodes],
@@ -129,6 +136,11 @@ function partsOf(records: AccessRecords, nowMs: number): ReadonlyMap<string, rea
       nodes.push(entry);
       parts.set(ownPart(record), [...(parts.get(ownPart(record)) ?? []), entry]);
     }
+  }
+  for (const admission of openAdmissions(records)) {
+    const entry: Entry = [`admission.${admission.id}`, admission];
+    nodes.push(entry);
+    parts.get(ownPart({ role: "agent", name: admission.name }))?.push(entry);
   }
   return parts;
 }
@@ -161,11 +173,21 @@ function missingOf(shown: AccessRecords, known: AccessRecords, nowMs: number): r
     for (const [other, record] of adopted)
       if (isRenewalOf(known.get("certificate", serial), record) && record.atMs < revocation.atMs)
         revoked.set(other, revocation);
+  const admitted = new Set(known.all("admission").map(([, { id }]) => id));
+  const present = new Set(
+    [...valid, ...adopted].flatMap(([serial, { natsKey }]) =>
+      revoked.has(serial) || known.has(`revoked.${serial}`) ? [] : [natsKey],
+    ),
+  );
   return [
     ...Array.from(revoked, ([serial, record]): Entry => [`revoked.${serial}`, record]),
     ...entriesOf(shown, "used").filter(([key]) => isOfOpenToken(key, known, nowMs)),
     ...[...wholeKinds, "gossip" as const].flatMap((kind) => entriesOf(shown, kind)),
     ...entriesOf(shown, "certificate").filter(([key]) => isCurrent(idOf(key))),
+    ...shown
+      .all("admission")
+      .filter(([id, { natsKey }]) => !admitted.has(id) && present.has(natsKey))
+      .map(([id, record]): Entry => [`admission.${id}`, record]),
   ];
 }
 
@@ -181,7 +203,8 @@ const ownPart = ({ role, name }: Subject): string => `${role} ${name}`;
 const idOf = (key: string): string => key.slice(key.indexOf(".") + 1);
 
 function isOfOpenToken(key: string, records: AccessRecords, nowMs: number): boolean {
-  return (records.get("token", idOf(key))?.expiresAtMs ?? 0) > nowMs;
+  const token = records.get("token", idOf(key)) ?? records.get("reusable", idOf(key));
+  return (token?.expiresAtMs ?? 0) > nowMs;
 }
 
 function entriesOf(records: AccessRecords, kind: Parameters<AccessRecords["all"]>[0]): Entry[] {

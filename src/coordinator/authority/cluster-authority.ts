@@ -32,10 +32,12 @@ import type { Logger } from "../../runtime/log.ts";
 import { nextPulse } from "../../runtime/pulse.ts";
 import { AccessReceipts } from "./access-receipts.ts";
 import { AccessStore } from "./access-store.ts";
+import { EphemeralHosts } from "./ephemeral-hosts.ts";
 import { grantedNames, type Resolver } from "./granted-names.ts";
 import { HostCertificates } from "./host-certificates.ts";
 import { Issuer } from "./issuer.ts";
 import { AccessRecords } from "./records.ts";
+import { ReusableTokens, type StoredNodes } from "./reusable-tokens.ts";
 import { type RevocationParts, revoke, rotateGossipKey } from "./revocation.ts";
 import { Rotation } from "./rotation.ts";
 import { SigningKeys } from "./signing-keys.ts";
@@ -76,6 +78,8 @@ export interface ClusterAuthorityOptions {
   readonly hostIdentities?: () => readonly Identity[];
   /** Serial numbers of the certificates that members have shown, and that are not yet valid. The records don't tell that. */
   readonly notYetValid?: () => ReadonlySet<string>;
+  /** Without it, no reusable token admits a host. */
+  readonly storedNodes?: StoredNodes;
   /** Publishes to the audit. */
   readonly audit: (action: string, entry: Readonly<Record<string, string>>) => void;
   readonly clock: Clock;
@@ -102,6 +106,8 @@ export class ClusterAuthority implements AuthorityApi {
   readonly #parts: RevocationParts;
   readonly #issuer: Issuer;
   readonly #tokens: Tokens;
+  readonly reusableTokens: ReusableTokens;
+  readonly ephemeralHosts: EphemeralHosts;
   readonly host: HostCertificates;
   readonly rotation: Rotation;
   readonly receipts: AccessReceipts;
@@ -121,6 +127,8 @@ export class ClusterAuthority implements AuthorityApi {
     this.#issuer = new Issuer(parts);
     this.host = new HostCertificates({ ...parts, issuer: this.#issuer, apply: () => this.#apply() });
     this.#tokens = new Tokens(parts);
+    this.reusableTokens = new ReusableTokens({ storedNodes: () => undefined, ...parts, tokens: this.#tokens });
+    this.ephemeralHosts = new EphemeralHosts(parts);
     this.rotation = new Rotation({
       natsOutside: async () => [],
       ...parts,
@@ -183,7 +191,8 @@ export class ClusterAuthority implements AuthorityApi {
 
   async join(request: AdmissionRequest): Promise<Result<Joined>> {
     const { settings, audit } = this.#options;
-    const redeemed = await this.#tokens.redeem(request);
+    const reusable = this.#records.get("reusable", request.token);
+    const redeemed = await (reusable ? this.reusableTokens.redeem(request, reusable) : this.#tokens.redeem(request));
     if (!redeemed.ok) return redeemed;
     const { role, name } = redeemed.value;
     const { publicKey, natsKey, peer = "" } = request;

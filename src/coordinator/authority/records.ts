@@ -21,6 +21,18 @@ const schemas = {
   token: z.strictObject({
     ...{ role, name: z.string(), secretHash: z.string(), expiresAtMs: when },
   }),
+  /** A reusable token, by its id. Coordinators up to 0.6.0 skip this kind, and the next two. */
+  reusable: z.strictObject({
+    ...{ prefix: z.string(), secretHash: z.string(), expiresAtMs: when, by: z.string() },
+    ...{ limit: z.int().min(1), forgetAfterMs: when },
+  }),
+  /** A join with a reusable token, by its number from 1. `keyHash`: of the certificate's public key. */
+  admission: z.strictObject({
+    ...{ id: z.string(), token: z.string(), name: z.string(), natsKey: z.string(), keyHash: z.string() },
+    ...{ forgetAfterMs: when, atMs: when },
+  }),
+  /** The end of an admission, by the `id` in its record. */
+  departure: z.strictObject({ atMs: when }),
   /** A token that was used or withdrawn, by its id. */
   used: z.strictObject({ atMs: when }),
   /** A certificate, by its serial number. */
@@ -57,6 +69,8 @@ export const gossipSteps = { encryptMs: 60_000, forgetMs: 180_000 } as const;
 
 /** Until then, a message can say that a token has expired. */
 const keptAfterExpiryMs = 30 * 86_400_000;
+/** Two are in use, and one may wait for its turn. Each revocation of an agent can add one. */
+const gossipKeysMax = 8;
 
 function partsOf(key: string): readonly [kind: string, id: string] {
   const dot = key.indexOf(".");
@@ -121,7 +135,8 @@ export class AccessRecords {
 
   /**
    * The keys of tokens and certificates that have expired long ago, each after the record that refers to it. The services of a control
-   * host keep their newest certificates, which its coordinator replaces. Also the reports of a rotation that has ended.
+   * host keep their newest certificates, which its coordinator replaces. Also the reports of a rotation that has ended, old gossip keys,
+   * and the admissions that have ended long ago. The last admission stays, because the next one gets its number from it.
    */
   obsolete(nowMs: number): readonly string[] {
     const certificates = this.all("certificate").toSorted(([, a], [, b]) => a.atMs - b.atMs);
@@ -132,10 +147,22 @@ export class AccessRecords {
       ([, { role: of, name }]) => isNodeRole(of) && controlHosts.has(hostNameOf(name)),
     );
     const kept = new Set(new Map(renewable.map(([serial, record]) => [memberOf(record), serial])).values());
+    const isLongAgo = (atMs: number): boolean => hasLapsed({ atMs, expiresAtMs: atMs });
+    const numbers = new Map(this.all("admission").map(([number, { id }]) => [id, Number(number)]));
+    const last = this.lastAdmission();
     return [
-      ...this.all("token").flatMap(([id, { expiresAtMs }]) =>
-        hasLapsed({ atMs: expiresAtMs, expiresAtMs }) ? [`used.${id}`, `token.${id}`] : [],
+      ...(["token", "reusable"] as const).flatMap((kind) =>
+        this.all(kind).flatMap(([id, { expiresAtMs }]) =>
+          isLongAgo(expiresAtMs) ? [`used.${id}`, `${kind}.${id}`] : [],
+        ),
       ),
+      ...this.all("departure").flatMap(([id, { atMs }]) =>
+        isLongAgo(atMs) && numbers.get(id) !== last ? [`admission.${numbers.get(id)}`, `departure.${id}`] : [],
+      ),
+      ...this.all("gossip")
+        .toSorted(([a], [b]) => Number(a) - Number(b))
+        .slice(0, -gossipKeysMax)
+        .map(([number]) => `gossip.${number}`),
       ...certificates.flatMap(([serial, record]) =>
         hasLapsed(record) && !kept.has(serial) ? [`revoked.${serial}`, `certificate.${serial}`] : [],
       ),
@@ -143,6 +170,11 @@ export class AccessRecords {
         this.has(`rotation.${id.split(".")[0]}.ended`) ? [`progress.${id}`] : [],
       ),
     ].filter((key) => this.has(key));
+  }
+
+  /** The highest number of an admission; 0: there is none. */
+  lastAdmission(): number {
+    return this.all("admission").reduce((highest, [number]) => Math.max(highest, Number(number)), 0);
   }
 
   /** Returns a test of whether a record expired at least `agoMs` ago, even if this clock is far ahead. */
@@ -193,9 +225,15 @@ export class AccessRecords {
     return new Set([...revoked].filter((name) => !joined.has(name)));
   }
 
-  /** Tokens that a host can still use. */
+  /** Tokens that a host can still use. The name of a reusable one is its prefix and "*", which no host has. */
   openTokens(nowMs: number): readonly (readonly [id: string, record: RecordOf<"token">])[] {
-    return this.all("token").filter(([id, { expiresAtMs }]) => expiresAtMs > nowMs && !this.has(`used.${id}`));
+    const reusable = this.all("reusable").map(
+      ([id, { prefix, secretHash, expiresAtMs }]) =>
+        [id, { role: "agent", name: `${prefix}*`, secretHash, expiresAtMs }] as const,
+    );
+    return [...this.all("token"), ...reusable].filter(
+      ([id, { expiresAtMs }]) => expiresAtMs > nowMs && !this.has(`used.${id}`),
+    );
   }
 
   /** Who may use NATS: each key once. */

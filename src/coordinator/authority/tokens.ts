@@ -10,6 +10,7 @@ import {
   unusableName,
 } from "../../cluster/authority/token.ts";
 import type { AdmissionRequest, CreatedToken } from "../../cluster/rpc/server/authority-server.ts";
+import type { Cause } from "../../core/api/cause.ts";
 import { accept, type Failure, type Result, refuse } from "../../core/api/result.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { AccessStore } from "./access-store.ts";
@@ -28,6 +29,7 @@ export interface TokensOptions {
 const clockDifferenceMaxMs = 300_000;
 /** Anybody can send requests that are refused, so the audit gets at most one of them within this time. */
 const refusedIntervalMs = 10_000;
+const unknownToken = "the token is not known: create one with  baton nodes add NAME --role ROLE";
 
 export class Tokens {
   readonly #options: TokensOptions;
@@ -59,17 +61,15 @@ export class Tokens {
   /** Marks the token as used, and returns whom it admits. */
   async redeem(request: AdmissionRequest): Promise<Result<Subject>> {
     const { records, store, clock } = this.#options;
-    const refused = (reason: string): Failure => this.#refuse(request.token, reason);
+    const refused = (reason: string): Failure => this.refuse(request.token, reason);
     const token = records.get("token", request.token);
-    if (token === undefined || !matchesSecret(request.secret, token.secretHash))
-      return refused("the token is not known: create one with  baton nodes add NAME --role ROLE");
+    if (token === undefined) return refused(unknownToken);
+    const refusal = this.authenticate(request, token.secretHash);
+    if (refusal !== undefined) return refusal;
     const nameFault = unusableName(token);
     if (nameFault !== undefined) return refused(nameFault);
     const newToken = `create another one with  baton nodes add ${token.name} --role ${token.role}`;
     const nowMs = clock.nowMs();
-    const offMs = request.nowMs - nowMs;
-    if (Math.abs(offMs) > clockDifferenceMaxMs)
-      return refused(`the clock of the joining host is ${clockText(offMs)}: set it, and use the token again`);
     if (token.expiresAtMs > nowMs + tokenLifetimeMaxMs + clockDifferenceMaxMs)
       return refused(`the token was created by a clock that was ahead: ${newToken}`);
     if (token.expiresAtMs <= nowMs) return refused(`the token has expired: ${newToken}`);
@@ -80,14 +80,24 @@ export class Tokens {
     return accept({ role: token.role, name: token.name });
   }
 
-  #refuse(token: string, reason: string): Failure {
+  /** Refuses a wrong secret, and a host with a wrong clock. */
+  authenticate({ token, secret, nowMs }: AdmissionRequest, secretHash: string): Failure | undefined {
+    if (!matchesSecret(secret, secretHash)) return this.refuse(token, unknownToken);
+    const offMs = nowMs - this.#options.clock.nowMs();
+    if (Math.abs(offMs) <= clockDifferenceMaxMs) return undefined;
+    const reason = `the clock of the joining host is ${clockText(offMs)}: set it, and use the token again`;
+    return this.refuse(token, reason, "clock");
+  }
+
+  /** Also tells the audit. */
+  refuse(token: string, reason: string, cause?: Cause): Failure {
     const { audit, clock } = this.#options;
     const atMs = clock.nowMs();
     if (Math.abs(atMs - this.#refusedAtMs) >= refusedIntervalMs) {
       this.#refusedAtMs = atMs;
       audit("refused", { by: `token ${token}`, call: "baton.v1.AuthorityService/Join", reason });
     }
-    return refuse("ACCESS_DENIED", reason);
+    return refuse("ACCESS_DENIED", reason, cause);
   }
 }
 

@@ -40,6 +40,7 @@ import {
   termOfWriter,
 } from "./stored.ts";
 import { type RecoveredPositions, StoredPositions } from "./stored-positions.ts";
+import { StoredRemovals } from "./stored-removals.ts";
 import { StoredRestores } from "./stored-restores.ts";
 import { endedEvacuationsMax, endedRemapsMax, type StoredStep, StoredSteps } from "./stored-steps.ts";
 import { subjectOfUnknown } from "./unknown-settings.ts";
@@ -93,7 +94,7 @@ export class StoredCluster {
     ({ id, cordonOf = "" }) => this.#inventory.cordoned.has(cordonOf) || this.#isKeptForAudit(id),
   );
   readonly #positions = new StoredPositions((key) => this.#discard(key));
-  readonly #removedNodes = new Set<string>();
+  readonly #removals = new StoredRemovals();
   readonly #restores = new StoredRestores();
   readonly #faults = new Map<string, StoredValueError>();
   readonly #obsolete = new Set<string>();
@@ -130,6 +131,11 @@ export class StoredCluster {
     return this.#inventory.nodes.size;
   }
 
+  /** By name. Undefined while the store may lack some. */
+  get nodes(): Inventory["nodes"] | undefined {
+    return this.#complete && this.#restores.open.length === 0 ? this.#inventory.nodes : undefined;
+  }
+
   /** Operators' newest actions that were stored with their results, oldest first. */
   get audits(): readonly StoredAudit[] {
     return [...this.#audits.values()].sort((a, b) => a.atMs - b.atMs);
@@ -138,6 +144,8 @@ export class StoredCluster {
   /** Takes at most `max` of the keys that can be removed from the store. */
   takeObsolete(max: number): readonly string[] {
     if (this.#complete && this.#obsolete.size < max) this.#remaps.prune(prunedAtOnce);
+    // Only after all other keys, because without its removal an earlier entry would bring a node back.
+    if (this.#complete && this.#obsolete.size === 0) for (const key of this.#removals.surplus(max)) this.#discard(key);
     const taken: string[] = [];
     for (const key of this.#obsolete) {
       if (taken.length === max) break;
@@ -170,6 +178,7 @@ export class StoredCluster {
     this.#faults.delete(key);
     if (value === undefined) {
       this.#obsolete.delete(key);
+      if (kind === "inventory") this.#entries.delete(this.#removals.remove(key) ?? "");
       if (kind === "remap") this.#remaps.remove(name, Number(step));
       if (kind === "evacuation") this.#evacuations.remove(name, Number(step));
       return undefined;
@@ -241,7 +250,7 @@ export class StoredCluster {
     const acceptedTerm = this.#acceptedTerm;
     const positions = this.#positions.recover(terms);
     const records = { inventory: this.#inventory, remaps, evacuations, restores: this.#restores.open };
-    return { ...records, ...first, removedNodes: this.#removedNodes, lastEntry, terms, acceptedTerm, ...positions };
+    return { ...records, ...first, removedNodes: this.#removals.nodes, lastEntry, terms, acceptedTerm, ...positions };
   }
 
   /**
@@ -286,7 +295,7 @@ export class StoredCluster {
     if (entry.kind === "address-removed") this.#positions.putWrite(entry.address, writer, write);
     if (!this.#noteEntry(n, subjectOf(entry))) return;
     applyEntry(this.#inventory, entry);
-    if (entry.kind === "node-removed") this.#removedNodes.add(entry.name);
+    this.#removals.put(key, subjectOf(entry), entry);
   }
 
   /** Reports whether the entry is valid: that with the highest number among those of its subject, in whatever order they come. */

@@ -8,6 +8,7 @@ export const causes = {
 
   // Refusals. Their ErrorCode says what kind of refusal it is.
   revoked: "The caller's certificate is revoked.",
+  token: "A reusable token has ended, has reached its limit, or does not allow the name.",
   clock: "A certificate is not valid at the time that the other host's clock shows.",
   role: "The caller's role may not make the call.",
   certificate: "The caller has no certificate of this cluster.",

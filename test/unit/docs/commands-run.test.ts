@@ -28,6 +28,8 @@ const [twoMachines, drivers] = [
   "test/soak/networks/alone/edge-drivers.test.ts",
 ];
 
+const autoscaling = "test/system/cluster/autoscaling.test.ts";
+
 /** Commands outside the walkthroughs: the file that runs each, and the code that does so. */
 const elsewhere: readonly (readonly [command: string, file: string, code: string])[] = [
   ["npm test", ".ci/run", " npm test\n"],
@@ -76,6 +78,8 @@ const elsewhere: readonly (readonly [command: string, file: string, code: string
   ],
   ["baton addresses take 10.0.1.100", "test/soak/floating/covering-pair.test.ts", 'take("vm-b", address)'],
   ["baton addresses take 10.0.1.100 --force", "test/soak/floating/covering-pair.test.ts", 'address, "--force"'],
+  ["baton nodes add-token web- --limit 20", autoscaling, "baton nodes add-token"],
+  ["baton nodes revoke-token $id", autoscaling, "baton nodes revoke-token"],
   ["baton init --hosting", "test/system/tour/hosting.test.ts", '"--hosting"'],
   ["baton init --agent --agents vm-b", twoMachines, '"init", "--agent", "--agents", "vm-b"'],
   ["baton addresses add 10.0.1.100 --instance vm-a --edge lan", twoMachines, '"--instance", "vm-a", "--edge", "lan"'],
@@ -100,6 +104,7 @@ const elsewhere: readonly (readonly [command: string, file: string, code: string
 const wholePages = {
   "docs/kubernetes.md": "test/soak/kubernetes/nftables.test.ts",
   "docs/aws-resize.md": "test/soak/docs/aws-resize.test.ts",
+  "docs/autoscaling.md": autoscaling,
   "docs/fleet.md": "test/soak/packages/fleet.test.ts",
   ...Object.fromEntries(
     ["aws", "hetzner", "openstack", "routed"].map((edge) => [
@@ -142,6 +147,7 @@ const comparedElsewhere: readonly (readonly [page: string, command: string, file
   ["docs/drivers.md", "baton edges test", "test/unit/cli/edges-command.test.ts"],
   ["docs/runbook.md", "baton status", "test/soak/store/no-backup.test.ts"],
   ["docs/kubernetes.md", "kubectl events", "test/system/kubernetes/chart.test.ts"],
+  ["docs/autoscaling.md", "baton nodes", autoscaling],
   ["docs/aws-resize.md", "baton drain", "test/soak/docs/aws-resize.test.ts"],
   ["docs/aws-resize.md", "baton addresses", "test/soak/docs/aws-resize.test.ts"],
   ...["aws", "hetzner", "openstack", "routed"].flatMap((edge) =>

@@ -55,8 +55,9 @@ describe("a configuration in the documents", () => {
   });
 
   // test/soak/packages/fleet.test.ts runs the play, and test/kubernetes/recipes.ts the pod templates.
+  // test/system/cluster/autoscaling.test.ts runs the command of cloud-init.
   const configurations = inLanguage("yaml").filter(
-    ([, { info }]) => !["ansible", "kubernetes"].includes(info[0] ?? ""),
+    ([, { info }]) => !["ansible", "kubernetes", "cloud-init"].includes(info[0] ?? ""),
   );
 
   it.each(configurations)("at %s is accepted by the service that it names", (at, { info, text }) => {

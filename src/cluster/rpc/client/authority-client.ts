@@ -1,5 +1,6 @@
 /** Administration of the cluster's members, for the command line. Methods throw `CallFailed`, or the abort reason. */
 
+import type { ReusableTerms, ReusableTokenView } from "../../authority/reusable-token.ts";
 import type { NodeRole, UserRole } from "../../authority/role.ts";
 import { AuthorityServiceClient, type RotateAuthorityResponse } from "../../gen/baton/v1/authority.ts";
 import { defaultRequester } from "./baton-client.ts";
@@ -10,6 +11,12 @@ export interface CreatedToken {
   readonly expiresAtMs: number;
   /** Endpoint of a coordinator. */
   readonly endpoint: string;
+}
+
+export interface CreatedReusableToken extends Omit<CreatedToken, "endpoint"> {
+  readonly id: string;
+  /** Of all coordinators. */
+  readonly endpoints: readonly string[];
 }
 
 export interface Credential {
@@ -63,6 +70,30 @@ export class AuthorityClient implements Disposable {
     const request = { role, name, lifetimeMs: BigInt(lifetimeMs), requestedBy: this.#requestedBy };
     const created = await this.#failover.call(AuthorityServiceClient, "createToken", request, this.#once);
     return { ...created, expiresAtMs: Number(created.expiresAtMs) };
+  }
+
+  async createReusableToken({ lifetimeMs, forgetAfterMs, ...terms }: ReusableTerms): Promise<CreatedReusableToken> {
+    const durations = { lifetimeMs: BigInt(lifetimeMs), forgetAfterMs: BigInt(forgetAfterMs) };
+    const request = { ...terms, ...durations, requestedBy: this.#requestedBy };
+    const once = { ...this.#once, skipsUnsupported: true };
+    const created = await this.#failover.call(AuthorityServiceClient, "createReusableToken", request, once);
+    return { ...created, expiresAtMs: Number(created.expiresAtMs) };
+  }
+
+  async reusableTokens(): Promise<readonly ReusableTokenView[]> {
+    const again = { ...this.#again, skipsUnsupported: true };
+    const { tokens } = await this.#failover.call(AuthorityServiceClient, "listReusableTokens", {}, again);
+    return tokens.map((one) => ({
+      ...one,
+      expiresAtMs: Number(one.expiresAtMs),
+      forgetAfterMs: Number(one.forgetAfterMs),
+    }));
+  }
+
+  async revokeReusableToken(id: string): Promise<void> {
+    const request = { id, requestedBy: this.#requestedBy };
+    const again = { ...this.#again, skipsUnsupported: true };
+    await this.#failover.call(AuthorityServiceClient, "revokeReusableToken", request, again);
   }
 
   async addUser(role: UserRole, name: string, publicKey: string, natsKey: string) {

@@ -18,7 +18,7 @@ import { AuthorityServiceClient, type Trust as TrustMessage } from "../../gen/ba
 import { knownEndpoints } from "../known-endpoints.ts";
 import { ClockReporter } from "./clock-reporter.ts";
 import { EndpointLearner } from "./endpoint-learner.ts";
-import { Failover, hasCause } from "./failover.ts";
+import { CallFailed, Failover, hasCause } from "./failover.ts";
 import { Renewal } from "./renewal.ts";
 import { TrustCall } from "./trust-call.ts";
 
@@ -63,7 +63,10 @@ export function identityTroubles(): readonly string[] {
   if (identity === undefined) return [];
   const { name, role } = identity.subject;
   const next = `run  baton nodes add ${name} --role ${role}  on a control host, and the line that it prints here`;
-  if (identity.isRevoked) return [`${revokedRefusal(name).text}: to join again, ${next}`];
+  const { text } = revokedRefusal(name);
+  // A longer refusal has the cause and the next step.
+  if (identity.revocation !== undefined)
+    return [identity.revocation.startsWith(`${text},`) ? identity.revocation : `${text}: to join again, ${next}`];
   const fault = faultAt(identity.validity, Date.now());
   return fault
     ? [`the certificate of ${name} ${certificateFaults[fault]}: if this host's clock is right, ${next}`]
@@ -108,7 +111,7 @@ export async function keepIdentity(
         if (shared) identity.reload();
         else {
           if (faultAt(identity.validity, Date.now()) !== undefined) identity.takeRenewed();
-          const answer = await refresh(identity, coordinators, trust, learner, signal);
+          const answer = await refresh(identity, coordinators, trust, learner, log, signal);
           clockReporter?.noteAnswer(answer.nowMs);
           await renewal.follow(answer, signal);
         }
@@ -133,6 +136,7 @@ async function refresh(
   coordinators: Failover,
   trust: TrustCall,
   learner: EndpointLearner,
+  log: Logger,
   signal: AbortSignal,
 ): Promise<TrustMessage> {
   const bounds = { signal, repeatable: true, skipsUnsupported: true };
@@ -142,7 +146,10 @@ async function refresh(
     identity.replace({ trust: trustOf(answer) });
     return answer;
   } catch (error) {
-    if (hasCause(error, "revoked")) identity.noteRevoked();
+    if (error instanceof CallFailed && hasCause(error, "revoked") && !identity.isRevoked) {
+      identity.noteRevoked(error.received.message);
+      log.error({ reason: identityTroubles()[0] }, "the cluster refuses this member");
+    }
     throw error;
   }
 }

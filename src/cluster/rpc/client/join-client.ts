@@ -31,7 +31,10 @@ class GuestIdentity extends Identity {
   }
 }
 
-export type JoinKeys = Omit<JoinRequest, "token" | "secret" | "names">;
+export type JoinKeys = Omit<JoinRequest, "token" | "secret" | "names" | "name">;
+
+/** Nobody has answered at the endpoint. */
+export class NoCoordinator extends ServiceError {}
 
 export interface JoinAnswer extends JoinResponse {
   readonly cluster: string;
@@ -44,7 +47,7 @@ export async function join(endpoint: string, token: Token, asked: JoinKeys, sign
   const { cluster, authority } = await meetCoordinator(endpoint, token);
   const client = dial(AuthorityServiceClient, endpoint, {}, guestIdentity(cluster, authority));
   try {
-    const request = { ...asked, names: [hostname()], token: token.id, secret: token.secret };
+    const request = { ...asked, names: [hostname()], name: token.name, token: token.id, secret: token.secret };
     return { cluster, ...(await unary(client, "join", request, { signal, deadlineMs: joinDeadlineMs })) };
   } finally {
     client.close();
@@ -83,7 +86,7 @@ async function meetCoordinator(endpoint: string, token: Token): Promise<{ cluste
   } catch (error) {
     if (error instanceof ServiceError) throw error;
     const cause = error instanceof Error ? error.message : String(error);
-    throw new ServiceError(
+    throw new NoCoordinator(
       `${endpoint}: no coordinator with TLS answers there (${cause}); check the address, and run  baton status  on that host`,
     );
   } finally {

@@ -10,16 +10,19 @@ import { tokenLifetimeMaxMs } from "../../authority/token.ts";
 import {
   type AddUserRequest,
   AuthorityServiceService,
+  type CreateReusableTokenRequest,
   type CreateTokenRequest,
   type GetTrustRequest,
   type JoinRequest,
   type RenewRequest,
   type RevokeRequest,
+  type RevokeReusableTokenRequest,
   type RotateAuthorityRequest,
 } from "../../gen/baton/v1/authority.ts";
 import { decode, FieldFault, readCount, readId, readList, readName, readOneOf, readText } from "../codec/fields.ts";
 import { EndpointFeed } from "./endpoint-feed.ts";
 import { type CallContext, type OnBug, streamHandler, unaryHandler } from "./handler.ts";
+import { type ReusableTokenApi, readTerms, tokenToProto } from "./reusable-token-server.ts";
 import { type RotationApi, type RotationView, readProgress, rotationToProto } from "./rotation-server.ts";
 import type { Service } from "./server.ts";
 
@@ -31,6 +34,8 @@ export interface AdmissionRequest {
   readonly nowMs: number;
   /** Host names for the certificate of a coordinator. */
   readonly names?: readonly string[];
+  /** With a reusable token: the name that the host asks for. */
+  readonly name?: string;
   /** The address from which the host calls. */
   readonly peer?: string;
 }
@@ -108,6 +113,7 @@ export interface AuthorityApi {
   renew(caller: Subject, publicKey: string, request: RenewalRequest): Promise<Result<string>>;
   offeredAuthority(role: Role): Promise<OfferedAuthority>;
   readonly rotation: RotationApi;
+  readonly reusableTokens: ReusableTokenApi;
   readonly receipts: { exchange(caller: Subject, held: HeldReceipts | undefined): Promise<Result<ReceiptAnswer>> };
   trust(role: Role): Result<Trust>;
   settings(): ClusterSettings;
@@ -128,7 +134,6 @@ const pemForm = /^-----BEGIN PUBLIC KEY-----\n[A-Za-z0-9+/=\n]+-----END PUBLIC K
 export function authorityService(api: AuthorityApi, onBug: OnBug): Service {
   const answer = answers(onBug);
   const endpoints = new EndpointFeed(() => api.settings());
-  const by = ({ requestedBy }: { readonly requestedBy: string }) => readText("requested_by", requestedBy);
   return [
     AuthorityServiceService,
     {
@@ -188,6 +193,7 @@ export function authorityService(api: AuthorityApi, onBug: OnBug): Service {
         () => ({}),
       ),
       ...rotationHandlers(api.rotation, onBug),
+      ...reusableTokenHandlers(api.reusableTokens, onBug),
     },
   ];
 }
@@ -206,6 +212,31 @@ function rotationHandlers(rotation: RotationApi, onBug: OnBug) {
       (renew) => ({ renew }),
     ),
   };
+}
+
+function reusableTokenHandlers(tokens: ReusableTokenApi, onBug: OnBug) {
+  const answer = answers(onBug);
+  return {
+    createReusableToken: answer(
+      (request: CreateReusableTokenRequest) => ({ terms: readTerms(request), by: by(request) }),
+      (asked) => tokens.create(asked.terms, asked.by),
+      (created) => ({ ...created, expiresAtMs: BigInt(created.expiresAtMs), endpoints: [...created.endpoints] }),
+    ),
+    listReusableTokens: answer(
+      () => ({}),
+      () => tokens.list(),
+      (views) => ({ tokens: views.map(tokenToProto) }),
+    ),
+    revokeReusableToken: answer(
+      (request: RevokeReusableTokenRequest) => ({ id: readText("id", request.id), by: by(request) }),
+      (asked) => tokens.revoke(asked.id, asked.by),
+      () => ({}),
+    ),
+  };
+}
+
+function by({ requestedBy }: { readonly requestedBy: string }): string {
+  return readText("requested_by", requestedBy);
 }
 
 async function trustFor(api: AuthorityApi, role: Role): Promise<Result<ReturnType<typeof trustToProto>>> {
@@ -243,6 +274,7 @@ function readJoin(request: JoinRequest): AdmissionRequest {
     natsKey: readId("nats_key", request.natsKey),
     nowMs: readCount("now_ms", request.nowMs),
     names: readNames("names", request.names),
+    name: readText("name", request.name),
   };
 }
 

@@ -7,7 +7,7 @@ import { createServer, type Server as NetServer, type Socket } from "node:net";
 import { createServer as createTlsServer, type TLSSocket } from "node:tls";
 import { type Server, ServerCredentials } from "@grpc/grpc-js";
 import type { Explanation } from "../../../core/api/cause.ts";
-import { type Caller, dateRefusal, revokedRefusal } from "../../authority/call-access.ts";
+import { type Caller, dateRefusal, forgottenRefusal, revokedRefusal } from "../../authority/call-access.ts";
 import type { Identity } from "../../authority/identity.ts";
 import { readSubject } from "../../authority/subject.ts";
 import { generationsIn } from "../../authority/trusted-authorities.ts";
@@ -40,6 +40,7 @@ const endedAuthorityGraceMs = 30_000;
 
 export class SecurePort implements AsyncDisposable {
   readonly #identity: Identity;
+  readonly #wasForgotten: ((serial: string) => boolean) | undefined;
   readonly #callers = new Map<string, Caller>();
   readonly #certified = new Set<Certified>();
   /** With the time of their arrival, by performance.now(). */
@@ -47,8 +48,9 @@ export class SecurePort implements AsyncDisposable {
   readonly #server: NetServer;
   readonly #resources = new DisposableStack();
 
-  constructor(server: Server, identity: Identity, clocks?: ClockReadings) {
+  constructor(server: Server, identity: Identity, clocks?: ClockReadings, wasForgotten?: (serial: string) => boolean) {
     this.#identity = identity;
+    this.#wasForgotten = wasForgotten;
     const newInjector = () => server.createConnectionInjector(ServerCredentials.createInsecure());
     let injector = newInjector();
     let { oldest } = generationsIn(identity.content.authority);
@@ -131,8 +133,10 @@ export class SecurePort implements AsyncDisposable {
         kind: "invalid",
         refusal: { cause: "certificate", text: "the certificate names no member of this cluster" },
       };
-    if (this.#identity.trust.revoked.includes(serialNumber))
-      return { kind: "invalid", refusal: revokedRefusal(subject.name) };
+    if (this.#identity.trust.revoked.includes(serialNumber)) {
+      const explain = this.#wasForgotten?.(serialNumber) ? forgottenRefusal : revokedRefusal;
+      return { kind: "invalid", refusal: explain(subject.name) };
+    }
     const entry = { socket, serial: serialNumber, expiresAtMs: Date.parse(valid_to) };
     this.#certified.add(entry);
     socket.once("close", () => this.#certified.delete(entry));

@@ -44,6 +44,8 @@ export interface GrpcServerOptions {
   readonly onRefused?: (refused: RefusedCall) => void;
   /** Gets the times that members tell. */
   readonly clocks?: ClockReadings;
+  /** Whether a revoked certificate is that of a host which the leader has forgotten. */
+  readonly wasForgotten?: (serial: string) => boolean;
 }
 
 export interface GrpcServer extends AsyncDisposable {
@@ -78,7 +80,7 @@ export async function serveGrpc(options: GrpcServerOptions): Promise<GrpcServer>
       const endpoint = parseEndpoint(text);
       if (endpoint === undefined) throw new Error(`${text}: not an endpoint; expected ${endpointForms}`);
       if (endpoint.kind === "tcp" && identity !== undefined && remote !== undefined) {
-        const port = new SecurePort(remote, identity, options.clocks);
+        const port = new SecurePort(remote, identity, options.clocks, options.wasForgotten);
         ports.push(port);
         bound.push(withPort(text, await listenSecurely(port, endpoint)));
       } else if (local !== undefined) {

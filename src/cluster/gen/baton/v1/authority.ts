@@ -35,6 +35,11 @@ export interface JoinRequest {
   nowMs: bigint;
   /** Host names for the certificate of a coordinator. */
   names: string[];
+  /**
+   * Only with a reusable token: the name that the caller asks for. A call with the same name and keys as an earlier one
+   * does not count towards the token's limit.
+   */
+  name: string;
 }
 
 export interface JoinResponse {
@@ -154,6 +159,56 @@ export interface CreateTokenResponse {
   endpoint: string;
 }
 
+export interface CreateReusableTokenRequest {
+  /** How the names of the hosts begin: 1 to 40 characters of a-z, 0-9 and "-". */
+  prefix: string;
+  /** How many hosts may be in the cluster with this token at a time: 1 to 2,000. */
+  limit: number;
+  /** How long the token is valid: at most 365 days. */
+  lifetimeMs: bigint;
+  /** How long a host may be away: 10 seconds to 7 days. */
+  forgetAfterMs: bigint;
+  requestedBy: string;
+}
+
+export interface CreateReusableTokenResponse {
+  /** Identifies the token. It is not a secret. */
+  id: string;
+  /** What `baton join` takes. */
+  token: string;
+  expiresAtMs: bigint;
+  /** Endpoints of the coordinators. */
+  endpoints: string[];
+}
+
+export interface ListReusableTokensRequest {
+}
+
+export interface ListReusableTokensResponse {
+  tokens: ReusableToken[];
+}
+
+export interface ReusableToken {
+  id: string;
+  prefix: string;
+  limit: number;
+  expiresAtMs: bigint;
+  forgetAfterMs: bigint;
+  createdBy: string;
+  /** valid, expired or revoked. */
+  state: string;
+  /** Names of the hosts that count towards the limit. */
+  hosts: string[];
+}
+
+export interface RevokeReusableTokenRequest {
+  id: string;
+  requestedBy: string;
+}
+
+export interface RevokeReusableTokenResponse {
+}
+
 export interface AddUserRequest {
   name: string;
   /** view, operate, administer or collect. */
@@ -248,7 +303,7 @@ export interface RotateAuthorityResponse {
 }
 
 export interface AwaitedByRotation {
-  /** member, token or nats. */
+  /** member, token or nats. The name of a reusable token is its prefix, followed by "*". */
   kind: string;
   /** Empty for a NATS server. */
   role: string;
@@ -270,7 +325,7 @@ export interface ReportAuthorityResponse {
 }
 
 function createBaseJoinRequest(): JoinRequest {
-  return { token: "", secret: "", publicKey: "", natsKey: "", nowMs: 0n, names: [] };
+  return { token: "", secret: "", publicKey: "", natsKey: "", nowMs: 0n, names: [], name: "" };
 }
 
 export const JoinRequest: MessageFns<JoinRequest> = {
@@ -295,6 +350,9 @@ export const JoinRequest: MessageFns<JoinRequest> = {
     }
     for (const v of message.names) {
       writer.uint32(162).string(v!);
+    }
+    if (message.name !== "") {
+      writer.uint32(242).string(message.name);
     }
     return writer;
   },
@@ -360,6 +418,14 @@ export const JoinRequest: MessageFns<JoinRequest> = {
             message.names.push(reader.string());
             continue;
           }
+          case 30: {
+            if (tag !== 242) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -383,6 +449,7 @@ export const JoinRequest: MessageFns<JoinRequest> = {
     message.natsKey = object.natsKey ?? "";
     message.nowMs = (object.nowMs !== undefined && object.nowMs !== null) ? BigInt(object.nowMs) : 0n;
     message.names = object.names?.map((e) => e) || [];
+    message.name = object.name ?? "";
     return message;
   },
 };
@@ -1487,6 +1554,572 @@ export const CreateTokenResponse: MessageFns<CreateTokenResponse> = {
       ? BigInt(object.expiresAtMs)
       : 0n;
     message.endpoint = object.endpoint ?? "";
+    return message;
+  },
+};
+
+function createBaseCreateReusableTokenRequest(): CreateReusableTokenRequest {
+  return { prefix: "", limit: 0, lifetimeMs: 0n, forgetAfterMs: 0n, requestedBy: "" };
+}
+
+export const CreateReusableTokenRequest: MessageFns<CreateReusableTokenRequest> = {
+  encode(message: CreateReusableTokenRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.prefix !== "") {
+      writer.uint32(10).string(message.prefix);
+    }
+    if (message.limit !== 0) {
+      writer.uint32(16).uint32(message.limit);
+    }
+    if (message.lifetimeMs !== 0n) {
+      if (BigInt.asIntN(64, message.lifetimeMs) !== message.lifetimeMs) {
+        throw new globalThis.Error("value provided for field message.lifetimeMs of type int64 too large");
+      }
+      writer.uint32(24).int64(message.lifetimeMs);
+    }
+    if (message.forgetAfterMs !== 0n) {
+      if (BigInt.asIntN(64, message.forgetAfterMs) !== message.forgetAfterMs) {
+        throw new globalThis.Error("value provided for field message.forgetAfterMs of type int64 too large");
+      }
+      writer.uint32(32).int64(message.forgetAfterMs);
+    }
+    if (message.requestedBy !== "") {
+      writer.uint32(42).string(message.requestedBy);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CreateReusableTokenRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCreateReusableTokenRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.prefix = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.limit = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.lifetimeMs = reader.int64() as bigint;
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.forgetAfterMs = reader.int64() as bigint;
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.requestedBy = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<CreateReusableTokenRequest>, I>>(base?: I): CreateReusableTokenRequest {
+    return CreateReusableTokenRequest.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<CreateReusableTokenRequest>, I>>(object: I): CreateReusableTokenRequest {
+    const message = createBaseCreateReusableTokenRequest();
+    message.prefix = object.prefix ?? "";
+    message.limit = object.limit ?? 0;
+    message.lifetimeMs = (object.lifetimeMs !== undefined && object.lifetimeMs !== null)
+      ? BigInt(object.lifetimeMs)
+      : 0n;
+    message.forgetAfterMs = (object.forgetAfterMs !== undefined && object.forgetAfterMs !== null)
+      ? BigInt(object.forgetAfterMs)
+      : 0n;
+    message.requestedBy = object.requestedBy ?? "";
+    return message;
+  },
+};
+
+function createBaseCreateReusableTokenResponse(): CreateReusableTokenResponse {
+  return { id: "", token: "", expiresAtMs: 0n, endpoints: [] };
+}
+
+export const CreateReusableTokenResponse: MessageFns<CreateReusableTokenResponse> = {
+  encode(message: CreateReusableTokenResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.token !== "") {
+      writer.uint32(18).string(message.token);
+    }
+    if (message.expiresAtMs !== 0n) {
+      if (BigInt.asIntN(64, message.expiresAtMs) !== message.expiresAtMs) {
+        throw new globalThis.Error("value provided for field message.expiresAtMs of type int64 too large");
+      }
+      writer.uint32(24).int64(message.expiresAtMs);
+    }
+    for (const v of message.endpoints) {
+      writer.uint32(34).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CreateReusableTokenResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCreateReusableTokenResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.token = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.expiresAtMs = reader.int64() as bigint;
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.endpoints.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<CreateReusableTokenResponse>, I>>(base?: I): CreateReusableTokenResponse {
+    return CreateReusableTokenResponse.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<CreateReusableTokenResponse>, I>>(object: I): CreateReusableTokenResponse {
+    const message = createBaseCreateReusableTokenResponse();
+    message.id = object.id ?? "";
+    message.token = object.token ?? "";
+    message.expiresAtMs = (object.expiresAtMs !== undefined && object.expiresAtMs !== null)
+      ? BigInt(object.expiresAtMs)
+      : 0n;
+    message.endpoints = object.endpoints?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseListReusableTokensRequest(): ListReusableTokensRequest {
+  return {};
+}
+
+export const ListReusableTokensRequest: MessageFns<ListReusableTokensRequest> = {
+  encode(_: ListReusableTokensRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ListReusableTokensRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseListReusableTokensRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<ListReusableTokensRequest>, I>>(base?: I): ListReusableTokensRequest {
+    return ListReusableTokensRequest.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<ListReusableTokensRequest>, I>>(_: I): ListReusableTokensRequest {
+    const message = createBaseListReusableTokensRequest();
+    return message;
+  },
+};
+
+function createBaseListReusableTokensResponse(): ListReusableTokensResponse {
+  return { tokens: [] };
+}
+
+export const ListReusableTokensResponse: MessageFns<ListReusableTokensResponse> = {
+  encode(message: ListReusableTokensResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.tokens) {
+      ReusableToken.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ListReusableTokensResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseListReusableTokensResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.tokens.push(ReusableToken.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<ListReusableTokensResponse>, I>>(base?: I): ListReusableTokensResponse {
+    return ListReusableTokensResponse.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<ListReusableTokensResponse>, I>>(object: I): ListReusableTokensResponse {
+    const message = createBaseListReusableTokensResponse();
+    message.tokens = object.tokens?.map((e) => ReusableToken.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseReusableToken(): ReusableToken {
+  return { id: "", prefix: "", limit: 0, expiresAtMs: 0n, forgetAfterMs: 0n, createdBy: "", state: "", hosts: [] };
+}
+
+export const ReusableToken: MessageFns<ReusableToken> = {
+  encode(message: ReusableToken, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.prefix !== "") {
+      writer.uint32(18).string(message.prefix);
+    }
+    if (message.limit !== 0) {
+      writer.uint32(24).uint32(message.limit);
+    }
+    if (message.expiresAtMs !== 0n) {
+      if (BigInt.asIntN(64, message.expiresAtMs) !== message.expiresAtMs) {
+        throw new globalThis.Error("value provided for field message.expiresAtMs of type int64 too large");
+      }
+      writer.uint32(32).int64(message.expiresAtMs);
+    }
+    if (message.forgetAfterMs !== 0n) {
+      if (BigInt.asIntN(64, message.forgetAfterMs) !== message.forgetAfterMs) {
+        throw new globalThis.Error("value provided for field message.forgetAfterMs of type int64 too large");
+      }
+      writer.uint32(40).int64(message.forgetAfterMs);
+    }
+    if (message.createdBy !== "") {
+      writer.uint32(50).string(message.createdBy);
+    }
+    if (message.state !== "") {
+      writer.uint32(58).string(message.state);
+    }
+    for (const v of message.hosts) {
+      writer.uint32(66).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReusableToken {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReusableToken();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.prefix = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.limit = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.expiresAtMs = reader.int64() as bigint;
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.forgetAfterMs = reader.int64() as bigint;
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.createdBy = reader.string();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.state = reader.string();
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.hosts.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<ReusableToken>, I>>(base?: I): ReusableToken {
+    return ReusableToken.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<ReusableToken>, I>>(object: I): ReusableToken {
+    const message = createBaseReusableToken();
+    message.id = object.id ?? "";
+    message.prefix = object.prefix ?? "";
+    message.limit = object.limit ?? 0;
+    message.expiresAtMs = (object.expiresAtMs !== undefined && object.expiresAtMs !== null)
+      ? BigInt(object.expiresAtMs)
+      : 0n;
+    message.forgetAfterMs = (object.forgetAfterMs !== undefined && object.forgetAfterMs !== null)
+      ? BigInt(object.forgetAfterMs)
+      : 0n;
+    message.createdBy = object.createdBy ?? "";
+    message.state = object.state ?? "";
+    message.hosts = object.hosts?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseRevokeReusableTokenRequest(): RevokeReusableTokenRequest {
+  return { id: "", requestedBy: "" };
+}
+
+export const RevokeReusableTokenRequest: MessageFns<RevokeReusableTokenRequest> = {
+  encode(message: RevokeReusableTokenRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.requestedBy !== "") {
+      writer.uint32(18).string(message.requestedBy);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RevokeReusableTokenRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRevokeReusableTokenRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.requestedBy = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<RevokeReusableTokenRequest>, I>>(base?: I): RevokeReusableTokenRequest {
+    return RevokeReusableTokenRequest.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<RevokeReusableTokenRequest>, I>>(object: I): RevokeReusableTokenRequest {
+    const message = createBaseRevokeReusableTokenRequest();
+    message.id = object.id ?? "";
+    message.requestedBy = object.requestedBy ?? "";
+    return message;
+  },
+};
+
+function createBaseRevokeReusableTokenResponse(): RevokeReusableTokenResponse {
+  return {};
+}
+
+export const RevokeReusableTokenResponse: MessageFns<RevokeReusableTokenResponse> = {
+  encode(_: RevokeReusableTokenResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RevokeReusableTokenResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRevokeReusableTokenResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<RevokeReusableTokenResponse>, I>>(base?: I): RevokeReusableTokenResponse {
+    return RevokeReusableTokenResponse.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<RevokeReusableTokenResponse>, I>>(_: I): RevokeReusableTokenResponse {
+    const message = createBaseRevokeReusableTokenResponse();
     return message;
   },
 };
@@ -2759,6 +3392,42 @@ export const AuthorityServiceService = {
     responseSerialize: (value: CreateTokenResponse): Buffer => Buffer.from(CreateTokenResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): CreateTokenResponse => CreateTokenResponse.decode(value),
   },
+  /** Creates a token with which many agents can join. The leader forgets and revokes those that stay away. */
+  createReusableToken: {
+    path: "/baton.v1.AuthorityService/CreateReusableToken" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: CreateReusableTokenRequest): Buffer =>
+      Buffer.from(CreateReusableTokenRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): CreateReusableTokenRequest => CreateReusableTokenRequest.decode(value),
+    responseSerialize: (value: CreateReusableTokenResponse): Buffer =>
+      Buffer.from(CreateReusableTokenResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): CreateReusableTokenResponse => CreateReusableTokenResponse.decode(value),
+  },
+  /** Lists the reusable tokens, without their secrets. */
+  listReusableTokens: {
+    path: "/baton.v1.AuthorityService/ListReusableTokens" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ListReusableTokensRequest): Buffer =>
+      Buffer.from(ListReusableTokensRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ListReusableTokensRequest => ListReusableTokensRequest.decode(value),
+    responseSerialize: (value: ListReusableTokensResponse): Buffer =>
+      Buffer.from(ListReusableTokensResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): ListReusableTokensResponse => ListReusableTokensResponse.decode(value),
+  },
+  /** Lets no further host join with a reusable token. The hosts that have joined with it stay. */
+  revokeReusableToken: {
+    path: "/baton.v1.AuthorityService/RevokeReusableToken" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: RevokeReusableTokenRequest): Buffer =>
+      Buffer.from(RevokeReusableTokenRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): RevokeReusableTokenRequest => RevokeReusableTokenRequest.decode(value),
+    responseSerialize: (value: RevokeReusableTokenResponse): Buffer =>
+      Buffer.from(RevokeReusableTokenResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): RevokeReusableTokenResponse => RevokeReusableTokenResponse.decode(value),
+  },
   /** Returns a certificate for a person. */
   addUser: {
     path: "/baton.v1.AuthorityService/AddUser" as const,
@@ -2852,6 +3521,12 @@ export interface AuthorityServiceServer extends UntypedServiceImplementation {
   watchEndpoints: handleServerStreamingCall<WatchEndpointsRequest, ClusterEndpoints>;
   /** Creates a token with which one node can join once. */
   createToken: handleUnaryCall<CreateTokenRequest, CreateTokenResponse>;
+  /** Creates a token with which many agents can join. The leader forgets and revokes those that stay away. */
+  createReusableToken: handleUnaryCall<CreateReusableTokenRequest, CreateReusableTokenResponse>;
+  /** Lists the reusable tokens, without their secrets. */
+  listReusableTokens: handleUnaryCall<ListReusableTokensRequest, ListReusableTokensResponse>;
+  /** Lets no further host join with a reusable token. The hosts that have joined with it stay. */
+  revokeReusableToken: handleUnaryCall<RevokeReusableTokenRequest, RevokeReusableTokenResponse>;
   /** Returns a certificate for a person. */
   addUser: handleUnaryCall<AddUserRequest, AddUserResponse>;
   /** Lists the nodes and people that have a certificate. */
@@ -2936,6 +3611,54 @@ export interface AuthorityServiceClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: CreateTokenResponse) => void,
+  ): ClientUnaryCall;
+  /** Creates a token with which many agents can join. The leader forgets and revokes those that stay away. */
+  createReusableToken(
+    request: CreateReusableTokenRequest,
+    callback: (error: ServiceError | null, response: CreateReusableTokenResponse) => void,
+  ): ClientUnaryCall;
+  createReusableToken(
+    request: CreateReusableTokenRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: CreateReusableTokenResponse) => void,
+  ): ClientUnaryCall;
+  createReusableToken(
+    request: CreateReusableTokenRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: CreateReusableTokenResponse) => void,
+  ): ClientUnaryCall;
+  /** Lists the reusable tokens, without their secrets. */
+  listReusableTokens(
+    request: ListReusableTokensRequest,
+    callback: (error: ServiceError | null, response: ListReusableTokensResponse) => void,
+  ): ClientUnaryCall;
+  listReusableTokens(
+    request: ListReusableTokensRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ListReusableTokensResponse) => void,
+  ): ClientUnaryCall;
+  listReusableTokens(
+    request: ListReusableTokensRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ListReusableTokensResponse) => void,
+  ): ClientUnaryCall;
+  /** Lets no further host join with a reusable token. The hosts that have joined with it stay. */
+  revokeReusableToken(
+    request: RevokeReusableTokenRequest,
+    callback: (error: ServiceError | null, response: RevokeReusableTokenResponse) => void,
+  ): ClientUnaryCall;
+  revokeReusableToken(
+    request: RevokeReusableTokenRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: RevokeReusableTokenResponse) => void,
+  ): ClientUnaryCall;
+  revokeReusableToken(
+    request: RevokeReusableTokenRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: RevokeReusableTokenResponse) => void,
   ): ClientUnaryCall;
   /** Returns a certificate for a person. */
   addUser(

@@ -1,0 +1,133 @@
+/**
+ * Joins with a reusable token, where no person can repeat the command. The host stores its name and keys before it asks. So the
+ * coordinators recognise a join whose answer was lost, also in a later command, and count it once.
+ */
+import { randomBytes } from "node:crypto";
+import { readFileSync, rmSync } from "node:fs";
+import { hostname } from "node:os";
+import { join } from "node:path";
+import { z } from "zod";
+import { writeSecretFile } from "../../../src/cluster/authority/identity.ts";
+import { defaultName, type ReusableToken, tokenFor } from "../../../src/cluster/authority/reusable-token.ts";
+import { NoCoordinator } from "../../../src/cluster/rpc/client/join-client.ts";
+import { nameFault } from "../../../src/core/api/name.ts";
+import { exitCodes } from "../exit-code.ts";
+import { CommandFailed } from "../failure.ts";
+import type { Shell } from "../shell.ts";
+import { checkConfigFile, configFile, configuredName, type HostFiles, prepareFiles } from "./host-files.ts";
+import { type Admitted, admit, type JoinedHost, type JoinOptions, JoinRefused, newKeys, setUp } from "./join.ts";
+
+export interface ReusableJoinOptions extends JoinOptions {
+  /** Of the coordinators. */
+  readonly endpoints: readonly string[];
+  readonly name: string | undefined;
+  readonly shell: Pick<Shell, "clock"> & { readonly terminal: Pick<Shell["terminal"], "note"> };
+}
+
+const attemptSchema = z.object({
+  token: z.string(),
+  name: z.string(),
+  keys: z.object({ key: z.string(), publicKey: z.string(), natsSeed: z.string(), natsKey: z.string() }),
+});
+type Attempt = z.infer<typeof attemptSchema>;
+
+/** How long the command tries while no coordinator can decide. */
+const joinPatienceMs = 300_000;
+const retryMs = 2_000;
+const suffixBytes = 3;
+
+export async function joinWithReusable(options: ReusableJoinOptions, token: ReusableToken): Promise<JoinedHost> {
+  const { files, hasNats } = options;
+  if (hasNats) throw new CommandFailed(exitCodes.wrongUsage, "--nats is for coordinators, and the token is for agents");
+  const wanted = wantedName(options);
+  prepareFiles(files);
+  const earlier = readAttempt(files);
+  const isSame = earlier?.token === token.id && earlier.name === (wanted ?? earlier.name);
+  const name = wanted ?? defaultName(token.prefix, hostname(), randomBytes(suffixBytes).toString("hex"));
+  const attempt = isSame ? earlier : newAttempt(files, token, name);
+  const { admitted, endpoint } = await admitPatiently(options, token, attempt).catch((error: unknown) => {
+    // The cluster has forgotten the host since the earlier command.
+    if (!(error instanceof JoinRefused && error.errorCause === "revoked")) throw error;
+    return admitPatiently(options, token, newAttempt(files, token, attempt.name));
+  });
+  const joined = await setUp({ ...options, endpoint }, "agent", admitted);
+  rmSync(attemptFile(files), { force: true });
+  return joined;
+}
+
+/** An agent that is configured keeps its name. */
+function wantedName({ files, name }: ReusableJoinOptions): string | undefined {
+  const expected = name === undefined ? undefined : nameFault(name, "node");
+  if (expected !== undefined) throw new CommandFailed(exitCodes.wrongUsage, `--name ${name}: expected ${expected}`);
+  checkConfigFile(files, "agent");
+  const configured = configuredName(files, "agent");
+  if (configured === undefined || configured === (name ?? configured)) return configured ?? name;
+  throw new CommandFailed(
+    exitCodes.failed,
+    `the agent of this host is called ${configured}, and --name is ${name}`,
+    `omit --name, or delete ${configFile(files, "agent")} and run this command again`,
+  );
+}
+
+/** Asks the coordinators in turn, until one admits the host or refuses it for good. */
+async function admitPatiently(
+  options: ReusableJoinOptions,
+  token: ReusableToken,
+  { name, keys }: Attempt,
+): Promise<{ readonly admitted: Admitted; readonly endpoint: string }> {
+  const { endpoints, signal } = options;
+  const { clock, terminal } = options.shell;
+  const endMs = clock.monotonicMs() + joinPatienceMs;
+  for (let round = 0; ; round++) {
+    let passing: Error | undefined;
+    let unknown: JoinRefused | undefined;
+    for (const endpoint of endpoints) {
+      try {
+        const admitted = await admit({ ...options, endpoint, nowMs: clock.nowMs() }, tokenFor(token, name), keys);
+        return { admitted, endpoint };
+      } catch (error) {
+        if (mayPass(error)) passing = error;
+        // Coordinators up to 0.6.0 know no reusable token.
+        else if (error instanceof JoinRefused && error.code === "ACCESS_DENIED" && !isFinal(error)) unknown = error;
+        else throw error;
+      }
+    }
+    if (passing === undefined)
+      throw new CommandFailed(
+        exitCodes.refused,
+        unknown?.message ?? "no coordinator is named",
+        "check that  baton nodes tokens  lists the token, and that the coordinators are newer than version 0.6.0",
+      );
+    if (clock.monotonicMs() >= endMs) throw passing;
+    if (round === 0) terminal.note(`${passing.message}\nTrying again for up to five minutes.`);
+    await clock.sleep(retryMs, signal);
+  }
+}
+
+function mayPass(error: unknown): error is Error {
+  if (!(error instanceof JoinRefused)) return error instanceof NoCoordinator;
+  // A new instance may not have set its clock yet.
+  return error.errorCause === "clock" || !["ACCESS_DENIED", "INVALID_ARGUMENT", "UNSUPPORTED"].includes(error.code);
+}
+
+function isFinal({ errorCause }: JoinRefused): boolean {
+  return errorCause === "token" || errorCause === "revoked";
+}
+
+function attemptFile(files: HostFiles): string {
+  return join(files.state, "identity", "agent.joining");
+}
+
+function readAttempt(files: HostFiles): Attempt | undefined {
+  try {
+    return attemptSchema.safeParse(JSON.parse(readFileSync(attemptFile(files), "utf8"))).data;
+  } catch {
+    return undefined;
+  }
+}
+
+function newAttempt(files: HostFiles, { id }: ReusableToken, name: string): Attempt {
+  const attempt = { token: id, name, keys: newKeys() };
+  writeSecretFile(attemptFile(files), `${JSON.stringify(attempt)}\n`);
+  return attempt;
+}
