@@ -105,9 +105,8 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
   const trackerEndpoints = presentEndpoints("trackers", config.trackers);
   const members = { membership, revoked: (): ReadonlySet<string> | undefined => authority?.revokedNodes };
   const calls = new ClusterCalls({ ...parts, ...members, coordinator, epochs, peers, trackerEndpoints, audit });
-  const hasLeader = (): boolean => coordinator.settled;
   const clocks = new ClockReadings(clock);
-  const ofControl = { config, bus, membership, endpoint, hasLeader, audit, log };
+  const ofControl = { config, bus, membership, endpoint, hasLeader: () => coordinator.settled, audit, log };
   const { authority, control } = (await openAuthority(ofControl, clocks, () => coordinator.storedNodes)) ?? {};
   await using disks = watchDisks(parts, control?.keeper);
   membership.publishTrouble(() => disks.trouble() ?? publishing.trouble);

@@ -46,8 +46,11 @@ export async function joinWithReusable(options: ReusableJoinOptions, token: Reus
   const name = wanted ?? defaultName(token.prefix, hostname(), randomBytes(suffixBytes).toString("hex"));
   const attempt = isSame ? earlier : newAttempt(files, token, name);
   const { admitted, endpoint } = await admitPatiently(options, token, attempt).catch((error: unknown) => {
+    const cause = error instanceof JoinRefused ? error.errorCause : undefined;
+    // The next command must not ask for a refused name again.
+    if (cause === "token") rmSync(attemptFile(files), { force: true });
+    if (cause !== "revoked") throw error;
     // The cluster has forgotten the host since the earlier command.
-    if (!(error instanceof JoinRefused && error.errorCause === "revoked")) throw error;
     return admitPatiently(options, token, newAttempt(files, token, attempt.name));
   });
   const joined = await setUp({ ...options, endpoint }, "agent", admitted);

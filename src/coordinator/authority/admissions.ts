@@ -8,6 +8,7 @@ import { reusableLifetimeMaxMs } from "../../cluster/authority/reusable-token.ts
 import { isNodeRole } from "../../cluster/authority/role.ts";
 import { hostNameOf } from "../../core/api/control-host.ts";
 import { nameFault } from "../../core/api/name.ts";
+import { counted } from "../../core/api/units.ts";
 import type { AccessRecords, RecordOf } from "./records.ts";
 
 export type Admission = RecordOf<"admission">;
@@ -68,16 +69,16 @@ export function judgeJoin(
     return refused(`the token ${state === "revoked" ? "is revoked" : "has expired"}: ${anotherToken}`);
   if (token.expiresAtMs > nowMs + reusableLifetimeMaxMs + aheadMaxMs)
     return refused(`the token was created by a clock that was ahead: ${anotherToken}`);
-  const counted = countedAdmissions(records).filter((one) => one.token === id);
-  if (counted.some((one) => one.name === name && one.natsKey === natsKey && one.keyHash === keyHash))
+  const present = countedAdmissions(records).filter((one) => one.token === id);
+  if (present.some((one) => one.name === name && one.natsKey === natsKey && one.keyHash === keyHash))
     return { kind: "repeated" };
   const known = [...records.all("admission"), ...records.all("certificate")];
   if (known.some(([, one]) => one.natsKey === natsKey)) return { kind: "used-keys" };
   const fault = unsuitableName(name, token.prefix) ?? takenName(records, nodes, name, nowMs);
   if (fault !== undefined) return refused(`${fault}: choose another name with --name`);
-  if (counted.length >= token.limit)
+  if (present.length >= token.limit)
     return refused(
-      `the token has reached its limit of ${token.limit} hosts: remove one with  baton nodes remove NAME  or wait until a dead one is forgotten`,
+      `the token has reached its limit of ${counted(token.limit, "host")}: remove one with  baton nodes remove NAME  or wait until a dead one is forgotten`,
     );
   if (records.all("admission").length >= admissionsMax)
     return refused(

@@ -79,6 +79,7 @@ const elsewhere: readonly (readonly [command: string, file: string, code: string
   ["baton addresses take 10.0.1.100", "test/soak/floating/covering-pair.test.ts", 'take("vm-b", address)'],
   ["baton addresses take 10.0.1.100 --force", "test/soak/floating/covering-pair.test.ts", 'address, "--force"'],
   ["baton nodes add-token web- --limit 20", autoscaling, "baton nodes add-token"],
+  ["baton nodes tokens", autoscaling, "baton nodes tokens"],
   ["baton nodes revoke-token $id", autoscaling, "baton nodes revoke-token"],
   ["baton init --hosting", "test/system/tour/hosting.test.ts", '"--hosting"'],
   ["baton init --agent --agents vm-b", twoMachines, '"init", "--agent", "--agents", "vm-b"'],

@@ -125,12 +125,14 @@ it("the store keeps a bounded number of entries about removed hosts, and none of
   using cluster = new SimulatedCluster({ instances: 1, coordinators: 2 });
   const { clock } = cluster;
   const { coordinator } = await cluster.leader();
+  // A new leader waits for its nodes before it removes one.
+  await clock.advance(10_000);
   const churn = async (): Promise<void> => {
     for (let number = 0; number < removalsKept + 500; number++) {
       const name = `web-${number}`;
       const record = { name, kind: "agent", privateAddresses: [], version: "1", firstSeenMs: 0 } as const;
       await coordinator.leader?.reconciler.change({ kind: "node-set", record });
-      await coordinator.removeInstance(name, "test");
+      expect(await coordinator.removeInstance(name, "test")).toMatchObject({ ok: true });
     }
   };
   await clock.finish("the removals", churn());
