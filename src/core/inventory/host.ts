@@ -8,7 +8,7 @@ export interface Host {
   readonly addresses: readonly IpAddress[];
   /** Of the devices with these addresses. */
   readonly linkAddresses: readonly string[];
-  /** Of its other devices that have an address. */
+  /** Of its other devices, such as the ports of a bridge. */
   readonly otherLinkAddresses: readonly string[];
 }
 
@@ -19,7 +19,7 @@ const listedMax = 16;
 
 export function hostOf(report: HostReport): Host {
   const present = presentAddresses(report);
-  const devices = report.devices.filter((device) => addressesOf(device).length > 0);
+  const { devices } = report;
   const addresses = (present.length > 0 ? present : devices.flatMap(addressesOf)).slice(0, listedMax);
   const linkAddresses = linkAddressesOf(
     devices.filter((one) => addressesOf(one).some((own) => addresses.includes(own))),

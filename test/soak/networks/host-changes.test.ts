@@ -9,7 +9,7 @@ import { none } from "../../support/none.ts";
 import { Service } from "../../system/bad-service.ts";
 import { LabFixture } from "../../system/lab-fixture.ts";
 
-const patiently = { timeout: 60_000, interval: 300 };
+const patiently = { timeout: 40_000, interval: 300 };
 const count = 10;
 
 let fixture: LabFixture;
@@ -27,7 +27,10 @@ const agentOf = (host: string) => serviceOf(fixture.lab, `agent-${host}`);
 
 async function startAgent(host: string): Promise<void> {
   startService(fixture.lab, agentOf(host));
-  await untilReady(fixture.lab, [agentOf(host)], signal());
+  await untilReady(fixture.lab, [agentOf(host)], signal()).catch(async (cause: unknown) => {
+    const instances = JSON.stringify((await fixture.baton("instances")).json);
+    throw new Error(`the agent of ${host} is not ready: ${instances}\n${fixture.logs()}`, { cause });
+  });
 }
 
 /** Replaces the last number of the host's private address while its kernel runs. */
@@ -37,6 +40,8 @@ async function renumber(host: string, from: number, to: number): Promise<void> {
   const file = fixture.lab.directory.config(`agent-${host}`);
   const [before, after] = [`10.77.0.${from}`, `10.77.0.${to}`];
   await fixture.exec(host, "sh", "-ec", `ip address add ${after}/24 dev eth0; ip address del ${before}/24 dev eth0`);
+  // The host's ARP requests then tell its neighbours who has the address.
+  await fixture.exec(host, "ip", "neighbour", "flush", "dev", "eth0");
   writeFileSync(file, readFileSync(file, "utf8").replace(new RegExp(`${before}\\b`), after));
   await startAgent(host);
 }
@@ -51,16 +56,16 @@ describe("hosts on a LAN", { timeout: 300_000 }, () => {
   let id = "";
 
   it("drain a holder with a new address through a tunnel, to the host that now has its old one", async () => {
-    await renumber("vm-a", 11, 21);
+    await renumber("vm-a", 11, 71);
     await renumber("vm-b", 12, 11);
     ({ id } = await fixture.remap("vm-b", "draining", "--channel", "vxlan"));
     await expectAlive();
   });
 
   it("keep the drain's connections when its source and its target get new addresses", async () => {
-    await renumber("vm-a", 21, 31);
+    await renumber("vm-a", 71, 81);
     await expectAlive();
-    await renumber("vm-b", 11, 22);
+    await renumber("vm-b", 11, 72);
     await expectAlive();
   });
 
@@ -72,7 +77,7 @@ describe("hosts on a LAN", { timeout: 300_000 }, () => {
     const own = readFileSync(directory.config("agent-vm-c"), "utf8").replace(/^name: .*$/m, "name: vm-b");
     writeFileSync(file, own.replace(directory.data("vm-c"), disk));
     await using clone = new Service(fixture.inside("vm-c"), "agent", "--config", file);
-    await clone.says("vm-b is connected from the host with 10.77.0.22");
+    await clone.says("vm-b is connected from the host with 10.77.0.72");
     await stopService(fixture.lab, agentOf("vm-b"), signal());
     await clone.says("which still answers");
     await startAgent("vm-b");

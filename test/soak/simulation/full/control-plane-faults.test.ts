@@ -51,6 +51,13 @@ const knownFaults: readonly KnownFault[] = [
     shows: /^liveness: .* (0 coordinators lead|restarts nats-server)/,
   },
   {
+    fault: "a clone that gets the name while the original's agent is away",
+    file: "src/core/inventory/succession.ts",
+    from: 'if (facts.ownerAnswers) return "answers";',
+    to: "return undefined;",
+    shows: /a clone has got the name/,
+  },
+  {
     fault: "an old lease in an emptied store",
     file: "src/coordinator/election/lease-writer.ts",
     from: "if (this.#stored === own || (await isIn(bucket, own)))",

@@ -32,6 +32,12 @@ describe("the host of a node (F6)", () => {
     expect(isSameHost(known, { devices: [loopback, ...devices] })).toBe(isSame);
   });
 
+  it("is known by the port of a bridge that has its private address, whatever link address the bridge gets", () => {
+    const port = device(card.linkAddress);
+    const bridged = hostOf({ devices: [port, device("02:aa:00:00:00:01", "10.0.0.1")], privateAddresses });
+    expect(isSameHost(bridged, { devices: [port, device("02:aa:00:00:00:02", "10.0.0.1")] })).toBe(true);
+  });
+
   it("is known by its other cards if its private address is on a device without a link address", () => {
     const tunnelled = hostOf({ devices: [device("", "10.0.0.1"), bridge], privateAddresses });
     expect(isSameHost(tunnelled, { devices: [bridge] })).toBe(true);
