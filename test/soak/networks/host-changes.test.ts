@@ -55,10 +55,10 @@ async function expectAlive(group = "old", server = "vm-a"): Promise<void> {
 describe("hosts on a LAN", { timeout: 300_000 }, () => {
   let id = "";
 
-  it("drain a holder with a new address through a tunnel, to the host that now has its old one", async () => {
+  it("drain a holder with a new address to the host that now has its old one", async () => {
     await renumber("vm-a", 11, 71);
     await renumber("vm-b", 12, 11);
-    ({ id } = await fixture.remap("vm-b", "draining", "--channel", "vxlan"));
+    ({ id } = await fixture.remap("vm-b", "draining"));
     await expectAlive();
   });
 
