@@ -1,4 +1,5 @@
 /** Waiting and retrying, until a signal aborts. */
+import type { Socket } from "node:net";
 import { type Clock, systemClock } from "./clock.ts";
 
 export interface RetryOptions {
@@ -68,6 +69,27 @@ export async function waitFor<T>(
     if (performance.now() >= endMs)
       throw new Error(`gave up after ${options.timeoutMs} ms waiting for ${options.what}`);
     await sleep(options.intervalMs ?? pollIntervalMs, options.signal);
+  }
+}
+
+/**
+ * Waits for the socket's connection. Closes the socket and throws if that takes too long. Otherwise the kernel would repeat its SYN
+ * for two minutes, ever more rarely.
+ */
+export async function connected(socket: Socket, timeoutMs: number): Promise<Socket> {
+  const giveUp = (): void => {
+    if (socket.connecting) socket.destroy(new Error(`no connection within ${timeoutMs / 1_000} s`));
+  };
+  // If this process has stood still, it first reads what the kernel has done meanwhile.
+  const timer = setTimeout(() => setImmediate(giveUp), timeoutMs);
+  try {
+    return await new Promise((resolve, reject) => {
+      socket.once("connect", () => resolve(socket));
+      socket.once("error", reject);
+      socket.once("close", () => reject(new Error("the attempt to connect was ended")));
+    });
+  } finally {
+    clearTimeout(timer);
   }
 }
 

@@ -2,8 +2,8 @@
  * Interface to the message bus: the operations that baton needs from NATS and JetStream. `nats.ts` and
  * `test/support/memory-bus.ts` implement it, and one contract test runs against both.
  *
- * Messages of one subject are delivered in the order of their sequences. A publisher that needs its messages in order
- * must await each acknowledgement before it publishes the next message on that subject.
+ * Messages of one subject are delivered in the order of their sequences. Messages are stored in the order of the
+ * calls to `publish`, but a message may be stored although an earlier call fails.
  */
 
 export interface BusMessage {
@@ -76,6 +76,8 @@ export class BusError extends Error {
 
 export interface Bus extends AsyncDisposable {
   readonly connected: boolean;
+  /** The bus is connected, but its server does not reach the leaders of the streams. Consumers may get no new messages. */
+  readonly isStalled?: boolean;
   /** Called at each change of {@link connected}. */
   onStatus(listener: (connected: boolean) => void): Disposable;
 
@@ -90,8 +92,8 @@ export interface Bus extends AsyncDisposable {
 
   /**
    * Stores a message and returns its sequence. Waits while the bus is unreachable, until the signal aborts. Throws
-   * {@link BusError} if the server refuses the message or does not answer. Without an answer, the message may still
-   * have been stored.
+   * {@link BusError} if the server refuses the message or does not answer, or if the connection is lost. Without an
+   * answer, the message may still have been stored.
    */
   publish(subject: string, data: Uint8Array, options: PublishOptions): Promise<bigint>;
   /**

@@ -2,8 +2,10 @@
  * Every access to private parts of the package `nats`, version 2.29.3. An application may share the package with `baton/events`,
  * so nothing here changes how another connection behaves.
  */
+import { createConnection } from "node:net";
 import { type ConnectionOptions, connect, type NatsConnection } from "nats";
 import { NodeTransport } from "nats/lib/src/node_transport.js";
+import { connected } from "../../runtime/retry.ts";
 
 interface PooledServer {
   readonly src: string;
@@ -32,7 +34,9 @@ const internalsOf = (connection: NatsConnection): ClientInternals => connection 
 
 /** An option that only baton's connections have. The client passes its options on to each transport. */
 const ownMark = "closesAbandonedAttempts";
-let hasWrappedDiscard = false;
+let hasWrappedTransport = false;
+/** The client's own defaults. */
+export const clientDefaults = { timeout: 20_000, pingInterval: 120_000 } as const;
 
 /**
  * Like `connect`, but the connection closes each attempt that has timed out.
@@ -41,22 +45,36 @@ let hasWrappedDiscard = false;
  * present connection, and opens a second one. Both then feed one parser: messages come twice, or mixed up.
  */
 export function connectToNats(options: ConnectionOptions): Promise<NatsConnection> {
-  if (!hasWrappedDiscard) wrapDiscard();
+  if (!hasWrappedTransport) wrapTransport();
   const marked = { ...options, [ownMark]: true };
   return connect(marked);
 }
 
-/** The client calls `discard` on the previous transport before each attempt. */
-function wrapDiscard(): void {
-  const { discard } = NodeTransport.prototype;
+function wrapTransport(): void {
+  const { dial, discard, disconnect } = NodeTransport.prototype;
+  const isOwn = ({ options }: NodeTransport): boolean => options !== undefined && ownMark in options;
+  // The client keeps no reference to a socket until it is connected, so the kernel would repeat the SYN for two minutes.
+  NodeTransport.prototype.dial = async function (this: NodeTransport, server) {
+    if (!isOwn(this)) return await dial.call(this, server);
+    const socket = createConnection({ host: server.hostname, port: server.port, noDelay: true });
+    this.socket = socket;
+    await connected(socket, this.options.timeout ?? clientDefaults.timeout);
+    return socket.removeAllListeners("close");
+  };
+  // The client calls `discard` on the previous transport before each attempt.
   NodeTransport.prototype.discard = function (this: NodeTransport): void {
     discard.call(this);
-    if (this.options === undefined || !(ownMark in this.options)) return;
+    if (!isOwn(this)) return;
     // A transport that is done reports no loss.
     this.done = true;
     this.socket?.destroy();
   };
-  hasWrappedDiscard = true;
+  // The client first waits until the kernel has taken all data. That never happens if the server is gone and the buffer is full.
+  NodeTransport.prototype.disconnect = function (this: NodeTransport): void {
+    if (isOwn(this) && this.socket?.writableLength) this.socket.destroy();
+    else disconnect.call(this);
+  };
+  hasWrappedTransport = true;
 }
 
 /** The client reads this object again when it reconnects. */
@@ -68,6 +86,19 @@ export function liveOptions(connection: NatsConnection): ConnectionOptions {
 export function gossipedServers(connection: NatsConnection): string[] {
   const { servers } = internalsOf(connection).protocol.servers;
   return servers.filter(({ gossiped }) => gossiped).map(({ src }) => src);
+}
+
+export function presentServer(connection: NatsConnection): string {
+  return internalsOf(connection).protocol.servers.currentServer.src;
+}
+
+/** The client's own list of servers, for a connection without {@link selectServers}. The next attempt goes to the first. */
+export function clientPool(connection: NatsConnection): { servers(): string[]; prefer(server: string): void } {
+  const pool = internalsOf(connection).protocol.servers;
+  return {
+    servers: () => pool.servers.map(({ src }) => src),
+    prefer: (server) => void pool.servers.sort((a, b) => Number(b.src === server) - Number(a.src === server)),
+  };
 }
 
 /** The client's timer for pings. A new interval applies after the next ping, or after `start`. */

@@ -82,6 +82,8 @@ export class NatsBus implements Bus {
   readonly #log: Logger | undefined;
   readonly #refusals: NatsRefusals;
   #connected = false;
+  /** Aborts when the present connection is lost. */
+  #lost = new AbortController();
   #checksKeys = false;
   #fault = "connecting";
 
@@ -129,6 +131,10 @@ export class NatsBus implements Bus {
 
   get connected(): boolean {
     return this.#connected;
+  }
+
+  get isStalled(): boolean {
+    return this.#connected && this.#pool.isFailing;
   }
 
   /** Why there is no connection, or what the server has just refused; otherwise undefined. */
@@ -184,10 +190,11 @@ export class NatsBus implements Bus {
 
   async publish(subject: string, data: Uint8Array, options: PublishOptions): Promise<bigint> {
     await this.#whenConnected(options.signal);
+    const lost = this.#lost.signal;
     return await this.#ask(
       `publish on ${subject}`,
       options.signal,
-      (to) => this.#publish(to, subject, data, options.messageId),
+      (to) => abortable(this.#publish(to, subject, data, options.messageId), lost),
       isFlowSubject(subject) ? streamMissing : "its stream is missing: a coordinator creates it when it starts",
     );
   }
@@ -316,7 +323,9 @@ export class NatsBus implements Bus {
   #setConnected(connected: boolean): void {
     if (this.#connected === connected) return;
     this.#connected = connected;
+    if (!connected) this.#lost.abort(new BusError("the connection to NATS was lost before the answer came"));
     if (connected) {
+      this.#lost = new AbortController();
       this.#fault = "";
       this.#log?.info({ servers: plainServers(this.#pool.names) }, "connected to NATS");
     } else if (!this.#closed.signal.aborted) this.#noteFault("the connection was lost");

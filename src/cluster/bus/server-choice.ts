@@ -20,6 +20,7 @@ export class ServerChoice {
   readonly #triedAtMs = new Map<string, number>();
   /** Since the last connection was lost. */
   #tries = 0;
+  #preferred: string | undefined;
 
   constructor(timeoutMaxMs: number) {
     this.#timeoutMaxMs = timeoutMaxMs;
@@ -32,11 +33,18 @@ export class ServerChoice {
     const [oldest = ""] = this.#triedAtMs.keys();
     const isFirstRound = this.#tries < servers.length;
     const untried = servers.find((one) => !this.#triedAtMs.has(one));
-    const server = (isFirstRound ? servers.find(isRested) : untried) ?? oldest;
+    const preferred = servers.find((one) => one === this.#preferred);
+    this.#preferred = undefined;
+    const server = preferred ?? (isFirstRound ? servers.find(isRested) : untried) ?? oldest;
     const round = Math.floor(this.#tries++ / servers.length);
     this.#note(server, nowMs);
     const timeoutMs = servers.length === 1 ? this.#timeoutMaxMs : firstTimeoutMs * (round + 1);
     return { server, timeoutMs: Math.min(timeoutMs, this.#timeoutMaxMs) };
+  }
+
+  /** The next attempt goes to this server, which is known to work. */
+  prefer(server: string): void {
+    this.#preferred = server;
   }
 
   lost(server: string, nowMs: number): void {

@@ -7,13 +7,12 @@ import type { ConnectionOptions, NatsConnection } from "nats";
 import { isLoopback, natsEndpoint, parseEndpoint } from "../../runtime/endpoint.ts";
 import type { Identity } from "../authority/identity.ts";
 import { type KnownEndpoints, knownEndpoints } from "../rpc/known-endpoints.ts";
-import { connectToNats, gossipedServers, pingTimer, selectServers } from "./nats-internals.ts";
+import { clientDefaults, connectToNats, gossipedServers, pingTimer, selectServers } from "./nats-internals.ts";
 import { ServerChoice } from "./server-choice.ts";
+import { ServerWatch } from "./server-watch.ts";
 
 /** With other servers to go to, a silent one is left after three times this. */
 const pingAmongSeveralMs = 1_500;
-/** The client's own defaults. */
-const clientDefaults = { timeout: 20_000, pingInterval: 120_000 };
 
 export class ServerPool {
   readonly #written: readonly string[];
@@ -21,10 +20,13 @@ export class ServerPool {
   readonly #known: KnownEndpoints | undefined;
   /** A random number for each server spreads the clients over the servers. */
   readonly #lots = new Map<string, number>();
+  readonly #routineProbeMs: number | undefined;
   #choice: ServerChoice | undefined;
+  #watch: ServerWatch | undefined;
 
-  /** `identity`: whose learnt servers are used too. */
-  constructor(configured: readonly string[], identity: Identity | undefined) {
+  /** `identity`: whose learnt servers are used too. `routineProbeMs`: for a client that may only read, see {@link ServerWatch}. */
+  constructor(configured: readonly string[], identity: Identity | undefined, routineProbeMs?: number) {
+    this.#routineProbeMs = routineProbeMs;
     this.#written = configured;
     this.#configured = configured.map(natsEndpoint);
     this.#known = identity && knownEndpoints(identity);
@@ -39,6 +41,11 @@ export class ServerPool {
     return [...new Set([...this.#configured, ...(this.#known?.all("nats") ?? [])])];
   }
 
+  /** The present server does not reach the leaders of JetStream. */
+  get isFailing(): boolean {
+    return this.#watch?.isFailing === true;
+  }
+
   /** Tries each server once, and throws the last error. The connection then follows the pool until it is closed. */
   async connect(options: ConnectionOptions): Promise<NatsConnection> {
     this.#choice ??= new ServerChoice(options.timeout ?? clientDefaults.timeout);
@@ -46,7 +53,7 @@ export class ServerPool {
       const { server, timeoutMs } = this.#choice.next(this.#ranked([]), performance.now());
       try {
         const connection = await connectToNats({ ...options, servers: server, timeout: timeoutMs });
-        this.#steer(connection, this.#choice, options.pingInterval ?? clientDefaults.pingInterval);
+        this.#steer(connection, this.#choice, options);
         return connection;
       } catch (error) {
         if (left <= 1) throw error;
@@ -54,7 +61,8 @@ export class ServerPool {
     }
   }
 
-  #steer(connection: NatsConnection, choice: ServerChoice, pingMs: number): void {
+  #steer(connection: NatsConnection, choice: ServerChoice, options: ConnectionOptions): void {
+    const pingMs = options.pingInterval ?? clientDefaults.pingInterval;
     const ranked = (): readonly string[] => this.#ranked(gossipedServers(connection));
     const heartbeats = pingTimer(connection);
     const pace = (): void => {
@@ -67,6 +75,8 @@ export class ServerPool {
       },
       onLost: (server) => choice.lost(server, performance.now()),
     });
+    const prefer = (server: string): void => choice.prefer(server);
+    this.#watch = new ServerWatch({ connection, options, servers: ranked, prefer, routineMs: this.#routineProbeMs });
     const change = this.#known?.onChange(pace);
     void connection.closed().then(() => change?.[Symbol.dispose]());
     pace();

@@ -12,8 +12,9 @@ import { Identity } from "../../cluster/authority/identity.ts";
 import { ownerOfInbox, streamsOf } from "../../cluster/authority/nats-permissions.ts";
 import type { Role } from "../../cluster/authority/role.ts";
 import { credentialsOf } from "../../cluster/bus/nats-credentials.ts";
-import { connectToNats, liveOptions } from "../../cluster/bus/nats-internals.ts";
+import { clientPool, connectToNats, liveOptions } from "../../cluster/bus/nats-internals.ts";
 import { ServerPool } from "../../cluster/bus/server-pool.ts";
+import { ServerWatch } from "../../cluster/bus/server-watch.ts";
 import { foundNats } from "../../cluster/rpc/found-cluster.ts";
 import { knownEndpoints } from "../../cluster/rpc/known-endpoints.ts";
 import { abortable } from "../../runtime/abortable.ts";
@@ -74,6 +75,9 @@ export interface ConnectionsOptions extends SubscribeOptions {
   readonly containing?: readonly string[] | undefined;
 }
 
+/** A server that has lost the others still sends heartbeats, so a subscription alone would not notice that it gets no events. */
+const routineProbeMs = 10_000;
+
 /** A connection to the NATS servers of a cluster. Release it with `await using` or `close()`. */
 export class BatonEvents implements AsyncDisposable {
   readonly #connection: NatsConnection;
@@ -116,7 +120,8 @@ export class BatonEvents implements AsyncDisposable {
   ): Promise<BatonEvents> {
     const list = typeof servers === "string" ? servers.split(",").map((server) => server.trim()) : [...servers];
     const defaults = { name: "baton/events", maxReconnectAttempts: -1 };
-    if (identity === undefined) return new BatonEvents(await connectToNats({ ...defaults, ...options, servers: list }));
+    if (identity === undefined)
+      return new BatonEvents(await connectToListed({ ...defaults, ...options, servers: list }));
     const person = Identity.follow(identity);
     const { PersonEndpoints } = await import("../../cluster/rpc/client/person-endpoints.ts");
     const learning = new PersonEndpoints(person, () =>
@@ -129,6 +134,7 @@ export class BatonEvents implements AsyncDisposable {
     const pool = new ServerPool(
       list.filter((server) => server !== ""),
       person,
+      routineProbeMs,
     );
     // The subscriptions of a revoked person end with an error.
     const all = { ...defaults, ...credentialsOf(person), ignoreAuthErrorAbort: false, ...options };
@@ -261,6 +267,12 @@ export class BatonEvents implements AsyncDisposable {
 
 function printNotice(text: string): void {
   process.stderr.write(`baton/events: ${text}\n`);
+}
+
+async function connectToListed(options: ConnectionOptions): Promise<NatsConnection> {
+  const connection = await connectToNats(options);
+  new ServerWatch({ connection, options, ...clientPool(connection), routineMs: routineProbeMs });
+  return connection;
 }
 
 /** Waits for the coordinators' answer, `learnt`, only if the servers that are known without it don't suffice. */

@@ -6,7 +6,7 @@
  */
 import { connect, type NetConnectOpts, type Socket } from "node:net";
 import type { Client } from "@grpc/grpc-js";
-import { connected } from "../../../runtime/connected.ts";
+import { connected } from "../../../runtime/retry.ts";
 import { connectTimeoutMs, greetingTimeoutMs } from "../limits.ts";
 
 interface SecureConnector {

@@ -6,7 +6,7 @@
 import { connect as connectSocket, type Socket } from "node:net";
 import { connect as connectTls, type PeerCertificate } from "node:tls";
 import { type CallCredentials, ChannelCredentials, credentials } from "@grpc/grpc-js";
-import { connected } from "../../../runtime/connected.ts";
+import { connected } from "../../../runtime/retry.ts";
 import { withResolvers } from "../../../runtime/with-resolvers.ts";
 import { mayServe, needsTls } from "../../authority/call-access.ts";
 import type { Identity, Trust } from "../../authority/identity.ts";

@@ -3,6 +3,7 @@ import { type AddressInfo, createServer, type Socket } from "node:net";
 import { connect, NatsError } from "nats";
 import { NodeTransport } from "nats/lib/src/node_transport.js";
 import { expect, onTestFinished, test } from "vitest";
+import { deafPort } from "../../../support/deaf-port.ts";
 
 const members = () => [NatsError, NodeTransport.prototype].map((each) => Object.getOwnPropertyDescriptors(each));
 const pristine = members();
@@ -51,4 +52,23 @@ test("baton closes its own attempts that have timed out, and leaves an applicati
   await own.flush();
   expect(silentToApplication.sockets[0]?.readableEnded).toBe(false);
   await Promise.all([own.close(), events.close()]);
+});
+
+test("an attempt whose packets are dropped leaves no socket behind", async () => {
+  const { connectToNats } = await import("../../../../src/cluster/bus/nats-internals.ts");
+  await using deaf = await deafPort();
+  const failing = expect(connectToNats({ servers: `127.0.0.1:${deaf.port}`, timeout: 1_000 })).rejects.toThrow();
+  await expect.poll(deaf.attempts, { timeout: 10_000, interval: 5 }).toHaveLength(1);
+  await failing;
+  await expect.poll(deaf.attempts, { timeout: 10_000 }).toEqual([]);
+});
+
+test("a connection is given up although its server reads nothing and its buffer is full", async () => {
+  const { connectToNats } = await import("../../../../src/cluster/bus/nats-internals.ts");
+  const server = await listen(greet);
+  const connection = await connectToNats({ servers: server.endpoint, pingInterval: 300, reconnectTimeWait: 10 });
+  onTestFinished(() => connection.close());
+  server.sockets[0]?.pause();
+  for (let megabytes = 0; megabytes < 32; megabytes++) connection.publish("large", new Uint8Array(1_000_000));
+  await expect.poll(() => server.sockets.length, { timeout: 20_000 }).toBeGreaterThan(1);
 });
