@@ -161,6 +161,7 @@ function openAgent(
     unknownPackets,
     followSets,
     barriers,
+    publisher: flowEvents.publisher,
     drainWatch,
     progressWatch,
     oldPaths: watchOldPaths(surroundings, resources),
@@ -313,7 +314,7 @@ function relayClientsOf(
 
 function healthOf(
   { config, kernel, floating, log }: Surroundings,
-  { bus }: FlowEvents,
+  { bus, publisher }: FlowEvents,
   tracking: Tracking,
   keeper: ClaimKeeper,
   resources: AsyncDisposableStack,
@@ -341,7 +342,7 @@ function healthOf(
     defaultHops,
     untrackedPorts,
     others,
-    bus,
+    publishingTrouble: () => bus.trouble ?? publisher.trouble,
   });
 }
 

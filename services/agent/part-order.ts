@@ -16,6 +16,7 @@ import type { OldPathWatch } from "../../src/agent/edges/old-path-watch.ts";
 import type { Barriers } from "../../src/agent/flows/barriers.ts";
 import type { FlowObserver } from "../../src/agent/flows/flow-observer.ts";
 import type { Tracking } from "../../src/agent/flows/tracking.ts";
+import { TransferReport } from "../../src/agent/flows/transfer-report.ts";
 import type { FollowSets } from "../../src/agent/follow/follow-sets.ts";
 import type { Orphans } from "../../src/agent/follow/orphans.ts";
 import type { OwnConnections } from "../../src/agent/follow/own-connections.ts";
@@ -34,6 +35,7 @@ export interface PartSources {
   readonly unknownPackets: UnknownPackets;
   readonly followSets: FollowSets;
   readonly barriers: Barriers;
+  readonly publisher: { readonly snapshotFlows: number };
   readonly drainWatch: DrainWatch;
   readonly progressWatch: ProgressWatch;
   readonly linkCounters: LinkCounters;
@@ -99,6 +101,7 @@ export function orderParts(sources: PartSources): PartOrder {
       tracking,
       unserved,
       ipvsEntries,
+      new TransferReport(() => sources.publisher.snapshotFlows + sources.followSets.loadedFlows),
     ],
     tickWithRules: [
       boundPorts,

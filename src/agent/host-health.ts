@@ -18,7 +18,8 @@ export interface HostHealthParts {
   untrackedPorts(own: IpAddress): readonly Port[];
   /** Troubles of other parts of the agent. */
   others?(): readonly Explanation[];
-  readonly bus: { readonly trouble: string | undefined };
+  /** Why flow events do not reach the stream; undefined if they do. */
+  publishingTrouble(): string | undefined;
 }
 
 type HealthReport = TroubleLists &
@@ -38,9 +39,9 @@ export class HostHealth {
 
   /** Checks again. Returns whether the report has changed. */
   check({ fabric, addresses }: Pick<AgentState, "fabric" | "addresses">): boolean {
-    const { bus, privateAddresses } = this.#parts;
-    const unpublished =
-      bus.trouble === undefined ? [] : [`${bus.trouble}; new connections are unknown to the trackers`];
+    const { privateAddresses } = this.#parts;
+    const trouble = this.#parts.publishingTrouble();
+    const unpublished = trouble === undefined ? [] : [`${trouble}; new connections are unknown to the trackers`];
     const troubles = [
       ...withCause("flows-unpublished", unpublished),
       ...withCause("private-address", missingAddresses(privateAddresses, this.#parts.devices())),
@@ -49,7 +50,7 @@ export class HostHealth {
     ];
     const next: HealthReport = {
       ...troubleLists(troubles.slice(0, troublesMax)),
-      flowsUnpublished: bus.trouble !== undefined,
+      flowsUnpublished: trouble !== undefined,
       defaultHops: this.#parts.defaultHops(),
       untracked: addresses
         .map(({ address, private: own }) => ({ address, ports: this.#parts.untrackedPorts(own) }))

@@ -75,6 +75,7 @@ export interface ReplicaStatus {
 const batchMessagesMax = 256;
 /** Messages of this total size are stored before more are applied. They take a few tens of milliseconds. */
 const batchBytesMax = 262_144;
+const namedSendersMax = 8;
 const retryInitialMs = 100;
 const retryMaxMs = 2_000;
 /** Interval between two requests for the same snapshots. */
@@ -119,6 +120,19 @@ export class ShardReplica {
   /** No message that concerns this shard is known to be missing. */
   get complete(): boolean {
     return this.#position !== undefined && this.#rebuildingSinceMs === undefined && this.#table.whole;
+  }
+
+  /** Why the table may differ from the instances' kernels, as far as it concerns this owner; undefined if no reason is known. */
+  whyBehind(owner?: string): string | undefined {
+    const { bus, shard } = this.#options;
+    const gaps = [...this.#table.brokenSenders()].filter((sender) => owner === undefined || sender === owner);
+    if (!bus.connected) return "has no connection to NATS";
+    if (bus.isStalled === true) return "uses a NATS server that does not reach the majority of the NATS servers";
+    if (this.#rebuildingSinceMs !== undefined) return `is rebuilding shard ${shard}`;
+    if (this.#lag === undefined) return `has not caught up with the events of shard ${shard}`;
+    if (this.#lag > batchMessagesMax) return `is ${this.#lag} messages behind in shard ${shard}`;
+    if (gaps.length === 0) return undefined;
+    return `has missed events of ${gaps.slice(0, namedSendersMax).join(", ")}, and waits for a snapshot`;
   }
 
   status(): ReplicaStatus {

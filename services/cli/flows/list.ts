@@ -10,16 +10,18 @@ import { allows, endsSelector, type FlowsOptions, isOneAddress, only, unmatchabl
 export function listFlows(shell: Shell, options: FlowsOptions): Promise<ExitCode> {
   return withCoordinators(shell, options, async (coordinators) => {
     const instances = await coordinators.listInstances();
-    const unknown = await unknownInstances(coordinators, instances, options);
-    const pages = selectedPages(coordinators, options.address ?? (await clusterAddresses(coordinators)), options);
+    const unknown = new Set(await unknownInstances(coordinators, instances, options));
+    const onBehind = (reason: string): void => void unknown.add(`The list may be out of date: ${reason}`);
+    const asked = options.address ?? (await clusterAddresses(coordinators));
+    const pages = selectedPages(coordinators, asked, options, onBehind);
     const showsAddress = only(options.address) === undefined;
-    const form = { limit: options.limit ?? 0, isIncomplete: unknown.length > 0, showsAddress };
+    const form = { limit: options.limit ?? 0, isIncomplete: () => unknown.size > 0, showsAddress };
     const count = await (options.json ? printJson(shell, pages) : printTable(shell, pages, form));
     const addresses =
       options.address && (count === 0 || showsAddress) ? await clusterAddresses(coordinators) : undefined;
     const warnings = unmatchable(options, { addresses, instances: instances.map(({ name }) => name) });
     for (const reason of [...warnings, ...unknown]) shell.terminal.note(reason);
-    return count === 0 && unknown.length > 0 ? exitCodes.failed : exitCodes.done;
+    return count === 0 && unknown.size > 0 ? exitCodes.failed : exitCodes.done;
   });
 }
 
@@ -33,6 +35,7 @@ async function* selectedPages(
   coordinators: BatonClient,
   addresses: readonly string[],
   options: FlowsOptions,
+  onBehind: (reason: string) => void,
 ): AsyncGenerator<readonly Flow[], void> {
   const { limit = 0 } = options;
   const [owner, network] = [only(options.owner), only(options.peer)];
@@ -44,7 +47,7 @@ async function* selectedPages(
   const selects = (flow: Flow): boolean => allows(options.owner, flow.owner) && selectsEnds(flow.key);
   let left = limit || Number.POSITIVE_INFINITY;
   for (const address of addresses)
-    for await (const page of coordinators.listFlows({ address, ...filter })) {
+    for await (const page of coordinators.listFlows({ address, ...filter }, { onBehind })) {
       const selected = (isExact ? page : page.filter(selects)).slice(0, left);
       yield selected;
       left -= selected.length;
@@ -91,7 +94,8 @@ async function printJson({ terminal }: Shell, pages: AsyncIterable<readonly Flow
 
 interface TableForm {
   readonly limit: number;
-  readonly isIncomplete: boolean;
+  /** Known only after the last page. */
+  readonly isIncomplete: () => boolean;
   readonly showsAddress: boolean;
 }
 
@@ -102,7 +106,7 @@ async function printTable(
 ): Promise<number> {
   const flows: Flow[] = [];
   for await (const page of pages) flows.push(...page);
-  if (flows.length > 0 || !isIncomplete) terminal.lines(flowTable(flows, clock.nowMs(), showsAddress));
+  if (flows.length > 0 || !isIncomplete()) terminal.lines(flowTable(flows, clock.nowMs(), showsAddress));
   else terminal.lines([["The open connections are not known."]]);
   if (limit > 0 && flows.length >= limit) terminal.note(limitNote(limit));
   return flows.length;

@@ -69,6 +69,7 @@ export class FollowSets implements Disposable {
   readonly #parts: FollowSetsParts;
   readonly #writer: FlowWriter;
   readonly #watched = new Map<LinkId, Watched>();
+  #loadedFlows = 0;
 
   constructor(parts: FollowSetsParts) {
     this.#parts = parts;
@@ -96,6 +97,11 @@ export class FollowSets implements Disposable {
   refill(addresses: readonly AgentAddress[], links: readonly Link[] = []): void {
     this[Symbol.dispose]();
     this.sync(addresses, links);
+  }
+
+  /** Flows of the watches' first snapshots that were written since the start. */
+  get loadedFlows(): number {
+    return this.#loadedFlows;
   }
 
   loads(): LoadReport[] {
@@ -141,6 +147,7 @@ export class FollowSets implements Disposable {
     if (event.kind !== "snapshot") return;
     for (const { key } of flows) watched.named?.add(tupleText(key));
     watched.entries = event.flows.length + (event.first ? 0 : watched.entries);
+    if (!watched.loaded) this.#loadedFlows += flows.length;
     if (!event.complete) return;
     if (!watched.loaded) {
       watched.loaded = true;

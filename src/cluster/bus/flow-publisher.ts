@@ -1,13 +1,12 @@
 /**
  * Publishes an instance's flow changes to the event stream, without blocking the caller.
  *
- * Each shard has at most one message in flight, so that a retry can't arrive after its successor. Shards are
- * independent of each other. Changes are collected for a window that grows with the cluster's message rate, and while
- * the previous message is in flight. While the bus is unreachable, changes are buffered up to a limit. Beyond it they
- * are dropped, and the publisher requests a snapshot to replace them.
+ * Shards are independent of each other, and send-window.ts keeps the messages of each in order. Changes are collected
+ * for a window that grows with the cluster's message rate, and while earlier messages are in flight. Only full messages
+ * and the pages of a snapshot don't wait for those. While the bus is unreachable, changes are buffered up to a limit.
+ * Beyond it they are dropped, and the publisher requests a snapshot to replace them.
  */
 
-import { setImmediate as nextTurn } from "node:timers/promises";
 import type { IpAddress } from "../../core/flow/address.ts";
 import { type Forward, flowSubject, resyncAllSubject, resyncSubject } from "../../core/flow/events.ts";
 import type { Flow, FlowRow } from "../../core/flow/flow.ts";
@@ -26,10 +25,10 @@ import {
 } from "../../core/flow/sequencer.ts";
 import type { ShardPosition } from "../../core/node/state.ts";
 import { abortable } from "../../runtime/abortable.ts";
-import { retry } from "../../runtime/retry.ts";
 import { encodeFlowEventBatch } from "../rpc/codec/flow-event-codec.ts";
 import { type Bus, BusError } from "./bus.ts";
 import { decodeResyncRequest } from "./resync-request.ts";
+import { type Sendable, SendWindow } from "./send-window.ts";
 
 export interface FlowPublisherOptions {
   readonly bus: Bus;
@@ -68,8 +67,10 @@ const rowsMax = 2_000;
 const pageRowsMax = 500;
 /** How long counts of brief flows wait for a change with which they can share a message. */
 const countsWaitMs = 1_000;
-const retryInitialMs = 100;
-const retryMaxMs = 2_000;
+/** With this much in flight, each shard sends one message at a time. More would delay the answers on a slow link. */
+const inFlightBytesMax = 256 * 1024;
+/** After this time without an acknowledgement, the publisher reports a trouble. */
+const stalledMs = 5_000;
 /** How long closing waits until the buffered changes are published. */
 const closeTimeoutMs = 1_000;
 /** Minimum time between two requests for a snapshot of the same shard. */
@@ -95,7 +96,9 @@ export class FlowPublisher implements AsyncDisposable {
   #ticks = 0;
   #messages = 0;
   #dropped = 0;
-  readonly #pumps = new Map<number, Promise<void>>();
+  #snapshotFlows = 0;
+  #inFlightBytes = 0;
+  readonly #pumps = new Map<number, { readonly window: SendWindow; readonly done: Promise<void> }>();
   readonly #waiting = new Map<Ticket, PromiseWithResolvers<bigint>>();
   /** Shards whose snapshot was requested within {@link snapshotPaceMs}. `again` is the reason of a later request. */
   readonly #asked = new Map<number, { readonly timer: NodeJS.Timeout; again?: string }>();
@@ -143,6 +146,17 @@ export class FlowPublisher implements AsyncDisposable {
     return this.#dropped;
   }
 
+  /** Flows in the pages of snapshots that were stored since the start. */
+  get snapshotFlows(): number {
+    return this.#snapshotFlows;
+  }
+
+  /** Present while messages have waited for so long that the trackers' table is out of date. */
+  get trouble(): string | undefined {
+    const isStalled = [...this.#pumps.values()].some(({ window }) => window.waitedMs >= stalledMs);
+    return isStalled ? `NATS has not stored this agent's flow events for more than ${stalledMs / 1_000} s` : undefined;
+  }
+
   /** Changes that wait to be published. */
   get buffered(): number {
     return this.#sequencer.buffered;
@@ -170,7 +184,7 @@ export class FlowPublisher implements AsyncDisposable {
     if (outcome === "overflow") this.#dropped++;
     if (outcome === "full") this.#pump(shard);
     else if (outcome === "buffered") this.#flushLater(shard, change.opens === true && change.state === "closed");
-    else this.#overflowed(shard);
+    else this.#replaceLost(shard, "were dropped because the buffer is full");
     return outcome;
   }
 
@@ -233,7 +247,7 @@ export class FlowPublisher implements AsyncDisposable {
       this.#pump(shard);
     }
     const timer = setTimeout(() => this.#closed.abort(new BusError("the publisher is closed")), closeTimeoutMs);
-    await Promise.all(this.#pumps.values());
+    await Promise.all([...this.#pumps.values()].map(({ done }) => done));
     clearTimeout(timer);
     this.#closed.abort(new BusError("the publisher is closed"));
     for (const waiting of this.#waiting.values()) waiting.reject(this.#closed.signal.reason);
@@ -311,25 +325,37 @@ export class FlowPublisher implements AsyncDisposable {
   #pump(shard: number): void {
     if (this.#pumps.has(shard) || this.#closed.signal.aborted) return;
     const first = this.#next(shard);
-    if (first !== undefined) this.#pumps.set(shard, this.#send(shard, first));
+    if (first === undefined) return;
+    const { bus, onError } = this.#options;
+    const { signal } = this.#closed;
+    const window = new SendWindow(first, {
+      take: (isIdle) => (isIdle ? this.#next(shard) : this.#sequencer.take(shard)),
+      prepare: (taken) => this.#prepare(taken),
+      hasRoom: () => bus.connected && this.#inFlightBytes < inFlightBytesMax,
+      onFlight: (bytes) => {
+        this.#inFlightBytes += bytes;
+      },
+      onStored: (taken, position) => this.#stored(taken, position),
+      onLost: (unsent) => {
+        this.#sequencer.lose(shard);
+        this.#replaceLost(shard, "were lost because NATS stored them out of order", unsent?.ticket);
+      },
+      onEnd: () => this.#pumps.delete(shard),
+      onError,
+      signal,
+    });
+    const done = window.run().catch((error: unknown) => {
+      if (!signal.aborted) throw error;
+    });
+    this.#pumps.set(shard, { window, done });
   }
 
-  async #send(shard: number, first: Taken): Promise<void> {
-    try {
-      for (let taken: Taken | undefined = first; taken !== undefined; taken = this.#next(shard)) {
-        const sequence = await this.#store(taken);
-        this.#messages++;
-        this.#published.add(shard);
-        this.#window.stored(sequence, performance.now());
-        if (taken.ticket !== undefined) this.#waiting.get(taken.ticket)?.resolve(sequence);
-        // Encoding a page takes a few milliseconds. Let other work run before the next one.
-        await nextTurn();
-      }
-    } catch (error) {
-      if (!this.#closed.signal.aborted) throw error;
-    } finally {
-      this.#pumps.delete(shard);
-    }
+  #stored({ batch: { shard, body }, ticket }: Taken, position: bigint): void {
+    this.#messages++;
+    if (body.kind === "snapshot-page") this.#snapshotFlows += body.rows.length;
+    this.#published.add(shard);
+    this.#window.stored(position, performance.now());
+    if (ticket !== undefined) this.#waiting.get(ticket)?.resolve(position);
   }
 
   #next(shard: number): Taken | undefined {
@@ -339,7 +365,7 @@ export class FlowPublisher implements AsyncDisposable {
     return this.#sequencer.take(shard);
   }
 
-  async #store({ batch }: Taken): Promise<bigint> {
+  async #prepare({ batch }: Taken): Promise<Sendable> {
     const { signal } = this.#closed;
     const hold = this.#options.hold?.();
     if (hold !== undefined) await abortable(hold, signal);
@@ -348,20 +374,16 @@ export class FlowPublisher implements AsyncDisposable {
       await this.#options.beforeEnds?.();
     const data = encodeFlowEventBatch(batch);
     const messageId = `${batch.instance} ${this.#boot} ${batch.shard} ${batch.sequence}`;
-    return await retry(() => this.#options.bus.publish(flowSubject(batch.shard), data, { messageId, signal }), {
-      signal,
-      initialMs: retryInitialMs,
-      maxMs: retryMaxMs,
-      onError: this.#options.onError,
-    });
+    const publish = (): Promise<bigint> =>
+      this.#options.bus.publish(flowSubject(batch.shard), data, { messageId, signal });
+    return { bytes: data.length, publish };
   }
 
-  #overflowed(shard: number): void {
-    for (const ticket of this.#sequencer.takeDropped())
-      this.#waiting
-        .get(ticket)
-        ?.reject(new BusError(`changes of shard ${shard} were dropped because the buffer is full`));
-    this.#askForSnapshot(shard, "changes were dropped because the buffer was full");
+  /** `unsent`: the ticket of a message that was taken and is dropped too. */
+  #replaceLost(shard: number, fate: string, unsent?: Ticket): void {
+    for (const ticket of [...this.#sequencer.takeDropped(), ...(unsent === undefined ? [] : [unsent])])
+      this.#waiting.get(ticket)?.reject(new BusError(`changes of shard ${shard} ${fate}`));
+    this.#askForSnapshot(shard, `changes ${fate}`);
   }
 
   #receiveResync(data: Uint8Array): void {

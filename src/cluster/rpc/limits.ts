@@ -15,6 +15,9 @@ export const connectTimeoutMs = 5_000;
 /** A client leaves a server that has accepted its connection and has not begun HTTP/2 after this time. */
 export const greetingTimeoutMs = 10_000;
 
+/** How much a tracker may send before its client confirms it. HTTP/2's default of 64 KiB is a thousand flows in a round trip. */
+export const trackerWindowBytes = 1024 * 1024;
+
 /** Length of an error message on the wire. All trailers together are limited to 8 KiB. */
 export const errorMessageCharactersMax = 2_000;
 

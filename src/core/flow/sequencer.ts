@@ -223,7 +223,7 @@ export class FlowSequencer {
     if (!paging && !this.#options.layouts.isMoving(index)) this.#append(index, { kind: "digest", flows, keyXor });
   }
 
-  /** Returns the next message of the shard with its sequence number. It must be stored before the next one is sent. */
+  /** Returns the next message of the shard with its sequence number. Messages must be stored in this order. */
   take(index: number): Taken | undefined {
     const shard = this.#shard(index);
     const draft = shard.drafts[0];
@@ -245,6 +245,11 @@ export class FlowSequencer {
       default:
         return draft satisfies never;
     }
+  }
+
+  /** A message that was taken is lost. Drops everything that waits for the shard, as a full buffer does. */
+  lose(index: number): void {
+    this.#dropPending(this.#shard(index));
   }
 
   /** Returns the tickets whose messages were dropped since the last call. */

@@ -92,6 +92,8 @@ export interface NodeStatus extends TroubleLists {
   readonly hosting?: HostingReport;
   /** Trackers do not know the newest connections, because the agent can't publish them. */
   readonly flowsUnpublished?: boolean;
+  /** Flows that the agent has published in snapshots or loaded from trackers since its start. */
+  readonly flowsTransferred?: number;
   /** Next hops of the host's IPv4 default routes. */
   readonly defaultHops?: readonly IpAddress[];
   readonly untracked?: readonly UntrackedReport[];

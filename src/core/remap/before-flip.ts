@@ -24,6 +24,7 @@ import { type RemapState, snapshotBarrierId, type Wait } from "./record.ts";
 import { judgeSegment, noteSegment } from "./segment-proof.ts";
 import { missingServerError, noteServing } from "./serving.ts";
 import { kernelOfSource } from "./source-loss.ts";
+import { noteTransfers, prolongedMs } from "./time-limit.ts";
 import {
   amend,
   awaiting,
@@ -72,7 +73,8 @@ export function observePreparing(before: StateIn<"preparing">, _event: EventOf<"
 function awaitingNodes(state: RemapState, waits: readonly Wait[], context: Context): RemapState {
   const { view, now, nodesArriving } = context;
   const isEarly = nodesArriving === true && waits.some(({ node }) => isUnheard(view.world, node));
-  return awaiting(isEarly ? amend(state, { enteredMs: now.monotonicMs }) : state, waits, context);
+  const timed = isEarly ? amend(state, { enteredMs: now.monotonicMs }) : state;
+  return noteTransfers(awaiting(timed, waits, context), context);
 }
 
 /**
@@ -135,8 +137,9 @@ function failureOf(state: RemapState, context: Context, boundMs: number): BatonE
     faultOf(state, context.view);
   if (fault !== undefined) return fault;
   const { waits } = state.live;
-  if (waits.length === 0 || waitedMs(state, context) < boundMs) return undefined;
-  return timeoutError(waits, boundMs, [state.record.source, state.record.target]);
+  const limitMs = prolongedMs(state, boundMs);
+  if (waits.length === 0 || waitedMs(state, context) < limitMs) return undefined;
+  return timeoutError(waits, limitMs, [state.record.source, state.record.target]);
 }
 
 /**

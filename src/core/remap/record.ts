@@ -220,6 +220,8 @@ export interface RemapLive {
   readonly isCountPending?: boolean;
   /** When this coordinator started to wait in the current phase, monotonic milliseconds; absent before that. */
   readonly enteredMs?: number;
+  /** The awaited agents' counts of transferred flows, and when one has changed last, monotonic milliseconds; see time-limit.ts. */
+  readonly transfers?: { readonly counts: ReadonlyMap<string, number>; readonly advancedMs?: number };
   /** The record was read from the store, so the previous leader may have been one stage further. */
   readonly resumed: boolean;
   /** The store has an earlier stage of the switch. */

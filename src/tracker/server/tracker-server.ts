@@ -103,6 +103,8 @@ async function* list(tracker: Tracker, request: ListFlowsRequest, context: CallC
   const replica = await caughtUp(tracker, shard, asked.value.atLeast, context);
   checkPlace(tracker, replica, asked.value.address, asked.value.layout);
   const positions = [{ shard: replica.shard, sequence: replica.table.sequence }];
+  const reason = request.notices ? replica.whyBehind(asked.value.owner) : undefined;
+  if (reason !== undefined) yield { flows: [], positions, behind: `the tracker ${tracker.name} ${reason}` };
   let left = asked.value.limit;
   for (const { items } of pagesOf(replica.table.flowsOf(asked.value))) {
     const flows = items.slice(0, left);

@@ -14,7 +14,7 @@ function health(bus: { trouble: string | undefined }, ...privateAddresses: strin
     devices: () => devices,
     defaultHops: () => [ip("10.77.0.1")],
     untrackedPorts: () => [],
-    bus,
+    publishingTrouble: () => bus.trouble,
   });
 }
 

@@ -31,6 +31,8 @@ export interface FakeCluster {
   readonly watched?: readonly Remap[];
   readonly preview?: RemapPreview;
   readonly flows?: readonly Flow[];
+  /** Why the tracker that lists them is behind. */
+  readonly behind?: string;
   /** The instance that the address is mapped to. Default: vm-a. */
   readonly holder?: string;
   /** What the coordinator says about vm-a, in addition. */
@@ -166,6 +168,7 @@ function trackerMethods(fake: FakeCluster, asked: Asked[], bugs: unknown[]) {
   const listFlows = streamHandler(
     async function* (request: ListFlowsRequest) {
       asked.push({ method: "listFlows", request });
+      if (fake.behind !== undefined) yield { flows: [], positions: [], behind: fake.behind };
       for (const one of fake.flows ?? []) yield { flows: [flowToProto(one)], positions: [] };
     },
     (error) => bugs.push(error),

@@ -78,6 +78,7 @@ import {
   isRefusedRepeat,
   isUnknownCall,
   LeaderCalls,
+  type ListOptions,
   lackOfOption,
   removed,
   throwFailedChange,
@@ -493,12 +494,19 @@ export class BatonClient implements Disposable {
   }
 
   /** Yields pages as they arrive. */
-  async *listFlows(filter: FlowFilter, options?: CallOptions): AsyncGenerator<Flow[], void, undefined> {
+  async *listFlows(filter: FlowFilter, options?: ListOptions): AsyncGenerator<Flow[], void, undefined> {
     const { address, owner, peer, limit } = filter;
     const request = { address, owner: owner ?? "", peer: peer ?? "", limit: limit ?? 0, atLeast: [], of: undefined };
     const bounds = { ...options, resumable: false };
-    for await (const page of this.#calls.stream(TrackerServiceClient, "listFlows", request, bounds))
-      yield page.flows.map((flow) => valid(decode(() => readFlow("flow", flow))));
+    for await (const page of this.#calls.stream(
+      TrackerServiceClient,
+      "listFlows",
+      { ...request, notices: true },
+      bounds,
+    )) {
+      if (page.behind !== undefined) options?.onBehind?.(page.behind);
+      if (page.flows.length > 0) yield page.flows.map((flow) => valid(decode(() => readFlow("flow", flow))));
+    }
   }
 
   /** The numbers of flows by address and owner, of one address or of all. */

@@ -17,7 +17,7 @@ import { endpointForms, parseEndpoint } from "../../../runtime/endpoint.ts";
 import { withResolvers } from "../../../runtime/with-resolvers.ts";
 import { Identity } from "../../authority/identity.ts";
 import { ownIdentity } from "../../authority/own-identity.ts";
-import { keepaliveTimeMs, keepaliveTimeoutMs, messageBytesMax } from "../limits.ts";
+import { keepaliveTimeMs, keepaliveTimeoutMs, messageBytesMax, trackerWindowBytes } from "../limits.ts";
 import { limitAttempts } from "./connection-attempt.ts";
 import { MemberCredentials } from "./secure-channel.ts";
 import { tlsCredentials } from "./tls-credentials.ts";
@@ -30,6 +30,9 @@ export interface ClientConstructor<C extends Client> {
 
 const reconnectInitialMs = 100;
 const reconnectMaxMs = 2_000;
+
+/** For {@link dial}: a connection that carries many flows, perhaps over a long distance. */
+export const wideWindow: Partial<ClientOptions> = { "grpc-node.flow_control_window": trackerWindowBytes };
 
 /** PEM texts. */
 export interface TlsOptions {

@@ -21,6 +21,11 @@ export interface CallOptions {
   readonly timeoutMs?: number;
 }
 
+export interface ListOptions extends CallOptions {
+  /** Called with the reason if a tracker answers from a table that may be out of date. */
+  readonly onBehind?: (reason: string) => void;
+}
+
 export class LeaderCalls implements Disposable {
   readonly #failover: Failover;
   readonly #signal: AbortSignal;

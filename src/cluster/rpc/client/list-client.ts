@@ -5,20 +5,21 @@ import { positionsToProto, readFlow } from "../codec/flow-codec.ts";
 import { addressShardToProto } from "../codec/layout-codec.ts";
 import { serverStream } from "./client.ts";
 import { ListedFlows } from "./moving-flows.ts";
-import type { AddressShards, Bounds, TrackerDirectory } from "./tracker-directory.ts";
-import { type ListQuery, layoutAttemptsMax } from "./tracker-queries.ts";
+import { type AddressShards, type Bounds, leftMs, type TrackerDirectory } from "./tracker-directory.ts";
+import { type ListOptions, type ListQuery, layoutAttemptsMax } from "./tracker-queries.ts";
 
 /** A flow that moves to another shard meanwhile is listed once. */
 export async function* listFlows(
   directory: TrackerDirectory,
   query: ListQuery,
   bounds: Bounds,
+  options: ListOptions,
 ): AsyncGenerator<Flow[], void, undefined> {
   for (let attempt = 1; ; attempt++) {
-    const of = await directory.shardsFor(query.address, query.atLeast ?? [], bounds);
+    const of = await directory.shardsFor(query.address, query.atLeast ?? [], reaching(bounds, options));
     let listed = 0;
     try {
-      for await (const flows of listOnce(directory, query, of, bounds)) {
+      for await (const flows of listOnce(directory, query, of, bounds, options)) {
         listed += flows.length;
         yield flows;
       }
@@ -35,6 +36,7 @@ async function* listOnce(
   query: ListQuery,
   of: AddressShards,
   bounds: Bounds,
+  options: ListOptions,
 ): AsyncGenerator<Flow[], void, undefined> {
   const listed = new ListedFlows(of.layout, await directory.shards(bounds));
   let left = query.limit ?? Number.POSITIVE_INFINITY;
@@ -47,11 +49,14 @@ async function* listOnce(
       limit: query.limit ?? 0,
       atLeast: positionsToProto(query.atLeast ?? []),
       of: addressShardToProto({ shard, layout: of.layout }),
+      notices: options.onBehind !== undefined,
     };
-    const pages = directory.stream(shard, bounds, (client, signal, deadlineMs) =>
-      serverStream(client, "listFlows", request, { signal, deadlineMs }),
+    const pages = directory.stream(shard, reaching(bounds, options), (client, signal) =>
+      serverStream(client, "listFlows", request, { signal, deadlineMs: leftMs(bounds) }),
     );
     for await (const page of pages) {
+      if (page.behind !== undefined) options.onBehind?.(page.behind);
+      if (page.flows.length === 0) continue;
       const flows = page.flows
         .map((flow) => readFlow("flow", flow))
         .filter((flow) => listed.isNew(flow, shard))
@@ -61,4 +66,9 @@ async function* listOnce(
       if (left === 0) return;
     }
   }
+}
+
+/** The limits for finding a tracker that answers. Its answer may take longer. */
+function reaching(bounds: Bounds, { reachWithinMs = Number.POSITIVE_INFINITY }: ListOptions): Bounds {
+  return { ...bounds, endMs: Math.min(bounds.endMs, performance.now() + reachWithinMs) };
 }

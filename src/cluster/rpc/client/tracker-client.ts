@@ -19,6 +19,7 @@ import type {
   CountQuery,
   CountsByShard,
   FlowCounts,
+  ListOptions,
   ListQuery,
   WatchEvent,
   WatchQuery,
@@ -57,8 +58,8 @@ export class TrackerClient implements Disposable {
   }
 
   /** All matching flows, in pages. Each shard of the address is read as of one moment. */
-  list(query: ListQuery, options: CallOptions = {}): AsyncGenerator<Flow[], void, undefined> {
-    return listFlows(this.#directory, query, boundsOf(options));
+  list(query: ListQuery, options: ListOptions = {}): AsyncGenerator<Flow[], void, undefined> {
+    return listFlows(this.#directory, query, boundsOf(options), options);
   }
 
   /**

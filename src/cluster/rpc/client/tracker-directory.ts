@@ -20,7 +20,7 @@ import { TrackerServiceClient } from "../../gen/baton/v1/tracker.ts";
 import { fromServiceError, isUnreachable, type ReceivedError } from "../codec/errors.ts";
 import { readAssignment } from "../codec/flow-codec.ts";
 import { readReport } from "../codec/replica-codec.ts";
-import { dial, unary } from "./client.ts";
+import { dial, unary, wideWindow } from "./client.ts";
 import { hedge } from "./hedge.ts";
 
 /** The limits of a call. */
@@ -350,7 +350,7 @@ export class TrackerDirectory implements Disposable {
   }
 
   #use(endpoint: string): Disposable & { readonly client: TrackerServiceClient } {
-    const peer = this.#peers.get(endpoint) ?? { client: dial(TrackerServiceClient, endpoint), uses: 0 };
+    const peer = this.#peers.get(endpoint) ?? { client: dial(TrackerServiceClient, endpoint, wideWindow), uses: 0 };
     this.#peers.set(endpoint, peer);
     peer.uses++;
     return {

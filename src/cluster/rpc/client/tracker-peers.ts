@@ -9,7 +9,7 @@ import { TrackerServiceClient } from "../../gen/baton/v1/tracker.ts";
 import { readAssignment } from "../codec/flow-codec.ts";
 import { readReport } from "../codec/replica-codec.ts";
 import { rowBytesMax, transferRowsMax } from "../tracker-limits.ts";
-import { dial, serverStream, unary } from "./client.ts";
+import { dial, serverStream, unary, wideWindow } from "./client.ts";
 
 const reportDeadlineMs = 2_000;
 /**
@@ -84,7 +84,7 @@ export class TrackerPeers implements Peers, Disposable {
 
   #connect(endpoint: string): Disposable & { readonly client: TrackerServiceClient } {
     const known = this.#connections.get(endpoint);
-    const connection = known ?? { client: dial(TrackerServiceClient, endpoint), calls: 0, idle: undefined };
+    const connection = known ?? { client: dial(TrackerServiceClient, endpoint, wideWindow), calls: 0, idle: undefined };
     this.#connections.set(endpoint, connection);
     clearTimeout(connection.idle);
     connection.calls++;

@@ -15,6 +15,13 @@ export interface CallOptions {
   readonly deadlineMs?: number;
 }
 
+export interface ListOptions extends CallOptions {
+  /** How long trackers that can't be reached are tried. Default: until the deadline. */
+  readonly reachWithinMs?: number;
+  /** Called with the reason if the table that answers may be out of date. */
+  readonly onBehind?: (reason: string) => void;
+}
+
 export interface ListQuery {
   readonly address: IpAddress;
   readonly owner?: string;

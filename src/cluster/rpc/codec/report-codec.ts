@@ -153,6 +153,7 @@ export function statusToProto(status: NodeStatus): NodeStatusMessage {
     hosting: status.hosting && { ...status.hosting, shards: [...status.hosting.shards] },
     ...troublesToProto(status),
     flowsUnpublished: status.flowsUnpublished ?? false,
+    flowsTransferred: BigInt(status.flowsTransferred ?? 0),
     defaultHops: [...(status.defaultHops ?? [])],
     devices: (status.devices ?? []).map(deviceToProto),
     untracked: (status.untracked ?? []).map(({ address, ports }) => ({ address, ports: [...ports] })),
@@ -202,6 +203,9 @@ export function statusFromProto(message: NodeStatusMessage): Result<NodeStatus, 
     ...readTroubles(message),
     ...(message.devices.length > 0 && { devices: readList("devices", message.devices, limits.devicesMax, readDevice) }),
     ...(message.flowsUnpublished && { flowsUnpublished: true }),
+    ...(message.flowsTransferred > 0n && {
+      flowsTransferred: readCount("flows_transferred", message.flowsTransferred),
+    }),
     ...(message.defaultHops.length > 0 && {
       defaultHops: readList("default_hops", message.defaultHops, limits.addressesPerDeviceMax, (text, field) =>
         readAddress(field, text),

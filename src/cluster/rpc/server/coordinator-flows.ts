@@ -5,6 +5,7 @@ import type { Result } from "../../../core/api/result.ts";
 import { type IpAddress, parseIpAddress } from "../../../core/flow/address.ts";
 import { shardsMax } from "../../../core/flow/events.ts";
 import type { Assignment as ShardAssignment } from "../../../core/placement/assignment.ts";
+import { systemClock } from "../../../runtime/clock.ts";
 import {
   type Assignment,
   type BarrierRequest,
@@ -22,6 +23,7 @@ import {
 } from "../../gen/baton/v1/tracker.ts";
 import type { TrackerClient } from "../client/tracker-client.ts";
 import type { CallOptions } from "../client/tracker-queries.ts";
+import { causeOf, fromServiceError, isUnreachable } from "../codec/errors.ts";
 import { FieldFault, readAddress, readInteger, readList, readName } from "../codec/fields.ts";
 import { assignmentToProto, flowToProto, positionsToProto, readPositions } from "../codec/flow-codec.ts";
 import { lookupResponse } from "../codec/lookup-answers.ts";
@@ -31,6 +33,12 @@ import type { Service } from "./server.ts";
 
 /** Longest duration of a call, so that a call without a deadline does not wait forever for an offline tracker. */
 const deadlineMaxMs = 30_000;
+/** Share of the caller's time that the trackers get. The rest is left for telling the caller that they have not answered. */
+const trackersShare = 0.9;
+/** How long a listing without a deadline tries to reach a tracker. */
+const reachWithinMs = 5_000;
+const firstPageMs = 1_000;
+const emptyPage: FlowPage = { flows: [], positions: [] };
 
 const trackersOnly: DetailedError = {
   code: "UNSUPPORTED",
@@ -108,8 +116,28 @@ async function* list(
   };
   const taken = await snapshot?.(query.address);
   if (taken?.ok === false) throw new Refusal(taken.error);
-  for await (const flows of trackers.list(query, optionsOf(context)))
-    yield { flows: flows.map(flowToProto), positions: [] };
+  const reasons: string[] = [];
+  const patience = Number.isFinite(context.deadlineMs) ? {} : { reachWithinMs };
+  const onBehind = (reason: string): void => void reasons.push(reason);
+  const pages = trackers.list(query, { ...optionsOf(context), ...patience, ...(request.notices && { onBehind }) });
+  try {
+    const first = pages.next();
+    // Without a first page, the caller would conclude that the coordinator does not answer.
+    if (request.notices && (await takesLonger(first, firstPageMs))) yield emptyPage;
+    for (let page = await first; ; page = await pages.next()) {
+      for (const behind of reasons.splice(0)) yield { ...emptyPage, behind };
+      if (page.done) return;
+      yield { ...emptyPage, flows: page.value.map(flowToProto) };
+    }
+  } finally {
+    await pages.return();
+  }
+}
+
+async function takesLonger(work: Promise<unknown>, ms: number): Promise<boolean> {
+  const late = Promise.withResolvers<boolean>();
+  using _timer = systemClock.after(ms, () => late.resolve(true));
+  return await Promise.race([work.then(() => false), late.promise]);
 }
 
 /** Sends no positions to the caller, so a watch through a coordinator always begins with a snapshot. */
@@ -167,7 +195,7 @@ async function barrier(
 }
 
 function optionsOf({ signal, deadlineMs }: CallContext): CallOptions {
-  const leftMs = Math.max(1, Math.min(deadlineMaxMs, deadlineMs - Date.now()));
+  const leftMs = Math.max(1, Math.min(deadlineMaxMs, Math.trunc((deadlineMs - Date.now()) * trackersShare)));
   return { signal, deadlineMs: leftMs };
 }
 
@@ -187,7 +215,11 @@ async function* streamed<T>(pages: AsyncGenerator<T, void, undefined>): AsyncGen
   }
 }
 
-/** An invalid request is refused with INVALID_ARGUMENT. */
+/** An invalid request is refused with INVALID_ARGUMENT. Silent trackers are named, so that the caller does not blame the coordinator. */
 function errorForCaller(error: unknown): unknown {
-  return error instanceof FieldFault ? new Refusal({ code: "INVALID_ARGUMENT", message: error.message }) : error;
+  if (error instanceof FieldFault) return new Refusal({ code: "INVALID_ARGUMENT", message: error.message });
+  const received = fromServiceError(error);
+  if (!isUnreachable(received)) return error;
+  const message = `no tracker has answered the coordinator (${causeOf(received)}): check the trackers with  baton status`;
+  return new Refusal({ code: "TRACKER_BEHIND", message });
 }

@@ -297,6 +297,15 @@ describe("baton flows", () => {
     expect(await baton(["flows", address, "--json"], setup.env)).toEqual({ code: 1, err: reason, out: "[]\n" });
   });
 
+  it("says that the tracker's table is behind (B6)", async () => {
+    await using setup = await setUp({ behind: "the tracker t1 is rebuilding shard 3" });
+    expect(await baton(["flows", address], setup.env)).toEqual({
+      code: 1,
+      err: "The list may be out of date: the tracker t1 is rebuilding shard 3\n",
+      out: "The open connections are not known.\n",
+    });
+  });
+
   it("lists what is known, with a note that connections may be missing", async () => {
     await using setup = await setUp({ instance, flows: [flow] });
     const found = await baton(["flows", address], setup.env);

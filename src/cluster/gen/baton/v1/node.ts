@@ -777,6 +777,8 @@ export interface NodeStatus {
   troubleCauses: string[];
   /** The agent can't publish its flow events, so trackers do not know its newest connections. */
   flowsUnpublished: boolean;
+  /** Flows that the agent has published in snapshots or loaded from trackers since its start. While it grows, remaps wait longer. */
+  flowsTransferred: bigint;
   /** Next hops of the host's IPv4 default routes. Agents only; empty: not known. */
   defaultHops: string[];
   /** The floating addresses in the agent's configuration. Agents only. */
@@ -6187,6 +6189,7 @@ function createBaseNodeStatus(): NodeStatus {
     troubles: [],
     troubleCauses: [],
     flowsUnpublished: false,
+    flowsTransferred: 0n,
     defaultHops: [],
     floating: [],
     progress: [],
@@ -6248,6 +6251,12 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     }
     if (message.flowsUnpublished !== false) {
       writer.uint32(96).bool(message.flowsUnpublished);
+    }
+    if (message.flowsTransferred !== 0n) {
+      if (BigInt.asUintN(64, message.flowsTransferred) !== message.flowsTransferred) {
+        throw new globalThis.Error("value provided for field message.flowsTransferred of type uint64 too large");
+      }
+      writer.uint32(760).uint64(message.flowsTransferred);
     }
     for (const v of message.defaultHops) {
       writer.uint32(106).string(v!);
@@ -6421,6 +6430,14 @@ export const NodeStatus: MessageFns<NodeStatus> = {
             }
 
             message.flowsUnpublished = reader.bool();
+            continue;
+          }
+          case 95: {
+            if (tag !== 760) {
+              break;
+            }
+
+            message.flowsTransferred = reader.uint64() as bigint;
             continue;
           }
           case 13: {
@@ -6601,6 +6618,9 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     message.troubles = object.troubles?.map((e) => e) || [];
     message.troubleCauses = object.troubleCauses?.map((e) => e) || [];
     message.flowsUnpublished = object.flowsUnpublished ?? false;
+    message.flowsTransferred = (object.flowsTransferred !== undefined && object.flowsTransferred !== null)
+      ? BigInt(object.flowsTransferred)
+      : 0n;
     message.defaultHops = object.defaultHops?.map((e) => e) || [];
     message.floating = object.floating?.map((e) => FloatingReport.fromPartial(e)) || [];
     message.progress = object.progress?.map((e) => ProgressReport.fromPartial(e)) || [];

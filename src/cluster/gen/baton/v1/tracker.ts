@@ -161,13 +161,19 @@ export interface ListFlowsRequest {
   limit: number;
   atLeast: ShardPosition[];
   /** For trackers: the shard of the address that is queried. Each shard of an address takes a call of its own. */
-  of: AddressShard | undefined;
+  of:
+    | AddressShard
+    | undefined;
+  /** The caller accepts pages without flows. They carry FlowPage.behind, or show that a coordinator waits for the trackers. */
+  notices?: boolean | undefined;
 }
 
 export interface FlowPage {
   flows: Flow[];
   /** Positions in the event stream as of which this page was read. */
   positions: ShardPosition[];
+  /** Why the tracker's table may lack flows, or still have ended ones. Only with ListFlowsRequest.notices. */
+  behind?: string | undefined;
 }
 
 export interface WatchFlowsRequest {
@@ -1226,7 +1232,7 @@ export const FlowUnknown: MessageFns<FlowUnknown> = {
 };
 
 function createBaseListFlowsRequest(): ListFlowsRequest {
-  return { address: "", owner: "", peer: "", limit: 0, atLeast: [], of: undefined };
+  return { address: "", owner: "", peer: "", limit: 0, atLeast: [], of: undefined, notices: undefined };
 }
 
 export const ListFlowsRequest: MessageFns<ListFlowsRequest> = {
@@ -1248,6 +1254,9 @@ export const ListFlowsRequest: MessageFns<ListFlowsRequest> = {
     }
     if (message.of !== undefined) {
       AddressShard.encode(message.of, writer.uint32(50).fork()).join();
+    }
+    if (message.notices !== undefined) {
+      writer.uint32(56).bool(message.notices);
     }
     return writer;
   },
@@ -1313,6 +1322,14 @@ export const ListFlowsRequest: MessageFns<ListFlowsRequest> = {
             message.of = AddressShard.decode(reader, reader.uint32());
             continue;
           }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.notices = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1336,12 +1353,13 @@ export const ListFlowsRequest: MessageFns<ListFlowsRequest> = {
     message.limit = object.limit ?? 0;
     message.atLeast = object.atLeast?.map((e) => ShardPosition.fromPartial(e)) || [];
     message.of = (object.of !== undefined && object.of !== null) ? AddressShard.fromPartial(object.of) : undefined;
+    message.notices = object.notices ?? undefined;
     return message;
   },
 };
 
 function createBaseFlowPage(): FlowPage {
-  return { flows: [], positions: [] };
+  return { flows: [], positions: [], behind: undefined };
 }
 
 export const FlowPage: MessageFns<FlowPage> = {
@@ -1351,6 +1369,9 @@ export const FlowPage: MessageFns<FlowPage> = {
     }
     for (const v of message.positions) {
       ShardPosition.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.behind !== undefined) {
+      writer.uint32(26).string(message.behind);
     }
     return writer;
   },
@@ -1384,6 +1405,14 @@ export const FlowPage: MessageFns<FlowPage> = {
             message.positions.push(ShardPosition.decode(reader, reader.uint32()));
             continue;
           }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.behind = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1403,6 +1432,7 @@ export const FlowPage: MessageFns<FlowPage> = {
     const message = createBaseFlowPage();
     message.flows = object.flows?.map((e) => Flow.fromPartial(e)) || [];
     message.positions = object.positions?.map((e) => ShardPosition.fromPartial(e)) || [];
+    message.behind = object.behind ?? undefined;
     return message;
   },
 };

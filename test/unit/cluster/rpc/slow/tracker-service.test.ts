@@ -5,6 +5,7 @@ import { createServer, connect as openSocket, type Socket } from "node:net";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { TrackerServiceClient, type WatchFlowsRequest } from "../../../../../src/cluster/gen/baton/v1/tracker.ts";
+import { BatonClient } from "../../../../../src/cluster/rpc/client/baton-client.ts";
 import { dial, serverStream, unary } from "../../../../../src/cluster/rpc/client/client.ts";
 import { TrackerClient } from "../../../../../src/cluster/rpc/client/tracker-client.ts";
 import { TrackerPeers } from "../../../../../src/cluster/rpc/client/tracker-peers.ts";
@@ -201,6 +202,43 @@ describe("trackers", () => {
     using late = new TrackerClient([`unix:${join(directory.path, "gone")}`], [endpoint]);
     const sequence = await speaker.say(changes(rowOf(1)));
     expect(await late.lookup([keyOf(1)], [{ shard, sequence }])).toEqual([{ kind: "owned", flow: flowOf(1, "vm-a") }]);
+  });
+
+  /** Lists the flows through a coordinator, as `baton flows` does. */
+  const listThroughCoordinator = async (owner?: string): Promise<{ flows: number; behind: string[] }> => {
+    const endpoint = `unix:${join(directory.path, "coordinator")}`;
+    const onBug = (error: unknown) => bugs.push(error);
+    const service = coordinatorFlowService({ trackers: client, assignment: async () => assignment, onBug });
+    await using _coordinator = await serveGrpc({ endpoints: [endpoint], services: [service], signal });
+    using caller = new BatonClient([endpoint]);
+    const found = { flows: 0, behind: [] as string[] };
+    const onBehind = (reason: string) => void found.behind.push(reason);
+    for await (const page of caller.listFlows({ address: publicAddress, ...(owner && { owner }) }, { onBehind }))
+      found.flows += page.length;
+    return found;
+  };
+
+  test("say in a listing that their table is behind, and why", async () => {
+    const say = async (port: number) => client.barrier([{ shard, sequence: await speaker.say(changes(rowOf(port))) }]);
+    await say(1);
+    await expect.poll(() => listThroughCoordinator(), { timeout: 20_000 }).toEqual({ flows: 1, behind: [] });
+    speaker.lose();
+    await say(2);
+    const missed = expect.stringMatching(/^the tracker tracker\d has missed events of vm-a/);
+    await expect.poll(() => listThroughCoordinator(), { timeout: 20_000 }).toEqual({ flows: 2, behind: [missed] });
+    expect(await listThroughCoordinator("vm-b")).toEqual({ flows: 0, behind: [] });
+    bus.setConnected(false);
+    const cutOff = expect.stringContaining("has no connection to NATS");
+    expect(await listThroughCoordinator("vm-b")).toEqual({ flows: 0, behind: [cutOff] });
+  });
+
+  test("are named in place of the coordinator if none of them answers a listing", { timeout: 60_000 }, async () => {
+    for (const name of names) await stopTracker(name);
+    await expect(listThroughCoordinator()).rejects.toMatchObject({
+      code: "TRACKER_BEHIND",
+      unreachable: false,
+      message: expect.stringMatching(/^no tracker has answered the coordinator .*tracker\d/),
+    });
   });
 
   test("report whether a flow is live, closed or absent, and its owner", async () => {
