@@ -102,6 +102,7 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
     const tries = resources.use(new PortTries(config, systemClock));
     const handlers = {
       ...clientHandlers({ agent, edges, pace, log }),
+      onAdmission: (isAdmitted: boolean) => flowEvents.nameHold.note(isAdmitted),
       ownersOf: flows.ownersOf,
       tryPorts: tries.run.bind(tries),
     };
@@ -160,6 +161,7 @@ function openAgent(
     unknownPackets,
     followSets,
     barriers,
+    publisher: flowEvents.publisher,
     drainWatch,
     progressWatch,
     oldPaths: watchOldPaths(surroundings, resources),
@@ -312,7 +314,7 @@ function relayClientsOf(
 
 function healthOf(
   { config, kernel, floating, log }: Surroundings,
-  { bus }: FlowEvents,
+  { bus, publisher }: FlowEvents,
   tracking: Tracking,
   keeper: ClaimKeeper,
   resources: AsyncDisposableStack,
@@ -340,7 +342,7 @@ function healthOf(
     defaultHops,
     untrackedPorts,
     others,
-    bus,
+    publishingTrouble: () => bus.trouble ?? publisher.trouble,
   });
 }
 

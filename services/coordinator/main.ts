@@ -34,6 +34,7 @@ import { LostConnections } from "../../src/coordinator/events/lost-connections.t
 import { Publishing } from "../../src/coordinator/events/publishing.ts";
 import { ClusterCalls } from "../../src/coordinator/requests/cluster-calls.ts";
 import { controlStatus } from "../../src/coordinator/requests/control-status.ts";
+import { drainedInstances } from "../../src/coordinator/shards/hosts.ts";
 import { adoptLostEpochs } from "../../src/coordinator/shards/lost-epochs.ts";
 import { placeShards } from "../../src/coordinator/shards/placing.ts";
 import { settleLayouts } from "../../src/coordinator/shards/settling.ts";
@@ -96,7 +97,7 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
   const store = new Store(config, bus, log);
   const publishing = new Publishing({ config, bus, layout, processId, store, metrics, clock, random, log });
   const parts = { config, bus, store, renewal, trackers, processId, endpoint, publishing, metrics, clock, log };
-  const coordinator: Coordinator = assemble(parts, () => authority);
+  const coordinator: Coordinator = assemble(parts, () => ({ authority, membership }));
   const onBug = (error: unknown): void => log.error({ error }, "a call failed");
   await using membership = await openMembership(config, endpoint, log);
   membership.register(metrics.registry);
@@ -104,10 +105,9 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
   const trackerEndpoints = presentEndpoints("trackers", config.trackers);
   const members = { membership, revoked: (): ReadonlySet<string> | undefined => authority?.revokedNodes };
   const calls = new ClusterCalls({ ...parts, ...members, coordinator, epochs, peers, trackerEndpoints, audit });
-  const hasLeader = (): boolean => coordinator.settled;
   const clocks = new ClockReadings(clock);
-  const { authority, control } =
-    (await openAuthority({ config, bus, membership, endpoint, hasLeader, audit, log }, clocks)) ?? {};
+  const ofControl = { config, bus, membership, endpoint, hasLeader: () => coordinator.settled, audit, log };
+  const { authority, control } = (await openAuthority(ofControl, clocks, () => coordinator.storedNodes)) ?? {};
   await using disks = watchDisks(parts, control?.keeper);
   membership.publishTrouble(() => disks.trouble() ?? publishing.trouble);
   using proxy = new LeaderProxy(() => (coordinator.leader === undefined ? coordinator.otherLeader() : undefined));
@@ -131,6 +131,7 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
     ],
     onRefused: refusedCalls(audit, log),
     clocks,
+    wasForgotten: (serial) => authority?.ephemeralHosts.wasForgotten(serial) === true,
     signal,
     ready: () => ready().length === 0,
   });
@@ -207,10 +208,12 @@ async function place(parts: PlaceParts, signal: AbortSignal): Promise<void> {
   const reports = (stop: AbortSignal) => calls.reports(stop);
   const assignmentAt = peers.assignment.bind(peers);
   const trackers = { epochs, membership, peers, revoked, firstTrackers: config.hosting ? [] : config.trackers };
+  const leadership = { leads: () => leader() !== undefined, otherLeader: () => coordinator.otherLeader() };
+  const duty = { leadership, drained: () => drainedInstances(leader()?.cluster) };
   const dedicated = liveEndpoints("trackers", config.trackers);
   await Promise.all([
     adoptLostEpochs({ epochs, reports, assignmentAt, dedicated, clock, log }, signal),
-    placeShards({ name, shards, ...trackers, bus, log, clock, random, onMove, ...begin }, signal),
+    placeShards({ name, shards, ...trackers, ...duty, bus, log, clock, random, onMove, ...begin }, signal),
     settleLayouts({ name, epochs, bus, leader, reports, clock, log }, signal),
   ]);
 }
@@ -228,12 +231,25 @@ interface CoreParts {
   readonly log: Logger;
 }
 
-function assemble(parts: CoreParts, authority: () => ClusterAuthority | undefined): Coordinator {
+/** They are set up after the coordinator. */
+interface LaterParts {
+  readonly authority: ClusterAuthority | undefined;
+  readonly membership: ClusterMembership;
+}
+
+function assemble(parts: CoreParts, later: () => LaterParts): Coordinator {
   const { config, bus, store, renewal, trackers, processId, endpoint, publishing, metrics, log } = parts;
   return new Coordinator({
     renewal,
-    sealKey: async (stop) => await authority()?.receipts.secret(stop),
-    revokedNodes: () => authority()?.revokedNodes,
+    sealKey: async (stop) => await later().authority?.receipts.secret(stop),
+    revokedNodes: () => later().authority?.revokedNodes,
+    ephemeralHosts: () => later().authority?.ephemeralHosts,
+    gossiping: () =>
+      new Set(
+        later()
+          .membership.members()
+          .flatMap(({ name, state }) => (state === "alive" ? name : [])),
+      ),
     name: config.name,
     process: processId,
     shards: config.shards,

@@ -8,6 +8,7 @@ export const causes = {
 
   // Refusals. Their ErrorCode says what kind of refusal it is.
   revoked: "The caller's certificate is revoked.",
+  token: "A reusable token has ended, has reached its limit, or does not allow the name.",
   clock: "A certificate is not valid at the time that the other host's clock shows.",
   role: "The caller's role may not make the call.",
   certificate: "The caller has no certificate of this cluster.",
@@ -51,6 +52,7 @@ export const causes = {
   "node-fault": "The node has refused its desired state, or could not apply a part of it.",
   "flows-unpublished": "The agent can't publish flow events.",
   "private-address": "A private address is missing, outside the fabric, or also at another host.",
+  "name-in-use": "Another host has asked for the node's name. The refusal of that host has this cause too.",
   "default-route": "The default route does not lead to a gateway.",
   disk: "A disk is full or can't be written.",
   takeover: "The host has taken an address over, or can't take one.",
@@ -59,6 +61,7 @@ export const causes = {
   edge: "The edge does not have an address where baton has it.",
   "no-standby": "The holder works, but an address of it has no healthy standby.",
   "failover-blocked": "An address can't fail over for another reason.",
+  "failover-aborted": "The holder of an address has failed, and its last failover has aborted.",
   "clients-unserved": "Clients are refused, or get no answer, at a port that was served before the address moved here.",
   bypassed: "A remap sends new connections past the instance.",
 } as const;

@@ -133,6 +133,8 @@ export interface RemapRecord {
   /** Ids of the remaps that move the other addresses of the group. */
   readonly companions?: readonly string[];
   readonly failover?: Failover;
+  /** The failover has stopped waiting for the flow table; see table-waits.ts. */
+  readonly withoutTrackers?: true;
   /** When the target took the address over by itself. The phases began later, when a leader learnt of that. */
   readonly takenOverAtMs?: number;
   /** The moving ports that the source served when the remap was requested. Absent: none, or not known. */
@@ -190,6 +192,8 @@ export interface Wait {
   readonly kind: "node" | "proof" | "size" | "tracker" | "edge" | "packets" | "check" | "share" | "group";
   /** Absent: the cause that follows from `kind`. */
   readonly cause?: Cause;
+  /** A failover goes on without this after a short time; see table-waits.ts. */
+  readonly isOptional?: true;
   /** The wait ends by itself after this time. It must be the only one of its step. */
   readonly forMs?: number;
   /** When that time has passed, by the monotonic clock. The wall clock may jump. */
@@ -216,6 +220,8 @@ export interface RemapLive {
   readonly isCountPending?: boolean;
   /** When this coordinator started to wait in the current phase, monotonic milliseconds; absent before that. */
   readonly enteredMs?: number;
+  /** The awaited agents' counts of transferred flows, and when one has changed last, monotonic milliseconds; see time-limit.ts. */
+  readonly transfers?: { readonly counts: ReadonlyMap<string, number>; readonly advancedMs?: number };
   /** The record was read from the store, so the previous leader may have been one stage further. */
   readonly resumed: boolean;
   /** The store has an earlier stage of the switch. */
@@ -225,6 +231,8 @@ export interface RemapLive {
   readonly barriersPassed: readonly string[];
   /** Error of the trackers about a barrier that has not passed yet. */
   readonly barrierTrouble?: string;
+  /** Since when a failover has waited for nothing but the flow table, monotonic milliseconds. */
+  readonly tableWaitSinceMs?: number;
   /** When the flip was sent to the gateways, monotonic milliseconds. */
   readonly flipSentMs?: number;
   /** From when the deadline counts, monotonic milliseconds. */

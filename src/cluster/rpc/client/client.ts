@@ -17,7 +17,8 @@ import { endpointForms, parseEndpoint } from "../../../runtime/endpoint.ts";
 import { withResolvers } from "../../../runtime/with-resolvers.ts";
 import { Identity } from "../../authority/identity.ts";
 import { ownIdentity } from "../../authority/own-identity.ts";
-import { keepaliveTimeMs, keepaliveTimeoutMs, messageBytesMax } from "../limits.ts";
+import { keepaliveTimeMs, keepaliveTimeoutMs, messageBytesMax, trackerWindowBytes } from "../limits.ts";
+import { limitAttempts } from "./connection-attempt.ts";
 import { MemberCredentials } from "./secure-channel.ts";
 import { tlsCredentials } from "./tls-credentials.ts";
 
@@ -29,6 +30,9 @@ export interface ClientConstructor<C extends Client> {
 
 const reconnectInitialMs = 100;
 const reconnectMaxMs = 2_000;
+
+/** For {@link dial}: a connection that carries many flows, perhaps over a long distance. */
+export const wideWindow: Partial<ClientOptions> = { "grpc-node.flow_control_window": trackerWindowBytes };
 
 /** PEM texts. */
 export interface TlsOptions {
@@ -59,7 +63,7 @@ export function dial<C extends Client>(
     security instanceof Identity
       ? new MemberCredentials(security, Constructor.serviceName)
       : channelCredentials(endpoint, security);
-  return new Constructor(endpoint, channel, {
+  const client = new Constructor(endpoint, channel, {
     "grpc.max_receive_message_length": messageBytesMax,
     "grpc.max_send_message_length": messageBytesMax,
     "grpc.keepalive_time_ms": keepaliveTimeMs,
@@ -72,6 +76,8 @@ export function dial<C extends Client>(
     "grpc.enable_http_proxy": 0,
     ...options,
   });
+  limitAttempts(client);
+  return client;
 }
 
 function channelCredentials(endpoint: string, tls: TlsOptions | undefined): ChannelCredentials {
