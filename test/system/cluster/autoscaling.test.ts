@@ -61,7 +61,7 @@ it("the manual's commands create, list and revoke a token, which then admits nob
   await expectRefused("the token is revoked");
 });
 
-it("two hosts join with one token, which refuses another prefix, an existing name and a third host", async () => {
+it("two hosts join with one token, which refuses another prefix, an existing name and a third host (A14)", async () => {
   const terms = ["web-", "--limit", "2", "--forget-after", "10s"];
   const { id, command } = await ask<{ id: string; command: string }>("nodes", "add-token", ...terms);
   const [, , endpoint = "", token = ""] = command.split(" ");

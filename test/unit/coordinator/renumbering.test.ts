@@ -38,7 +38,7 @@ function channelsOf(cluster: SimulatedCluster, name: string): readonly string[] 
   return cluster.node(name).agentState?.links.map(({ hostAddress, peerPrivate }) => `${hostAddress} ${peerPrivate}`);
 }
 
-describe("a host with another private address", () => {
+describe("a host with another private address (X16)", () => {
   it("is drained with its connections, also by a later leader, and if another host has its old address", async () => {
     const cluster = await serving("routed");
     await renumber(cluster, "vm-a", "10.77.0.21");

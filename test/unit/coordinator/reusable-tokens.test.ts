@@ -40,7 +40,7 @@ async function setUp(limit = 2) {
 }
 
 describe("a reusable token", () => {
-  it("admits hosts up to its limit, and another one when a host is removed", async () => {
+  it("admits hosts up to its limit, and another one when a host is removed (A14)", async () => {
     const { c1, c2, join, done, token } = await setUp();
     expect([await join("web-1"), await join("web-2", "web-2", c2)]).toEqual(["joined", "joined"]);
     expect(await join("web-3")).toContain("its limit of 2 hosts");

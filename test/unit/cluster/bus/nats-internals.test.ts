@@ -54,7 +54,7 @@ test("baton closes its own attempts that have timed out, and leaves an applicati
   await Promise.all([own.close(), events.close()]);
 });
 
-test("an attempt whose packets are dropped leaves no socket behind", async () => {
+test("an attempt whose packets are dropped leaves no socket behind (B9)", async () => {
   const { connectToNats } = await import("../../../../src/cluster/bus/nats-internals.ts");
   await using deaf = await deafPort();
   const failing = expect(connectToNats({ servers: `127.0.0.1:${deaf.port}`, timeout: 1_000 })).rejects.toThrow();

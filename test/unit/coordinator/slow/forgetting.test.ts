@@ -30,7 +30,7 @@ async function setUp() {
 }
 
 describe("a host that has joined with a reusable token", () => {
-  it("is forgotten and revoked after its time away, and is no standby any more (W14)", async () => {
+  it("is forgotten and revoked after its time away, and is no standby any more (A15, W14)", async () => {
     const { cluster, clock, authority, instances } = await setUp();
     await cluster.ask((leader) => leader.addAddress({ address: publicA, instance: "vm-c" }, "test"));
     await cluster.ask((leader) => leader.updateAddress(publicA, { standbys: ["vm-b", "vm-d"] }, "test"));
@@ -84,7 +84,7 @@ describe("a host that has joined with a reusable token", () => {
     expect([instances(), authority.revoked, authority.hosts.list()?.length]).toEqual([all, [], 2]);
   });
 
-  it("loses no time by a step of the clock, or while no leader runs", async () => {
+  it("loses no time by a step of the clock, or while no leader runs (A15)", async () => {
     const { cluster, clock, authority } = await setUp();
     cluster.cutOff.add("vm-b");
     await clock.advance(2_000);

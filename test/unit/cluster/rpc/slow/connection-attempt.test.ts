@@ -13,7 +13,7 @@ async function failureOf(client: HealthClient) {
 }
 
 describe("a gRPC client's attempt to connect", { timeout: 60_000 }, () => {
-  it("ends if its packets are dropped, and the next attempt has a new socket", async () => {
+  it("ends if its packets are dropped, and the next attempt has a new socket (B9)", async () => {
     await using deaf = await deafPort();
     const client = dial(HealthClient, `127.0.0.1:${deaf.port}`);
     onTestFinished(() => client.close());

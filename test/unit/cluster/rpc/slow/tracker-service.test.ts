@@ -218,7 +218,7 @@ describe("trackers", () => {
     return found;
   };
 
-  test("say in a listing that their table is behind, and why", async () => {
+  test("say in a listing that their table is behind, and why (L9)", async () => {
     const say = async (port: number) => client.barrier([{ shard, sequence: await speaker.say(changes(rowOf(port))) }]);
     await say(1);
     await expect.poll(() => listThroughCoordinator(), { timeout: 20_000 }).toEqual({ flows: 1, behind: [] });
