@@ -43,7 +43,7 @@ function atPulse(periodMs: number, work: () => void): Disposable {
     for (const job of pulse.jobs) job();
   };
   const pulse = pulses.get(dueMs) ?? {
-    timer: setTimeout(run, Math.ceil(dueMs - performance.now())),
+    timer: setTimeout(run, Math.max(0, Math.ceil(dueMs - performance.now()))),
     jobs: new Set<() => void>(),
   };
   const own = (): void => work();

@@ -36,6 +36,8 @@ interface Resumption {
 
 /** `logged`: a server or keepalived logs each look. */
 const pollMs = { plain: 250, logged: 1_000 } as const;
+/** However short the deadline is, the return of the addresses and their first clients get this long. */
+const watchMinMs = 15_000;
 
 /** @throws CommandFailed if the host can't serve after `waitMs`, or fails its clients. It then stays drained. */
 export async function resume(shell: Shell, options: ResumeOptions): Promise<ExitCode> {
@@ -115,8 +117,9 @@ async function untilPeersAnswer({ shell, config, options, endMs }: Resumption): 
 
 /** Watches the addresses that the mover returns at once, and drains this host again if it does not serve their clients. */
 async function expectServing(resumption: Resumption, wasDrained: boolean): Promise<void> {
-  const { shell, options, handover, endMs } = resumption;
+  const { shell, options, handover } = resumption;
   const { terminal, clock, signal } = shell;
+  const endMs = Math.max(resumption.endMs, clock.monotonicMs() + watchMinMs);
   const warn = (text: string): void => terminal.note(`warning: ${text}`);
   const instances = handover.mover.instances();
   if (wasDrained && instances.every(({ preempts }) => preempts))
@@ -129,7 +132,8 @@ async function expectServing(resumption: Resumption, wasDrained: boolean): Promi
       if (wasDrained) await drainAgain(resumption);
       throw new CommandFailed(exitCodes.failed, reason.text, reason.next);
     }
-    if (clock.monotonicMs() >= endMs) return warn(reason.text);
+    if (clock.monotonicMs() >= endMs)
+      throw new CommandFailed(exitCodes.failed, `the deadline has passed, and ${reason.text}`, reason.next);
     await clock.sleep(pollMs.plain, signal);
   }
 }
