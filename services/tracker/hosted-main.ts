@@ -7,7 +7,8 @@
 import "../../src/runtime/standard-library.ts";
 import { once } from "node:events";
 import { isDeepStrictEqual } from "node:util";
-import { LoadMeter, loadOf, samplePeriodMs } from "../../src/cluster/membership/load.ts";
+import { lanConfig } from "../../src/cluster/gossip/config.ts";
+import { LoadMeter, loadOf, samplePeriodMs, warmUpMs } from "../../src/cluster/membership/load.ts";
 import { nextPulseMs, systemClock } from "../../src/runtime/clock.ts";
 import { saveCompiledCode } from "../../src/runtime/compile-cache.ts";
 import { runService } from "../../src/runtime/lifetime.ts";
@@ -44,6 +45,7 @@ async function report(setup: TrackerSetup, running: RunningTracker, signal: Abor
   using meter = new LoadMeter();
   let reported: Omit<HostedReport, "load"> | undefined;
   let sampleDueMs = 0;
+  const warmAtMs = systemClock.monotonicMs() + warmUpMs(lanConfig);
   try {
     for (;;) {
       const pulseMs = nextPulseMs(lookMs);
@@ -56,7 +58,8 @@ async function report(setup: TrackerSetup, running: RunningTracker, signal: Abor
       };
       if (pulseMs < sampleDueMs && isDeepStrictEqual(state, reported)) continue;
       const sample = meter.sample();
-      const load = loadOf(sample, loadSources);
+      // Until then, only the measurements of the agent count.
+      const load = systemClock.monotonicMs() < warmAtMs ? 0 : loadOf(sample, loadSources);
       reported = state;
       sampleDueMs = pulseMs + samplePeriodMs(load);
       const message: HostedReport = {

@@ -13,6 +13,7 @@ import { type EventLoopUtilization, performance } from "node:perf_hooks";
 import type { ServiceUse } from "../../runtime/baton-processes.ts";
 import { isWithinGroup, processorQuota } from "../../runtime/processor-quota.ts";
 import { busyShare, processorTimes } from "../../runtime/processor-times.ts";
+import type { GossipConfig } from "../gossip/config.ts";
 import { LoopDelay } from "./loop-delay.ts";
 
 export const loadSources = ["loop", "host", "quota", "delay"] as const;
@@ -98,16 +99,41 @@ export function smoothed(before: number, load: number, elapsedMs: number): numbe
   return load + (before - load) * 0.5 ** (elapsedMs / halfLifeMs);
 }
 
-/**
- * The average load of a member that has measured for `measuredMs`. `sum` began at 0 and was {@link smoothed} with each sample,
- * so it counts the time before the start as idle. This removes that part.
- */
-export function averageLoad(sum: number, measuredMs: number): number {
-  return Math.min(1, sum / smoothed(0, 1, Math.max(1, measuredMs)));
+/** The work of a start does not predict later load, so a process reports none for this long. */
+export function warmUpMs({ loadIntervalMs }: GossipConfig): number {
+  return loadIntervalMs / 3;
 }
 
-/** The part of `loadIntervalMs` for which a new member publishes no load. The work of its start does not predict later load. */
-export const warmUpPart = 1 / 3;
+/** Smooths the samples of a member's load. Unlike a mean that begins at 0, it does not count the time before the start as idle. */
+export class LoadAverage {
+  #leftMs: number;
+  #load = 0;
+  /** The part of the smoothing's weight that samples have so far. */
+  #weight = 0;
+
+  constructor(config: GossipConfig) {
+    this.#leftMs = warmUpMs(config);
+  }
+
+  get load(): number {
+    return this.#weight === 0 ? 0 : Math.min(1, this.#load / this.#weight);
+  }
+
+  get isKnown(): boolean {
+    return this.#leftMs <= 0 && this.#weight > 0;
+  }
+
+  add(sample: number, elapsedMs: number): void {
+    const wasKnown = this.isKnown;
+    this.#leftMs -= elapsedMs;
+    this.#load = smoothed(this.#load, sample, elapsedMs);
+    this.#weight = smoothed(this.#weight, 1, elapsedMs);
+    if (wasKnown || !this.isKnown) return;
+    // The mean may still contain the work of the start, and the sample may be a burst.
+    this.#load = Math.min(this.load, sample);
+    this.#weight = 1;
+  }
+}
 
 /** Measures this process and its host between two calls of `sample`. */
 export class LoadMeter implements Disposable {

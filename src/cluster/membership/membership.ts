@@ -34,14 +34,13 @@ import { type Characteristics, characteristics } from "./characteristics.ts";
 import type { GossipSection } from "./config.ts";
 import {
   applicationLoadOf,
-  averageLoad,
   type BatonUse,
   isApplicationCause,
+  LoadAverage,
   LoadMeter,
   loadOf,
   samplePeriodMs,
   smoothed,
-  warmUpPart,
 } from "./load.ts";
 import { literalSeeds, type Resolve, resolveBySystem, watchSeeds } from "./seeds.ts";
 
@@ -267,22 +266,21 @@ export class ClusterMembership implements Membership, AsyncDisposable {
     const { clock = systemClock, section, loadElsewhere = () => 0, batonUse } = this.#options;
     using meter = new LoadMeter();
     using _troubles = everyPulse(systemClock, troublePeriodMs, () => this.#updateTrouble());
-    const warmUpMs = (this.#options.config ?? lanConfig).loadIntervalMs * warmUpPart;
-    const startMs = clock.monotonicMs();
-    let load = 0;
-    let atMs = startMs;
+    const average = new LoadAverage(this.#options.config ?? lanConfig);
+    let atMs = clock.monotonicMs();
     try {
       await systemClock.sleep(firstSampleMs, signal);
       for (;;) {
         const nowMs = clock.monotonicMs();
         const sample = meter.sample();
         const now = Math.max(loadOf(sample, section.load), loadElsewhere());
-        load = smoothed(load, now, nowMs - atMs);
+        average.add(now, nowMs - atMs);
+        const { load } = average;
         if (batonUse !== undefined)
           this.#publishCause(load, applicationLoadOf(sample, await batonUse(signal), section.load), nowMs - atMs);
         atMs = nowMs;
-        this.#load = averageLoad(load, nowMs - startMs);
-        if (nowMs - startMs >= warmUpMs) this.#gossip.setLoad(this.#load);
+        this.#load = load;
+        if (average.isKnown) this.#gossip.setLoad(load);
         await nextPulse(systemClock, samplePeriodMs(Math.max(load, now)), signal);
       }
     } catch (error) {

@@ -8,7 +8,7 @@
 
 import { lanConfig } from "../../../src/cluster/gossip/config.ts";
 import { changeDelayMs, levelOf } from "../../../src/cluster/gossip/load-lane.ts";
-import { averageLoad, isApplicationCause, smoothed, warmUpPart } from "../../../src/cluster/membership/load.ts";
+import { isApplicationCause, LoadAverage, smoothed } from "../../../src/cluster/membership/load.ts";
 import { type Assignment, shardsOf } from "../../../src/core/placement/assignment.ts";
 import type { Candidate } from "../../../src/core/placement/candidate.ts";
 import { Decider } from "../../../src/core/placement/decider.ts";
@@ -71,11 +71,11 @@ export class Member {
   isAgent = false;
   isApplicationLoad = false;
   /** Smoothed, as the member measures them. */
-  load = 0;
+  readonly average = new LoadAverage(lanConfig);
   applicationLoad = 0;
   island = 0;
   deviation = 0;
-  measuredMs = 0;
+  hasMeasured = false;
   level: number | undefined;
   levelAtMs = Number.NEGATIVE_INFINITY;
   known = 0n;
@@ -231,18 +231,18 @@ export class SimulatedCluster {
   }
 
   #measure(member: Member): void {
-    const elapsedMs = member.measuredMs === 0 ? firstSampleMs : beatMs;
-    member.load = smoothed(member.load, this.loadOf(member), elapsedMs);
+    const elapsedMs = member.hasMeasured ? beatMs : firstSampleMs;
+    member.hasMeasured = true;
+    member.average.add(this.loadOf(member), elapsedMs);
     member.applicationLoad = smoothed(
       member.applicationLoad,
       Math.min(1, member.otherWork * (1 + member.deviation)),
       elapsedMs,
     );
     member.isApplicationLoad =
-      member.isAgent && isApplicationCause(member.load, member.applicationLoad, member.isApplicationLoad);
-    member.measuredMs += elapsedMs;
-    if (member.measuredMs < loadIntervalMs * warmUpPart) return;
-    const level = levelOf(averageLoad(member.load, member.measuredMs), member.level);
+      member.isAgent && isApplicationCause(member.average.load, member.applicationLoad, member.isApplicationLoad);
+    if (!member.average.isKnown) return;
+    const level = levelOf(member.average.load, member.level);
     const delayMs = member.level === undefined ? 0 : changeDelayMs(member.level, level, loadIntervalMs);
     if (this.nowMs - member.levelAtMs < delayMs) return;
     member.level = level;

@@ -1,7 +1,9 @@
 import { describe, expect, it } from "vitest";
+import { lanConfig } from "../../../../src/cluster/gossip/config.ts";
 import {
   applicationLoadOf,
   isApplicationCause,
+  LoadAverage,
   LoadMeter,
   loadOf,
   loadSources,
@@ -99,4 +101,17 @@ describe("the application's load (P15)", () => {
     expect(applicationLoadOf(crowded, baton, ["host"])).toBeCloseTo(0.675);
     expect(applicationLoadOf(crowded, baton, ["loop", "delay"])).toBe(0);
   });
+});
+
+it.each([
+  ["a steady load", Array(10).fill(0.55), 0.55],
+  ["a busy start", [...Array(8).fill(1), 0.1, 0.1], 0.1],
+  ["a burst", [...Array(9).fill(0), 1], 0.17],
+])("the first load of a member is known after ten seconds of %s (P6)", (_what, samples, load) => {
+  const average = new LoadAverage(lanConfig);
+  for (const sample of samples) {
+    expect(average.isKnown).toBe(false);
+    average.add(sample, 1_000);
+  }
+  expect([average.isKnown, average.load]).toEqual([true, expect.closeTo(load)]);
 });
