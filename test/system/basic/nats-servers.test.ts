@@ -1,11 +1,15 @@
-/** The bus follows the NATS servers that its identity learns, and keeps one connection when they are slow. */
+/** The bus follows the NATS servers that its identity learns, leaves one that does no work, and keeps one connection when they are slow. */
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
-import { expect, it } from "vitest";
+import { expect, it, vi } from "vitest";
 import { connectBus, type NatsBus } from "../../../src/cluster/bus/nats.ts";
 import { knownEndpoints } from "../../../src/cluster/rpc/known-endpoints.ts";
+import { flowSubject } from "../../../src/core/flow/events.ts";
+import { BatonEvents } from "../../../src/sdk/events/subscription.ts";
 import { testAuthority, testIdentity } from "../../support/identities.ts";
-import { natsServerInstalled, startNatsServer } from "../../support/nats-server.ts";
+import { natsServerInstalled, newNatsServer, startNatsServer } from "../../support/nats-server.ts";
+import { startNatsTrio } from "../../support/nats-trio.ts";
+import { flowStream, Speaker } from "../../support/tracker.ts";
 
 const { signal } = new AbortController();
 
@@ -91,3 +95,46 @@ it.skipIf(!natsServerInstalled)("a server that greets too late does not give a b
   }
   expect({ changes, received }).toEqual({ changes: [false, true], received: numbers });
 });
+
+it.skipIf(!newNatsServer)(
+  "clients leave a server that has lost the majority, and stay where they are if no server has one",
+  { timeout: 300_000 },
+  async () => {
+    const patiently = { timeout: 90_000, interval: 200 };
+    await using trio = await startNatsTrio(newNatsServer ?? "");
+    const [lone, ...others] = trio.servers;
+    if (lone === undefined) throw new Error("there is no server");
+    // Each client is given only this server, which names the others.
+    await using bus = connectBus({ servers: lone.servers, name: "publisher" });
+    await vi.waitFor(() => bus.ensureStream({ ...flowStream, replicas: 3 }, signal), patiently);
+    await using events = await BatonEvents.connect(lone.servers, { noRandomize: true });
+    const received: number[] = [];
+    const reading = (async () => {
+      for await (const { sequence } of events.flows({ from: "all" })) received.push(Number(sequence));
+    })();
+    const publish = (messageId: string) => bus.publish(flowSubject(1), Uint8Array.of(1), { messageId, signal });
+    const tick = async (boot: string): Promise<number> =>
+      Number(await vi.waitFor(() => new Speaker(bus, signal, { boot }).say({ kind: "tick" }), patiently));
+    const first = await tick("a");
+    await expect.poll(() => received, patiently).toEqual([first]);
+
+    trio.isolate(lone);
+    const second = await tick("b");
+    expect(others.map(({ port }) => port)).toContain(await portOf(bus));
+    await expect.poll(() => received, patiently).toEqual([first, second]);
+    await events.close();
+    await reading;
+
+    const changes: boolean[] = [];
+    using _status = bus.onStatus((connected) => changes.push(connected));
+    for (const server of others) trio.isolate(server);
+    // A leader answers probes until it notices that it is alone. Publishers repeat their messages meanwhile.
+    const isStalled = async (): Promise<boolean> => {
+      await expect(publish("without a majority")).rejects.toThrow();
+      return bus.isStalled;
+    };
+    await expect.poll(isStalled, patiently).toBe(true);
+    await expect(publish("after a search for another server")).rejects.toThrow();
+    expect(changes).toEqual([]);
+  },
+);
