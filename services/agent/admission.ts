@@ -22,7 +22,7 @@ import { stateCodec } from "./assembly.ts";
 
 export interface AdmissionParts {
   readonly config: AgentConfig;
-  readonly kernel: Pick<KernelState, "fence" | "devices" | "channels">;
+  readonly kernel: Pick<KernelState, "devices" | "channels">;
   /** Called with the reason if the agent has to wait. */
   readonly onWait: (reason: string) => void;
   readonly log: Logger;
@@ -36,9 +36,9 @@ export async function awaitAdmission(parts: AdmissionParts, signal: AbortSignal)
   const { config, kernel, log } = parts;
   const { stateDirectory, privateAddresses } = config;
   const saved = await readHostFile(stateDirectory);
-  // Only an agent that was admitted writes a fence into its kernel.
+  const identity = networkIdentity();
   const isAtHome = (): boolean =>
-    saved === undefined || isSameHost(saved, { devices: kernel.devices() }) || kernel.fence !== undefined;
+    saved === undefined || saved.kernel === identity || isSameHost(saved, { devices: kernel.devices() });
   if (saved !== undefined && !isAtHome()) {
     const owner = describeHost(saved, hostOf({ devices: kernel.devices(), privateAddresses }));
     const reason = `${stateDirectory} was last used on ${owner}, so this agent does nothing until a leader gives it the name ${config.name}. If no coordinator runs and that host is gone, delete ${hostFileIn(stateDirectory)} and restart the agent`;
@@ -50,9 +50,10 @@ export async function awaitAdmission(parts: AdmissionParts, signal: AbortSignal)
     if (signal.aborted) return false;
   }
   const report = { devices: kernel.devices(), privateAddresses };
-  const host = hostOf(report);
+  const host = { kernel: identity, ...hostOf(report) };
+  // After a reboot, the rules must not wait for the disk.
   if (presentAddresses(report).length > 0 && !isDeepStrictEqual(host, saved))
-    await writeHostFile(stateDirectory, host).catch((error: unknown) =>
+    void writeHostFile(stateDirectory, host).catch((error: unknown) =>
       log.warn({ error }, "could not note on which host this agent runs"),
     );
   return true;

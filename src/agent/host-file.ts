@@ -7,13 +7,19 @@ import { type FileCodec, readStateFile, writeStateFile } from "../runtime/state-
 
 export const hostFileIn = (stateDirectory: string): string => join(stateDirectory, "host");
 
+export interface KnownHost extends Host {
+  /** As in a hello. A host may get another link address while its kernel runs. */
+  readonly kernel: string;
+}
+
 const content = z.object({
+  kernel: z.string(),
   addresses: z.array(addressField),
   linkAddresses: z.array(z.string()),
   otherLinkAddresses: z.array(z.string()),
 });
 
-const codec: FileCodec<Host> = {
+const codec: FileCodec<KnownHost> = {
   encode: (host) => Buffer.from(JSON.stringify(host)),
   decode(bytes) {
     try {
@@ -25,11 +31,11 @@ const codec: FileCodec<Host> = {
 };
 
 /** Undefined if the file is missing or can't be used. */
-export async function readHostFile(stateDirectory: string): Promise<Host | undefined> {
+export async function readHostFile(stateDirectory: string): Promise<KnownHost | undefined> {
   const read = await readStateFile(hostFileIn(stateDirectory), codec).catch(() => undefined);
   return read?.kind === "found" ? read.value : undefined;
 }
 
-export function writeHostFile(stateDirectory: string, host: Host): Promise<void> {
+export function writeHostFile(stateDirectory: string, host: KnownHost): Promise<void> {
   return writeStateFile(hostFileIn(stateDirectory), host, codec);
 }
