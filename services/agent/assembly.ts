@@ -28,6 +28,8 @@ import { untrackedPorts, visitEntries } from "../../src/agent/follow/set-entries
 import type { UnknownPackets } from "../../src/agent/follow/unknown-packets.ts";
 import { HostHealth } from "../../src/agent/host-health.ts";
 import { Pace } from "../../src/agent/pace.ts";
+import { ReachReport } from "../../src/agent/reach-report.ts";
+import { watchReach } from "../../src/cluster/reach/member-watch.ts";
 import { NodeClient, type NodeClientEvent } from "../../src/cluster/rpc/client/node-client.ts";
 import { ReceiptFile } from "../../src/cluster/rpc/client/receipt-file.ts";
 import { TrackerClient } from "../../src/cluster/rpc/client/tracker-client.ts";
@@ -174,6 +176,7 @@ function openAgent(
     offlineHook: offlineHookOf(surroundings, report),
     hosting,
     health,
+    reach: resources.use(reachOf(surroundings, flowEvents, report)),
     devices,
     unserved,
   });
@@ -343,6 +346,14 @@ function healthOf(
     untrackedPorts,
     others,
     publishingTrouble: () => bus.trouble ?? publisher.trouble,
+  });
+}
+
+function reachOf({ config, hosting, log }: Surroundings, { bus }: FlowEvents, onChange: () => void): ReachReport {
+  return new ReachReport((needs) => {
+    const watch = watchReach({ needs, bus, natsServers: config.nats.servers, onChange, log });
+    hosting?.publishUnreached(() => watch.unreached);
+    return watch;
   });
 }
 

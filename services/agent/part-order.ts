@@ -23,6 +23,7 @@ import type { OwnConnections } from "../../src/agent/follow/own-connections.ts";
 import type { UnknownPackets } from "../../src/agent/follow/unknown-packets.ts";
 import type { HostHealth } from "../../src/agent/host-health.ts";
 import type { Hosting } from "../../src/agent/hosting/hosting.ts";
+import type { ReachReport } from "../../src/agent/reach-report.ts";
 import type { AgentState } from "../../src/core/node/state.ts";
 import type { IpvsEntries } from "../../src/host/connections/ipvs-entries.ts";
 import type { ProgressWatch } from "../../src/host/connections/progress-watch.ts";
@@ -51,6 +52,7 @@ export interface PartSources {
   /** Undefined if this agent does not host a tracker. */
   readonly hosting: Hosting | undefined;
   readonly health: HostHealth;
+  readonly reach: ReachReport;
   readonly devices: DeviceReport;
   readonly unserved: AddressFaultReport;
 }
@@ -89,6 +91,7 @@ export function orderParts(sources: PartSources): PartOrder {
       services,
       sources.clients,
       claims,
+      sources.reach,
       // Before `barriers`: an order can start tracking and ask for a snapshot, whose flows the events must then keep current.
       tracking,
       barriers,

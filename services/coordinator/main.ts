@@ -32,8 +32,9 @@ import { renewShare, stopShare } from "../../src/coordinator/election/election.t
 import { LeaseThread } from "../../src/coordinator/election/lease-thread.ts";
 import { LostConnections } from "../../src/coordinator/events/lost-connections.ts";
 import { Publishing } from "../../src/coordinator/events/publishing.ts";
+import type { ServiceSources } from "../../src/coordinator/reach/leader-reach.ts";
 import { ClusterCalls } from "../../src/coordinator/requests/cluster-calls.ts";
-import { controlStatus } from "../../src/coordinator/requests/control-status.ts";
+import { controlStatus, knownPaths } from "../../src/coordinator/requests/control-status.ts";
 import { drainedInstances } from "../../src/coordinator/shards/hosts.ts";
 import { adoptLostEpochs } from "../../src/coordinator/shards/lost-epochs.ts";
 import { placeShards } from "../../src/coordinator/shards/placing.ts";
@@ -49,6 +50,7 @@ import { version } from "../../src/runtime/version.ts";
 import { type Audit, openAuthority } from "./authority.ts";
 import { watchDisks } from "./disks.ts";
 import { type CoordinatorMetrics, coordinatorMetrics } from "./metrics.ts";
+import { watchCoordinatorReach } from "./reach.ts";
 import { Store } from "./store.ts";
 import { flowAges, trackerQueries } from "./trackers.ts";
 
@@ -97,7 +99,8 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
   const store = new Store(config, bus, log);
   const publishing = new Publishing({ config, bus, layout, processId, store, metrics, clock, random, log });
   const parts = { config, bus, store, renewal, trackers, processId, endpoint, publishing, metrics, clock, log };
-  const coordinator: Coordinator = assemble(parts, () => ({ authority, membership }));
+  const services: ServiceSources = { members: () => membership.members(), assignment: () => epochs.current };
+  const coordinator: Coordinator = assemble(parts, () => ({ authority, membership }), services);
   const onBug = (error: unknown): void => log.error({ error }, "a call failed");
   await using membership = await openMembership(config, endpoint, log);
   membership.register(metrics.registry);
@@ -110,6 +113,7 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
   const { authority, control } = (await openAuthority(ofControl, clocks, () => coordinator.storedNodes)) ?? {};
   await using disks = watchDisks(parts, control?.keeper);
   membership.publishTrouble(() => disks.trouble() ?? publishing.trouble);
+  using _reach = watchCoordinatorReach({ ...parts, membership, services });
   using proxy = new LeaderProxy(() => (coordinator.leader === undefined ? coordinator.otherLeader() : undefined));
   const ready = (): string[] => [...identityTroubles(), ...reasonsNotReady(store, coordinator, disks.trouble())];
   const snapshot = (address: IpAddress) => coordinator.leader?.snapshots.take(address);
@@ -125,7 +129,7 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
       proxy.wrap(flowService, ["listFlows"]),
       proxy.wrap(watchService(clusterChanges({ ...sources, status }), clock, onBug)),
       proxy.wrap(ownerService((query, stop) => coordinator.lookupOwners(query, trackers, stop), onBug)),
-      statusService(status, onBug),
+      statusService(status, () => knownPaths(sources), onBug),
       ...(authority === undefined ? [] : [authorityService(authority, onBug)]),
       ...(control === undefined ? [] : [controlService(control.hosts, onBug)]),
     ],
@@ -237,10 +241,11 @@ interface LaterParts {
   readonly membership: ClusterMembership;
 }
 
-function assemble(parts: CoreParts, later: () => LaterParts): Coordinator {
+function assemble(parts: CoreParts, later: () => LaterParts, services: ServiceSources): Coordinator {
   const { config, bus, store, renewal, trackers, processId, endpoint, publishing, metrics, log } = parts;
   return new Coordinator({
     renewal,
+    services,
     sealKey: async (stop) => await later().authority?.receipts.secret(stop),
     revokedNodes: () => later().authority?.revokedNodes,
     ephemeralHosts: () => later().authority?.ephemeralHosts,

@@ -2,6 +2,7 @@
  * Runs a tracker: its database, its connection to the bus and its gRPC server. The caller provides a process of its
  * own.
  */
+
 import { join } from "node:path";
 import { BusError, type ExistingStream } from "../../src/cluster/bus/bus.ts";
 import { announceClusterEvent } from "../../src/cluster/bus/cluster-events.ts";
@@ -9,6 +10,7 @@ import { createFlowStream, requestFlowStream } from "../../src/cluster/bus/flow-
 import { KvEpochLog } from "../../src/cluster/bus/kv-epoch-log.ts";
 import { connectBus, type NatsBus } from "../../src/cluster/bus/nats.ts";
 import type { ClusterMembership } from "../../src/cluster/membership/membership.ts";
+import { watchReach } from "../../src/cluster/reach/member-watch.ts";
 import {
   adoptIdentity,
   identityTroubles,
@@ -21,6 +23,7 @@ import { serveGrpc } from "../../src/cluster/rpc/server/server.ts";
 import { type Assignment, shardsOf } from "../../src/core/placement/assignment.ts";
 import type { EpochHistory } from "../../src/core/placement/epoch-log.ts";
 import type { ReplicaPhase } from "../../src/core/placement/replica-phase.ts";
+import { needsOfTracker, servicesOf } from "../../src/core/reach/needs.ts";
 import { serveAdmin } from "../../src/runtime/admin.ts";
 import { systemClock } from "../../src/runtime/clock.ts";
 import { DiskWatch } from "../../src/runtime/disk-watch.ts";
@@ -96,6 +99,7 @@ export async function serveTracker(options: TrackerServiceOptions, signal: Abort
   membership?.register(metrics.registry);
   using disk = membership && new DiskWatch([config.dataDirectory], log);
   membership?.publishTrouble(() => disk?.trouble ?? keeper.failure);
+  using _reach = membership && watchTrackerReach(options, membership, tracker, bus);
   const stream = new StreamHealth(log);
   const streamFaults = (): string[] => (bus.connected && stream.fault !== undefined ? [stream.fault] : []);
   const ready = (): string[] => [...identityTroubles(), ...streamFaults(), ...reasonsNotReady(bus, tracker, keeper)];
@@ -146,6 +150,19 @@ export async function serveTracker(options: TrackerServiceOptions, signal: Abort
     ended.abort();
     await Promise.all(keeping);
   }
+}
+
+/** The agent of a hosted tracker does this for both. */
+function watchTrackerReach(
+  { setup, log }: TrackerServiceOptions,
+  membership: ClusterMembership,
+  tracker: Tracker,
+  bus: NatsBus,
+): Disposable {
+  const needs = () => needsOfTracker(servicesOf(membership.members(), tracker.assignment), setup.endpoint);
+  const watch = watchReach({ needs, bus, natsServers: setup.nats.servers, log });
+  membership.publishUnreached(() => watch.unreached);
+  return watch;
 }
 
 function keeperOptions(

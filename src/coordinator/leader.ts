@@ -36,6 +36,7 @@ import { WatchedNodes } from "./failovers/watched-nodes.ts";
 import { leaderTicks } from "./leader-ticks.ts";
 import { paceNodes, paceOf } from "./nodes/node-pace.ts";
 import { OwnerLookups } from "./owners/owner-lookups.ts";
+import { LeaderReach, type ServiceSources } from "./reach/leader-reach.ts";
 import { Reconciler } from "./reconciler.ts";
 import type { FirstAddress } from "./requests/first-addresses.ts";
 import { addFirstAddresses } from "./requests/first-addresses.ts";
@@ -71,6 +72,8 @@ export interface LeaderOptions extends ForgettingOptions {
   readonly sealKey?: ((signal: AbortSignal) => Promise<string | undefined>) | undefined;
   /** Nodes whose certificates are all revoked. Undefined: the cluster has no authority. */
   readonly revokedNodes?: () => ReadonlySet<string> | undefined;
+  /** Absent: the leader keeps no table of broken paths. */
+  readonly services?: ServiceSources;
   readonly onWrite: (ms: number) => void;
   readonly log: Logger;
 }
@@ -139,10 +142,7 @@ export async function takeOver(term: Term, options: LeaderOptions): Promise<Lead
   const reconciler = new Reconciler(cluster, dependencies, options.bounds, log);
   followLayouts(mirror, options.shards, signal, (layouts) => reconciler.applyLayouts(layouts));
   const turns = new SerialQueue();
-  const nodes = new WatchedNodes(cluster, () => ({
-    removed: recovered.removedNodes,
-    revoked: options.revokedNodes?.(),
-  }));
+  const nodes = watchedNodesOf(cluster, recovered, options);
   const requests = {
     remaps: new RemapRequests(cluster, reconciler, dependencies, turns),
     inventory: new InventoryRequests({ cluster, reconciler, turns, calls, nodes, clock, signal }),
@@ -160,6 +160,15 @@ export async function takeOver(term: Term, options: LeaderOptions): Promise<Lead
   const returns = new FailureReturns({ ...parts, clock, log });
   const owners = new OwnerLookups(cluster, clock);
   return { term: term.term, ...parts, evacuations, adoption, rollCall, drift, failovers, returns, snapshots, owners };
+}
+
+function watchedNodesOf(cluster: ClusterState, recovered: Recovered, options: LeaderOptions): WatchedNodes {
+  const departures = () => ({ removed: recovered.removedNodes, revoked: options.revokedNodes?.() });
+  return new WatchedNodes(
+    cluster,
+    departures,
+    options.services && new LeaderReach(cluster, options.name, options.services),
+  );
 }
 
 async function loadCluster(term: Term, recovered: Recovered, store: LeaderStore, options: LeaderOptions) {

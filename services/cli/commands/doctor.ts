@@ -65,12 +65,13 @@ export function registerDoctor(program: Command, host: Host): void {
 
 async function runChecks(shell: Shell, options: DoctorOptions): Promise<CheckResult[]> {
   const { signal, env } = shell;
-  const [hostChecks, clusterChecks, memberChecks, networkChecks, { checkStorage }] = await Promise.all([
+  const [hostChecks, clusterChecks, memberChecks, networkChecks, { checkStorage }, { checkPaths }] = await Promise.all([
     import("../doctor/host.ts"),
     import("../doctor/cluster.ts"),
     import("../doctor/members.ts"),
     import("../doctor/network.ts"),
     import("../doctor/storage.ts"),
+    import("../doctor/paths.ts"),
   ]);
   const own = await adoptOwnIdentity(env);
   const network = await networkChecks.checkNetwork(options.config);
@@ -84,11 +85,13 @@ async function runChecks(shell: Shell, options: DoctorOptions): Promise<CheckRes
   const named = endpointTexts(shell, options);
   const endpoints =
     named.length > 0 ? named : defaultEndpoints(own.length > 0 ? own : networkChecks.coordinatorsOf(network.services));
-  const isMember = own.length === 0 && (await adoptMemberIdentity(options.config, endpoints));
+  const { isMember = false, coordinators: ofHost = [] } =
+    own.length > 0 ? {} : await adoptMemberIdentity(options.config, endpoints);
+  const ownNames = [network.services.agent, network.services.coordinator].flatMap((service) => service?.name ?? []);
   // On a member, only its own checks decide the exit code. The leader's reports may be about other hosts, or older than a fix.
   const ofCluster = (result: CheckResult): CheckResult =>
     isMember && result.state === "failed" ? { ...result, state: "limited" } : result;
-  const [host, coordinators, nodes, nats, dates] = await Promise.all([
+  const [host, coordinators, nodes, nats, dates, paths] = await Promise.all([
     Promise.all([
       hostChecks.checkNode(),
       hostChecks.checkPrivileges(),
@@ -106,16 +109,29 @@ async function runChecks(shell: Shell, options: DoctorOptions): Promise<CheckRes
     clusterChecks.checkNodes(endpoints, signal),
     Promise.all(servers.map(checkServer)),
     memberChecks.checkHostDates(options.config, signal),
+    checkPaths(endpoints.length > 0 ? endpoints : ofHost, ownNames, signal),
   ]);
   const disks = await (await import("../doctor/disks.ts")).checkDisks(options.config);
-  return [...host, ...disks, ...dates, ...network.results, ...coordinators, ...nodes.map(ofCluster), ...nats.flat()];
+  return [
+    ...host,
+    ...disks,
+    ...dates,
+    ...network.results,
+    ...coordinators,
+    ...nodes.map(ofCluster),
+    ...paths,
+    ...nats.flat(),
+  ];
 }
 
-/** False on a coordinator's host, and in a cluster without certificates. */
-async function adoptMemberIdentity(directory: string, endpoints: readonly string[]): Promise<boolean> {
+/** `isMember` is false on a coordinator's host, and in a cluster without certificates. */
+async function adoptMemberIdentity(
+  directory: string,
+  endpoints: readonly string[],
+): Promise<{ readonly isMember: boolean; readonly coordinators: readonly string[] }> {
   const settings = (await import("../../../src/runtime/host-settings.ts")).hostSettings(directory);
-  (await import("../members/host-identity.ts")).actAsMember(settings, endpoints);
-  return settings.coordinator === undefined && ownIdentity() !== undefined;
+  const coordinators = (await import("../members/host-identity.ts")).actAsMember(settings, endpoints);
+  return { isMember: settings.coordinator === undefined && ownIdentity() !== undefined, coordinators };
 }
 
 function listed(text: string): readonly string[] {

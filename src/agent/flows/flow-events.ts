@@ -21,7 +21,7 @@ import { NameHold } from "./name-hold.ts";
 import type { ObserverParts } from "./observer-parts.ts";
 
 export interface FlowEvents {
-  readonly bus: Pick<NatsBus, "trouble" | "publish">;
+  readonly bus: Pick<NatsBus, "trouble" | "publish" | "connected" | "connection">;
   readonly observer: FlowObserver;
   readonly publisher: FlowPublisher;
   readonly connections: ConnectionEvents;

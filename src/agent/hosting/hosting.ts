@@ -5,11 +5,13 @@
  * The agent is the member, whether or not its tracker runs. So shards can be assigned to it before the tracker has
  * started.
  */
+
 import { performance } from "node:perf_hooks";
 import type { Registry } from "prom-client";
 import { KvEpochLog } from "../../cluster/bus/kv-epoch-log.ts";
 import { connectBus, type NatsBus } from "../../cluster/bus/nats.ts";
 import { ClusterMembership, type Offer } from "../../cluster/membership/membership.ts";
+import type { Unreached } from "../../core/api/reach.ts";
 import type { HostingReport } from "../../core/node/status.ts";
 import { shardsOf } from "../../core/placement/assignment.ts";
 import { replacesOthers } from "../../core/placement/candidate.ts";
@@ -98,6 +100,11 @@ export class Hosting implements AsyncDisposable {
 
   get tracker(): TrackerKeeper {
     return this.#keeper;
+  }
+
+  /** Every coordinator places shards, so all must learn what this host can't reach. */
+  publishUnreached(read: () => readonly Unreached[]): void {
+    this.#membership.publishUnreached(read);
   }
 
   registerGossip(registry: Registry): void {

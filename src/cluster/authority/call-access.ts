@@ -64,6 +64,7 @@ export const callAccess: Readonly<Record<string, readonly CallerRole[]>> = {
   "baton.v1.ClusterService/MoveShard": operators,
   "baton.v1.ClusterService/SetBuckets": operators,
   "baton.v1.StatusService/GetStatus": statusReaders,
+  "baton.v1.StatusService/ListBrokenPaths": statusReaders,
   "baton.v1.WatchService/WatchCluster": people,
   "baton.v1.OwnerService/LookupOwners": people,
   "baton.v1.TrackerService/LookupFlows": flowReaders,

@@ -30,6 +30,8 @@ export interface GossipMachine {
   /** Local health score; 0 is healthy. */
   readonly awareness: number;
   readonly rumoursQueued: number;
+  /** The running members that answer no UDP packet of this one. */
+  readonly udpBlocked: readonly MemberAddress[];
   /** All members that are not forgotten, including this one and those that are dead or left. */
   members(): Member[];
   member(name: MemberName): Member | undefined;

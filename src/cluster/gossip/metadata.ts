@@ -1,4 +1,5 @@
 /** Encoding of the metadata that gossip carries: a member's roles, services and labels. */
+import { neededServices, pathFaults, type Unreached, unreachedMax } from "../../core/api/reach.ts";
 import { type HostingReadiness, hostingReadiness, unknownReadiness } from "../../core/placement/candidate.ts";
 import { metadataBytesMax } from "./member.ts";
 
@@ -19,6 +20,8 @@ export interface MemberMetadata {
   readonly isApplicationLoad?: boolean;
   /** What an operator should mend on the member's host. It is sent only with `release`, and shortened to fit. */
   readonly trouble?: string | undefined;
+  /** The services that the member can't reach. They are sent only with `release`, and the last ones only if they fit. */
+  readonly unreached?: readonly Unreached[];
 }
 
 const version = 1;
@@ -26,6 +29,7 @@ const pairsMax = 16;
 /** Maximum length of a key or value. An endpoint may be a path. */
 const textMax = 128;
 const troubleLengthMin = 32;
+const unreachedIndex = 8;
 
 export type EncodedMetadata =
   | { readonly ok: true; readonly bytes: Uint8Array }
@@ -39,25 +43,45 @@ export function encodeMetadata({
   release,
   isApplicationLoad,
   trouble,
+  unreached,
 }: MemberMetadata): EncodedMetadata {
   const pairs = [...Object.entries(services), ...Object.entries(labels)];
   const long = pairs.find((pair) => pair.some((part) => part.length > textMax));
   if (long !== undefined) return { ok: false, message: `${long[0]} has more than ${textMax} characters: shorten it` };
   const parts = [version, roles.map((role) => memberRoles.indexOf(role)), services, labels];
-  const encode = (all: readonly unknown[]): Uint8Array => new TextEncoder().encode(JSON.stringify(all));
   const withHosting = [...parts, hostingReadiness.indexOf(hosting)];
   if (release !== undefined && trouble !== undefined)
     for (let length = textMax; length >= troubleLengthMin; length /= 2) {
-      const bytes = encode([...withHosting, release, isApplicationLoad ? 1 : 0, shortened(trouble, length)]);
+      const bytes = fitted([...withHosting, release, isApplicationLoad ? 1 : 0, shortened(trouble, length)], unreached);
       if (bytes.length <= metadataBytesMax) return { ok: true, bytes };
     }
   const whole =
-    release === undefined ? undefined : encode([...withHosting, release, ...(isApplicationLoad ? [1] : [])]);
+    release === undefined ? undefined : fitted([...withHosting, release, ...(isApplicationLoad ? [1] : [])], unreached);
   if (whole !== undefined && whole.length <= metadataBytesMax) return { ok: true, bytes: whole };
   const bytes = encode(hosting === "ready" ? parts : withHosting);
   if (bytes.length <= metadataBytesMax) return { ok: true, bytes };
   const message = `the metadata has ${bytes.length} bytes; the maximum is ${metadataBytesMax}: shorten labels or addresses`;
   return { ok: false, message };
+}
+
+function encode(parts: readonly unknown[]): Uint8Array {
+  return new TextEncoder().encode(JSON.stringify(parts));
+}
+
+/** Adds as many of the entries as fit. */
+function fitted(parts: readonly unknown[], unreached: readonly Unreached[] | undefined): Uint8Array {
+  if (unreached === undefined) return encode(parts);
+  const padded = Array.from({ length: unreachedIndex }, (_, index) => parts[index] ?? 0);
+  const rows = unreached.map(({ service, fault, endpoint }) => [
+    neededServices.indexOf(service),
+    pathFaults.indexOf(fault),
+    endpoint,
+  ]);
+  for (let count = rows.length; count >= 0; count--) {
+    const bytes = encode([...padded, rows.slice(0, count)]);
+    if (bytes.length <= metadataBytesMax) return bytes;
+  }
+  return encode(parts);
 }
 
 /** Keeps the end, which has the cause. */
@@ -80,7 +104,20 @@ export function decodeMetadata(bytes: Uint8Array): MemberMetadata {
     ...release,
     ...texts({ trouble: value[7] }),
     ...(value[6] === 1 && { isApplicationLoad: true }),
+    ...unreachedOf(value[unreachedIndex]),
   };
+}
+
+/** Leaves out the services and faults of later versions. */
+function unreachedOf(rows: unknown): Pick<MemberMetadata, "unreached"> {
+  if (!Array.isArray(rows)) return {};
+  const unreached = rows.slice(0, unreachedMax).flatMap((row: unknown) => {
+    const [serviceIndex, faultIndex, endpoint]: readonly unknown[] = Array.isArray(row) ? row : [];
+    const service = neededServices.find((_, index) => index === serviceIndex);
+    const fault = pathFaults.find((_, index) => index === faultIndex);
+    return service && fault && typeof endpoint === "string" ? { service, endpoint, fault } : [];
+  });
+  return { unreached };
 }
 
 function hostingOf(number: unknown): Pick<MemberMetadata, "hosting"> {

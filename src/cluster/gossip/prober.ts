@@ -6,11 +6,13 @@
  * one. A failed one worsens it by one for each helper that did not even send a `nack`: this member may be unable to
  * receive.
  */
+
 import type { MemberAddress } from "./member.ts";
 import type { PacketMessage } from "./message.ts";
 import type { Packets } from "./packets.ts";
 import type { Roster } from "./roster.ts";
 import type { Sequence } from "./sequence.ts";
+import { UdpWatch } from "./udp-watch.ts";
 
 interface Probe {
   readonly slot: number;
@@ -27,6 +29,7 @@ interface Probe {
 }
 
 export class Prober {
+  readonly udp: UdpWatch;
   readonly #roster: Roster;
   readonly #packets: Packets;
   readonly #sequence: Sequence;
@@ -39,6 +42,7 @@ export class Prober {
     this.#roster = roster;
     this.#packets = packets;
     this.#sequence = sequence;
+    this.udp = new UdpWatch(roster, sequence);
   }
 
   get nextMs(): number {
@@ -82,7 +86,8 @@ export class Prober {
   }
 
   acked(sequence: number): void {
-    if (this.#probe?.sequence === sequence) this.#succeed();
+    if (this.#probe?.sequence === sequence) this.#succeed(this.#probe);
+    else this.udp.acked(sequence);
   }
 
   nacked(from: MemberAddress, sequence: number): void {
@@ -101,6 +106,7 @@ export class Prober {
     const { config, order, awareness, counters } = this.#roster;
     this.#nextMs +=
       config.probeIntervalMs * Math.max(1, Math.ceil((nowMs - this.#nextMs + 1) / config.probeIntervalMs));
+    this.udp.ping();
     const slot = order.next();
     if (slot === undefined) return;
     counters.probes++;
@@ -147,7 +153,8 @@ export class Prober {
     effects.push({ kind: "dial", id: probe.dial, to: targetAddress, message, timeoutMs });
   }
 
-  #succeed(): void {
+  #succeed({ slot, helpersDueMs }: Probe): void {
+    if (helpersDueMs === Number.POSITIVE_INFINITY) this.udp.doubt(this.#roster.table.name(slot));
     this.#probe = undefined;
     this.#roster.awareness.apply(-1);
   }
@@ -156,11 +163,12 @@ export class Prober {
     const { table, awareness, counters, config, self } = this.#roster;
     if (probe.isRescued) {
       counters.streamRescues++;
-      this.#succeed();
+      this.#succeed(probe);
       return;
     }
     this.#probe = undefined;
     counters.probesFailed++;
+    this.udp.forget(table.name(probe.slot));
     if (!config.nacks || probe.helpers === 0) awareness.apply(1);
     else awareness.apply(Math.max(0, probe.helpers - probe.nacked.size));
     const incarnation = table.incarnation(probe.slot);

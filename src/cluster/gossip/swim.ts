@@ -76,6 +76,10 @@ export class Swim implements GossipMachine {
     return this.#roster.rumours.size;
   }
 
+  get udpBlocked(): readonly MemberAddress[] {
+    return this.#prober.udp.blocked;
+  }
+
   get rumoursDropped(): number {
     return this.#roster.rumours.dropped;
   }

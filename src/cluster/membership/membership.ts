@@ -9,8 +9,8 @@
 import { once } from "node:events";
 import type { Registry } from "prom-client";
 import { Gauge } from "prom-client";
+import type { Unreached } from "../../core/api/reach.ts";
 import type { HostingReadiness } from "../../core/placement/candidate.ts";
-import type { Unreached } from "../../core/reach/report.ts";
 import { type Clock, systemClock } from "../../runtime/clock.ts";
 import { ListenFault } from "../../runtime/listen-fault.ts";
 import type { Logger } from "../../runtime/log.ts";
@@ -138,6 +138,8 @@ export class ClusterMembership implements Membership, AsyncDisposable {
   #offer: Offer | undefined;
   #readTrouble: (() => string | undefined) | undefined;
   #trouble: string | undefined;
+  #readUnreached: (() => readonly Unreached[]) | undefined;
+  #unreached: readonly Unreached[] = [];
 
   private constructor(gossip: Gossip, options: MembershipOptions) {
     this.#gossip = gossip;
@@ -158,7 +160,9 @@ export class ClusterMembership implements Membership, AsyncDisposable {
   offer(offer: Offer): void {
     this.#offer = offer;
     if (this.#tasks.length === 0) return;
-    this.#gossip.setMetadata(metadataOf({ ...this.#options, ...offer }, this.#isApplicationLoad, this.#trouble));
+    this.#gossip.setMetadata(
+      metadataOf({ ...this.#options, ...offer }, this.#isApplicationLoad, this.#trouble, this.#unreached),
+    );
   }
 
   /** The member calls `read` every second. Gossip needs neither NATS nor a leader, which the trouble may have stopped. */
@@ -166,9 +170,19 @@ export class ClusterMembership implements Membership, AsyncDisposable {
     this.#readTrouble = read;
   }
 
+  /** The member calls `read` every second, and adds the members that its own UDP packets don't reach. */
+  publishUnreached(read: () => readonly Unreached[]): void {
+    this.#readUnreached = read;
+  }
+
   #updateTrouble(): void {
     const trouble = this.#readTrouble?.();
-    if (trouble === this.#trouble) return;
+    const unreached = [
+      ...(this.#readUnreached?.() ?? []),
+      ...this.#gossip.udpBlocked.map((endpoint): Unreached => ({ service: "gossip", endpoint, fault: "no-udp" })),
+    ];
+    if (trouble === this.#trouble && JSON.stringify(unreached) === JSON.stringify(this.#unreached)) return;
+    this.#unreached = unreached;
     this.#trouble = trouble;
     this.offer(this.#offer ?? this.#options);
   }
@@ -321,6 +335,7 @@ function metadataOf(
   { roles, services, hosting = "ready", section }: MembershipOptions,
   isApplicationLoad = false,
   trouble?: string,
+  unreached: readonly Unreached[] = [],
 ): Uint8Array {
   const { cpus, memoryMiB } = characteristics();
   const labels = { ...section.labels, cpus: String(cpus), memoryMiB: String(memoryMiB) };
@@ -335,6 +350,7 @@ function metadataOf(
     release: version,
     isApplicationLoad,
     trouble,
+    unreached,
   });
   if (!encoded.ok) throw new ServiceError(`gossip.labels: ${encoded.message}`);
   return encoded.bytes;
@@ -358,6 +374,7 @@ function memberOf({ profile, state, incarnation, load }: Member): ClusterMember 
     release,
     isApplicationLoad,
     trouble,
+    unreached,
   } = decodeMetadata(profile.metadata);
   const { cpus, memoryMiB, _level: level, ...labels } = published;
   const measured = { cpus: Number(cpus), memoryMiB: Number(memoryMiB) };
@@ -375,6 +392,7 @@ function memberOf({ profile, state, incarnation, load }: Member): ClusterMember 
     ...(release !== undefined && { version: release }),
     ...(level !== undefined && { featureLevel: Number(level) }),
     ...(trouble !== undefined && { trouble }),
+    ...(unreached !== undefined && { unreached }),
     gossip: profile.address,
     incarnation,
   };

@@ -123,7 +123,10 @@ export class Drains {
     failed: readonly FailedTarget[] = [],
   ): MoveOutlook {
     const { ports, remap } = this.#previewOf(move, plan, wayOut);
-    const [refusal] = remap.refusals;
+    const { refusals, obstacle } = remap;
+    const refusal =
+      refusals[0] ??
+      (obstacle && { code: "INSTANCE_DOWN" as const, message: obstacle.text, details: { next: obstacle.next } });
     if (remap.targetPrivate === undefined) return { refusal, lacking: [] };
     const destination = destinationOf(move.address, remap.targetPrivate, remap.edge);
     const target = portsOf(this.#parts.cluster, move.target, failed);

@@ -10,6 +10,7 @@ import { isThrottled, throttleWarning } from "../../core/evacuation/throttle.ts"
 import { type IpAddress, sortedIpAddresses } from "../../core/flow/address.ts";
 import { type PortRange, portsOutside } from "../../core/flow/port-range.ts";
 import { choosePrivate } from "../../core/inventory/inventory.ts";
+import { reachShortfall } from "../../core/reach/moves.ts";
 import { holderOf } from "../../core/remap/address-remaps.ts";
 import { withOwnChecks } from "../../core/remap/checks.ts";
 import { hasEnded } from "../../core/remap/phase.ts";
@@ -70,7 +71,9 @@ function shortfallsOf(
     const node = inventory.nodes.get(instance);
     if (remaps === undefined || node === undefined) return 0;
     const isOnLan = remaps.base.edge?.name === "lan";
-    const ofNetwork = isOnLan ? networkShortfall(address, instance, holderOf(remaps).instance, world) : 0;
+    const ofNetwork =
+      (isOnLan ? networkShortfall(address, instance, holderOf(remaps).instance, world) : 0) +
+      reachShortfall(world.reach, instance, address);
     if (ports.length === 0) return ofNetwork;
     const own = choosePrivate(node, address, remaps.base.edge?.onHost === true ? [] : cluster.reservedAt(instance));
     if (!own.ok) return ofNetwork;

@@ -7,11 +7,13 @@ import { type AddressRecord, choosePrivate, type InstanceAddress } from "../../c
 import type { ClaimOrder, LanAddress } from "../../core/node/claim.ts";
 import type { ClientWatch } from "../../core/node/clients.ts";
 import { type BarrierRequest, noWatch, type WatchOrder } from "../../core/node/state.ts";
+import type { Need } from "../../core/reach/needs.ts";
 import { placementOf, relayOf } from "../../core/remap/address-remaps.ts";
 import { feedsSource, isShared } from "../../core/remap/bypass.ts";
 import { vacantFirst } from "../../core/remap/edges/survey.ts";
 import { lastingWatch } from "../../core/remap/holder-clients.ts";
 import type { NodeSession } from "../nodes/fenced-node.ts";
+import type { LeaderReach } from "../reach/leader-reach.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
 
 export function guardedAddresses(cluster: ClusterState): Guarded[] {
@@ -86,8 +88,9 @@ export function standbysOf(placed: AddressRecord, names: readonly string[], clus
 
 export class WatchedNodes {
   readonly #cluster: ClusterState;
-  /** The last order of each stream, as text. */
-  readonly #sent = new WeakMap<NodeSession, string>();
+  readonly #reach: LeaderReach | undefined;
+  /** The last order of each stream: its needs, and the rest as text. */
+  readonly #sent = new WeakMap<NodeSession, { readonly text: string; readonly needs: readonly Need[] | undefined }>();
   #orders: ReadonlyMap<string, WatchOrder> = new Map();
   /** The agent of each requested snapshot. */
   readonly #snapshots = new Map<BarrierRequest, string>();
@@ -99,12 +102,14 @@ export class WatchedNodes {
   readonly #departures: (() => Departures) | undefined;
   #departed: readonly string[] = [];
 
-  constructor(cluster: ClusterState, departures?: () => Departures) {
+  constructor(cluster: ClusterState, departures?: () => Departures, reach?: LeaderReach) {
+    this.#reach = reach;
     this.#departures = departures;
     this.#cluster = cluster;
   }
 
   order(guarded: readonly Guarded[]): void {
+    this.#reach?.update(guarded);
     this.#orders = watchOrders(guarded, this.#cluster.world, fedSources(this.#cluster));
     this.#peers = peerEnds(guarded, this.#cluster.world);
     this.#clientWatches = lastingWatches(this.#cluster);
@@ -161,9 +166,11 @@ export class WatchedNodes {
       ...ofClaims,
     };
     const text = JSON.stringify(order, (_, value: unknown) => (typeof value === "bigint" ? String(value) : value));
-    if (text === this.#sent.get(session)) return;
-    this.#sent.set(session, text);
-    session.watch?.(order);
+    const needs = this.#reach?.needsOf(name);
+    const sent = this.#sent.get(session);
+    if (text === sent?.text && needs === sent.needs) return;
+    this.#sent.set(session, { text, needs });
+    session.watch?.(needs === undefined ? order : { ...order, needs });
   }
 
   #claimsOf(name: string): Pick<WatchOrder, "claims" | "peers" | "inquiries" | "dismissed" | "departed"> {

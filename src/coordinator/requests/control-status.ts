@@ -8,8 +8,10 @@ import type { NatsBus } from "../../cluster/bus/nats.ts";
 import { surveyServers, surveyStreams } from "../../cluster/bus/nats-survey.ts";
 import type { ClusterMember, Membership } from "../../cluster/membership/membership.ts";
 import { checkHealth } from "../../cluster/rpc/client/health-client.ts";
+import { askBrokenPaths } from "../../cluster/rpc/client/status-client.ts";
 import { knownEndpoints } from "../../cluster/rpc/known-endpoints.ts";
 import type { ClockReadings } from "../../cluster/rpc/server/clock-readings.ts";
+import type { BrokenPath } from "../../core/api/reach.ts";
 import {
   type ControlStatus,
   groupShards,
@@ -20,6 +22,7 @@ import {
 import type { Assignment } from "../../core/placement/assignment.ts";
 import type { EpochHistory } from "../../core/placement/epoch-log.ts";
 import type { PeerReport } from "../../core/placement/peers.ts";
+import { reachTable } from "../../core/reach/table.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import { isLoopback, natsEndpoint, parseEndpoint } from "../../runtime/endpoint.ts";
 import type { ClusterAuthority } from "../authority/cluster-authority.ts";
@@ -62,11 +65,12 @@ export async function controlStatus(sources: StatusSources, signal: AbortSignal)
   const limits = limitsOf(sources);
   const natsSignal = clock.timeout(limits.natsMs, signal);
   const members = membership.members();
-  const [gossiping, reports, servers, stored] = await Promise.all([
+  const [gossiping, reports, servers, stored, brokenPaths] = await Promise.all([
     Promise.all(members.flatMap((member) => serviceOf(member, sources, signal) ?? [])),
     sources.calls.reports(signal, limits.serviceMs),
     surveyServers(bus, told.length > 0 ? told : sources.config.nats.servers.map(natsEndpoint), natsSignal),
     surveyStreams(bus, sources.config.store.replicas, natsSignal),
+    leadersPaths(sources, signal),
   ]);
   const { self } = membership;
   const hosts = sources.authority?.plans.plan?.hosts ?? [];
@@ -90,12 +94,26 @@ export async function controlStatus(sources: StatusSources, signal: AbortSignal)
     shards: shardCopies(epochs.current, reports),
     natsServers: servers.map((one) => placed({ ...one, name: one.name || planned(one.endpoint) })),
     ...stored,
+    brokenPaths,
     ...(hasOldAuthority && { isNew: undefined }),
     controlChange: sources.control?.hosts.change,
     time: { nowMs: clock.nowMs(), differences: sources.clocks.differences() },
     lastAdoption: coordinator.lastAdoption,
     authorityExpiresAtMs,
   };
+}
+
+const pathsMax = 1_000;
+
+export function knownPaths({ coordinator, membership }: StatusSources): readonly BrokenPath[] {
+  return (coordinator.leader?.cluster.reach?.table ?? reachTable(membership.members())).paths.slice(0, pathsMax);
+}
+
+/** Only the leader has the reports of agents that are no members of the gossip. */
+async function leadersPaths(sources: StatusSources, signal: AbortSignal): Promise<readonly BrokenPath[]> {
+  const other = sources.coordinator.otherLeader();
+  if (other === undefined || parseEndpoint(other) === undefined) return knownPaths(sources);
+  return (await askBrokenPaths(other, { signal, deadlineMs: limitsOf(sources).serviceMs })) ?? knownPaths(sources);
 }
 
 /** During a rotation the newer authority counts. */

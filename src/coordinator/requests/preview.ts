@@ -74,6 +74,7 @@ export async function previewRemap(
   const warnings = [
     ...(route ? [...servingWarnings(route, ports, cluster.world), ...expectedDeferrals(route, cluster.world)] : []),
     ...failing,
+    ...(plan.obstacle === undefined ? [] : [plan.obstacle.text]),
   ];
   const agent = cluster.world.agents.get(source);
   const isUnpublished = agent?.connected !== true || agent.status.flowsUnpublished === true;

@@ -18,6 +18,7 @@ import {
 import { compareText, entriesAfter, mappingKey } from "../../core/node/gateway-change.ts";
 import type { LinkId } from "../../core/node/state.ts";
 import type { NodeHello, NodeKind } from "../../core/node/status.ts";
+import type { Reach } from "../../core/reach/moves.ts";
 import { type AddressRemaps, addressRemapsOf, instancesOf, laterOf } from "../../core/remap/address-remaps.ts";
 import { ownChecks } from "../../core/remap/checks.ts";
 import { withCurrentLinks } from "../../core/remap/current-links.ts";
@@ -62,6 +63,8 @@ export class ClusterState implements Holdings {
   nameTroubles: ReadonlyMap<string, string> = new Map();
   /** The addresses of the owners of such names, by the node that is to send them echo requests. */
   nameProbes: ReadonlyMap<string, readonly IpAddress[]> = new Map();
+  /** Which member can't reach which service. */
+  reach: Reach | undefined;
   /** By the name of each instance that is drained, or is being resumed. */
   readonly drains = new Map<string, CurrentDrain>();
   /** Addresses that a standby is ready to take over without a leader. */
@@ -139,7 +142,7 @@ export class ClusterState implements Holdings {
   }
 
   get world(): World {
-    return { agents: this.#agents, gateways: this.#gateways };
+    return { agents: this.#agents, gateways: this.#gateways, reach: this.reach };
   }
 
   get claims(): HostClaims {

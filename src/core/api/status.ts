@@ -1,4 +1,5 @@
 /** What one coordinator sees of the control plane. status.proto explains the fields. */
+import type { BrokenPath } from "./reach.ts";
 
 export const serviceRoles = ["coordinator", "tracker", "hosted-tracker"] as const;
 export const serviceStates = ["ready", "not-ready", "dead", "left"] as const;
@@ -64,6 +65,7 @@ export interface ControlStatus {
   readonly natsServers: readonly NatsServerStatus[];
   readonly streams: readonly StreamCopies[];
   readonly history?: EventHistory | undefined;
+  readonly brokenPaths?: readonly BrokenPath[];
   readonly isNew?: boolean | undefined;
   readonly authorityExpiresAtMs: number;
   /** The coordinator's clock, and those that differ from it. */

@@ -1,8 +1,10 @@
 /** Puts the standbys that serve the holder's ports before those that don't. Among equals, the operator's order stays. */
+
 import { portOfCheck } from "../api/check.ts";
 import type { IpAddress } from "../flow/address.ts";
 import type { Port } from "../flow/port.ts";
 import type { InstanceAddress } from "../inventory/inventory.ts";
+import { reachShortfall } from "../reach/moves.ts";
 import { networkShortfall, offNetworkShortfall } from "../remap/segment-proof.ts";
 import type { World } from "../remap/world.ts";
 import { deferralShortfall, destinationOf, judge, servedPorts, shortfallOf } from "../serving/judge.ts";
@@ -34,6 +36,7 @@ export class StandbyOrder {
       const shortfallAt = (place: InstanceAddress) =>
         shortfallOf(judge(agents.get(place.instance)?.status, at(place), ports)) +
         deferralShortfall(agents.get(place.instance)?.status, at(place), place.private, checks) +
+        reachShortfall(world.reach, place.instance, address) +
         (this.#segments.isOffSegment(address, place.instance, world) ? offNetworkShortfall : 0) +
         (guarded.isOnLan ? networkShortfall(address, place.instance, holder.instance, world) : 0);
       return { ...guarded, standbys: [...standbys].sort((a, b) => shortfallAt(a) - shortfallAt(b)) };

@@ -11,6 +11,7 @@ import type { UdpPolicy } from "../api/udp-policy.ts";
 import type { IpAddress, Prefix } from "../flow/address.ts";
 import type { Layout } from "../flow/layout.ts";
 import type { Port, PortSelection } from "../flow/port.ts";
+import type { Need } from "../reach/needs.ts";
 import type { ClaimOrder, LanAddress, PeerEnd } from "./claim.ts";
 import type { ClientWatch, VisitWatch } from "./clients.ts";
 import type { SegmentRequest } from "./segment.ts";
@@ -86,6 +87,8 @@ export interface WatchOrder {
   readonly peers?: readonly PeerEnd[];
   /** Watches that outlast their remaps. */
   readonly clientWatches?: readonly ClientWatch[];
+  /** The services that an agent calls to find out whether it reaches them. */
+  readonly needs?: readonly Need[];
 }
 
 export const noWatch: WatchOrder = { hosts: [], checks: [], heartbeat: false };

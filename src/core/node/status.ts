@@ -8,6 +8,7 @@ import type { CheckResult } from "../api/check.ts";
 import type { FlowGroups, SideCounts } from "../api/drain.ts";
 import type { ErrorCode } from "../api/error.ts";
 import type { ChannelKind } from "../api/policy.ts";
+import type { Unreached } from "../api/reach.ts";
 import type { OfflineReport } from "../api/remap.ts";
 import type { IpAddress } from "../flow/address.ts";
 import type { Port } from "../flow/port.ts";
@@ -122,6 +123,8 @@ export interface NodeStatus extends TroubleLists {
   readonly segments?: readonly SegmentReport[];
   /** Addresses of which this source may still get packets from a provider that is asked to move them. */
   readonly oldPathsInUse?: readonly IpAddress[];
+  /** The services that an agent needs and can't reach. */
+  readonly unreached?: readonly Unreached[];
 }
 
 export interface TrackingReport {

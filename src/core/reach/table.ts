@@ -2,7 +2,9 @@
  * The table of broken paths: which member can't reach which service. Placement, the choice of a target, dry runs and the status
  * all read it. A path that it does not list works, or is unknown. Pure.
  */
-import type { Unreached } from "./report.ts";
+import type { BrokenPath, Unreached } from "../api/reach.ts";
+
+export type { BrokenPath };
 
 /** A member of the gossip. */
 export interface ReachMember {
@@ -22,27 +24,18 @@ export interface AgentReport {
   readonly unreached: readonly Unreached[];
 }
 
-export interface BrokenPath extends Unreached {
-  /** Name of the member that needs the service. */
-  readonly from: string;
-  /** Name of the member that has the service. Empty for NATS. */
-  readonly to: string;
-}
-
 export interface ReachTable {
   readonly paths: readonly BrokenPath[];
   /** The running members of the gossip. */
   readonly members: readonly ReachMember[];
 }
 
-export const noBrokenPaths: ReachTable = { paths: [], members: [] };
-
 /**
  * Every coordinator has the same `members`, and only the leader has `agents`. The table leaves out the paths from and to
  * members that are dead or have left.
  */
 export function reachTable(all: readonly ReachMember[], agents: readonly AgentReport[] = []): ReachTable {
-  const members = all.filter(({ state }) => state === "alive" || state === "suspect");
+  const members = all.filter(isRunningMember);
   const paths = new Map<string, BrokenPath>();
   for (const { name: from, unreached = [] } of [...members, ...agents])
     for (const one of unreached) {
@@ -50,6 +43,10 @@ export function reachTable(all: readonly ReachMember[], agents: readonly AgentRe
       if (to !== undefined) paths.set(`${from} ${one.service} ${one.endpoint}`, { ...one, from, to });
     }
   return { paths: [...paths.values()], members };
+}
+
+export function isRunningMember({ state }: ReachMember): boolean {
+  return state === "alive" || state === "suspect";
 }
 
 function ownerOf({ service, endpoint }: Unreached, members: readonly ReachMember[]): string | undefined {

@@ -1,6 +1,6 @@
 /** Broken paths in sentences, which name both hosts and the port. Pure. */
 import { hostNameOf } from "../api/control-host.ts";
-import type { NeededService, PathFault } from "./report.ts";
+import type { NeededService, PathFault } from "../api/reach.ts";
 import { type BrokenPath, hostAndPort } from "./table.ts";
 
 const serviceWords: Readonly<Record<NeededService, string>> = {

@@ -14,6 +14,7 @@ import type { Port, PortSelection } from "../flow/port.ts";
 import type { PortRange } from "../flow/port-range.ts";
 import { choosePrivate, type Inventory, type NodeRecord } from "../inventory/inventory.ts";
 import type { LinkId } from "../node/state.ts";
+import { moveObstacle } from "../reach/moves.ts";
 import { holderOf, movingAt, remapsOfPart } from "./address-remaps.ts";
 import type { ChosenChannel } from "./channel.ts";
 import { directRoutingRefusals, withReturnPath } from "./direct-routing.ts";
@@ -63,6 +64,8 @@ export interface Plan {
   readonly refusals: readonly DetailedError[];
   /** Consequences that the operator should know, but that are no reason to refuse. */
   readonly remarks: readonly string[];
+  /** A broken path because of which the remap would probably abort. It is no refusal, because it may be repaired by then. */
+  readonly obstacle?: { readonly text: string; readonly next: string };
   /** Moving ports at which the source's agent can't see flows; absent if there are none. */
   readonly untrackedPorts?: readonly Port[];
   /** As in the record. */
@@ -119,8 +122,11 @@ export function planRemap(request: RemapRequest, input: PlanInput): Plan {
   const untrackedPorts = untrackedPortsOf(proposal);
   const servedPorts = portsServedByHolder(remaps, world, policy.ports);
   const served = servedPorts.length > 0 && { servedPorts };
+  const obstacle = policy.follow ? moveObstacle(world.reach, request) : undefined;
+  const warned = obstacle && { warnings: [obstacle.text] };
   const plan = {
     ...served,
+    ...(obstacle && { obstacle }),
     ...(remaps.base.edge && { edge: remaps.base.edge }),
     ...(untrackedPorts.length > 0 && { untrackedPorts }),
     ...(moving && { moving }),
@@ -134,7 +140,7 @@ export function planRemap(request: RemapRequest, input: PlanInput): Plan {
   };
   return plan.refusals.length > 0
     ? plan
-    : { ...plan, draft: { ...draftOf({ ...request, policy }, route, owners), ...served } };
+    : { ...plan, draft: { ...draftOf({ ...request, policy }, route, owners), ...served, ...warned } };
 }
 
 /** A private address that its host has lost is chosen only if no other one is free. */

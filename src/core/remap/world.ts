@@ -1,7 +1,9 @@
 /** What the coordinator knows about the nodes. Projections and checklists are computed from it. */
+
 import type { BatonError } from "../api/error.ts";
 import type { AgentState, GatewayState } from "../node/state.ts";
 import type { NodeFault, NodeFeature, NodeHello, NodeStatus } from "../node/status.ts";
+import type { Reach } from "../reach/moves.ts";
 
 export interface NodeFacts<State> {
   readonly name: string;
@@ -22,6 +24,8 @@ export type GatewayFacts = NodeFacts<GatewayState>;
 export interface World {
   readonly agents: ReadonlyMap<string, AgentFacts>;
   readonly gateways: ReadonlyMap<string, GatewayFacts>;
+  /** Absent until the leader has looked. */
+  readonly reach?: Reach | undefined;
 }
 
 function nodeOf({ agents, gateways }: World, name: string): NodeFacts<unknown> | undefined {

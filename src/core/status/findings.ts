@@ -2,6 +2,7 @@
 
 import { type Cause, troublesIn } from "../api/cause.ts";
 import type { ShardCopies } from "../api/status.ts";
+import { brokenPaths } from "./broken-paths.ts";
 import { clientsUnserved, unservedCause } from "./clients.ts";
 import { cloneCause, clones } from "./clones.ts";
 import { certificatesFinding, clocksFinding, hasDateFault, nodeRoles } from "./dates.ts";
@@ -52,6 +53,7 @@ const checks: readonly Check[] = [
   ["control-hosts-change", "warning", controlHostsChange],
   ["store-empty", "warning", storeEmpty],
   ["services-down", "warning", servicesDown],
+  ["paths-broken", "warning", ({ control }) => brokenPaths(control, false)],
   ["coordinators-not-ready", "warning", coordinatorsNotReady],
   ["store-copies", "warning", storeCopies],
   ["shard-copies", "warning", shardCopies],
@@ -62,6 +64,7 @@ const checks: readonly Check[] = [
   ["agents-down", "warning", agentsDown],
   ["floating-unheld", "warning", floatingUnheld],
   ["node-troubles", "warning", nodeTroubles],
+  ["udp-blocked", "warning", ({ control }) => brokenPaths(control, true)],
   ["remaps-waiting", "warning", remapsWaiting],
   ["certificates-expire", "warning", certificatesExpire],
   ["authority-expires", "warning", authorityExpires],

@@ -97,6 +97,10 @@ export class Gossip implements AsyncDisposable {
     return this.#machine.rumoursQueued;
   }
 
+  get udpBlocked(): readonly MemberAddress[] {
+    return this.#machine.udpBlocked;
+  }
+
   get eventsMissed(): number {
     return this.#feed.missed;
   }

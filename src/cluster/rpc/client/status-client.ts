@@ -1,11 +1,14 @@
 /** Asks any coordinator what it sees of the control plane. */
+
 import { connectivityState } from "@grpc/grpc-js";
+import type { BrokenPath } from "../../../core/api/reach.ts";
 import type { ControlStatus } from "../../../core/api/status.ts";
 import { systemClock } from "../../../runtime/clock.ts";
 import { StatusServiceClient } from "../../gen/baton/v1/status.ts";
 import { causeOf, fromServiceError, isUnreachable, type ReceivedError, timeoutError } from "../codec/errors.ts";
+import { brokenPathsFromProto } from "../codec/reach-codec.ts";
 import { controlStatusFromProto } from "../codec/status-codec.ts";
-import { dial, unary } from "./client.ts";
+import { type CallBounds, dial, unary } from "./client.ts";
 import { CallFailed } from "./failover.ts";
 import { hedge } from "./hedge.ts";
 import type { CallOptions, LeaderCalls } from "./leader-calls.ts";
@@ -58,4 +61,17 @@ export async function askStatus(endpoints: readonly string[], signal: AbortSigna
 /** Asks the coordinator that has answered these calls last. */
 export async function getStatus(calls: LeaderCalls, options: CallOptions | undefined): Promise<ControlStatus> {
   return controlStatusFromProto(await calls.ask(StatusServiceClient, "getStatus", {}, options));
+}
+
+/** Undefined if the coordinator does not answer, or has version 0.6.0 or older. */
+export async function askBrokenPaths(endpoint: string, bounds: CallBounds): Promise<readonly BrokenPath[] | undefined> {
+  const client = dial(StatusServiceClient, endpoint);
+  try {
+    return brokenPathsFromProto((await unary(client, "listBrokenPaths", {}, bounds)).paths);
+  } catch {
+    bounds.signal.throwIfAborted();
+    return undefined;
+  } finally {
+    client.close();
+  }
 }

@@ -9,6 +9,7 @@ import { claimReportToProto, readClaimReport } from "./claim-codec.ts";
 import { groupsToProto, readGroups, readSide, sideToProto } from "./drain-codec.ts";
 import { readAddress, readList, readPresent, readText } from "./fields.ts";
 import { readServicePort } from "./port-codec.ts";
+import { readUnreached } from "./reach-codec.ts";
 
 type Field =
   | "checks"
@@ -19,6 +20,7 @@ type Field =
   | "databases"
   | "bgpSessions"
   | "claims"
+  | "unreached"
   | "oldPathsInUse";
 
 export function serviceReportsToProto(status: NodeStatus): Pick<proto.NodeStatus, Field> {
@@ -35,6 +37,7 @@ export function serviceReportsToProto(status: NodeStatus): Pick<proto.NodeStatus
     databases: [...(status.databases ?? [])],
     bgpSessions: status.bgpSessions,
     oldPathsInUse: [...(status.oldPathsInUse ?? [])],
+    unreached: [...(status.unreached ?? [])],
     claims: (status.claims ?? []).map(claimReportToProto),
   };
 }
@@ -77,7 +80,9 @@ export function readServiceReports(message: proto.NodeStatus): Pick<NodeStatus, 
   const oldPathsInUse = readList("old_paths_in_use", message.oldPathsInUse, addressesMax, (text, field) =>
     readAddress(field, text),
   );
+  const unreached = readUnreached(message.unreached);
   return {
+    ...(unreached.length > 0 && { unreached }),
     ...(oldPathsInUse.length > 0 && { oldPathsInUse }),
     ...(checks.length > 0 && { checks }),
     ...(message.listeners && { listeners }),

@@ -1,11 +1,14 @@
 /** Converts the answer of StatusService. */
+
 import { type ControlStatus, serviceRoles, serviceStates } from "../../../core/api/status.ts";
 import type { GetStatusResponse } from "../../gen/baton/v1/status.ts";
+import { brokenPathsFromProto } from "./reach-codec.ts";
 
 export function controlStatusToProto(status: ControlStatus): GetStatusResponse {
   return {
     ...status,
     services: [...status.services],
+    brokenPaths: [...(status.brokenPaths ?? [])],
     natsServers: [...status.natsServers],
     shards: status.shards.map((one) => ({ ...one, assigned: [...one.assigned], serving: [...one.serving] })),
     streams: status.streams.map((one) => ({ ...one, current: [...one.current], behind: [...one.behind] })),
@@ -40,8 +43,10 @@ export function controlStatusFromProto(message: GetStatusResponse): ControlStatu
     bytes: Number(message.history.bytes),
     bytesMax: Number(message.history.bytesMax),
   };
+  const { brokenPaths, ...plain } = message;
   return {
-    ...message,
+    ...plain,
+    ...(brokenPaths.length > 0 && { brokenPaths: brokenPathsFromProto(brokenPaths) }),
     services,
     time,
     history,

@@ -8,6 +8,7 @@ import { readCheck } from "./check-codec.ts";
 import { claimOrdersToProto, readClaimOrders } from "./claim-codec.ts";
 import { clientWatchesToProto, readClientWatches } from "./client-codec.ts";
 import { decode, readAddress, readId, readList } from "./fields.ts";
+import { needsToProto, readNeeds } from "./reach-codec.ts";
 
 export function checkRequestToProto({ private: privateAddress, ...request }: CheckRequest): proto.CheckRequest {
   return { ...request, privateAddress };
@@ -39,6 +40,7 @@ export function watchToProto(order: WatchOrder): proto.WatchOrder {
     snapshots: [...snapshots],
     ...claimOrdersToProto(order),
     clientWatches: clientWatchesToProto(order.clientWatches),
+    needs: needsToProto(order.needs),
   };
 }
 
@@ -51,6 +53,7 @@ export function watchFromProto(message: proto.WatchOrder): Result<WatchOrder, st
     ...(snapshots.length > 0 && { snapshots: readBarrierRequests("snapshots", snapshots) }),
     ...readClaimOrders(message),
     ...readClientWatches(message.clientWatches),
+    ...readNeeds(message.needs),
   }));
 }
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import type { Unreached } from "../../../../src/core/reach/report.ts";
+import type { Unreached } from "../../../../src/core/api/reach.ts";
 import { pathToTracker, type ReachMember, reachTable, trackerObstacle } from "../../../../src/core/reach/table.ts";
 import { pathAdvice, pathText } from "../../../../src/core/reach/words.ts";
 

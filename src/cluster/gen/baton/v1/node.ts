@@ -19,6 +19,7 @@ import {
 } from "@grpc/grpc-js";
 import { BucketLayout } from "./flow.ts";
 import { LookupOwnersRequest, LookupOwnersResponse } from "./owner.ts";
+import { Need, Unreached } from "./reach.ts";
 import {
   ChannelKind,
   CheckResult,
@@ -169,6 +170,8 @@ export interface WatchOrder {
   retired: string[];
   /** Watches that outlast their remaps, because a port that was served before the move may refuse clients. */
   clientWatches: ClientWatch[];
+  /** The agent reports in NodeStatus.unreached. */
+  needs: Need[];
 }
 
 /** Asks an agent to note how its host answers the clients of an address. It reports in NodeStatus.clients. */
@@ -816,6 +819,8 @@ export interface NodeStatus {
   visits: VisitReport[];
   /** Guarded and armed addresses, except those whose clients have not been heard for two seconds, despite keep-alive packets. */
   oldPathsInUse: string[];
+  /** Of WatchOrder.needs and the NATS servers. Agents only; empty up to 0.6.0. */
+  unreached: Unreached[];
 }
 
 /** What an agent does not know because it tracks on demand, or has paused tracking. */
@@ -1598,6 +1603,7 @@ function createBaseWatchOrder(): WatchOrder {
     peers: [],
     retired: [],
     clientWatches: [],
+    needs: [],
   };
 }
 
@@ -1632,6 +1638,9 @@ export const WatchOrder: MessageFns<WatchOrder> = {
     }
     for (const v of message.clientWatches) {
       ClientWatch.encode(v!, writer.uint32(402).fork()).join();
+    }
+    for (const v of message.needs) {
+      Need.encode(v!, writer.uint32(746).fork()).join();
     }
     return writer;
   },
@@ -1729,6 +1738,14 @@ export const WatchOrder: MessageFns<WatchOrder> = {
             message.clientWatches.push(ClientWatch.decode(reader, reader.uint32()));
             continue;
           }
+          case 93: {
+            if (tag !== 746) {
+              break;
+            }
+
+            message.needs.push(Need.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1756,6 +1773,7 @@ export const WatchOrder: MessageFns<WatchOrder> = {
     message.peers = object.peers?.map((e) => PeerEnd.fromPartial(e)) || [];
     message.retired = object.retired?.map((e) => e) || [];
     message.clientWatches = object.clientWatches?.map((e) => ClientWatch.fromPartial(e)) || [];
+    message.needs = object.needs?.map((e) => Need.fromPartial(e)) || [];
     return message;
   },
 };
@@ -6208,6 +6226,7 @@ function createBaseNodeStatus(): NodeStatus {
     segments: [],
     visits: [],
     oldPathsInUse: [],
+    unreached: [],
   };
 }
 
@@ -6311,6 +6330,9 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     }
     for (const v of message.oldPathsInUse) {
       writer.uint32(562).string(v!);
+    }
+    for (const v of message.unreached) {
+      Unreached.encode(v!, writer.uint32(746).fork()).join();
     }
     return writer;
   },
@@ -6584,6 +6606,14 @@ export const NodeStatus: MessageFns<NodeStatus> = {
             message.oldPathsInUse.push(reader.string());
             continue;
           }
+          case 93: {
+            if (tag !== 746) {
+              break;
+            }
+
+            message.unreached.push(Unreached.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -6643,6 +6673,7 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     message.segments = object.segments?.map((e) => SegmentReport.fromPartial(e)) || [];
     message.visits = object.visits?.map((e) => VisitReport.fromPartial(e)) || [];
     message.oldPathsInUse = object.oldPathsInUse?.map((e) => e) || [];
+    message.unreached = object.unreached?.map((e) => Unreached.fromPartial(e)) || [];
     return message;
   },
 };

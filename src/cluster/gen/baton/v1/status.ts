@@ -18,8 +18,17 @@ import {
   type ServiceError,
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
+import { BrokenPath } from "./reach.ts";
 
 /** What one coordinator sees of the control plane. `baton status` judges it, together with the leader's lists of nodes. */
+
+export interface ListBrokenPathsRequest {
+}
+
+export interface ListBrokenPathsResponse {
+  /** At most 1,000. */
+  paths: BrokenPath[];
+}
 
 export interface GetStatusRequest {
 }
@@ -56,7 +65,11 @@ export interface GetStatusResponse {
     | EventHistory
     | undefined;
   /** The cluster has run for less than two minutes in all, so services may still be starting. Absent up to 0.5.0. */
-  isNew?: boolean | undefined;
+  isNew?:
+    | boolean
+    | undefined;
+  /** The leader's list if it answers, and otherwise that of this coordinator. Empty up to 0.6.0. */
+  brokenPaths: BrokenPath[];
 }
 
 /** The stored connection events. */
@@ -135,6 +148,104 @@ export interface StreamCopies {
   behind: string[];
 }
 
+function createBaseListBrokenPathsRequest(): ListBrokenPathsRequest {
+  return {};
+}
+
+export const ListBrokenPathsRequest: MessageFns<ListBrokenPathsRequest> = {
+  encode(_: ListBrokenPathsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ListBrokenPathsRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseListBrokenPathsRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<ListBrokenPathsRequest>, I>>(base?: I): ListBrokenPathsRequest {
+    return ListBrokenPathsRequest.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<ListBrokenPathsRequest>, I>>(_: I): ListBrokenPathsRequest {
+    const message = createBaseListBrokenPathsRequest();
+    return message;
+  },
+};
+
+function createBaseListBrokenPathsResponse(): ListBrokenPathsResponse {
+  return { paths: [] };
+}
+
+export const ListBrokenPathsResponse: MessageFns<ListBrokenPathsResponse> = {
+  encode(message: ListBrokenPathsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.paths) {
+      BrokenPath.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ListBrokenPathsResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseListBrokenPathsResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.paths.push(BrokenPath.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<ListBrokenPathsResponse>, I>>(base?: I): ListBrokenPathsResponse {
+    return ListBrokenPathsResponse.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<ListBrokenPathsResponse>, I>>(object: I): ListBrokenPathsResponse {
+    const message = createBaseListBrokenPathsResponse();
+    message.paths = object.paths?.map((e) => BrokenPath.fromPartial(e)) || [];
+    return message;
+  },
+};
+
 function createBaseGetStatusRequest(): GetStatusRequest {
   return {};
 }
@@ -193,6 +304,7 @@ function createBaseGetStatusResponse(): GetStatusResponse {
     time: undefined,
     history: undefined,
     isNew: undefined,
+    brokenPaths: [],
   };
 }
 
@@ -239,6 +351,9 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
     }
     if (message.isNew !== undefined) {
       writer.uint32(632).bool(message.isNew);
+    }
+    for (const v of message.brokenPaths) {
+      BrokenPath.encode(v!, writer.uint32(746).fork()).join();
     }
     return writer;
   },
@@ -360,6 +475,14 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
             message.isNew = reader.bool();
             continue;
           }
+          case 93: {
+            if (tag !== 746) {
+              break;
+            }
+
+            message.brokenPaths.push(BrokenPath.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -398,6 +521,7 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
       ? EventHistory.fromPartial(object.history)
       : undefined;
     message.isNew = object.isNew ?? undefined;
+    message.brokenPaths = object.brokenPaths?.map((e) => BrokenPath.fromPartial(e)) || [];
     return message;
   },
 };
@@ -1100,11 +1224,25 @@ export const StatusServiceService = {
     responseSerialize: (value: GetStatusResponse): Buffer => Buffer.from(GetStatusResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): GetStatusResponse => GetStatusResponse.decode(value),
   },
+  /** Answers at once. Only the leader knows the paths of agents that are no members of the gossip. */
+  listBrokenPaths: {
+    path: "/baton.v1.StatusService/ListBrokenPaths" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ListBrokenPathsRequest): Buffer =>
+      Buffer.from(ListBrokenPathsRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ListBrokenPathsRequest => ListBrokenPathsRequest.decode(value),
+    responseSerialize: (value: ListBrokenPathsResponse): Buffer =>
+      Buffer.from(ListBrokenPathsResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): ListBrokenPathsResponse => ListBrokenPathsResponse.decode(value),
+  },
 } as const;
 
 export interface StatusServiceServer extends UntypedServiceImplementation {
   /** Every coordinator answers, also without a leader and without NATS. It takes seconds if servers don't answer. */
   getStatus: handleUnaryCall<GetStatusRequest, GetStatusResponse>;
+  /** Answers at once. Only the leader knows the paths of agents that are no members of the gossip. */
+  listBrokenPaths: handleUnaryCall<ListBrokenPathsRequest, ListBrokenPathsResponse>;
 }
 
 export interface StatusServiceClient extends Client {
@@ -1123,6 +1261,22 @@ export interface StatusServiceClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: GetStatusResponse) => void,
+  ): ClientUnaryCall;
+  /** Answers at once. Only the leader knows the paths of agents that are no members of the gossip. */
+  listBrokenPaths(
+    request: ListBrokenPathsRequest,
+    callback: (error: ServiceError | null, response: ListBrokenPathsResponse) => void,
+  ): ClientUnaryCall;
+  listBrokenPaths(
+    request: ListBrokenPathsRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ListBrokenPathsResponse) => void,
+  ): ClientUnaryCall;
+  listBrokenPaths(
+    request: ListBrokenPathsRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ListBrokenPathsResponse) => void,
   ): ClientUnaryCall;
 }
 

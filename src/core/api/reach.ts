@@ -23,5 +23,12 @@ export interface Unreached {
   readonly fault: PathFault;
 }
 
+export interface BrokenPath extends Unreached {
+  /** Name of the member that needs the service. */
+  readonly from: string;
+  /** Name of the member that has the service. Empty for NATS. */
+  readonly to: string;
+}
+
 /** Maximum number of entries in one member's report. */
 export const unreachedMax = 16;
