@@ -143,21 +143,29 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
   await using _admin = config.admin && (await serveAdmin({ ...config.admin, ready, registry: metrics.registry }));
   log.info({ version, endpoint }, "started");
   const term = (): bigint | undefined => coordinator.leader?.term;
-  const cluster = () => coordinator.leader?.cluster;
-  const lost = new LostConnections({ ...parts, cluster, silentMs: config.bounds.failoverLostMs });
+  const lost = lostConnections(parts, coordinator);
   const published = publishing.run({ members: new ClusterEvents({ membership, term, bus, clock, log }), lost });
-  const places = [endpoint, ...config.listen, ...(config.authority?.names ?? [])];
   const following = [
     epochs.run(signal),
     keepStreamCopies({ bus, replicas: config.store.replicas, leads: () => term() !== undefined, clock, log }, signal),
     authority?.run(signal),
     control?.keeper?.run(signal),
-    keepIdentity({ log, known: () => [endpoint], places, isCutOff: () => !bus.connected }, signal),
+    keepOwnIdentity(parts, signal),
   ];
   const placing = place({ ...sources, ...members, peers }, signal);
   await coordinator.run(signal);
   await publishing.end();
   await Promise.all([published, ...following, placing]);
+}
+
+function lostConnections(parts: CoreParts, coordinator: Coordinator): LostConnections {
+  const cluster = () => coordinator.leader?.cluster;
+  return new LostConnections({ ...parts, clock, cluster, silentMs: parts.config.bounds.failoverLostMs });
+}
+
+function keepOwnIdentity({ config, endpoint, bus, log }: CoreParts, signal: AbortSignal): Promise<void> {
+  const places = [endpoint, ...config.listen, ...(config.authority?.names ?? [])];
+  return keepIdentity({ log, known: () => [endpoint], places, isCutOff: () => !bus.connected }, signal);
 }
 
 function openMembership(

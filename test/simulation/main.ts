@@ -2,7 +2,9 @@
  * `npm run simulate -- WHAT`: runs scenarios in simulated time. Exit code 1: an invariant was violated; 2: invalid
  * arguments.
  */
+
 import { controlPlaneUsage, simulateControlPlane } from "./control-plane/command.ts";
+import { brokenPaths } from "./control-plane/paths/scenario.ts";
 import { gossipUsage, simulateGossip } from "./gossip-command.ts";
 import { badCables } from "./incidents/bad-cables.ts";
 import { lanIncidents } from "./incidents/scenario.ts";
@@ -17,6 +19,7 @@ const commands: Readonly<Record<string, (args: readonly string[]) => Holds | Pro
   "control-plane": simulateControlPlane,
   incidents: (args) => simulateControlPlane(args, lanIncidents),
   "bad-cables": (args) => simulateControlPlane(args, badCables),
+  paths: (args) => simulateControlPlane(args, brokenPaths),
 };
 
 async function main([name = "", ...args]: readonly string[]): Promise<number> {

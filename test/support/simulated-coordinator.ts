@@ -27,7 +27,7 @@ export interface SimulatedCoordinatorOptions {
   /** Makes the path of a connection to the store. With it, the lease has a connection of its own, as in the product. */
   readonly storePath?: () => KvPath;
   readonly settings?: Partial<
-    Pick<CoordinatorOptions, "bounds" | "drivers" | "revokedNodes" | "ephemeralHosts" | "gossiping">
+    Pick<CoordinatorOptions, "bounds" | "drivers" | "revokedNodes" | "ephemeralHosts" | "gossiping" | "services">
   >;
 }
 

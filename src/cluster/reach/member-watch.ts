@@ -36,8 +36,8 @@ export function watchReach({ bus, natsServers, ...options }: MemberWatchOptions)
   return new ReachWatch({ ...options, needs, callerOf, clock: systemClock });
 }
 
-/** A Unix socket or a loopback address means something else on each host. */
+/** A Unix socket, a wildcard or a loopback address means something else on each host. */
 function isOnNetwork({ endpoint }: Need): boolean {
   const parsed = parseEndpoint(endpoint);
-  return parsed?.kind === "tcp" && parsed.port !== 0 && !isLoopback(parsed.host);
+  return parsed?.kind === "tcp" && parsed.port !== 0 && !isLoopback(parsed.host) && !/^[0.:]+$/.test(parsed.host);
 }

@@ -46,7 +46,9 @@ export class LeaderReach {
       this.#lists.set(key, list);
       return list;
     };
-    const needs = needsOfAgent(servicesOf(members, assignment), agents.size);
+    // An agent's stream shows that it reaches the leader.
+    const others = members.filter(({ name, roles }) => name !== this.#leader || !roles.includes("coordinator"));
+    const needs = needsOfAgent(servicesOf(others, assignment), agents.size);
     this.#ofAgent = listOf(JSON.stringify(needs), () => needs);
     if (this.#ofAgent === needs) before.clear();
     const urgent =

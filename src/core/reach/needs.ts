@@ -84,6 +84,8 @@ export function needsOfStandby(ofAgent: readonly Need[], urgent: ReadonlySet<str
  * needs, whose slowest pace suits the size of the cluster.
  */
 export function needsOfBus(servers: readonly string[], current: string | undefined, others: readonly Need[]): Need[] {
+  // The member may know the only server by another address.
+  if (current !== undefined && servers.length === 1) return [];
   const rounds = current === undefined ? 1 : Math.max(spareRounds, ...others.map((need) => need.rounds));
   return servers
     .filter((endpoint) => endpoint !== current)

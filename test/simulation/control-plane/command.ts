@@ -7,6 +7,8 @@ export const controlPlaneUsage = [
   "npm run simulate -- control-plane [--seed N] [--seeds COUNT] [--keep-going] [--transcript] [--json]",
   ...Object.entries(faults).map(([name, { about }]) => `  ${name.padEnd(18)} ${about}`),
   "npm run simulate -- incidents, or bad-cables, with the same options",
+  "npm run simulate -- incidents, with the same options",
+  "npm run simulate -- paths, with the same options",
 ].join("\n");
 
 const options = {

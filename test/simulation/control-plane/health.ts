@@ -3,7 +3,7 @@ import { troubleLists, troublesIn } from "../../../src/core/api/cause.ts";
 import type { ControlStatus, ServiceStatus } from "../../../src/core/api/status.ts";
 import type { InstanceView } from "../../../src/core/api/views.ts";
 import type { NodeFacts } from "../../../src/core/status/facts.ts";
-import { judge } from "../../../src/core/status/judge.ts";
+import { type Judgement, judge } from "../../../src/core/status/judge.ts";
 import type { World } from "./world.ts";
 
 const allRows = { pageSize: 100, pageToken: "" };
@@ -11,10 +11,14 @@ const allRows = { pageSize: 100, pageToken: "" };
 /** For a cluster without open remaps. Undefined if it is healthy. */
 export async function illnessOf(world: World): Promise<string | undefined> {
   if (world.storeServer.isStuck) return "the store accepts no writes";
-  const nodes = await world.clock.finish("the leader's lists", nodesOf(world));
-  const unused = { isPartial: false, access: undefined, natsUpgradeAdvice: "" };
-  const { health, findings } = judge({ ...unused, nowMs: world.clock.nowMs(), control: controlOf(world), nodes });
+  const { health, findings } = await world.clock.finish("the leader's lists", judgementOf(world));
   return health === "healthy" ? undefined : `the cluster is ${health}: ${findings.map(({ text }) => text).join(" ")}`;
+}
+
+export async function judgementOf(world: World): Promise<Judgement> {
+  const nodes = await nodesOf(world);
+  const unused = { isPartial: false, access: undefined, natsUpgradeAdvice: "" };
+  return judge({ ...unused, nowMs: world.clock.nowMs(), control: controlOf(world), nodes });
 }
 
 async function nodesOf(world: World): Promise<NodeFacts | undefined> {
@@ -61,6 +65,7 @@ function controlOf({ leaders, coordinators, store, storeServer, layout }: World)
     shards: [{ shards: 1, assigned: ["tracker"], serving: ["tracker"] }],
     natsServers: [],
     streams: [{ name: "KV_baton", wanted: 1, current: store.isUp ? ["store"] : [], behind: [] }],
+    brokenPaths: leaders[0]?.coordinator.leader?.cluster.reach?.table.paths ?? [],
     authorityExpiresAtMs: 0,
   };
 }

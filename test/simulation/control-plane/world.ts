@@ -1,5 +1,7 @@
 /** All parts of one run: real coordinators, and the models of store, network, nodes, trackers and provider. */
+
 import type { TrackerQueries } from "../../../src/coordinator/dependencies.ts";
+import type { ServiceSources } from "../../../src/coordinator/reach/leader-reach.ts";
 import { decodeLease, decodeRemap, leaseKey, readEnvelope } from "../../../src/coordinator/store/stored.ts";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
 import type { Clock } from "../../../src/runtime/clock.ts";
@@ -43,6 +45,10 @@ export class World implements Surroundings, Disposable {
   readonly listeners = new Set<(event: WorldEvent) => void>();
   /** The trackers answer nothing before this time. */
   trackersBackMs = 0;
+  /** Time until one host reaches a tracker again. */
+  trackersAwayMs = (_host: string): number => 0;
+  /** Absent: the leader keeps no table of broken paths. */
+  services: ServiceSources | undefined;
   /** The store's revision after the set-up. A power cut loses only later writes. */
   setUpRevision = 0;
   /** By how much the wall clock of each coordinator's host is ahead. */
@@ -93,13 +99,14 @@ export class World implements Surroundings, Disposable {
     const clock = this.clock.fork();
     clock.jump(this.#clockErrorsMs.get(name) ?? 0);
     const started = new SimulatedCoordinator({
-      ...{ name, clock, store: this.store, tracker: this.#tracker(clock) },
+      ...{ name, clock, store: this.store, tracker: this.#tracker(name, clock) },
       random: this.random.fork(this.processes.length),
       sealKey: this.layout.isSecure ? "secret" : undefined,
       storePath: () => this.network.storePath(name, clock),
       settings: {
         bounds: this.layout.bounds ?? bounds,
         revokedNodes: () => this.revoked,
+        ...(this.services && { services: this.services }),
         drivers: new Map([[drivenEdge, this.provider.driver(name, clock)]]),
       },
     });
@@ -119,9 +126,9 @@ export class World implements Surroundings, Disposable {
   }
 
   /** The trackers know every connection. They count when they are asked, and their answer takes time. */
-  #tracker(clock: Clock): TrackerQueries {
+  #tracker(host: string, clock: Clock): TrackerQueries {
     const later = async <T>(answer: T, signal: AbortSignal): Promise<T> => {
-      const awayMs = Math.max(0, this.trackersBackMs - this.clock.monotonicMs());
+      const awayMs = Math.max(this.trackersAwayMs(host), this.trackersBackMs - this.clock.monotonicMs());
       await clock.sleep(awayMs + this.random.exponential(this.layout.trackerMs), signal);
       return answer;
     };

@@ -22,7 +22,7 @@ export function describeTroubles(controlHosts: 1 | 3, extent: "ci" | "soak"): vo
     let site: Site | undefined;
     afterAll(() => site?.[Symbol.asyncDispose]());
 
-    for (const trouble of troubles)
+    for (const trouble of troubles.filter(({ controlHostsMin = 1 }) => controlHosts >= controlHostsMin))
       for (const role of (trouble.roles ?? roles).filter((one) => extent === "soak" || one === trouble.roleInCi))
         it(`${trouble.name} at the ${role}`, async () => {
           site ??= await Site.start(controlHosts);

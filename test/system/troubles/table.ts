@@ -1,5 +1,6 @@
 /** The troubles from which a cluster must recover. */
 
+import { blockedUdp, closedPort, largePacketsLost } from "./kinds/broken-path.ts";
 import { bootWithFullDisk, fullDisk, unseenFullDisk } from "./kinds/full-disk.ts";
 import { hungJetStream, pausedNats } from "./kinds/hung-nats.ts";
 import { offForAMonth } from "./kinds/off-for-a-month.ts";
@@ -23,4 +24,7 @@ export const troubles: readonly Trouble[] = [
   pausedNats,
   hungJetStream,
   partition,
+  closedPort,
+  largePacketsLost,
+  blockedUdp,
 ];

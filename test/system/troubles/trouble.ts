@@ -23,6 +23,8 @@ export interface Trouble {
   readonly roleInCi?: Role;
   /** The roles that it hits, in this order. Default: all. */
   readonly roles?: readonly Role[];
+  /** Clusters with fewer control hosts skip it. */
+  readonly controlHostsMin?: number;
   /** The host answers nobody. If it is the only control host, the holder is the observer. */
   readonly silencesHost?: true;
   begin(row: Row): Promise<void>;

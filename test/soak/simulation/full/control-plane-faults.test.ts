@@ -2,12 +2,14 @@
  * Puts known faults back into a copy of the source, one at a time. The simulation of the control plane must find each
  * within 1,000 seeds, with a seed that passes without the fault.
  */
+
 import { spawnSync } from "node:child_process";
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { repositoryRoot } from "../../../check/files.ts";
+import { brokenPaths } from "../../../simulation/control-plane/paths/scenario.ts";
 import { controlPlane, runSeed, type Scenario } from "../../../simulation/control-plane/run.ts";
 import { lanIncidents } from "../../../simulation/incidents/scenario.ts";
 
@@ -130,6 +132,14 @@ const knownFaults: readonly KnownFault[] = [
     to: "[]",
     shows: /^V8/,
     scenario: lanIncidents,
+  },
+  {
+    fault: "a closed port that nobody notices",
+    file: "src/coordinator/failovers/watched-nodes.ts",
+    from: "this.#reach?.update(guarded);",
+    to: "",
+    shows: /^unnamed cause/,
+    scenario: brokenPaths,
   },
 ];
 
