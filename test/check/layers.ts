@@ -82,6 +82,7 @@ const pureFolders: readonly Folder[] = [
   "src/core/flow",
   "src/core/placement",
   "src/core/api",
+  "src/core/reach",
   "src/core/clients",
   "src/core/node",
   "src/core/inventory",

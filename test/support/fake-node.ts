@@ -51,6 +51,7 @@ export class FakeNode {
   /** It has no LAN to ask. */
   features: readonly NodeFeature[] = nodeFeatures.filter((feature) => feature !== "claims");
   claims: NodeStatus["claims"];
+  unreached: NodeStatus["unreached"];
   faults: readonly NodeFault[] = [];
   /** Set if they differ from those of its hello. */
   devices: NodeStatus["devices"];
@@ -224,6 +225,7 @@ export class FakeNode {
       faults: this.faults,
       ...(this.listeners && { listeners: this.listeners }),
       ...(this.latePorts && { latePorts: this.latePorts }),
+      ...(this.unreached && { unreached: this.unreached }),
       ...(this.claims && { claims: this.claims }),
       ...(checks.length > 0 && {
         checks: checks.map(({ check, address }) => ({

@@ -5,9 +5,9 @@
 import type { ClusterMember } from "../../../src/cluster/membership/membership.ts";
 import { candidatesOf } from "../../../src/coordinator/shards/candidates.ts";
 import { hostNameOf } from "../../../src/core/api/control-host.ts";
+import type { Unreached } from "../../../src/core/api/reach.ts";
 import type { Candidate } from "../../../src/core/placement/candidate.ts";
 import type { PeerReplica, PeerReport } from "../../../src/core/placement/peers.ts";
-import type { Unreached } from "../../../src/core/api/reach.ts";
 import type { Member, SimulatedCluster } from "./cluster.ts";
 
 /** How long a path must be broken before a member reports it. */
