@@ -97,7 +97,7 @@ it.skipIf(!natsServerInstalled)("a server that greets too late does not give a b
 });
 
 it.skipIf(!newNatsServer)(
-  "clients leave a server that has lost the majority, and stay where they are if no server has one",
+  "clients leave a server that has lost the majority, and stay where they are if no server has one (B10)",
   { timeout: 300_000 },
   async () => {
     const patiently = { timeout: 90_000, interval: 200 };

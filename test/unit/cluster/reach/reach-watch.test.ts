@@ -53,7 +53,7 @@ describe("the watch of needed services", () => {
     ["a service that restarts", tracker, 9_000],
     ["an agent's tracker that starts slowly", { ...tracker, hosted: "assigned" }, 28_000],
     ["an agent's tracker without shards", { ...tracker, hosted: "idle" }, 120_000],
-  ] as const)("raises no alarm about %s", async (_what, need, refusedMs) => {
+  ] as const)("raises no alarm about %s (M17)", async (_what, need, refusedMs) => {
     const { clock, state, watch } = watching([]);
     Object.assign(state, { needs: [need], fault: "refused" });
     watch.refresh();

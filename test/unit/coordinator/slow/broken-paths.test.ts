@@ -48,7 +48,7 @@ test.each([
   expect(await holders(cluster)).toEqual([target]);
 });
 
-test("a failover prefers the standby that reaches a tracker", async () => {
+test("a failover prefers the standby that reaches a tracker (R33)", async () => {
   const { cluster, cutOff } = await withTrackers(2);
   await cluster.ask((leader) =>
     leader.updateAddress(publicA, { standbys: ["vm-b", "vm-c"], checks: ["tcp:443"] }, "ops"),
@@ -59,7 +59,7 @@ test("a failover prefers the standby that reaches a tracker", async () => {
   expect(await holders(cluster)).toEqual(["vm-c"]);
 });
 
-test("a drain refuses a target that reaches no tracker, and a remap and its dry run warn", async () => {
+test("a drain refuses a target that reaches no tracker, and a remap and its dry run warn (R33)", async () => {
   const { cluster, cutOff } = await withTrackers(2);
   await cutOff("vm-b");
   const drain = { ...drainToProto({ source: "vm-a", to: ["vm-b"] }), idempotencyKey: "key", requestedBy: "ops" };

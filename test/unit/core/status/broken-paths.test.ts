@@ -38,7 +38,7 @@ describe("the status of a cluster with broken paths", () => {
     ]);
   });
 
-  it("does not name the callers of a service that is down", () => {
+  it("does not name the callers of a service that is down (M17)", () => {
     expect(findingsAbout(statusWith([closed, toNats], false))).toEqual([]);
   });
 
