@@ -7,7 +7,7 @@ import { brokenPaths } from "./scenario.ts";
 
 const seeds = 80;
 
-it(`serves clients and look-ups or names the cause, and heals, with seeds 1 to ${seeds}`, {
+it(`serves clients and look-ups or names the cause, and heals, with seeds 1 to ${seeds} (M16)`, {
   timeout: 900_000,
 }, async () => {
   const results: RunResult[] = [];
