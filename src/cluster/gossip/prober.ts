@@ -106,7 +106,6 @@ export class Prober {
     const { config, order, awareness, counters } = this.#roster;
     this.#nextMs +=
       config.probeIntervalMs * Math.max(1, Math.ceil((nowMs - this.#nextMs + 1) / config.probeIntervalMs));
-    this.udp.ping();
     const slot = order.next();
     if (slot === undefined) return;
     counters.probes++;
@@ -122,6 +121,7 @@ export class Prober {
       isRescued: false,
     };
     this.#ping(slot, sequence);
+    this.udp.ping();
   }
 
   /** A suspect receives the suspicion before the ping, so that its ack also carries the refutation. */

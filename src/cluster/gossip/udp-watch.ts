@@ -27,7 +27,7 @@ export class UdpWatch {
     const { table } = this.#roster;
     return [...this.#unanswered]
       .flatMap(([name, pings]) => (pings.length >= unansweredMin ? table.find(name) : []))
-      .flatMap((slot) => (slot < 0 ? [] : table.profile(slot).address));
+      .flatMap((slot) => (slot < 0 || !table.isLive(slot) ? [] : table.profile(slot).address));
   }
 
   /** The member has answered a probe, but not its direct ping in time. */
