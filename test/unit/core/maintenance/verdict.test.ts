@@ -86,6 +86,7 @@ function cluster({
       { name, role: "hosted-tracker", address: addressOf(name), state: "ready" },
     ]),
     natsServers: names.map((name) => ({
+      endpoint: `${addressOf(name)}:4222`,
       name,
       address: addressOf(name),
       version: noNats.includes(name) ? "" : "2.12.0",
