@@ -1,5 +1,6 @@
 /** Docker's command line, for tests that run beside the engine of test/containers/engine/run. */
 import { execFile } from "node:child_process";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { promisify } from "node:util";
 import { repositoryRoot } from "../check/files.ts";
 
@@ -22,6 +23,19 @@ export async function docker(...args: readonly string[]): Promise<string> {
 export async function load(archive: string): Promise<void> {
   const cache = process.env["ENGINE_CACHE"];
   await output("flock", `${cache}/lock`, "docker", "load", "--quiet", "--input", `${cache}/${archive}`);
+}
+
+/**
+ * Gives the engine the layers that need a network, which it lacks. Since the fix of CVE-2024-24557, Docker reuses only layers that
+ * it has marked as built locally, and an archive loses that mark. engine/build-image has built these, so they get it back.
+ */
+export async function loadDownloads(): Promise<void> {
+  await load("downloads.tar");
+  const metadata = await docker("info", "--format", "{{.DockerRootDir}}/image/{{.Driver}}/imagedb/metadata/sha256");
+  for (const id of readFileSync(`${process.env["ENGINE_CACHE"]}/downloads.tar.ids`, "utf8").match(/\w{64}/g) ?? []) {
+    mkdirSync(`${metadata}/${id}`, { recursive: true });
+    writeFileSync(`${metadata}/${id}/builtLocally`, "1");
+  }
 }
 
 /** Names of all containers, volumes, and networks other than Docker's own. */

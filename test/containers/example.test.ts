@@ -3,10 +3,10 @@ import { join } from "node:path";
 import { expect, it } from "vitest";
 import { repositoryRoot } from "../check/files.ts";
 import { PackedPackage } from "../support/packed-package.ts";
-import { docker, leftovers, load } from "./docker.ts";
+import { docker, leftovers, loadDownloads } from "./docker.ts";
 
 it("the example suite builds the image from the package, and passes", { timeout: 600_000 }, async () => {
-  const [packed] = await Promise.all([PackedPackage.create(["testcontainers", "vitest"]), load("downloads.tar")]);
+  const [packed] = await Promise.all([PackedPackage.create(["testcontainers", "vitest"]), loadDownloads()]);
   using installed = packed;
   const vitest = join(repositoryRoot, "node_modules/vitest/vitest.mjs");
   const command = [vitest, "run", installed.copyExample("remap.spec.mjs")];

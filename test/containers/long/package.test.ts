@@ -5,13 +5,13 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { BatonCluster } from "../../../src/sdk/testing/testing.ts";
 import { repositoryRoot } from "../../check/files.ts";
 import { type Outcome, PackedPackage } from "../../support/packed-package.ts";
-import { image, leftovers, load, output } from "../docker.ts";
+import { image, leftovers, loadDownloads, output } from "../docker.ts";
 
 describe("baton/testing", () => {
   let installed: PackedPackage;
 
   beforeAll(async () => {
-    await load("downloads.tar");
+    await loadDownloads();
     installed = await PackedPackage.create();
     const build = 'await (await import("baton/testing")).BatonCluster.buildImage()';
     expect(await installed.run(process.execPath, ["--input-type=module", "-e", build])).toMatchObject({ code: 0 });
