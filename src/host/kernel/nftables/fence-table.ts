@@ -12,8 +12,10 @@ import type { Nftables } from "./nftables.ts";
 export function readFence(nftables: Nftables): Fence | undefined {
   if (!hasTable(nftables, fenceTableName)) return undefined;
   const listing = nftables.run(`list table ${fenceTableName}`);
-  if (!listing.ok) throw new Error(`can't read the fence from the kernel: ${listing.message}`);
-  return parseFenceListing(listing.output);
+  if (listing.ok) return parseFenceListing(listing.output);
+  // Another program may flush the ruleset between the two commands.
+  if (listing.message.includes("No such file or directory")) return undefined;
+  throw new Error(`can't read the fence from the kernel: ${listing.message}`);
 }
 
 /**
