@@ -34,7 +34,7 @@ export async function loadDownloads(): Promise<void> {
   const metadata = await docker("info", "--format", "{{.DockerRootDir}}/image/{{.Driver}}/imagedb/metadata/sha256");
   for (const id of readFileSync(`${process.env["ENGINE_CACHE"]}/downloads.tar.ids`, "utf8").match(/\w{64}/g) ?? []) {
     mkdirSync(`${metadata}/${id}`, { recursive: true });
-    writeFileSync(`${metadata}/${id}/builtLocally`, "1");
+    writeFileSync(`${metadata}/${id}/builtLocally`, Uint8Array.of(1));
   }
 }
 
