@@ -3,7 +3,6 @@ import { join, resolve } from "node:path";
 import { sleep } from "../../src/runtime/retry.ts";
 import { repositoryRoot } from "../check/files.ts";
 import { Lan } from "../system/floating/lan.ts";
-import { startPairOf } from "../system/floating/versions.ts";
 import type { LabFixture } from "../system/lab-fixture.ts";
 import { shuffled } from "./cost/rounds.ts";
 import { type Comparison, compare, type Pair, type Spread } from "./ratio.ts";
@@ -66,9 +65,20 @@ async function timeMs(command: Command, verb: "drain" | "resume"): Promise<numbe
 async function startPair(checkout: string, hasClients: boolean, resources: AsyncDisposableStack): Promise<Command> {
   const program = join(checkout, "bin/baton");
   const lan = resources.use(new Lan(4));
-  const traffic = await startPairOf(lan, program, program);
-  await traffic.close("old");
-  if (hasClients) await traffic.visit(visitEveryMs);
+  lan.startKeepalived("lb1", 150);
+  lan.startKeepalived("lb2", 100);
+  for (const [host, peer] of [
+    ["lb1", "lb2"],
+    ["lb2", "lb1"],
+  ] as const) {
+    const options = ["--peer", lan.own(peer), "--directory", lan.directory(host)];
+    const { code, stderr } = await lan.run(host, program, "floating", "add", lan.address, ...options);
+    if (code !== 0) throw new Error(`baton floating add: ${stderr}`);
+    lan.startAgent(host, program);
+    await lan.serve(host, { bound: true });
+  }
+  for (const host of lan.hosts) await lan.untilHealthy(host);
+  if (hasClients) await lan.client("far").visit(lan.address, visitEveryMs);
   return async (verb) => {
     if (verb === "drain") await lan.untilHeldBy("lb1");
     return await lan.run("lb1", program, verb, "--directory", lan.directory("lb1"));

@@ -17,7 +17,10 @@ test.each([
     ...options,
   });
   // The default routes of real hosts stay on their uplinks.
-  const script = intoBridge("eth0", "br0").replace(/^for hop.*$/m, (line) => ("hosts" in options ? "" : line));
+  const script = intoBridge("eth0", "br0")
+    .replace(/^for hop.*$/m, (line) => ("hosts" in options ? "" : line))
+    // The holder's agent may bring the public address to the bridge before the script does.
+    .replace("ip address add", "ip address replace");
   for (const host of ["vm-a", "vm-b"]) await runAt(fixture, host, `${bridgeFiltering(1)}\n${script}`);
   const traffic = new LiveTraffic(fixture, { options: ["--channel", "direct"] });
   await traffic.open("vm-a");
