@@ -110,6 +110,7 @@ export class Measurements {
     const isHealthy = !this.#affected.has(subject);
     this.livingDeclaredDead++;
     if (isHealthy) this.falsePositives++;
-    if (this.deathsOfLiving.length < keptMax) this.deathsOfLiving.push({ atMs, holder, subject, isHealthy });
+    const count = isHealthy ? this.falsePositives : this.livingDeclaredDead;
+    if (count <= keptMax) this.deathsOfLiving.push({ atMs, holder, subject, isHealthy });
   }
 }

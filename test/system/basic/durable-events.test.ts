@@ -7,7 +7,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from "vites
 import { natsConfiguration } from "../../../src/cluster/authority/nats-configuration.ts";
 import { connectionStreamName as stream } from "../../../src/core/api/connection-events.ts";
 import { connectionTopic } from "../../../src/sdk/events/connection-topic.ts";
-import { deliver } from "../../../src/sdk/events/delivery.ts";
+import { deliver, streamNames } from "../../../src/sdk/events/delivery.ts";
 import { BatonEvents, type ConnectionEvent, type Received } from "../../../src/sdk/events/events.ts";
 import { startNatsServer } from "../../support/nats-server.ts";
 import { type SecureNats, startSecureNats } from "../../support/secure-nats.ts";
@@ -35,7 +35,12 @@ describe.each(servers)("a subscriber at %s nats-server", (_name, program) => {
   const next = async (subscription: AsyncIterator<Received<ConnectionEvent>>): Promise<string> =>
     wordOf((await subscription.next()).value);
   const replaceStream = async (): Promise<void> => {
-    await manager.streams.delete(stream).catch(() => undefined);
+    // Adding a stream that still exists would succeed, and change nothing.
+    const remainingStreams = async (): Promise<readonly string[]> => {
+      await manager.streams.delete(stream).catch(() => undefined);
+      return streamNames(manager);
+    };
+    await expect.poll(remainingStreams, soon).not.toContain(stream);
     await manager.streams.add({ name: stream, subjects: ["baton.connections.>"] });
   };
   const keepOnly = (count: number): Promise<unknown> => manager.streams.update(stream, { max_msgs: count });
