@@ -1,4 +1,4 @@
-/** A secure cluster of the last release, with hosted shards and connection events. Each test continues the one before. */
+/** Secure clusters of released versions, with hosted shards and connection events. Each test continues the one before. */
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from "vitest";
@@ -8,7 +8,7 @@ import type { ShardView } from "../../../src/core/api/views.ts";
 import type { Judgement } from "../../../src/core/status/judge.ts";
 import { version } from "../../../src/runtime/version.ts";
 import { repositoryRoot } from "../../check/files.ts";
-import { releases, unpackCheckout } from "../../support/checkout.ts";
+import { type Release, releases, unpackCheckout } from "../../support/checkout.ts";
 import { untilListed } from "../../system/secure/restoring.ts";
 import { TypedCluster, waitMs } from "../../system/secure/typed-cluster.ts";
 import { type Reader, readerScript, startReader } from "../../system/subscribers/event-source.ts";
@@ -21,12 +21,12 @@ const shards = 8;
 const load = "loop,delay";
 const settings = { BATON_SHARDS: String(shards), BATON_GOSSIP_LOAD: load, BATON_HOSTING_GOSSIP_LOAD: load };
 const patiently = { timeout: waitMs, interval: 1_000 };
-const resources = new AsyncDisposableStack();
+let resources: AsyncDisposableStack;
 let cluster: TypedCluster;
 let steps: UpgradedCluster;
 let clients: LoggedClients;
 let drain: RemapMessage;
-/** It has the library of 0.5.0, and runs all the time. */
+/** It has the released library, and runs all the time. */
 let follower: Reader;
 /** What the subscription `audit` has read before the upgrade, and the process that continues it. */
 let readBefore: readonly ConnectionEvent[];
@@ -79,8 +79,9 @@ async function expectDrain(phase: string, remaining: number): Promise<void> {
     .toMatchObject({ phase, flows: { remaining, lost: 0, cut: 0 } });
 }
 
-beforeAll(async () => {
-  const released = resources.use(await unpackCheckout(releases["0.5.0"])).root;
+async function startReleased(release: Release): Promise<void> {
+  resources = new AsyncDisposableStack();
+  const released = resources.use(await unpackCheckout(releases[release])).root;
   cluster = resources.use(await TypedCluster.create({ name: "baton-t-uphost", edge: "lan" }));
   for (const host of ["c1", ...instances]) cluster.hostVariables.set(host, settings);
   steps = new UpgradedCluster(cluster, released);
@@ -101,63 +102,68 @@ beforeAll(async () => {
   await clients.pass();
   await clients.expectEvents(followed);
   await steps.fillAndBackUp();
-  await expectHealthy("0.5.0");
-}, 5 * waitMs);
+  await expectHealthy(release);
+}
 
 afterEach(({ task }) => {
   if (task.result?.state === "fail") console.error(cluster.logEnds());
 });
 
-afterAll(() => resources.disposeAsync());
+describe.each(["0.5.0", "0.6.0"] as const)(
+  "a secure cluster of version %s with hosted shards, subscribers and open drains",
+  {
+    timeout: 5 * waitMs,
+  },
+  (release) => {
+    beforeAll(() => startReleased(release), 5 * waitMs);
+    afterAll(() => resources.disposeAsync());
 
-describe("a secure cluster of version 0.5.0 with hosted shards, subscribers and open drains", {
-  timeout: 5 * waitMs,
-}, () => {
-  it("is upgraded host by host, and no connection breaks or gets a second id (T1, T2)", async () => {
-    await clients.start();
-    await steps.upgrade(async (host, service) => {
-      if (service === "agent") await expect.poll(() => gapsOf(followed()), patiently).toContain(`agent-down ${host}`);
-      await untilHosted();
-      await clients.hold(`after the ${service} of ${host}`);
-      if (service !== "tracker") await clients.release([`kept until ${host}`]);
-      await clients.pass();
-    });
-    await clients.pass();
-    await clients.expectEvents(followed);
-    expect(gapsOf(followed())).toEqual(["agent-down vm-a", "agent-down vm-b"]);
-    await expectDrain("draining", groupSize);
-    await expectHealthy(version);
-  });
-
-  it("has kept its events, and both subscribers continue exactly where they were (T6)", async () => {
-    const stored = await readStored(repositoryRoot, { from: "all" });
-    expect(readBefore.length).toBeGreaterThan(0);
-    successor = subscribe(repositoryRoot, { durable: "audit" });
-    await expect.poll(audited, patiently).toEqual(stored);
-    expect(idsOf(followed())).toEqual(idsOf(stored));
-  });
-
-  it("gets the backup of 0.5.0 restored, and tells its subscribers that the history is lost (Y1, Y2, T7)", async () => {
-    await steps.restore(async () => {
-      await clients.hold("without a control host");
+    it("is upgraded host by host, and no connection breaks or gets a second id (T1, T2)", async () => {
       await clients.start();
+      await steps.upgrade(async (host, service) => {
+        if (service === "agent") await expect.poll(() => gapsOf(followed()), patiently).toContain(`agent-down ${host}`);
+        await untilHosted();
+        await clients.hold(`after the ${service} of ${host}`);
+        if (service !== "tracker") await clients.release([`kept until ${host}`]);
+        await clients.pass();
+      });
       await clients.pass();
+      await clients.expectEvents(followed);
+      expect(gapsOf(followed())).toEqual(["agent-down vm-a", "agent-down vm-b"]);
+      await expectDrain("draining", groupSize);
+      await expectHealthy(version);
     });
-    await untilHosted();
-    await expectDrain("draining", groupSize);
-    for (const read of [followed, audited]) {
-      await clients.expectEvents(read);
-      await expect.poll(() => gapsOf(read()).join(), patiently).toContain("stream-lost");
-    }
-  });
 
-  it("completes the drains, and ends each connection under its first id (T2)", async () => {
-    await clients.release();
-    await steps.endRampAndCordon();
-    await expectDrain("completed", 0);
-    for (const read of [followed, audited]) await clients.expectEvents(read);
-    const kept = audited().filter((event) => event.event === "closed" && event.remap === drain.id);
-    expect(kept).toHaveLength(4 * groupSize);
-    await expectHealthy(version);
-  });
-});
+    it("has kept its events, and both subscribers continue exactly where they were (T6)", async () => {
+      const stored = await readStored(repositoryRoot, { from: "all" });
+      expect(readBefore.length).toBeGreaterThan(0);
+      successor = subscribe(repositoryRoot, { durable: "audit" });
+      await expect.poll(audited, patiently).toEqual(stored);
+      expect(idsOf(followed())).toEqual(idsOf(stored));
+    });
+
+    it("gets the released version's backup restored, and tells its subscribers that the history is lost (Y1, Y2, T7)", async () => {
+      await steps.restore(async () => {
+        await clients.hold("without a control host");
+        await clients.start();
+        await clients.pass();
+      });
+      await untilHosted();
+      await expectDrain("draining", groupSize);
+      for (const read of [followed, audited]) {
+        await clients.expectEvents(read);
+        await expect.poll(() => gapsOf(read()).join(), patiently).toContain("stream-lost");
+      }
+    });
+
+    it("completes the drains, and ends each connection under its first id (T2)", async () => {
+      await clients.release();
+      await steps.endRampAndCordon();
+      await expectDrain("completed", 0);
+      for (const read of [followed, audited]) await clients.expectEvents(read);
+      const kept = audited().filter((event) => event.event === "closed" && event.remap === drain.id);
+      expect(kept).toHaveLength(4 * groupSize);
+      await expectHealthy(version);
+    });
+  },
+);
