@@ -15,7 +15,7 @@ import type { Fence } from "../../core/node/fence.ts";
 import { type AgentState, hostAddressOf, isAtRest, type Link, type LinkId, localEndOf } from "../../core/node/state.ts";
 import { CheckRoutes } from "../../host/checks/check-routes.ts";
 import { removeLeftKeepAlives } from "../../host/connections/keep-alives.ts";
-import { renderAgentRuleset } from "../../host/dataplane/agent/agent-ruleset.ts";
+import { RulesetMemos, renderAgentRuleset } from "../../host/dataplane/agent/agent-ruleset.ts";
 import { filteredTunnels } from "../../host/dataplane/agent/channel-filter.ts";
 import { fastTableName } from "../../host/dataplane/agent/fast-path.ts";
 import type { FlowTuple, SetChange } from "../../host/dataplane/agent/flow-sets.ts";
@@ -102,6 +102,7 @@ export class KernelState implements Disposable {
   readonly #passing: PassingFacts;
   readonly #fastPath: FastPathKernel;
   readonly #copies = new CopyTables();
+  readonly #memos = new RulesetMemos();
   readonly #reentries: Reentries;
   #objects: TableObjects;
   /** What the rules written last were rendered from. */
@@ -457,7 +458,7 @@ export class KernelState implements Disposable {
   #write(state: AgentState, host: AgentHost, ending: string): void {
     if (this.#isCopy || isSavedCopy(this.#netfilter)) this.reread();
     const start = this.#isCopy ? removeTables : "";
-    const ruleset = renderAgentRuleset(state, host, this.#objects);
+    const ruleset = renderAgentRuleset(state, host, this.#objects, this.#memos);
     const scope = new RuleScope(state, host);
     const fastPath = this.#fastPath.update(scope);
     const copies = this.#copies.update(scope);

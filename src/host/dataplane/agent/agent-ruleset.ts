@@ -1,105 +1,56 @@
 /**
  * Renders the agent's nftables table from its desired state, as one transaction.
  *
- * This file defines the hooks; holder-rules.ts and owner-rules.ts define the decisions that are made there. A
+ * This file defines the hooks, and address-objects.ts the chains to which they lead. A
  * transaction rewrites the changed chains, but it keeps the wanted sets and counters, so that nothing is lost that the kernel
  * has learnt (invariant D6). Followed packets are translated statelessly before connection tracking sees them, so no
  * NAT entry can outlive a remap and affect a later connection.
  */
 
 import { familyOf, type IpAddress } from "../../../core/flow/address.ts";
-import {
-  type AgentAddress,
-  type AgentState,
-  hasSwitched,
-  type Link,
-  localEndOf,
-  servedAtPeer,
-} from "../../../core/node/state.ts";
-import { decideErrors, errorsToClients, errorsToOwners, errorToSender, smallerPaths } from "../nft/icmp-errors.ts";
-import { splitLongChain } from "../nft/long-chains.ts";
+import { type AgentAddress, type AgentState, type Link, localEndOf, servedAtPeer } from "../../../core/node/state.ts";
+import { decideErrors, errorsToClients, smallerPaths } from "../nft/icmp-errors.ts";
+import type { ParsedRule } from "../nft/look-ups.ts";
+import { each, type HookChain, type Rule, withLookUps } from "../nft/look-ups.ts";
 import { arrivedMark, formatMark, packetMark } from "../nft/mark.ts";
-import {
-  addressSets,
-  affinityAddressSets,
-  affinitySets,
-  answeringOwnerSets,
-  chainFor,
-  channelDeviceName,
-  clientShareSets,
-  counterKinds,
-  counterName,
-  cuttingOwnerSets,
-  definitionOf,
-  drainingRelaySets,
-  flippedSet,
-  followSets,
-  offerSets,
-  ownerSets,
-  revivedSet,
-  setName,
-  sharedAddressSets,
-  tableName,
-} from "../nft/names.ts";
-import { stayingEgress } from "../nft/port-rules.ts";
+import { when } from "../nft/matches.ts";
+import { Memo } from "../nft/memo.ts";
+import { chainFor, channelDeviceName, clashingSet, definitionOf, tableName } from "../nft/names.ts";
+import { oneOf } from "../nft/one-of.ts";
 import { withIpv6Chains } from "../nft/rule-family.ts";
 import { objectsOf, renderUpdate, type TableObjects } from "../nft/table-update.ts";
 import { visitChains, visitSets } from "../nft/visit-rules.ts";
+import { type AddressObjects, addressObjects } from "./address-objects.ts";
+import { answerAsAsked, answerSets, forgettingChains, rememberAsked } from "./answer-rules.ts";
 import { acceptBridged, bridgeChains } from "./bridge-rules.ts";
 import { dropStrayPackets } from "./channel-filter.ts";
 import { vxlanPort } from "./channel-ports.ts";
-import { clientChains, clientCounters, clientHooks, clientSets } from "./client-rules.ts";
-import { awaitedFlip, edgeChains, oldPathCounters } from "./edge-rules.ts";
+import { clientHooks } from "./client-rules.ts";
+import { edgeChains } from "./edge-rules.ts";
 import { hiddenMarkChains } from "./hidden-marks.ts";
-import { decisionChains, fromOwner, returnSources, toOwner } from "./holder-rules.ts";
+import { returnSources } from "./holder-rules.ts";
 import { guardHosted, guardSshServers } from "./hosted-rules.ts";
 import { routeCopies } from "./masqueraded-rules.ts";
-import { newFlowRules, offerChains } from "./new-flow-rules.ts";
-import { candidatesOf, isDrainingRelay, shareOf } from "./new-flows.ts";
-import { catchRefusals, offerSetName } from "./offer-rules.ts";
+import { newFlowRules } from "./new-flow-rules.ts";
+import { catchRefusals } from "./offer-rules.ts";
 import { acceptOwnClients, onHostChains, stateOfForm, withoutHostRules } from "./on-host-rules.ts";
-import { markOpeningAgain, openingChain, routeOpeningCopies } from "./opening-rules.ts";
-import { decidesOthers, noteHolderProtocols, otherProtocolChains, toOtherProtocols } from "./other-protocols.ts";
-import { learnTranslated, resendChains, tagOpened, translateKnown } from "./own-opens.ts";
-import { catchProofs, countSuperseded, egress, neverOpen } from "./owner-rules.ts";
+import { markOpeningAgain, routeOpeningCopies } from "./opening-rules.ts";
+import { noteHolderProtocols, toOtherProtocols } from "./other-protocols.ts";
+import { translateKnown } from "./own-opens.ts";
+import { catchProofs, countSuperseded, neverOpen } from "./owner-rules.ts";
 import { passedChains } from "./passed-rules.ts";
-import { acceptAttached, acceptPassedOn } from "./passing-host.ts";
-import {
-  changePorts,
-  clashChains,
-  isShared,
-  noteOwnOpens,
-  refusalsToOwners,
-  takeRefusals,
-  trackRefusals,
-} from "./port-clashes.ts";
+import { acceptAttached } from "./passing-host.ts";
+import { changePorts, isShared, refusalsToOwners, takeRefusals, trackRefusals } from "./port-clashes.ts";
 import { catchAnswers, forwardAnswers } from "./proof-rules.ts";
 import { takeReentered } from "./reentry-rules.ts";
 import { relayOthers } from "./relay-rules.ts";
 import { strictFilterChains } from "./reverse-paths.ts";
 import { type AgentHost, type Chain, pureSyn, RuleScope, stateOfFamily } from "./rule-scope.ts";
-import { answerCounters, countAnswers } from "./share-rules.ts";
-import { noteAnswer, onlyDrainsSockets, returnReply, takeFollowed } from "./shortcuts.ts";
+import { countAnswers } from "./share-rules.ts";
+import { onlyDrainsSockets, returnReply, takeFollowed } from "./shortcuts.ts";
 import { exemptions, trackingChain } from "./tracking-rules.ts";
-import {
-  afterTranslation,
-  catchCut,
-  handOver,
-  routeSegments,
-  translatedEgress,
-  untrackSegments,
-} from "./translated-rules.ts";
-import {
-  answerAsAsked,
-  datagramChains,
-  dropCutDatagrams,
-  noteHeardDatagrams,
-  noteOwnDatagrams,
-  noteSentDatagrams,
-  ownerDatagramChains,
-  rememberAsked,
-} from "./udp-rules.ts";
-import { toUntracked, untrackedChains } from "./untracked-ports.ts";
+import { afterTranslation, catchCut, routeSegments, translatedEgress, untrackSegments } from "./translated-rules.ts";
+import { toUntracked } from "./untracked-ports.ts";
 import { visitScopes } from "./visit-scopes.ts";
 
 export interface Ruleset {
@@ -108,35 +59,63 @@ export interface Ruleset {
   readonly objects: TableObjects;
 }
 
-export function renderAgentRuleset(state: AgentState, host: AgentHost, present: TableObjects): Ruleset {
+/** Pass the same one to each rendering. */
+export class RulesetMemos {
+  readonly addresses = new Memo<AddressObjects>();
+  readonly rules = new Memo<ParsedRule>();
+}
+
+/** The rules of one family and one form of addresses. */
+interface Part {
+  readonly scope: RuleScope;
+  readonly addresses: readonly AddressObjects[];
+}
+
+export function renderAgentRuleset(
+  state: AgentState,
+  host: AgentHost,
+  present: TableObjects,
+  memos: RulesetMemos = new RulesetMemos(),
+): Ruleset {
   const onHost = stateOfForm(state, "on-host");
   const hasOnHost = onHost.addresses.length + onHost.links.length > 0;
-  const translated = scopesOf(
+  const partsOf = (ofForm: AgentState, own: AgentHost): Part[] =>
+    scopesOf(ofForm, own).map((scope) => ({ scope, addresses: addressObjects(scope, memos.addresses) }));
+  const translated = partsOf(
     stateOfForm(state, "translated"),
     hasOnHost ? { ...host, trackExternalOnly: false } : host,
   );
-  const hosted = hasOnHost ? scopesOf(onHost, withoutHostRules(host)) : [];
-  const chains = [...chainsOf(translated, state.links, ""), ...chainsOf(hosted, state.links, "on_host_")];
-  const sets = new Map([...translated, ...hosted].flatMap((scope) => [...setsOf(scope), ...clientSets(scope)]));
-  const visits = visitScopes([...translated, ...hosted]);
-  for (const [name, definition] of visits.flatMap(visitSets)) sets.set(name, definition);
-  const ofLinks = state.links.flatMap((link) => counterKinds.map((kind) => counterName(kind, link.id)));
-  const counters = [
-    ...ofLinks,
-    ...answerCounters(state),
-    ...oldPathCounters(state),
-    ...[...translated, ...hosted].flatMap(clientCounters),
-  ];
+  const hosted = hasOnHost ? partsOf(onHost, withoutHostRules(host)) : [];
+  memos.addresses.sweep();
+  const parts = [...translated, ...hosted];
+  const visits = visitScopes(parts.map(({ scope }) => scope));
   const whole = new RuleScope(state, host);
-  const ofHost = [
+  const chains = [
+    ...chainsOf(translated, state.links, ""),
+    ...chainsOf(hosted, state.links, "on_host_"),
     ...guardSshServers(state.links),
     ...hiddenMarkChains(whole),
     ...strictFilterChains(whole),
     trackingChain(whole),
     ...visits.flatMap(visitChains),
   ];
-  const content = { chains: [...chains, ...ofHost].flatMap(splitLongChain), sets, counters };
-  return { text: renderUpdate(tableName, content, present), objects: objectsOf(content) };
+  const content = {
+    ...withLookUps(chains, memos.rules),
+    sets: new Map([...parts.flatMap(setsOf), ...visits.flatMap(visitSets)]),
+    counters: parts.flatMap(({ addresses }) => addresses.flatMap(({ counters }) => counters)),
+  };
+  const objects = objectsOf(content);
+  return { text: renderUpdate(tableName, content, present, objects), objects };
+}
+
+function setsOf({ scope, addresses }: Part): (readonly [name: string, definition: string])[] {
+  const { state, words } = scope;
+  const clashing = [words.named(clashingSet.name), definitionOf(clashingSet, words)] as const;
+  return [
+    ...addresses.flatMap(({ sets }) => sets),
+    ...when(state.addresses.some(isShared), clashing),
+    ...answerSets(scope),
+  ];
 }
 
 function scopesOf(state: AgentState, host: AgentHost): RuleScope[] {
@@ -145,58 +124,28 @@ function scopesOf(state: AgentState, host: AgentHost): RuleScope[] {
 }
 
 /** `links`: of both forms of addresses. `prefix`: of the names of the base chains. */
-function chainsOf(scopes: readonly RuleScope[], links: readonly Link[], prefix: string): Chain[] {
-  const [ipv4 = [], ipv6 = []] = scopes.map((scope) => allChains(scope, links, prefix));
+function chainsOf(parts: readonly Part[], links: readonly Link[], prefix: string): HookChain[] {
+  const [ipv4 = [], ipv6 = []] = parts.map((part) => allChains(part, links, prefix));
   return withIpv6Chains(ipv4, ipv6);
 }
 
-function allChains(scope: RuleScope, links: readonly Link[], prefix: string): Chain[] {
+function allChains({ scope, addresses }: Part, links: readonly Link[], prefix: string): HookChain[] {
   const ofFamily = links.filter(({ localPrivate }) => familyOf(localPrivate) === scope.family);
+  const sending = addresses.flatMap((objects) => (objects.notesSent ? objects.private : []));
   return [
-    ...baseChains(scope, vxlanGuard(scope, ofFamily)).map((chain) => ({ ...chain, name: `${prefix}${chain.name}` })),
-    ...scope.state.links.flatMap((link) => linkChains(scope, link)),
-    ...addressChains(scope),
-    ...clientChains(scope),
+    ...baseChains(scope, vxlanGuard(scope, ofFamily), sending).map((chain) => ({
+      ...chain,
+      name: `${prefix}${chain.name}`,
+    })),
+    ...addresses.flatMap(({ chains }) => chains),
+    ...forgettingChains(scope),
   ];
 }
 
-function setsOf({ state, words }: RuleScope): Map<string, string> {
-  const sets = new Map<string, string>();
-  for (const address of state.addresses) {
-    for (const kind of [
-      ...addressSets,
-      ...(isShared(address) ? sharedAddressSets : []),
-      ...(isDrainingRelay(address) ? drainingRelaySets : []),
-      ...(shareOf(address)?.graceMs === undefined ? [] : clientShareSets),
-    ])
-      sets.set(setName.ofAddress(kind.name, address.private), definitionOf(kind, words));
-    for (const follow of address.follows)
-      for (const kind of followSets) sets.set(setName.ofLink(kind.name, follow.link), definitionOf(kind, words));
-    for (const follow of address.follows)
-      if (follow.clientAffinityMs !== undefined)
-        for (const kind of affinitySets) sets.set(setName.ofLink(kind.name, follow.link), definitionOf(kind, words));
-    for (const kind of decidesOthers(address) ? affinityAddressSets : [])
-      sets.set(setName.ofAddress(kind.name, address.private), definitionOf(kind, words));
-    for (const candidate of candidatesOf(address))
-      for (const kind of offerSets) sets.set(offerSetName(kind.name, address, candidate), definitionOf(kind, words));
-    const awaited = awaitedFlip(address);
-    if (awaited !== undefined) sets.set(setName.ofLink(flippedSet.name, awaited), definitionOf(flippedSet, words));
-    if (hasSwitched(address.egress) || address.egress.kind === "relayed")
-      for (const kind of [...ownerSets, ...(address.cuts ? cuttingOwnerSets : [])])
-        sets.set(setName.ofLink(kind.name, address.egress.link), definitionOf(kind, words));
-  }
-  for (const link of state.links) {
-    if (link.ownerDead) sets.set(setName.ofLink(revivedSet.name, link.id), definitionOf(revivedSet, words));
-    if (!link.ownerEnd || link.returnPath !== "direct") continue;
-    for (const kind of answeringOwnerSets) sets.set(setName.ofLink(kind.name, link.id), definitionOf(kind, words));
-  }
-  return sets;
-}
-
 /** Omits base chains without rules, because every hook adds cost to each packet of the host. */
-function baseChains(scope: RuleScope, first: readonly string[]): Chain[] {
+function baseChains(scope: RuleScope, first: readonly Rule[], sending: readonly IpAddress[]): HookChain[] {
   const sharesChains = onlyDrainsSockets(scope);
-  const chains: Chain[] = [
+  const chains: HookChain[] = [
     {
       name: "prerouting_raw",
       hook: "type filter hook prerouting priority raw",
@@ -214,15 +163,15 @@ function baseChains(scope: RuleScope, first: readonly string[]): Chain[] {
     {
       name: "postrouting_known",
       hook: "type nat hook postrouting priority srcnat - 10",
-      rules: scope.state.addresses.flatMap((address) => [
-        ...changePorts(scope, address),
-        ...translateKnown(scope, address),
-      ]),
+      rules: [
+        ...changePorts(scope),
+        ...each("known", scope.state.addresses, (address) => translateKnown(scope, address)),
+      ],
     },
     {
       name: "prerouting_unserved",
       hook: "type nat hook prerouting priority dstnat + 10",
-      rules: scope.state.addresses.flatMap((address) => newFlowRules(scope, address, "translated")),
+      rules: each("new", scope.state.addresses, (address) => newFlowRules(scope, address, "translated")),
     },
     ...afterTranslation(scope),
     ...bridgeChains(scope),
@@ -234,7 +183,7 @@ function baseChains(scope: RuleScope, first: readonly string[]): Chain[] {
     {
       name: "postrouting_own",
       hook: "type filter hook postrouting priority srcnat + 15",
-      rules: sharesChains ? [] : toSent(scope),
+      rules: sharesChains ? [] : toSent(scope, sending),
     },
     {
       name: "postrouting_affinity",
@@ -247,13 +196,13 @@ function baseChains(scope: RuleScope, first: readonly string[]): Chain[] {
       hook: "type filter hook postrouting priority srcnat + 20",
       rules: tunnelsUnmarked(scope),
     },
-    ...passedChains(scope, sharesChains ? sendingAddresses(scope) : []),
+    ...passedChains(scope, sharesChains ? sending : []),
   ];
   return chains.filter(({ rules }) => rules.length > 0);
 }
 
 /** The chains for arriving packets that connection tracking has seen. */
-function afterTracking(scope: RuleScope): Chain[] {
+function afterTracking(scope: RuleScope): HookChain[] {
   const [early, late] = onlyDrainsSockets(scope) ? [[], tracked(scope)] : [tracked(scope), []];
   return [
     // wg-quick and others replace the whole mark of tracked packets at the priority mangle.
@@ -285,48 +234,55 @@ function outputRaw(scope: RuleScope): string[] {
   return [...redirects, ...proofs, ...probes, ...untrackSegments(scope), ...exemptions(scope, "sport")];
 }
 
-function prerouting(scope: RuleScope): string[] {
+function prerouting(scope: RuleScope): Rule[] {
   const { saddr, daddr } = scope.words;
   const { state } = scope;
   const external = scope.outsideFabric(saddr);
   const deciding = state.addresses.filter((address) => address.follows.length > 0);
+  const directPeers = [...new Set(scope.heldLinks.flatMap((link) => (link.kind === "direct" ? link.peerPrivate : [])))];
   return [
     ...forwardAnswers(scope),
-    ...state.links
-      .filter((link) => link.ownerEnd)
-      .flatMap((link) => {
-        const arrives = `${daddr} ${link.localPrivate} ${external} ${scope.fromPeer(link)}`;
-        return [...takeFollowed(scope, link, arrives), `${arrives} goto ${chainFor.arrival(link.id)}`];
-      }),
-    ...state.links
-      .filter((link) => !link.ownerEnd)
-      .flatMap((link) => [
-        // The owner may pass connections to containers of this host. Those packets are no return traffic.
-        ...(link.kind === "direct" ? acceptAttached(scope, `${saddr} ${link.peerPrivate} `) : []),
-        `${saddr} ${servedAtPeer(link)} ${scope.outsideFabric(daddr)} ${scope.fromPeer(link)} goto ${chainFor.returned(link.id)}`,
-        `${saddr} ${state.probeSource} ${daddr} ${link.localPrivate} tcp dport ${link.id} goto ${chainFor.follow(link.id)}`,
-      ]),
+    ...each("arrived", scope.ownedLinks, (link) => {
+      const arrives = `${daddr} ${link.localPrivate} ${external} ${scope.fromPeer(link)}`;
+      return [...takeFollowed(scope, link, arrives), `${arrives} goto ${chainFor.arrival(link.id)}`];
+    }),
+    // The owner may pass connections to containers of this host. Those packets are no return traffic.
+    ...each("attached", directPeers, (peer) => acceptAttached(scope, `${saddr} ${peer} `)),
+    ...each("returned", scope.heldLinks, (link) => [
+      `${saddr} ${servedAtPeer(link)} ${scope.outsideFabric(daddr)} ${scope.fromPeer(link)} goto ${chainFor.returned(link.id)}`,
+      `${saddr} ${state.probeSource} ${daddr} ${link.localPrivate} tcp dport ${link.id} goto ${chainFor.follow(link.id)}`,
+    ]),
     ...dropStrayPackets(scope),
     ...takeReentered(scope),
-    ...state.addresses.flatMap((address) => trackRefusals(scope, address)),
-    ...deciding.flatMap((address) => newFlowRules(scope, address, "first")),
-    ...deciding.map((a) => `${daddr} ${a.private} ${external} meta l4proto tcp goto ${chainFor.decide(a.private)}`),
-    ...deciding.map((a) => `${daddr} ${a.private} ${external} meta l4proto udp goto ${chainFor.datagram(a.private)}`),
+    ...each("refusals", state.addresses, (address) => trackRefusals(scope, address)),
+    ...each("new", deciding, (address) => newFlowRules(scope, address, "first")),
+    ...each(
+      "tcp",
+      deciding,
+      (a) => `${daddr} ${a.private} ${external} meta l4proto tcp goto ${chainFor.decide(a.private)}`,
+    ),
+    ...each(
+      "udp",
+      deciding,
+      (a) => `${daddr} ${a.private} ${external} meta l4proto udp goto ${chainFor.datagram(a.private)}`,
+    ),
     // Only the rules from here on meet packets from within the fabric.
     ...exemptions(scope, "dport"),
-    ...deciding.flatMap(decideErrors),
-    ...deciding.flatMap((address) => toOtherProtocols(scope, address)),
+    ...each("errors", deciding, decideErrors),
+    ...each("others", deciding, (address) => toOtherProtocols(scope, address)),
   ];
 }
 
 /** Accepts the packets of a tunnel only from its peer, because VXLAN itself does not check the outer source address. */
-function vxlanGuard(scope: RuleScope, links: readonly Link[]): string[] {
+function vxlanGuard(scope: RuleScope, links: readonly Link[]): Rule[] {
   const { saddr, daddr } = scope.words;
   const vxlan = links.filter((link) => link.kind === "vxlan");
   if (vxlan.length === 0) return [];
-  const known = vxlan.map(
-    (link) =>
-      `udp dport ${vxlanPort} ${saddr} ${link.peerPrivate} ${daddr} ${localEndOf(link)} @th,96,24 ${link.id} notrack accept`,
+  const byEnds = Map.groupBy(vxlan, (link) => `${saddr} ${link.peerPrivate} ${daddr} ${localEndOf(link)}`);
+  const known = each(
+    "tunnels",
+    [...byEnds],
+    ([ends, same]) => `udp dport ${vxlanPort} ${ends} @th,96,24 ${oneOf(same.map(({ id }) => id))} notrack accept`,
   );
   return [...known, `udp dport ${vxlanPort} drop`];
 }
@@ -335,91 +291,32 @@ function vxlanGuard(scope: RuleScope, links: readonly Link[]): string[] {
  * Clears the mark of packets that enter a tunnel, after they have been routed. The outer packet would inherit the mark,
  * and be routed into the tunnel again.
  */
-function tunnelsUnmarked(scope: RuleScope): string[] {
-  return scope.state.links
-    .filter((link) => link.kind !== "direct")
-    .map((link) => `oifname "${channelDeviceName(link)}" ${scope.setMark(0)}`);
+function tunnelsUnmarked(scope: RuleScope): Rule[] {
+  const tunnels = scope.state.links.filter((link) => link.kind !== "direct");
+  return each("unmarked", tunnels, (link) => `oifname "${channelDeviceName(link)}" ${scope.setMark(0)}`);
 }
 
-function linkChains(scope: RuleScope, link: Link): Chain[] {
-  const { saddr } = scope.words;
-  if (link.ownerEnd) {
-    const rules = [
-      scope.setMark(arrivedMark(scope.host.marks)),
-      `${saddr} ${scope.state.probeSource} notrack accept`,
-      ...dropCutDatagrams(scope, link.id),
-      `counter name ${counterName("followed", link.id)} accept`,
-    ];
-    return [{ name: chainFor.arrival(link.id), rules }];
-  }
-  return [
-    { name: chainFor.follow(link.id), rules: toOwner(scope, link) },
-    ...(scope.follows(link)
-      ? [{ name: chainFor.handOver(link.id), rules: handOver(scope, link) }, openingChain(scope, link)]
-      : []),
-    { name: chainFor.returned(link.id), rules: fromOwner(scope, link) },
-    errorToSender(scope, link.id),
-  ];
-}
-
-function addressChains(scope: RuleScope): Chain[] {
-  return scope.state.addresses.flatMap((address) => [
-    ...(address.follows.length === 0 ? [] : [...decisionChains(scope, address), ...errorsToOwners(scope, address)]),
-    ...clashChains(scope, address),
-    ...sentChains(scope, address),
-    ...resendChains(scope, address),
-    ...untrackedChains(scope, address, noteHeardDatagrams(scope, address)),
-    ...offerChains(scope, address),
-    ...otherProtocolChains(scope, address),
-    ...datagramChains(scope, address),
-    ...ownerDatagramChains(scope, address),
-    ...(address.egress.kind === "normal" ? [] : egressChains(scope, address)),
-  ]);
-}
-
-/** Leads to {@link sentChains}. Return traffic has the private address by now, and is recognised by its mark. */
-function toSent(scope: RuleScope): string[] {
+/** Leads to the chains for sent packets. Return traffic has the private address by now, and is recognised by its mark. */
+function toSent(scope: RuleScope, sending: readonly IpAddress[]): Rule[] {
   const { saddr, daddr } = scope.words;
-  const returned = scope.state.links
-    .filter((link) => !link.ownerEnd)
-    .map((link) => `${scope.hasMark(packetMark(scope.host.marks, "returned", link.id))} accept`);
-  const own = sendingAddresses(scope).map(
+  const returned = each(
+    "returned",
+    scope.heldLinks,
+    (link) => `${scope.hasMark(packetMark(scope.host.marks, "returned", link.id))} accept`,
+  );
+  const own = each(
+    "sent",
+    sending,
     (address) => `${saddr} ${address} ${scope.outsideFabric(daddr)} goto ${chainFor.sent(address)}`,
   );
   return own.length === 0 ? [] : [...returned, ...own];
 }
 
-/** The private addresses that have {@link sentChains}. */
-function sendingAddresses(scope: RuleScope): IpAddress[] {
-  return scope.state.addresses.filter((address) => sentChains(scope, address).length > 0).map((own) => own.private);
-}
-
-/** External packets that this host or its containers send from the address, as they leave. */
-function sentChains(scope: RuleScope, address: AgentAddress): Chain[] {
-  const rules = [
-    ...learnTranslated(scope, address),
-    ...tagOpened(scope, address),
-    ...noteSentDatagrams(scope, address),
-    ...noteOwnOpens(scope, address),
-    ...noteOwnDatagrams(scope, address),
-  ];
-  // Nearly all packets. None of the other rules concerns them.
-  const served = "meta l4proto tcp ct direction reply accept";
-  const first = [served, ...acceptPassedOn(scope), ...noteAnswer(scope, address)];
-  return rules.length === 0 ? [] : [{ name: chainFor.sent(address.private), rules: [...first, ...rules] }];
-}
-
-function egressChains(scope: RuleScope, address: AgentAddress): Chain[] {
-  const staying = stayingEgress(address);
-  const rules = [...acceptAttached(scope), ...staying.map(({ name }) => `jump ${name}`), ...egress(scope, address)];
-  return [...staying, { name: chainFor.egress(address.private), rules }];
-}
-
-function tracked(scope: RuleScope): string[] {
+function tracked(scope: RuleScope): Rule[] {
   const { saddr, daddr } = scope.words;
   const { state } = scope;
-  const owners = state.links.filter((link) => link.ownerEnd);
-  const noOpen = owners.map((link) => link.localPrivate).filter((address, i, all) => all.indexOf(address) === i);
+  const owners = scope.ownedLinks;
+  const noOpen = [...new Set(owners.map((link) => link.localPrivate))];
   const arrived = scope.hasMark(arrivedMark(scope.host.marks));
   return [
     ...markOpeningAgain(scope),
@@ -429,10 +326,10 @@ function tracked(scope: RuleScope): string[] {
       ? []
       : [`tcp flags & (syn | rst) == 0 ${arrived} accept`, `meta l4proto udp ${arrived} ct state != untracked accept`]),
     ...toUntracked(scope),
-    ...state.addresses.flatMap((address) => takeRefusals(scope, address)),
-    ...state.addresses.flatMap((address) => countSuperseded(scope, address)),
-    ...noOpen.flatMap((address) => neverOpen(scope, address)),
-    ...state.addresses.flatMap((address) => [
+    ...each("refusals", state.addresses, (address) => takeRefusals(scope, address)),
+    ...each("superseded", state.addresses, (address) => countSuperseded(scope, address)),
+    ...each("opening", noOpen, (address) => neverOpen(scope, address)),
+    ...each("unknown", state.addresses, (address) => [
       ...(address.follows.length === 0
         ? []
         : [
@@ -444,7 +341,7 @@ function tracked(scope: RuleScope): string[] {
   ];
 }
 
-function outputRoute(scope: RuleScope): string[] {
+function outputRoute(scope: RuleScope): Rule[] {
   const { saddr, daddr, icmp } = scope.words;
   const { state } = scope;
   const external = ({ private: own }: AgentAddress) => `${saddr} ${own} ${scope.outsideFabric(daddr)}`;
@@ -455,24 +352,24 @@ function outputRoute(scope: RuleScope): string[] {
     ...routeCopies(scope),
     ...routeOpeningCopies(scope),
     ...acceptOwnClients(scope, "output"),
-    ...state.addresses.flatMap((address) => returnReply(scope, address)),
+    ...each("replies", state.addresses, (address) => returnReply(scope, address)),
     // Nearly all other packets of old connections. None of the next rules concerns them.
-    ...state.addresses
-      .filter(({ egress, holdOpens }) => egress.kind !== "normal" && !holdOpens)
-      .map((address) => `${external(address)} ct state established ${toEgress(address)}`),
-    ...state.links
-      .filter((link) => link.ownerEnd)
-      .flatMap((link) => {
-        const mark = scope.setMark(packetMark(scope.host.marks, "egress", link.id));
-        const answer = `${saddr} ${link.localPrivate} ${daddr} ${state.probeSource}`;
-        const proof = `${answer} tcp sport ${link.id}`;
-        return [
-          link.returnPath === "direct" ? `${proof} accept` : `${proof} ${mark} accept`,
-          `${answer} ${icmp} type echo-reply ${icmp} id ${link.id} ${mark} accept`,
-        ];
-      }),
-    ...state.addresses.flatMap((address) => refusalsToOwners(scope, address)),
-    ...state.addresses.flatMap((address) => [
+    ...each(
+      "established",
+      state.addresses.filter(({ egress, holdOpens }) => egress.kind !== "normal" && !holdOpens),
+      (address) => `${external(address)} ct state established ${toEgress(address)}`,
+    ),
+    ...each("proofs", scope.ownedLinks, (link) => {
+      const mark = scope.setMark(packetMark(scope.host.marks, "egress", link.id));
+      const answer = `${saddr} ${link.localPrivate} ${daddr} ${state.probeSource}`;
+      const proof = `${answer} tcp sport ${link.id}`;
+      return [
+        link.returnPath === "direct" ? `${proof} accept` : `${proof} ${mark} accept`,
+        `${answer} ${icmp} type echo-reply ${icmp} id ${link.id} ${mark} accept`,
+      ];
+    }),
+    ...refusalsToOwners(scope),
+    ...each("egress", state.addresses, (address) => [
       ...(address.holdOpens ? [`${external(address)}${scope.exceptControl} ${pureSyn} drop`] : []),
       ...(address.egress.kind === "normal" ? [] : [`${external(address)} ${toEgress(address)}`]),
       ...translatedEgress(scope, address),

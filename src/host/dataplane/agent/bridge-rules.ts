@@ -8,16 +8,18 @@
  * Therefore a followed packet leaves the prerouting hook with its original destination, and gets the owner's again at the ingress
  * hook of the bridge. There that hook is the later one, and routing follows it.
  */
+
 import type { Link } from "../../../core/node/state.ts";
+import { each, type HookChain } from "../nft/look-ups.ts";
 import { packetMark } from "../nft/mark.ts";
 import { deviceKey } from "../nft/names.ts";
 import { proofPort } from "../packets/proof.ts";
-import type { Chain, RuleScope } from "./rule-scope.ts";
+import type { RuleScope } from "./rule-scope.ts";
 
 /** After every other program's rules, which must see the owner's address as they do on other devices. */
 const lastPriority = 2_147_483_646;
 
-export function bridgeChains(scope: RuleScope): Chain[] {
+export function bridgeChains(scope: RuleScope): HookChain[] {
   const { saddr, daddr } = scope.words;
   const links = scope.state.links.filter(
     (link) => link.kind === "direct" && !link.ownerEnd && scope.isOnFilteringBridge(link.localPrivate),
@@ -43,18 +45,18 @@ export function bridgeChains(scope: RuleScope): Chain[] {
     {
       name: "prerouting_bridged",
       hook: `type filter hook prerouting priority ${lastPriority}`,
-      rules: links.flatMap(restore),
+      rules: each("followed", links, restore),
     },
     ...[...Map.groupBy(links, (link) => scope.deviceOf(link.localPrivate))].map(([device, here]) => ({
       name: `bridged_${deviceKey(device)}`,
       hook: `type filter hook ingress device "${device}" priority raw`,
-      rules: here.flatMap(translate),
+      rules: each("followed", here, translate),
     })),
     // If the bridge stops filtering, this host must not reset the owner's connections before the agent has noticed that.
     {
       name: "input_bridged",
       hook: "type filter hook input priority raw",
-      rules: links.map((link) => `${isFollowed(link)} drop`),
+      rules: each("followed", links, (link) => `${isFollowed(link)} drop`),
     },
   ];
 }

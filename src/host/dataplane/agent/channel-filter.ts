@@ -1,6 +1,8 @@
 /** Lets a channel's tunnel take only what its other end would send through it (invariant D44). */
+
 import { familyOf } from "../../../core/flow/address.ts";
 import { type Link, localEndOf } from "../../../core/node/state.ts";
+import { each, type Rule } from "../nft/look-ups.ts";
 import { channelDeviceName } from "../nft/names.ts";
 import type { FilteredTunnel, OuterPackets } from "../nft/tunnel-filter.ts";
 import { vxlanPort } from "./channel-ports.ts";
@@ -25,8 +27,10 @@ function outerPackets(link: Link): OuterPackets | undefined {
 }
 
 /** Prerouting, after the rules that take the channels' packets. An owner also gets ICMP errors of routers in the fabric. */
-export function dropStrayPackets(scope: RuleScope): string[] {
-  return scope.state.links
-    .filter(isTunnel)
-    .map((link) => `${scope.fromPeer(link)} ${link.ownerEnd ? `meta l4proto != ${scope.words.icmp} ` : ""}drop`);
+export function dropStrayPackets(scope: RuleScope): Rule[] {
+  return each(
+    "stray",
+    scope.state.links.filter(isTunnel),
+    (link) => `${scope.fromPeer(link)} ${link.ownerEnd ? `meta l4proto != ${scope.words.icmp} ` : ""}drop`,
+  );
 }

@@ -4,11 +4,13 @@
  * They see a packet before the host's firewall, and an answer after it. Answers that an earlier holder sends through this host
  * count for the client, but not as served by this host.
  */
+
 import { type Protocol, protocols } from "../../../core/flow/flow.ts";
 import { partsOfPort } from "../../../core/flow/port.ts";
 import type { ClientWatch } from "../../../core/node/clients.ts";
 import type { AgentAddress, AgentState } from "../../../core/node/state.ts";
 import { isPortUnreachable, quotedDestinationPort, quotesProtocol } from "../nft/icmp-errors.ts";
+import { each, type HookChain, type Rule } from "../nft/look-ups.ts";
 import { packetMark } from "../nft/mark.ts";
 import { addressKey } from "../nft/names.ts";
 import { oneOf } from "../nft/one-of.ts";
@@ -72,10 +74,12 @@ export function clientSets(scope: RuleScope): [name: string, definition: string]
   );
 }
 
-export function clientHooks(scope: RuleScope): Chain[] {
+export function clientHooks(scope: RuleScope): HookChain[] {
   const { saddr, daddr } = scope.words;
-  const toChains = (own: string, client: string, way: string): string[] =>
-    watchedIn(scope).map(
+  const toChains = (own: string, client: string, way: string): Rule[] =>
+    each(
+      "watched",
+      watchedIn(scope),
       ({ watch, address }) => `${own} ${address.private} ${scope.outsideFabric(client)} goto ${way}_${suffixOf(watch)}`,
     );
   return [

@@ -1,5 +1,7 @@
 /** The rules that copy packets. They need a table for each family, because a table of the family `inet` can't copy. */
+
 import type { AddressFamily } from "../../../core/flow/address.ts";
+import { withLookUps } from "../nft/look-ups.ts";
 import { familyWords } from "../nft/rule-family.ts";
 import type { TableContent } from "../nft/table-update.ts";
 import { masqueradedChains } from "./masqueraded-rules.ts";
@@ -17,5 +19,5 @@ export function copyTable(scope: RuleScope, family: AddressFamily): TableContent
   const chains = [masqueradedChains, copyOpeningChains, copyUnknownChains, reentryChains].flatMap((render) =>
     render(scope, family),
   );
-  return chains.length === 0 ? undefined : { chains, sets: new Map(), counters: [] };
+  return chains.length === 0 ? undefined : { ...withLookUps(chains), sets: new Map(), counters: [] };
 }

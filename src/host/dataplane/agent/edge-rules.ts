@@ -1,13 +1,15 @@
 /** Rules for edges that baton does not control: the guard around a flip, quiet spare addresses, and the segment size. */
+
 import type { AgentAddress, AgentState, LinkId } from "../../../core/node/state.ts";
+import { each, type HookChain } from "../nft/look-ups.ts";
 import { arrivedMark, formatMark, packetMark } from "../nft/mark.ts";
 import { oldPathCounter, setName } from "../nft/names.ts";
 import { tcpPacketHeaderBytes } from "../packets/packet.ts";
-import type { Chain, RuleScope } from "./rule-scope.ts";
+import type { RuleScope } from "./rule-scope.ts";
 
 const isReset = "tcp flags & rst == rst";
 
-export function edgeChains(scope: RuleScope): Chain[] {
+export function edgeChains(scope: RuleScope): HookChain[] {
   const { saddr, daddr } = scope.words;
   const { addresses } = scope.state;
   const arriving = ({ private: own }: AgentAddress): string => `${daddr} ${own} ${scope.outsideFabric(saddr)}`;
@@ -18,26 +20,26 @@ export function edgeChains(scope: RuleScope): Chain[] {
       name: "prerouting_edge",
       hook: "type filter hook prerouting priority raw - 10",
       rules: [
-        ...addresses.flatMap((address) => lowerSegments(scope, address, arriving(address))),
+        ...each("segments", addresses, (address) => lowerSegments(scope, address, arriving(address))),
         // A reply that leaves with a wrong public address is answered with a reset that has the exact sequence number.
         // That reset comes through the channel if the reply has left from the target.
-        ...guarded.map((address) => `${arriving(address)} ${isReset} drop`),
-        ...guarded.flatMap((address) => countOldPath(scope, address, arriving(address))),
+        ...each("resets", guarded, (address) => `${arriving(address)} ${isReset} drop`),
+        ...each("old_path", guarded, (address) => countOldPath(scope, address, arriving(address))),
       ],
     },
     {
       name: "prerouting_flipped",
       hook: "type filter hook prerouting priority mangle - 10",
-      rules: guarded.flatMap((address) => noteFlip(scope, address)),
+      rules: each("guarded", guarded, (address) => noteFlip(scope, address)),
     },
     {
       name: "postrouting_edge",
       hook: "type filter hook postrouting priority srcnat + 12",
       rules: [
-        ...addresses.flatMap((address) => lowerSegments(scope, address, leaving(address))),
+        ...each("segments", addresses, (address) => lowerSegments(scope, address, leaving(address))),
         // A part of the edge may still bring packets of the target's connections.
-        ...guarded.map((address) => `${leaving(address)} ${isReset} drop`),
-        ...addresses.flatMap((address) =>
+        ...each("resets", guarded, (address) => `${leaving(address)} ${isReset} drop`),
+        ...each("muted", addresses, (address) =>
           address.muted ? `${leaving(address)} oifname != "lo" meta l4proto tcp drop` : [],
         ),
         ...quietSpares(scope),

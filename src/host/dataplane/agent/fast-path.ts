@@ -8,6 +8,7 @@
  * The packets leave by the device on which they arrived, so they fit. The kernel resolves the neighbour and lowers the
  * time to live.
  */
+
 import {
   type AddressFamily,
   familyOf,
@@ -19,10 +20,11 @@ import {
 } from "../../../core/flow/address.ts";
 import type { Protocol } from "../../../core/flow/flow.ts";
 import { type AgentState, type Link, type LinkId, servedAtPeer } from "../../../core/node/state.ts";
+import { each, type HookChain, withLookUps } from "../nft/look-ups.ts";
 import { counterName, setName } from "../nft/names.ts";
 import { forStayingPorts } from "../nft/port-rules.ts";
 import { type FamilyWords, wordsOf } from "../nft/rule-family.ts";
-import type { Chain, TableContent } from "../nft/table-update.ts";
+import type { TableContent } from "../nft/table-update.ts";
 import { followedPorts } from "./followed-ports.ts";
 import { absentDevice, type RuleScope } from "./rule-scope.ts";
 
@@ -115,16 +117,18 @@ export function fastPathTable(scope: RuleScope, host: FastPathHost): TableConten
   if (links.length === 0) return undefined;
   const open = links.filter((link) => obstacleOf(scope, link, host) === "");
   return {
-    chains: [...Map.groupBy(open, (link) => scope.deviceOf(link.localPrivate))].map(
-      ([device, here]): Chain => ({
-        name: `ingress_${device.replaceAll(/[^A-Za-z0-9]/g, "_")}`,
-        hook: `type filter hook ingress device "${device}" priority ${priority}`,
-        rules: [
-          "meta pkttype != host accept",
-          ...new Set(here.flatMap((link) => keepStaying(scope, link))),
-          ...here.flatMap((link) => rulesOf(scope, link, host)),
-        ],
-      }),
+    ...withLookUps(
+      [...Map.groupBy(open, (link) => scope.deviceOf(link.localPrivate))].map(
+        ([device, here]): HookChain => ({
+          name: `ingress_${device.replaceAll(/[^A-Za-z0-9]/g, "_")}`,
+          hook: `type filter hook ingress device "${device}" priority ${priority}`,
+          rules: [
+            "meta pkttype != host accept",
+            ...each("staying", [...new Set(here.map((link) => link.localPrivate))], (own) => keepStaying(scope, own)),
+            ...each("followed", here, (link) => rulesOf(scope, link, host)),
+          ],
+        }),
+      ),
     ),
     sets: new Map(
       links.flatMap((link) =>
@@ -136,13 +140,14 @@ export function fastPathTable(scope: RuleScope, host: FastPathHost): TableConten
 }
 
 function followedLinks({ addresses, links }: AgentState): Link[] {
-  return addresses.flatMap(({ follows }) => follows.flatMap(({ link }) => links.find(({ id }) => id === link) ?? []));
+  const byId = new Map(links.map((link) => [link.id, link]));
+  return addresses.flatMap(({ follows }) => follows.flatMap(({ link }) => byId.get(link) ?? []));
 }
 
 /** The sets may have flows of ports that stay with the holder, because trackers list the flows of the whole address. */
-function keepStaying({ state }: RuleScope, link: Link): string[] {
-  return state.addresses
-    .filter((address) => address.private === link.localPrivate)
+function keepStaying(scope: RuleScope, own: IpAddress): string[] {
+  return scope
+    .addressesAt(own)
     .flatMap((address) => forStayingPorts(address, `${wordsOf(address.private).daddr} ${address.private}`, "accept"));
 }
 

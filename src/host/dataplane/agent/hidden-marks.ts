@@ -4,9 +4,10 @@
  * A firewall accepts those packets by their marks. New connections from and to this host's containers have marks too, and must
  * not gain from that rule (invariant D43). Meanwhile the packet's traffic control class stands for its mark.
  */
+import { each, type HookChain, type Rule } from "../nft/look-ups.ts";
 import { arrivedMark, keptMark, packetMark } from "../nft/mark.ts";
 import { mayTranslate } from "./passing-host.ts";
-import type { Chain, RuleScope } from "./rule-scope.ts";
+import type { RuleScope } from "./rule-scope.ts";
 
 /** Before opening-rules.ts looks for the marks. */
 const afterFirewalls = 2_147_483_644;
@@ -25,23 +26,26 @@ export function restoreMark(scope: RuleScope, mark: number): string {
 }
 
 /** For both families and all addresses. */
-export function hiddenMarkChains(scope: RuleScope): Chain[] {
+export function hiddenMarkChains(scope: RuleScope): HookChain[] {
   const { marks } = scope.host;
   const { links } = scope.state;
   if (links.length === 0 || !mayTranslate(scope)) return [];
   const ofLinks = links.map(({ id, ownerEnd }) => packetMark(marks, ownerEnd ? "egress" : "opening", id));
-  const hidden = [keptMark(marks), arrivedMark(marks), ...ofLinks];
+  const hidden = (ruleOf: (mark: number) => string): Rule[] => [
+    ...[keptMark(marks), arrivedMark(marks)].map(ruleOf),
+    ...each("links", ofLinks, ruleOf),
+  ];
   const others = "ct state != new accept";
   return [
     {
       name: "forward_unmarked",
       hook: "type filter hook forward priority mangle + 1",
-      rules: [others, ...hidden.map((mark) => `${scope.hasMark(mark)} ${noteMark(scope, mark)} ${scope.setMark(0)}`)],
+      rules: [others, ...hidden((mark) => `${scope.hasMark(mark)} ${noteMark(scope, mark)} ${scope.setMark(0)}`)],
     },
     {
       name: "forward_marked",
       hook: `type filter hook forward priority ${afterFirewalls}`,
-      rules: [others, ...hidden.map((mark) => restoreMark(scope, mark))],
+      rules: [others, ...hidden((mark) => restoreMark(scope, mark))],
     },
   ];
 }

@@ -6,6 +6,7 @@
  */
 
 import type { AgentAddress, Link, LinkId } from "../../../core/node/state.ts";
+import { each, type Rule } from "../nft/look-ups.ts";
 import { formatMark, packetMark } from "../nft/mark.ts";
 import { chainFor, counterName, type FollowSet, halfSeconds, logGroups, ownSynSeconds, setName } from "../nft/names.ts";
 import { classOf } from "./hidden-marks.ts";
@@ -82,7 +83,10 @@ export function fromOwner(scope: RuleScope, link: Link): string[] {
     "meta l4proto != tcp accept",
     `${pureSyn} jump ${chainFor.clash(link.id)}`,
   ];
-  const holder = scope.state.addresses.map(holderBehind).find((follow) => follow?.link === link.id);
+  const holder = scope
+    .addressesAt(link.localPrivate)
+    .map(holderBehind)
+    .find((follow) => follow?.link === link.id);
   if (holder !== undefined) return [...known, ...fromHolder(scope, holder)];
   return [
     ...known,
@@ -224,19 +228,17 @@ function decideUnknown(scope: RuleScope, address: AgentAddress): string[] {
  * Rewrites the source addresses after routing, and counts the packets towards the owners that have come this far. Before
  * routing, the kernel would drop packets with the host's own source address as martians.
  */
-export function returnSources(scope: RuleScope): string[] {
+export function returnSources(scope: RuleScope): Rule[] {
   const { saddr } = scope.words;
-  return scope.state.links
-    .filter((link) => !link.ownerEnd)
-    .flatMap((link) => {
-      const returned = scope.hasMark(packetMark(scope.host.marks, "returned", link.id));
-      const followed = scope.hasMark(packetMark(scope.host.marks, "followed", link.id));
-      const left = `counter name ${counterName("left", link.id)}`;
-      const isRelayed = scope.state.addresses.some((address) => holderBehind(address)?.link === link.id);
-      return [
-        `${returned} ${saddr} ${link.peerPrivate} ${saddr} set ${link.localPrivate}`,
-        `${followed} meta priority != ${classOf(scope, packetMark(scope.host.marks, "opening", link.id))} ${left}`,
-        ...(isRelayed ? [`${returned} ${synAck} ${left}`] : []),
-      ];
-    });
+  return each("sources", scope.heldLinks, (link) => {
+    const returned = scope.hasMark(packetMark(scope.host.marks, "returned", link.id));
+    const followed = scope.hasMark(packetMark(scope.host.marks, "followed", link.id));
+    const left = `counter name ${counterName("left", link.id)}`;
+    const isRelayed = scope.addressesAt(link.localPrivate).some((address) => holderBehind(address)?.link === link.id);
+    return [
+      `${returned} ${saddr} ${link.peerPrivate} ${saddr} set ${link.localPrivate}`,
+      `${followed} meta priority != ${classOf(scope, packetMark(scope.host.marks, "opening", link.id))} ${left}`,
+      ...(isRelayed ? [`${returned} ${synAck} ${left}`] : []),
+    ];
+  });
 }

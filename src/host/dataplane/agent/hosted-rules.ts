@@ -6,11 +6,13 @@
  * The rules are at the hook where packets are delivered locally. Packets of old connections to the same port of their owner
  * don't pass this hook, and neither do packets that the host's own NAT sends elsewhere.
  */
+
 import { familyOf } from "../../../core/flow/address.ts";
 import type { Link } from "../../../core/node/state.ts";
+import { each, type HookChain } from "../nft/look-ups.ts";
 import { sshPort } from "../nft/names.ts";
 import { wordsOf } from "../nft/rule-family.ts";
-import { type Chain, pureSyn, type RuleScope } from "./rule-scope.ts";
+import { pureSyn, type RuleScope } from "./rule-scope.ts";
 
 /** Returns no rules while the fabric's prefixes are unknown, because external packets can't be recognized then. */
 export function guardHosted(scope: RuleScope): string[] {
@@ -29,14 +31,13 @@ export function guardHosted(scope: RuleScope): string[] {
  * One chain for both families, because a server listens in both. It drops only SYNs: an outgoing connection from before
  * the agent's start may have the port.
  */
-export function guardSshServers(links: readonly Link[]): Chain[] {
-  const rules = links
-    .filter(({ kind, ownerEnd }) => kind === "ssh" && ownerEnd)
-    .flatMap(({ id, peerPrivate, peerEndpoint }) => [
-      ...[peerPrivate, ...(peerEndpoint === undefined ? [] : [peerEndpoint])].map(
-        (peer) => `tcp dport ${sshPort(id)} ${wordsOf(peer).saddr} ${peer} accept`,
-      ),
-      `tcp dport ${sshPort(id)} ${pureSyn} counter drop`,
-    ]);
+export function guardSshServers(links: readonly Link[]): HookChain[] {
+  const served = links.filter(({ kind, ownerEnd }) => kind === "ssh" && ownerEnd);
+  const rules = each("servers", served, ({ id, peerPrivate, peerEndpoint }) => [
+    ...[peerPrivate, ...(peerEndpoint === undefined ? [] : [peerEndpoint])].map(
+      (peer) => `tcp dport ${sshPort(id)} ${wordsOf(peer).saddr} ${peer} accept`,
+    ),
+    `tcp dport ${sshPort(id)} ${pureSyn} counter drop`,
+  ]);
   return rules.length === 0 ? [] : [{ name: "input_ssh", hook: "type filter hook input priority mangle", rules }];
 }

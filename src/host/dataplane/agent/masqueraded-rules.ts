@@ -4,13 +4,15 @@
  * Linux ends a masqueraded connection when one of its packets leaves through another device than the first. So these packets
  * keep their usual route until the host has translated them. Then an untracked copy takes the tunnel.
  */
+
 import { type AddressFamily, familyOf } from "../../../core/flow/address.ts";
 import type { AgentState, Link } from "../../../core/node/state.ts";
+import { each, type HookChain, type Rule } from "../nft/look-ups.ts";
 import { packetMark } from "../nft/mark.ts";
-import type { Chain, RuleScope } from "./rule-scope.ts";
+import type { RuleScope } from "./rule-scope.ts";
 
 /** Empty if the host owns no connections behind a tunnel. */
-export function masqueradedChains(scope: RuleScope, family: AddressFamily): Chain[] {
+export function masqueradedChains(scope: RuleScope, family: AddressFamily): HookChain[] {
   const links = tunnelsToHolders(scope.state).filter(({ localPrivate }) => familyOf(localPrivate) === family);
   if (links.length === 0) return [];
   const masqueraded = "ct direction original ct status & (confirmed | snat) == confirmed | snat";
@@ -19,7 +21,9 @@ export function masqueradedChains(scope: RuleScope, family: AddressFamily): Chai
     {
       name: "prerouting",
       hook: "type filter hook prerouting priority -70",
-      rules: links.map(
+      rules: each(
+        "egress",
+        links,
         ({ id }) =>
           `${scope.hasMark(packetMark(marks, "egress", id))} ${masqueraded} ${scope.setMark(packetMark(marks, "masqueraded", id))}`,
       ),
@@ -27,7 +31,9 @@ export function masqueradedChains(scope: RuleScope, family: AddressFamily): Chai
     {
       name: "postrouting",
       hook: "type filter hook postrouting priority srcnat + 25",
-      rules: links.map(
+      rules: each(
+        "masqueraded",
+        links,
         ({ id, localPrivate }) => `${scope.hasMark(packetMark(marks, "masqueraded", id))} dup to ${localPrivate} drop`,
       ),
     },
@@ -35,9 +41,11 @@ export function masqueradedChains(scope: RuleScope, family: AddressFamily): Chai
 }
 
 /** For the output hook of the main table. The change of the mark makes the kernel route the copy again. */
-export function routeCopies(scope: RuleScope): string[] {
+export function routeCopies(scope: RuleScope): Rule[] {
   const { marks } = scope.host;
-  return tunnelsToHolders(scope.state).map(
+  return each(
+    "masqueraded",
+    tunnelsToHolders(scope.state),
     ({ id }) =>
       `${scope.hasMark(packetMark(marks, "masqueraded", id))} ${scope.setMark(packetMark(marks, "egress", id))} accept`,
   );

@@ -5,9 +5,11 @@
  * rules remember each offer, and drop the reset or the ICMP error that refuses it. The client repeats its packet, which then
  * goes to the next entry of the list in new-flows.ts. For a short time, other new flows to that port do so at once.
  */
+
 import { type Protocol, protocols } from "../../../core/flow/flow.ts";
 import type { AgentAddress, Follow } from "../../../core/node/state.ts";
-import { portUnreachable } from "../nft/icmp-errors.ts";
+import { isPortUnreachable, portUnreachable } from "../nft/icmp-errors.ts";
+import { each, onlyFor, type Rule } from "../nft/look-ups.ts";
 import { packetMark } from "../nft/mark.ts";
 import { chainFor, logGroups, type OfferSet, ownSynSeconds, setName } from "../nft/names.ts";
 import { askedPort } from "./followed-ports.ts";
@@ -59,14 +61,14 @@ export function offerChainName(address: AgentAddress, to: Candidate, protocol: P
 }
 
 /** Postrouting, after all translations: there every refusal has the address and the port that the client has asked. */
-export function catchRefusals(scope: RuleScope): string[] {
+export function catchRefusals(scope: RuleScope): Rule[] {
   const { saddr } = scope.words;
-  return scope.state.addresses
-    .filter((address) => candidatesOf(address).length > 0)
-    .flatMap(({ private: own }) => [
-      `${synRefusal} ${saddr} ${own} jump ${chainFor.resets(own)}`,
-      `${portUnreachable(own).matches} jump ${chainFor.unreachable(own)}`,
-    ]);
+  const offering = scope.state.addresses.filter((one) => candidatesOf(one).length > 0).map((one) => one.private);
+  const errors = offering.map((own) => `${portUnreachable(own).matches} jump ${chainFor.unreachable(own)}`);
+  return [
+    ...each("resets", offering, (own) => `${synRefusal} ${saddr} ${own} jump ${chainFor.resets(own)}`),
+    ...onlyFor("errors", isPortUnreachable(scope.family), errors),
+  ];
 }
 
 export function refusalChains(scope: RuleScope, address: AgentAddress): Chain[] {

@@ -4,11 +4,14 @@
  * Packets keep the address in the channel, so any number of addresses can share the hosts' own ones. The holder's kernel
  * would not forward a packet to or from an address of its own. So the packet has the owner's address while it is routed.
  */
+
 import { familyOf, parsePrefix } from "../../../core/flow/address.ts";
-import { type AgentAddress, type AgentState, hasSwitched, type Link } from "../../../core/node/state.ts";
+import { type AgentAddress, type AgentState, hasSwitched, hostAddressOf, type Link } from "../../../core/node/state.ts";
+import { each, type HookChain, type Rule } from "../nft/look-ups.ts";
 import { formatMark, keptMark, packetMark } from "../nft/mark.ts";
 import { chainFor, setName } from "../nft/names.ts";
-import type { AgentHost, Chain, RuleScope } from "./rule-scope.ts";
+import { oneOf } from "../nft/one-of.ts";
+import type { AgentHost, RuleScope } from "./rule-scope.ts";
 
 const loopbacks = ["127.0.0.0/8", "::1/128"].flatMap((text) => parsePrefix(text) ?? []);
 
@@ -30,29 +33,29 @@ export function asPeer({ words: { saddr } }: RuleScope, { hostAddress, peerPriva
   return hostAddress === undefined ? [] : [`${saddr} set ${peerPrivate}`];
 }
 
-export function onHostChains(scope: RuleScope): Chain[] {
+export function onHostChains(scope: RuleScope): HookChain[] {
   const addresses = scope.state.addresses.filter(({ onHost }) => onHost !== undefined);
   const held = scope.state.links.filter(({ hostAddress, ownerEnd }) => hostAddress !== undefined && !ownerEnd);
   return [
     {
       name: "prerouting_local",
       hook: "type filter hook prerouting priority filter",
-      rules: addresses.flatMap((address) => deliver(scope, address)),
+      rules: each("kept", addresses, (address) => deliver(scope, address)),
     },
     {
       name: "output_local",
       hook: "type route hook output priority mangle + 5",
-      rules: addresses.flatMap((address) => [...deliverOwn(scope, address), ...followOwn(scope, address)]),
+      rules: each("own", addresses, (address) => [...deliverOwn(scope, address), ...followOwn(scope, address)]),
     },
     {
       name: "input_returned",
       hook: "type filter hook input priority raw",
-      rules: held.map((link) => restoreSource(scope, link)),
+      rules: each("sources", held, (link) => restoreSource(scope, link)),
     },
     {
       name: "postrouting_followed",
       hook: "type filter hook postrouting priority srcnat + 10",
-      rules: [...held.flatMap((link) => restoreDestination(scope, link)), ...addresses.flatMap(askAsHost)],
+      rules: [...each("destinations", held, (link) => restoreDestination(scope, link)), ...askAsHost(addresses)],
     },
   ];
 }
@@ -76,16 +79,13 @@ function deliverOwn(scope: RuleScope, { address, onHost }: AgentAddress): string
  * Owner: its own programs may be clients of the address. The answers to them never enter the channel, so they would look lost
  * if they counted as return traffic. `output` has the answers of this host, and `prerouting` those of the holder.
  */
-export function acceptOwnClients({ words, state }: RuleScope, hook: "output" | "prerouting"): string[] {
-  return state.addresses
-    .filter(({ onHost, egress }) => onHost !== undefined && hasSwitched(egress))
-    .map(({ address }) => {
-      const isOwn =
-        hook === "output"
-          ? `${words.daddr} ${address} ct state established`
-          : "ct direction reply fib daddr type local";
-      return `${words.saddr} ${address} ${isOwn} accept`;
-    });
+export function acceptOwnClients({ words, state }: RuleScope, hook: "output" | "prerouting"): Rule[] {
+  const left = state.addresses.filter(({ onHost, egress }) => onHost !== undefined && hasSwitched(egress));
+  return each("own_clients", left, ({ address }) => {
+    const isOwn =
+      hook === "output" ? `${words.daddr} ${address} ct state established` : "ct direction reply fib daddr type local";
+    return `${words.saddr} ${address} ${isOwn} accept`;
+  });
 }
 
 /** Holder: follows the connections that it has opened to the owner as a client. */
@@ -109,9 +109,13 @@ function followOwn({ words }: RuleScope, { address, follows }: AgentAddress): st
  * Asks for neighbours from the host's own address. A question from the announced one would draw its packets to a holder that
  * returns after a failover, and does not know of it yet. IPv4 has a sysctl for this.
  */
-function askAsHost({ address, onHost }: AgentAddress): string[] {
-  const applies = onHost?.announce === "lan" && familyOf(address) === 6;
-  return applies ? [`icmpv6 type nd-neighbor-solicit ip6 saddr ${address} ip6 saddr set ${onHost.hostAddress}`] : [];
+function askAsHost(addresses: readonly AgentAddress[]): string[] {
+  const announced = addresses.filter(({ address, onHost }) => onHost?.announce === "lan" && familyOf(address) === 6);
+  return Array.from(
+    Map.groupBy(announced, hostAddressOf),
+    ([own, same]) =>
+      `icmpv6 type nd-neighbor-solicit ip6 saddr ${oneOf(same.map(({ address }) => address))} ip6 saddr set ${own}`,
+  );
 }
 
 function restoreSource(scope: RuleScope, { id, localPrivate, peerPrivate }: Link): string {

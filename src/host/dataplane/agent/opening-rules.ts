@@ -4,8 +4,10 @@
  * Such a packet gets a mark, and goes on like one for this host: through its NAT, and its input or forward filter. If it passes,
  * an untracked copy enters the channel. The packet itself is dropped before connection tracking confirms its entry.
  */
+
 import { type AddressFamily, familyOf } from "../../../core/flow/address.ts";
 import { type Link, type LinkId, localEndOf } from "../../../core/node/state.ts";
+import { each, type HookChain, type Rule } from "../nft/look-ups.ts";
 import { packetMark } from "../nft/mark.ts";
 import { when, withinConnection } from "../nft/matches.ts";
 import { chainFor, setName } from "../nft/names.ts";
@@ -37,16 +39,16 @@ export function openingChain(scope: RuleScope, link: Link): Chain {
 }
 
 /** Prerouting, after the priority mangle. */
-export function markOpeningAgain(scope: RuleScope): string[] {
-  return scope.followedLinks.map(({ id }) => restoreMark(scope, markOf(scope, id)));
+export function markOpeningAgain(scope: RuleScope): Rule[] {
+  return each("marked", scope.followedLinks, ({ id }) => restoreMark(scope, markOf(scope, id)));
 }
 
 /** The copy starts towards the loopback device, so an output filter takes it for a local packet. */
-export function copyOpeningChains(scope: RuleScope, family: AddressFamily): Chain[] {
+export function copyOpeningChains(scope: RuleScope, family: AddressFamily): HookChain[] {
   const links = scope.followedLinks.filter(({ localPrivate }) => familyOf(localPrivate) === family);
   if (links.length === 0) return [];
-  const rules = links.map(({ id }) => `${scope.hasMark(markOf(scope, id))} goto ${chainFor.opening(id)}`);
-  const chain = (name: string, hook: string, priority: number): Chain => ({
+  const rules = each("opening", links, ({ id }) => `${scope.hasMark(markOf(scope, id))} goto ${chainFor.opening(id)}`);
+  const chain = (name: string, hook: string, priority: number): HookChain => ({
     name,
     hook: `type filter hook ${hook} priority ${priority}`,
     rules,
@@ -66,13 +68,12 @@ export function copyOpeningChains(scope: RuleScope, family: AddressFamily): Chai
  * The kernel picks up a connection from a segment that it does not know. If the holder passes that segment on, it sends a copy
  * too, so that scans and the owner's connections leave no entries. A chain for NAT sees only the first packet of an entry.
  */
-export function copyUnknownChains(scope: RuleScope, family: AddressFamily): readonly Chain[] {
-  const rules = scope.followedLinks
-    .filter(({ localPrivate }) => familyOf(localPrivate) === family)
-    .map((link) => {
-      const isPassedOn = `${withinConnection} ${scope.hasMark(packetMark(scope.host.marks, "followed", link.id))}`;
-      return `${isPassedOn} ${scope.setMark(markOf(scope, link.id))} dup to ${localEndOf(link)} drop`;
-    });
+export function copyUnknownChains(scope: RuleScope, family: AddressFamily): readonly HookChain[] {
+  const links = scope.followedLinks.filter(({ localPrivate }) => familyOf(localPrivate) === family);
+  const rules = each("followed", links, (link) => {
+    const isPassedOn = `${withinConnection} ${scope.hasMark(packetMark(scope.host.marks, "followed", link.id))}`;
+    return `${isPassedOn} ${scope.setMark(markOf(scope, link.id))} dup to ${localEndOf(link)} drop`;
+  });
   return when(rules.length > 0, { name: "picked_up", hook: "type nat hook prerouting priority dstnat - 30", rules });
 }
 
@@ -80,9 +81,9 @@ export function copyUnknownChains(scope: RuleScope, family: AddressFamily): read
  * Output. The new mark and destination make the kernel route the copy again. Its class keeps it out of the counters that
  * test the forward filter. With `fwmark_reflect` a firewall's refusal has the mark too, but a local source.
  */
-export function routeOpeningCopies(scope: RuleScope): string[] {
-  const candidates = scope.state.addresses.flatMap(candidatesOf);
-  return scope.followedLinks.flatMap(({ id, peerPrivate }) => {
+export function routeOpeningCopies(scope: RuleScope): Rule[] {
+  return each("opening", scope.followedLinks, ({ id, localPrivate, peerPrivate }) => {
+    const candidates = scope.addressesAt(localPrivate).flatMap(candidatesOf);
     const mark = markOf(scope, id);
     const follow = `${scope.setMark(packetMark(scope.host.marks, "followed", id))} ${scope.words.daddr} set ${peerPrivate}`;
     const isCopy = `${scope.hasMark(mark)} fib saddr type != local`;

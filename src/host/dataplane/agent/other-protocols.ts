@@ -4,7 +4,9 @@
  * baton knows no flows of them, so the client's address decides about every packet. A protocol in which the holder itself
  * sends to that client is exempt. A set records that, because connection tracking may have entries from before the remap.
  */
+
 import type { AgentAddress } from "../../../core/node/state.ts";
+import { each, type Rule } from "../nft/look-ups.ts";
 import { formatMark, packetMark } from "../nft/mark.ts";
 import { chainFor, setName } from "../nft/names.ts";
 import { newFlowRules } from "./new-flow-rules.ts";
@@ -37,10 +39,10 @@ export function otherProtocolChains(scope: RuleScope, address: AgentAddress): Ch
 }
 
 /** Postrouting, after all translations. At a relay, the holder's packets come from its channel. */
-export function noteHolderProtocols(scope: RuleScope): string[] {
+export function noteHolderProtocols(scope: RuleScope): Rule[] {
   const { saddr, daddr, icmp } = scope.words;
   const { marks } = scope.host;
-  return scope.state.addresses.filter(decidesOthers).flatMap((address) => {
+  return each("protocols", scope.state.addresses.filter(decidesOthers), (address) => {
     const behind = holderBehind(address);
     const isHolders =
       behind === undefined

@@ -5,8 +5,10 @@
  * The owner tags their packets by the time to live. So a holder also recognises them midway: after it has lost its sets, or
  * when the address has moved on.
  */
+
 import type { Protocol } from "../../../core/flow/flow.ts";
 import { type AgentAddress, hasSwitched, type LinkId } from "../../../core/node/state.ts";
+import { each, onlyFor, type Rule } from "../nft/look-ups.ts";
 import { connectionMark, formatMark, packetMark } from "../nft/mark.ts";
 import { chainFor, counterName, logGroups, setName } from "../nft/names.ts";
 import { mayTranslate } from "./passing-host.ts";
@@ -88,9 +90,19 @@ export function learnOpened({ words: { ttl, outbound } }: RuleScope, link: LinkI
  *
  * The rules run after the translation of destinations, because the set has the destinations that packets leave with.
  */
-export function translatedOpens(scope: RuleScope): string[] {
+export function translatedOpens(scope: RuleScope): Rule[] {
   if (!mayTranslate(scope)) return [];
-  const diverted = scope.state.addresses.filter(losesAnswers).flatMap((address) => divertTranslated(scope, address));
+  const { daddr } = scope.words;
+  const left = scope.state.addresses.filter(
+    (address) => losesAnswers(address) && address.egress.kind !== "normal" && address.egress.kind !== "armed",
+  );
+  const divertFresh = (address: AgentAddress): string =>
+    `${isFresh(scope, address)} ct direction original ct reply ${daddr} ${address.private} goto ${chainFor.egress(address.private)}`;
+  const known = left.flatMap((address) => divertKnown(scope, address));
+  const diverted = [
+    ...(left.length > 1 ? onlyFor("known", "ct state new", known) : known),
+    ...each("fresh", left, divertFresh),
+  ];
   const marked = `meta mark & ${formatMark(scope.host.marks.mask)} != 0 accept`;
   return diverted.length === 0 ? [] : [marked, ...diverted];
 }
@@ -131,16 +143,12 @@ export function resendChains(scope: RuleScope, address: AgentAddress): Chain[] {
   return [{ name: chainFor.resend(address.private), rules }];
 }
 
-function divertTranslated(scope: RuleScope, address: AgentAddress): string[] {
+function divertKnown(scope: RuleScope, address: AgentAddress): string[] {
   const { saddr, daddr } = scope.words;
   const { private: own, egress } = address;
-  if (egress.kind === "normal" || egress.kind === "armed") return [];
+  if (egress.kind === "normal") return [];
   const known = `${isTranslated(scope, egress.link)} update @${setName.ofLink("translated", egress.link)} { ${saddr} . ${daddr} }`;
-  return [
-    `${opens} ${known}`,
-    `${firstDatagram} ${known}`,
-    `${isFresh(scope, address)} ct direction original ct reply ${daddr} ${own}`,
-  ].map((packet) => `${packet} goto ${chainFor.egress(own)}`);
+  return [opens, firstDatagram].map((packet) => `${packet} ${known} goto ${chainFor.egress(own)}`);
 }
 
 /** Owner, before its NAT, which would choose the address of a tunnel. The port stays unless it is in use. */

@@ -1,7 +1,9 @@
 /** The owner's rules for packets that arrive through a channel, and for the replies to them. */
+
 import type { IpAddress } from "../../../core/flow/address.ts";
 import { type AgentAddress, hasSwitched, type LinkId } from "../../../core/node/state.ts";
 import { isPortUnreachable } from "../nft/icmp-errors.ts";
+import { each, type Rule } from "../nft/look-ups.ts";
 import { arrivedMark, connectionMark, packetMark } from "../nft/mark.ts";
 import { chainFor, counterName, logGroups, setName } from "../nft/names.ts";
 import { afterFlip } from "./edge-rules.ts";
@@ -15,9 +17,9 @@ import { openingTtl, pureSyn, type RuleScope, synAck } from "./rule-scope.ts";
  */
 export function neverOpen(scope: RuleScope, address: IpAddress): string[] {
   const { daddr, ttl } = scope.words;
-  if (scope.state.addresses.some((own) => own.private === address && own.egress.kind === "relayed")) return [];
+  if (scope.addressesAt(address).some(({ egress }) => egress.kind === "relayed")) return [];
   const arrived = `${pureSyn} ${scope.hasMark(arrivedMark(scope.host.marks))} ${daddr} ${address}`;
-  const owned = scope.state.addresses.some((candidate) => candidate.private === address);
+  const owned = scope.addressesAt(address).length > 0;
   const bound = owned ? `tcp dport != @${setName.ofAddress("bound", address)} ` : "";
   return [
     `${arrived} ${ttl} ${openingTtl - 1} accept`,
@@ -56,14 +58,12 @@ export function countSuperseded(scope: RuleScope, address: AgentAddress): string
 }
 
 /** Catches proof packets, which arrive and are routed like followed packets. The agent gets a copy and answers it. */
-export function catchProofs(scope: RuleScope): string[] {
+export function catchProofs(scope: RuleScope): Rule[] {
   const { saddr, daddr } = scope.words;
-  return scope.state.links
-    .filter((link) => link.ownerEnd)
-    .map((link) => {
-      const proof = `${saddr} ${scope.state.probeSource} ${daddr} ${link.localPrivate} tcp dport ${link.id}`;
-      return `${scope.hasMark(arrivedMark(scope.host.marks))} ${proof} log group ${logGroups.proofAtOwner} drop`;
-    });
+  return each("proofs", scope.ownedLinks, (link) => {
+    const proof = `${saddr} ${scope.state.probeSource} ${daddr} ${link.localPrivate} tcp dport ${link.id}`;
+    return `${scope.hasMark(arrivedMark(scope.host.marks))} ${proof} log group ${logGroups.proofAtOwner} drop`;
+  });
 }
 
 /**

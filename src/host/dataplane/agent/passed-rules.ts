@@ -5,13 +5,15 @@
  * A packet that is counted too often only hides a loss, but one that is missed would look lost. So these rules match
  * addresses where they can, because other software may replace marks.
  */
+
 import type { IpAddress } from "../../../core/flow/address.ts";
 import { type Link, servedAtPeer } from "../../../core/node/state.ts";
+import { each, type HookChain, onlyFor, type Rule } from "../nft/look-ups.ts";
 import { arrivedMark, packetMark } from "../nft/mark.ts";
 import { chainFor, counterName } from "../nft/names.ts";
 import { holderBehind } from "./new-flows.ts";
 import { mayTranslate } from "./passing-host.ts";
-import type { Chain, RuleScope } from "./rule-scope.ts";
+import type { RuleScope } from "./rule-scope.ts";
 
 /** Only the confirmation of connection tracking comes later. */
 const lastPriority = 2_147_483_646;
@@ -25,27 +27,39 @@ interface Count {
 }
 
 /** `noted`: the private addresses whose counted packets go on to their chain for sent packets. */
-export function passedChains(scope: RuleScope, noted: readonly IpAddress[]): Chain[] {
+export function passedChains(scope: RuleScope, noted: readonly IpAddress[]): HookChain[] {
   const { saddr, daddr } = scope.words;
   const draining = scope.state.links.filter((link) => !isBehindRelay(scope, link));
   const owned = draining.filter(({ ownerEnd }) => ownerEnd);
   const held = draining.filter((link) => scope.follows(link));
   const local = owned.map((link) => delivered(scope, link, `${daddr} ${link.localPrivate} ${isClient(scope, saddr)}`));
   const translated = mayTranslate(scope) ? deliveredTranslated(scope, owned) : [];
+  const isNoted = new Set(noted);
   const sent = owned.map((link) => {
-    const verdict = noted.includes(link.localPrivate) ? `goto ${chainFor.sent(link.localPrivate)}` : "accept";
+    const verdict = isNoted.has(link.localPrivate) ? `goto ${chainFor.sent(link.localPrivate)}` : "accept";
     return count(`${saddr} ${link.localPrivate} ${isClient(scope, daddr)}`, "back", link, verdict);
   });
   // Programs on a holder may be old clients of an address that it has itself.
   const toOwnClients = held.filter(({ hostAddress }) => hostAddress !== undefined).map((link) => returned(scope, link));
-  const chain = (hook: string, counts: readonly Count[]): Chain => ({
+  const chain = (hook: string, rules: readonly Rule[]): HookChain => ({
     name: `${hook}_passed`,
     hook: `type filter hook ${hook} priority ${lastPriority}`,
-    rules: rulesOf(counts),
+    rules,
   });
   return [
-    chain("input", [...toOwnClients, ...local, ...translated]),
-    chain("postrouting", [...held.flatMap((link) => forwarded(scope, link)), ...translated, ...sent]),
+    chain("input", [...counting("own_clients", toOwnClients), ...counting("local", local), ...translated]),
+    chain("postrouting", [
+      ...counting(
+        "on",
+        held.map((link) => forwarded(scope, link)),
+      ),
+      ...counting(
+        "back",
+        held.map((link) => returned(scope, link)),
+      ),
+      ...translated,
+      ...counting("sent", sent),
+    ]),
   ];
 }
 
@@ -59,31 +73,36 @@ function isClient(scope: RuleScope, end: string): string {
 }
 
 /** The link between a relay and its holder carries new connections, and stays after the drain. */
-function isBehindRelay({ state }: RuleScope, { id }: Link): boolean {
-  return state.addresses.some(
-    (address) =>
-      holderBehind(address)?.link === id || (address.egress.kind === "relayed" && address.egress.link === id),
-  );
+function isBehindRelay(scope: RuleScope, { id, localPrivate }: Link): boolean {
+  return scope
+    .addressesAt(localPrivate)
+    .some(
+      (address) =>
+        holderBehind(address)?.link === id || (address.egress.kind === "relayed" && address.egress.link === id),
+    );
 }
 
 function count(match: string, way: "on" | "back", { id }: Link, verdict = "accept"): Count {
   return { match, counter: `counter name ${counterName(`passed_${way}`, id)}`, verdict };
 }
 
-/** Several links can have the same match, as when an address moves on during a drain. All count before the verdict. */
-function rulesOf(counts: readonly Count[]): string[] {
-  const rules: string[] = [];
-  for (const [match, same] of Map.groupBy(counts, (one) => one.match)) {
-    const counters = same.map(({ counter }) => counter);
-    while (counters.length > countersPerRule) rules.push([match, ...counters.splice(0, countersPerRule)].join(" "));
-    rules.push([match, ...counters, same[0]?.verdict].join(" "));
-  }
-  return rules;
+function counting(name: string, counts: readonly Count[]): Rule[] {
+  return each(name, [...Map.groupBy(counts, ({ match }) => match).values()], rulesOf);
 }
 
-function forwarded(scope: RuleScope, link: Link): Count[] {
+/** Several links can have the same match, as when an address moves on during a drain. All count before the verdict. */
+function rulesOf(same: readonly Count[]): string[] {
+  const [first] = same;
+  if (first === undefined) return [];
+  const rules: string[] = [];
+  const counters = same.map(({ counter }) => counter);
+  while (counters.length > countersPerRule) rules.push([first.match, ...counters.splice(0, countersPerRule)].join(" "));
+  return [...rules, [first.match, ...counters, first.verdict].join(" ")];
+}
+
+function forwarded(scope: RuleScope, link: Link): Count {
   const { saddr, daddr } = scope.words;
-  return [count(`${daddr} ${servedAtPeer(link)} ${isClient(scope, saddr)}`, "on", link), returned(scope, link)];
+  return count(`${daddr} ${servedAtPeer(link)} ${isClient(scope, saddr)}`, "on", link);
 }
 
 function returned(scope: RuleScope, link: Link): Count {
@@ -93,12 +112,12 @@ function returned(scope: RuleScope, link: Link): Count {
 
 /** If some ports stay at this host, their packets have the same address. */
 function delivered(scope: RuleScope, link: Link, match: string): Count {
-  const isShared = scope.state.addresses.some((address) => address.private === link.localPrivate && address.moving);
+  const isShared = scope.addressesAt(link.localPrivate).some((address) => address.moving);
   return count(isShared ? `${scope.hasMark(arrivedMark(scope.host.marks))} ${match}` : match, "on", link);
 }
 
 /** IPVS translates without connection tracking. Only the mark remains then, which all links share. */
-function deliveredTranslated(scope: RuleScope, links: readonly Link[]): Count[] {
+function deliveredTranslated(scope: RuleScope, links: readonly Link[]): Rule[] {
   const { saddr, daddr } = scope.words;
   const tracked = links.flatMap((link) =>
     ["original", "reply"].map((way) =>
@@ -110,5 +129,6 @@ function deliveredTranslated(scope: RuleScope, links: readonly Link[]): Count[] 
     ),
   );
   const hasArrived = `${scope.hasMark(arrivedMark(scope.host.marks))} ${isNoProbe(scope, saddr)}`;
-  return [...tracked, ...links.map((link) => count(hasArrived, "on", link))];
+  const balanced = rulesOf(links.map((link) => count(hasArrived, "on", link)));
+  return [...counting("translated", tracked), ...onlyFor("balanced", hasArrived, balanced)];
 }

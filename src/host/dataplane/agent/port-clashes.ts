@@ -5,10 +5,12 @@
  * Only the holder sees the connections of both. It changes its own port at once. It refuses the first packet of an
  * owner, whose repetition has another port.
  */
+
 import type { Protocol } from "../../../core/flow/flow.ts";
 import type { AgentAddress, LinkId } from "../../../core/node/state.ts";
+import { each, onlyFor, type Rule } from "../nft/look-ups.ts";
 import { arrivedMark } from "../nft/mark.ts";
-import { chainFor, counterName, type FollowSet, logGroups, setName } from "../nft/names.ts";
+import { chainFor, clashingSet, counterName, type FollowSet, logGroups, setName } from "../nft/names.ts";
 import { followedPorts } from "./followed-ports.ts";
 import { type Chain, isLasting, keepOpen, openSeconds, pureSyn, type RuleScope } from "./rule-scope.ts";
 
@@ -54,7 +56,8 @@ function innerEnds({ words: { saddr, daddr } }: RuleScope): string {
 }
 
 function noteClash(scope: RuleScope, address: AgentAddress): string {
-  return `update @${setName.ofAddress("clashing", address.private)} { ${innerEnds(scope)} }`;
+  const sets = [setName.ofAddress("clashing", address.private), scope.words.named(clashingSet.name)];
+  return sets.map((set) => `update @${set} { ${innerEnds(scope)} }`).join(" ");
 }
 
 /** The link through which this host sends what it opens; undefined if it needs none. */
@@ -84,9 +87,16 @@ export function clashChains(scope: RuleScope, address: AgentAddress): Chain[] {
 }
 
 /** Holder, output: sends the resets of {@link clashChains} through the channel. They have the peer's address. */
-export function refusalsToOwners(scope: RuleScope, { follows }: AgentAddress): string[] {
+export function refusalsToOwners(scope: RuleScope): Rule[] {
   const { daddr, ttl } = scope.words;
-  return follows.map(
+  const follows = scope.state.addresses.flatMap((address) => address.follows);
+  // The first rule for an owner takes all resets to it.
+  const firsts = [...Map.groupBy(follows, ({ ownerPrivate }) => ownerPrivate).values()].flatMap(
+    ([first]) => first ?? [],
+  );
+  return each(
+    "refusals",
+    firsts,
     ({ link, ownerPrivate }) =>
       `tcp flags & rst == rst ${daddr} ${ownerPrivate} fib saddr type != local ${ttl} set ${refusalTtl} goto ${chainFor.follow(link)}`,
   );
@@ -118,15 +128,22 @@ export function freeResetPorts({ words: { inbound } }: RuleScope, address: Agent
 }
 
 /** Holder and owner, before their NAT: changes the source port. */
-export function changePorts(scope: RuleScope, address: AgentAddress): string[] {
-  const { saddr, snatTo } = scope.words;
-  const { private: own, follows } = address;
-  if (!isShared(address)) return [];
-  const change = `${snatTo(own, follows.length > 0 ? otherPorts.holder : otherPorts.owner)} fully-random`;
-  return bothProtocols.flatMap((protocol) => [
-    `meta l4proto ${protocol} ${innerEnds(scope)} @${setName.ofAddress("clashing", own)} ${change}`,
-    ...clashesWithOwners(scope, protocol, follows).map((clash) => `${saddr} ${own} ${clash} ${change}`),
-  ]);
+export function changePorts(scope: RuleScope): Rule[] {
+  const { saddr, snatTo, named } = scope.words;
+  const shared = scope.state.addresses.filter(isShared);
+  const change = ({ private: own, follows }: AgentAddress): string =>
+    `${snatTo(own, follows.length > 0 ? otherPorts.holder : otherPorts.owner)} fully-random`;
+  const noted = bothProtocols.flatMap((protocol) => {
+    const isIn = (set: string): string => `meta l4proto ${protocol} ${innerEnds(scope)} @${set}`;
+    const rules = shared.map((address) => `${isIn(setName.ofAddress("clashing", address.private))} ${change(address)}`);
+    return onlyFor(`noted_${protocol}`, isIn(named(clashingSet.name)), rules);
+  });
+  const found = each("clashes", shared, (address) =>
+    bothProtocols
+      .flatMap((protocol) => clashesWithOwners(scope, protocol, address.follows))
+      .map((clash) => `${saddr} ${address.private} ${clash} ${change(address)}`),
+  );
+  return [...noted, ...found];
 }
 
 function datagramRefusal({ words: { saddr, daddr, icmp }, fabric }: RuleScope, { private: own }: AgentAddress): string {

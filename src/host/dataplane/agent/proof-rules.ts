@@ -3,17 +3,19 @@
  * host's firewall, and is caught just before it would leave. The answer to a proof that has arrived at the clients' device is
  * routed like a reply to a client instead.
  */
+
 import { type Link, servedAtPeer } from "../../../core/node/state.ts";
+import { each, type HookChain, type Rule } from "../nft/look-ups.ts";
 import { packetMark } from "../nft/mark.ts";
 import { chainFor, logGroups } from "../nft/names.ts";
 import { arrivalProofPort, proofPort } from "../packets/proof.ts";
 import { asPeer } from "./on-host-rules.ts";
-import type { Chain, RuleScope } from "./rule-scope.ts";
+import type { RuleScope } from "./rule-scope.ts";
 
 /** Prerouting. */
-export function forwardAnswers(scope: RuleScope): string[] {
+export function forwardAnswers(scope: RuleScope): Rule[] {
   const { saddr, daddr } = scope.words;
-  return provenLinks(scope).map((link) =>
+  return each("proofs", provenLinks(scope), (link) =>
     [
       `${daddr} ${scope.state.probeSource} ${scope.fromPeer(link)} ${saddr} ${servedAtPeer(link)} tcp sport ${link.id} tcp dport ${proofPort}`,
       ...asPeer(scope, link),
@@ -22,8 +24,8 @@ export function forwardAnswers(scope: RuleScope): string[] {
   );
 }
 
-export function catchAnswers(scope: RuleScope): Chain {
-  const rules = provenLinks(scope).flatMap(({ id, peerPrivate, hostAddress }) => {
+export function catchAnswers(scope: RuleScope): HookChain {
+  const rules = each("answers", provenLinks(scope), ({ id, peerPrivate, hostAddress }) => {
     const followed = scope.hasMark(packetMark(scope.host.marks, "followed", id));
     const take = `tcp sport ${id} log group ${logGroups.proofAtHolder} drop`;
     const arrived = `${scope.words.daddr} ${scope.state.probeSource} tcp dport ${arrivalProofPort} ${take}`;
@@ -33,5 +35,6 @@ export function catchAnswers(scope: RuleScope): Chain {
 }
 
 function provenLinks({ state: { links, proofs = [] } }: RuleScope): readonly Link[] {
-  return links.filter(({ id }) => proofs.some(({ link }) => link === id));
+  const proven = new Set(proofs.map(({ link }) => link));
+  return links.filter(({ id }) => proven.has(id));
 }

@@ -5,14 +5,16 @@
  * The owner drops the packet, and sends a copy to the loopback device. There a tc filter makes it arrive at the device that its
  * mark stands for. Once the server has answered, the flow's packets stay on the channel's device.
  */
+
 import { type AddressFamily, familyOf, type IpAddress } from "../../../core/flow/address.ts";
 import { type Link, localEndOf } from "../../../core/node/state.ts";
+import { each, type HookChain } from "../nft/look-ups.ts";
 import { arrivedMark, reentryDevicesMax, reentryMark } from "../nft/mark.ts";
 import { chainFor } from "../nft/names.ts";
 import { familyWords, wordsOf } from "../nft/rule-family.ts";
 import { probeSourceOf } from "../packets/probe-source.ts";
 import { type AddressedDevice, clientDevices } from "./client-devices.ts";
-import { type Chain, openingTtl, pureSyn, type RuleScope } from "./rule-scope.ts";
+import { openingTtl, pureSyn, type RuleScope } from "./rule-scope.ts";
 
 interface Network {
   readonly devices: readonly AddressedDevice[];
@@ -33,7 +35,7 @@ function mayReenter(link: Link, device: string, privateDevice: string | undefine
 }
 
 /** The rules run after connection tracking, and before other programs replace marks at the priority mangle. */
-export function reentryChains(scope: RuleScope, family: AddressFamily): Chain[] {
+export function reentryChains(scope: RuleScope, family: AddressFamily): HookChain[] {
   const { saddr, daddr } = familyWords[family];
   const { state, host } = scope;
   const links = state.links.filter((link) => familyOf(link.localPrivate) === family && copy(scope, link).length > 0);
@@ -42,7 +44,9 @@ export function reentryChains(scope: RuleScope, family: AddressFamily): Chain[] 
   const rules = [
     `${pureSyn.replace("==", "!=")} accept`,
     "meta l4proto != tcp ct state established,related,invalid accept",
-    ...links.map(
+    ...each(
+      "arrived",
+      links,
       (link) => `${isClient} ${daddr} ${link.localPrivate} ${scope.fromPeer(link)} goto ${chainFor.arrival(link.id)}`,
     ),
   ];

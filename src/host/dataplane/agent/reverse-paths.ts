@@ -1,11 +1,13 @@
 /** Replaces the strict reverse-path filters (rp_filter 1) that would drop packets of old connections on a host with several devices. */
+
 import { familyOf, type Prefix, prefixContains } from "../../../core/flow/address.ts";
 import { type Link, localEndOf } from "../../../core/node/state.ts";
 import type { ForwardingHost, Sysctl } from "../nft/ipv6-forwarding.ts";
+import { each, type HookChain } from "../nft/look-ups.ts";
 import { arrivedMark, formatMark, packetMark } from "../nft/mark.ts";
 import { oneOf } from "../nft/one-of.ts";
 import { type AddressedDevice, clientDevices } from "./client-devices.ts";
-import type { Chain, LoosenedDevice, RuleScope } from "./rule-scope.ts";
+import type { LoosenedDevice, RuleScope } from "./rule-scope.ts";
 
 interface Host extends ForwardingHost {
   readonly devices?: readonly AddressedDevice[];
@@ -49,7 +51,7 @@ export function devicesToLoosen(links: readonly Link[], host: Host): LoosenedDev
 }
 
 /** Applies the strict filter to all packets but the channels' (invariant D45). Like the kernel's, it comes after the host's NAT. */
-export function strictFilterChains(scope: RuleScope): Chain[] {
+export function strictFilterChains(scope: RuleScope): HookChain[] {
   const { marks, loosenedDevices = [], filteringBridges = [] } = scope.host;
   if (loosenedDevices.length === 0) return [];
   const ofChannels = scope.state.links.flatMap(({ id, ownerEnd }) =>
@@ -58,9 +60,11 @@ export function strictFilterChains(scope: RuleScope): Chain[] {
   const rules = [
     `meta mark & ${formatMark(marks.mask)} == ${oneOf([...new Set(ofChannels)].map(formatMark))} accept`,
     // Other programs may have replaced the mark.
-    ...scope.state.links
-      .filter(({ ownerEnd, localPrivate }) => ownerEnd && familyOf(localPrivate) === 4)
-      .map((link) => `${scope.fromPeer(link)} ct original ip daddr ${link.localPrivate} accept`),
+    ...each(
+      "arrived",
+      scope.ownedLinks.filter(({ localPrivate }) => familyOf(localPrivate) === 4),
+      (link) => `${scope.fromPeer(link)} ct original ip daddr ${link.localPrivate} accept`,
+    ),
     ...filteringBridges.map(({ name, linkAddress }) => `iifname "${name}" ether daddr != ${linkAddress} accept`),
     ...loosenedDevices.map(
       ({ name, usesMarks }) =>

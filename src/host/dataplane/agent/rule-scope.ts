@@ -155,6 +155,11 @@ export class RuleScope {
   readonly outsideFabric: (field: string) => string;
   readonly family: AddressFamily;
   readonly words: FamilyWords;
+  /** The links at which this host is the owner, and the others. */
+  readonly ownedLinks: readonly Link[];
+  readonly heldLinks: readonly Link[];
+  readonly #links: ReadonlyMap<LinkId, Link>;
+  readonly #addresses: ReadonlyMap<IpAddress, readonly AgentAddress[]>;
   readonly #followed: ReadonlySet<LinkId>;
   /** For each address that the host has itself, a private address on the device at which its packets arrive. */
   readonly #hostAddresses: ReadonlyMap<IpAddress, IpAddress | undefined>;
@@ -171,6 +176,10 @@ export class RuleScope {
     const prefixes = [...state.fabric, ...(this.family === 6 ? linkScopes : [])].map(formatPrefix);
     this.fabric = oneOf(prefixes);
     this.outsideFabric = (field) => inNoneOf(field, prefixes);
+    this.ownedLinks = state.links.filter(({ ownerEnd }) => ownerEnd);
+    this.heldLinks = state.links.filter(({ ownerEnd }) => !ownerEnd);
+    this.#links = new Map(state.links.map((link) => [link.id, link]));
+    this.#addresses = Map.groupBy(state.addresses, (address) => address.private);
     this.#followed = new Set(state.addresses.flatMap((address) => address.follows.map((follow) => follow.link)));
   }
 
@@ -189,7 +198,12 @@ export class RuleScope {
   }
 
   linkOf(id: LinkId): Link | undefined {
-    return this.state.links.find((link) => link.id === id);
+    return this.#links.get(id);
+  }
+
+  /** The entries with this private address. */
+  addressesAt(own: IpAddress): readonly AgentAddress[] {
+    return this.#addresses.get(own) ?? [];
   }
 
   /**
@@ -200,9 +214,12 @@ export class RuleScope {
   mayPreferOther(own: IpAddress): boolean {
     const device = this.deviceOf(own);
     if (this.#hostAddresses.get(own) !== undefined || device === absentDevice) return true;
-    const [first, second] = [...this.host.deviceOf]
-      .filter(([address, name]) => name === device && familyOf(address) === familyOf(own) && !isLinkScoped(address))
-      .map(([address]) => address);
+    const onDevice: IpAddress[] = [];
+    for (const [address, name] of this.host.deviceOf) {
+      if (name === device && familyOf(address) === familyOf(own) && !isLinkScoped(address)) onDevice.push(address);
+      if (onDevice.length === 2) break;
+    }
+    const [first, second] = onDevice;
     return second !== undefined && (first !== own || this.host.defaultSource !== own);
   }
 

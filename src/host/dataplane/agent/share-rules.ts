@@ -4,14 +4,16 @@
  * A hash decides, so a repeated first packet takes the same way. Only the first packet gets here: a flow that either side has
  * answered is known, whatever the share is by then.
  */
+
 import type { Protocol } from "../../../core/flow/flow.ts";
 import type { AgentAddress, AgentState, LinkId } from "../../../core/node/state.ts";
 import { isPortUnreachable } from "../nft/icmp-errors.ts";
+import { each, type HookChain } from "../nft/look-ups.ts";
 import { packetMark } from "../nft/mark.ts";
 import { addressKey, setName } from "../nft/names.ts";
 import { holderBehind, type ShareEntry, shareOf } from "./new-flows.ts";
 import { synRefusal } from "./offer-rules.ts";
-import { type Chain, openingTtl, type RuleScope, synAck } from "./rule-scope.ts";
+import { openingTtl, type RuleScope, synAck } from "./rule-scope.ts";
 
 /** Fixed, so that a flow keeps its side when the rules are written again. */
 const seed = "0x6261746f";
@@ -70,13 +72,15 @@ export function answerCounters({ addresses }: AgentState): string[] {
 }
 
 /** Runs after the host's NAT, and before refusals of offers are dropped. Return traffic is counted by its own host. */
-export function countAnswers(scope: RuleScope): Chain {
+export function countAnswers(scope: RuleScope): HookChain {
   const { saddr, daddr } = scope.words;
   const compared = scope.state.addresses.filter((address) => address.compared);
-  const returned = compared
-    .flatMap(({ follows }) => follows)
-    .map(({ link }) => `${scope.hasMark(packetMark(scope.host.marks, "returned", link))} accept`);
-  const counts = compared.flatMap((address) => {
+  const returned = each(
+    "returned",
+    compared.flatMap(({ follows }) => follows),
+    ({ link }) => `${scope.hasMark(packetMark(scope.host.marks, "returned", link))} accept`,
+  );
+  const counts = each("counts", compared, (address) => {
     const count = (packet: string, kind: (typeof answerKinds)[number]): string =>
       `${packet} ${saddr} ${address.private} ${scope.outsideFabric(daddr)} counter name ${answerCounter(kind, address)} accept`;
     return [

@@ -2,8 +2,10 @@
  * Rules for connections whose addresses the host itself translates, with NAT or IPVS. Their backend is a container, a pod
  * on another machine or another host, so only connection tracking shows that they belong to a private address.
  */
+
 import { protocols } from "../../../core/flow/flow.ts";
 import { type AgentAddress, cutsSome, type Link } from "../../../core/node/state.ts";
+import { each, type HookChain } from "../nft/look-ups.ts";
 import { cutMark, packetMark, segmentMark } from "../nft/mark.ts";
 import { chainFor, counterName, logGroups } from "../nft/names.ts";
 import { oneOf } from "../nft/one-of.ts";
@@ -11,27 +13,29 @@ import { newFlowRules } from "./new-flow-rules.ts";
 import { acceptOwnClients } from "./on-host-rules.ts";
 import { translatedOpens } from "./own-opens.ts";
 import { mayTranslate, throughGateway } from "./passing-host.ts";
-import { type Chain, isTracked, type RuleScope } from "./rule-scope.ts";
+import { isTracked, type RuleScope } from "./rule-scope.ts";
 import { noteAdoptedDatagrams, renewDirectDatagrams } from "./udp-rules.ts";
 
 /** Base chains that run after the host's NAT has changed the destination or the source. */
-export function afterTranslation(scope: RuleScope): Chain[] {
+export function afterTranslation(scope: RuleScope): HookChain[] {
   const { addresses } = scope.state;
   const held = scope.followedLinks;
   const followed = (link: Link): string => scope.hasMark(packetMark(scope.host.marks, "followed", link.id));
   const prerouting = [
-    ...addresses.flatMap((address) => noteAdoptedDatagrams(scope, address)),
+    ...each("adopted", addresses, (address) => noteAdoptedDatagrams(scope, address)),
     ...(mayTranslate(scope) ? acceptOwnClients(scope, "prerouting") : []),
-    ...addresses.flatMap((address) => translatedEgress(scope, address)),
-    ...addresses.flatMap((address) => protocols.flatMap((name) => newFlowRules(scope, address, `${name}AfterNat`))),
-    ...held.map((link) => `${followed(link)} ${isTracked} goto ${chainFor.handOver(link.id)}`),
+    ...each("egress", addresses, (address) => translatedEgress(scope, address)),
+    ...each("new", addresses, (address) =>
+      protocols.flatMap((name) => newFlowRules(scope, address, `${name}AfterNat`)),
+    ),
+    ...each("followed", held, (link) => `${followed(link)} ${isTracked} goto ${chainFor.handOver(link.id)}`),
     ...translatedOpens(scope),
   ];
   const { saddr, daddr } = scope.words;
   // Only a holder's rules concern a packet that the host delivers to itself.
   const delivered =
     held.length > 0 || prerouting.length === 0 ? [] : [`${daddr} ${oneOf(addresses.map((own) => own.private))} accept`];
-  const postrouting = held.flatMap((link) => {
+  const postrouting = each("sources", held, (link) => {
     const translated = `${followed(link)} ct status snat`;
     return [`${translated} ${saddr} set ct original ${saddr}`, ...restorePort(translated, "sport")];
   });
@@ -39,7 +43,11 @@ export function afterTranslation(scope: RuleScope): Chain[] {
     {
       name: "prerouting_translated",
       hook: "type filter hook prerouting priority dstnat + 10",
-      rules: [...addresses.flatMap((address) => renewDirectDatagrams(scope, address)), ...delivered, ...prerouting],
+      rules: [
+        ...each("direct", addresses, (address) => renewDirectDatagrams(scope, address)),
+        ...delivered,
+        ...prerouting,
+      ],
     },
     { name: "output_opens", hook: "type route hook output priority -80", rules: translatedOpens(scope) },
     { name: "postrouting_restored", hook: "type filter hook postrouting priority srcnat + 5", rules: postrouting },

@@ -8,7 +8,6 @@
  */
 
 import { defaultUdpPolicy } from "../../../core/api/udp-policy.ts";
-import type { IpAddress } from "../../../core/flow/address.ts";
 import { type AgentAddress, hasSwitched, type Link, type LinkId } from "../../../core/node/state.ts";
 import { isPortUnreachable } from "../nft/icmp-errors.ts";
 import { adoptedMark, arrivedMark, connectionMark, formatMark, packetMark } from "../nft/mark.ts";
@@ -39,8 +38,6 @@ const quic = "udp dport { 443, 853 } @th,64,1 0";
 /** Long enough for a client's first repetitions and the answer. */
 const tryingMs = 1_000;
 const triedSeconds = 60;
-/** How long a flow of a wildcard server may be silent. */
-const answerSeconds = 120;
 
 /** The holder's chains of an address that follows other owners. */
 export function datagramChains(scope: RuleScope, address: AgentAddress): Chain[] {
@@ -237,43 +234,6 @@ export function renewDirectDatagrams(scope: RuleScope, { private: own, egress, c
   return serviceMatches(scope.host.passing?.directServices ?? [], own, "udp").map(
     (match) => `${daddr} ${own} ${match} ${ports}${isFollowed} ${action}`,
   );
-}
-
-/**
- * A server that listens on the wildcard address answers from the address that the kernel prefers, which may be another
- * one than the client has asked. These rules remember who has asked this host, and correct the source of the answer.
- */
-export function rememberAsked(scope: RuleScope): string[] {
-  const { saddr, daddr, inboundDatagram } = scope.words;
-  return ambiguous(scope).flatMap(({ own, contacted }) => {
-    const external = scope.outsideFabric(saddr);
-    const remember = `update ${contacted} { ${inboundDatagram} timeout ${answerSeconds}s }`;
-    const tracked = [
-      `${daddr} ${own} ${external} ct direction original ${remember}`,
-      // The server has sent first after connection tracking had lost the flow.
-      `${daddr} ${own} ${external} meta l4proto udp ct direction reply ${inboundDatagram} ${contacted} ${remember}`,
-    ];
-    return [
-      ...(scope.tracks === "all" ? tracked : [`${daddr} ${own} ${external} ${remember}`]),
-      `${daddr} != ${own} ${external} ${inboundDatagram} ${contacted} delete ${contacted} { ${inboundDatagram} }`,
-    ];
-  });
-}
-
-/** Runs before connection tracking, which then recognises the answer, and routes the packet again. */
-export function answerAsAsked(scope: RuleScope): string[] {
-  const { saddr, daddr, outboundDatagram } = scope.words;
-  return ambiguous(scope).map(({ own, contacted }) => {
-    const answer = `${saddr} != ${own} ${scope.outsideFabric(daddr)} ${outboundDatagram} ${contacted} socket wildcard 1`;
-    return `${answer} ${saddr} set ${own} update ${contacted} { ${outboundDatagram} timeout ${answerSeconds}s }`;
-  });
-}
-
-/** The private addresses to which the kernel may prefer others, each with its set. */
-function ambiguous(scope: RuleScope): { readonly own: IpAddress; readonly contacted: string }[] {
-  return scope.state.addresses
-    .filter(({ private: own }) => scope.mayPreferOther(own))
-    .map(({ private: own }) => ({ own, contacted: `@${setName.ofAddress("contacted", own)}` }));
 }
 
 function idleOf(link: Link | undefined): string {

@@ -3,6 +3,7 @@
 import { formatPrefix, linkScopes } from "../../../core/flow/address.ts";
 import { type Port, parsePort } from "../../../core/flow/port.ts";
 import type { AgentAddress } from "../../../core/node/state.ts";
+import { each, type Rule } from "../nft/look-ups.ts";
 import { chainFor, setName } from "../nft/names.ts";
 import { comparedPrefixesMax } from "../nft/one-of.ts";
 import type { Chain, RuleScope } from "./rule-scope.ts";
@@ -16,12 +17,16 @@ function mayMeetUntracked({ state, host, tracks }: RuleScope): boolean {
 }
 
 /** After connection tracking. */
-export function toUntracked(scope: RuleScope): string[] {
+export function toUntracked(scope: RuleScope): Rule[] {
   const { saddr, daddr } = scope.words;
   const { outsideFabric, state } = scope;
   if (!mayMeetUntracked(scope)) return [];
-  const chains = state.addresses.map(({ private: own }) => `${own} : jump ${chainFor.untracked(own)}`);
-  return [`ct state untracked ${outsideFabric(saddr)} ${daddr} vmap { ${chains.join(", ")} }`];
+  const isUntracked = `ct state untracked ${outsideFabric(saddr)}`;
+  return each(
+    "untracked",
+    state.addresses,
+    ({ private: own }) => `${isUntracked} ${daddr} ${own} jump ${chainFor.untracked(own)}`,
+  );
 }
 
 /** Only ports with a socket count, and no SYN, because a SYN proxy exempts only handshakes. */

@@ -2,7 +2,8 @@
 
 import { familyOf, formatPrefix } from "../../../core/flow/address.ts";
 import type { VisitWatch } from "../../../core/node/clients.ts";
-import type { AgentAddress, AgentState } from "../../../core/node/state.ts";
+import type { AgentAddress, AgentState, Link } from "../../../core/node/state.ts";
+import { channelDeviceName } from "../nft/names.ts";
 import { oneOf } from "../nft/one-of.ts";
 import { familyWords } from "../nft/rule-family.ts";
 import type { VisitScope } from "../nft/visit-rules.ts";
@@ -32,9 +33,10 @@ export function visitScopes(scopes: readonly RuleScope[]): VisitScope[] {
       const indirect = [...new Set(visited.map(({ scope }) => scope))].flatMap((scope) => [
         `${scope.words.saddr} ${scope.state.probeSource}`,
         ...fromFabric(scope),
-        ...scope.state.links
-          .filter(({ localPrivate }) => addresses.has(localPrivate))
-          .map((link) => scope.fromPeer(link)),
+        ...fromPeers(
+          scope,
+          scope.state.links.filter(({ localPrivate }) => addresses.has(localPrivate)),
+        ),
       ]);
       return {
         words: familyWords[family],
@@ -44,6 +46,12 @@ export function visitScopes(scopes: readonly RuleScope[]): VisitScope[] {
       };
     },
   );
+}
+
+function fromPeers(scope: RuleScope, links: readonly Link[]): string[] {
+  const direct = links.filter(({ kind }) => kind === "direct").map((link) => scope.fromPeer(link));
+  const tunnels = links.filter(({ kind }) => kind !== "direct").map((link) => `"${channelDeviceName(link)}"`);
+  return tunnels.length === 0 ? direct : [...direct, `iifname ${oneOf(tunnels)}`];
 }
 
 /** Other hosts of the fabric use a private address without the public one. */

@@ -16,10 +16,12 @@
  * IPv6 headers have no checksum, but that of ICMPv6 covers the outer addresses as well as the quoted ones, and nft
  * corrects it. So the same steps work without the exchange.
  */
+
 import { type AddressFamily, familyOf, type IpAddress, ipAddressToBytes } from "../../../core/flow/address.ts";
 import { type AgentAddress, type LinkId, servedAtPeer } from "../../../core/node/state.ts";
 import { ownersWithAffinity } from "../agent/new-flows.ts";
 import type { Chain, RuleScope } from "../agent/rule-scope.ts";
+import { each, onlyFor, type Rule } from "./look-ups.ts";
 import { packetMark } from "./mark.ts";
 import { chainFor, type FollowSet, setName } from "./names.ts";
 import type { PortTranslation } from "./port-rules.ts";
@@ -235,21 +237,24 @@ export function errorsToOwners(scope: RuleScope, address: AgentAddress): readonl
  * Holder, postrouting: translates errors about packets that the holder has sent to an owner. They come from the owner or
  * from this host, for example if a packet is too large for the channel.
  */
-export function errorsToClients(scope: RuleScope): string[] {
+export function errorsToClients(scope: RuleScope): Rule[] {
   const { daddr } = scope.words;
   const { isError, outer, quoted, exchangeChecksums } = formats[scope.family];
-  return scope.state.links
-    .filter((link) => !link.ownerEnd)
-    .map((link) => {
-      const owner = rawAddress(link.peerPrivate);
-      return [
-        `${isError} ${quoted.destination} ${owner} ${scope.outsideFabric(daddr)}`,
-        `${exchangeChecksums}${outer.destination} set ${owner}`,
-        `${daddr} set ${link.localPrivate}`,
-        copyAddress(outer.destination, quoted.destination),
-        `${exchangeChecksums}jump ${errorToSender(scope, link.id).name}`,
-      ].join(" ");
-    });
+  // The first rule for an owner takes all errors that quote it.
+  const links = [...Map.groupBy(scope.heldLinks, ({ peerPrivate }) => peerPrivate).values()].flatMap(
+    ([first]) => first ?? [],
+  );
+  const rules = links.map((link) => {
+    const owner = rawAddress(link.peerPrivate);
+    return [
+      `${isError} ${quoted.destination} ${owner} ${scope.outsideFabric(daddr)}`,
+      `${exchangeChecksums}${outer.destination} set ${owner}`,
+      `${daddr} set ${link.localPrivate}`,
+      copyAddress(outer.destination, quoted.destination),
+      `${exchangeChecksums}jump ${errorToSender(scope, link.id).name}`,
+    ].join(" ");
+  });
+  return onlyFor("errors", isError, rules);
 }
 
 /**
@@ -266,10 +271,10 @@ export function errorToSender({ family }: RuleScope, link: LinkId): Chain {
  * `fwmark_reflect`, the kernel notes a smaller MTU there. If a socket forbids fragments, the kernel then sends itself
  * an error, which without a mark corrects the route that the socket sees.
  */
-export function smallerPaths(scope: RuleScope): string[] {
+export function smallerPaths(scope: RuleScope): Rule[] {
   const { daddr, icmp } = scope.words;
   if (scope.family === 4) return [];
-  return scope.state.addresses.flatMap(({ private: own, egress }) => {
+  return each("paths", scope.state.addresses, ({ private: own, egress }) => {
     if (egress.kind !== "channel" && egress.kind !== "direct" && egress.kind !== "relayed") return [];
     const tooBig = `${daddr} ${own} ${icmp} type packet-too-big ${formats[6].quoted.protocol} ${protocolNumbers.udp}`;
     const mark = scope.setMark(packetMark(scope.host.marks, "egress", egress.link));

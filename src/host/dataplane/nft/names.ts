@@ -21,7 +21,7 @@ export const logGroups = {
 } as const;
 
 /** Maximum sizes of the sets, elements. */
-const followEntriesMax = 1_048_576;
+export const followEntriesMax = 1_048_576;
 const handshakeEntriesMax = 65_536;
 /** The most flows that the agent adds to `follow` in one step. */
 export const addingEntriesMax = 4_096;
@@ -173,20 +173,20 @@ export const addressSets = [
     key: ["inet_proto", "inet_service"],
     options: `size ${portsPerAddressMax}; flags dynamic,timeout; timeout ${untrackedSeconds}s`,
   },
-  /** UDP peers that have sent to this address and may expect an answer from it. */
-  { name: "contacted", key: tuple, options: `size ${followEntriesMax}; flags dynamic,timeout` },
 ] as const;
+
+/** Connections of this host that need another port, by their ends before its NAT. One more set has those of all addresses. */
+export const clashingSet = {
+  name: "clashing",
+  key: ["address", "inet_service", "address", "inet_service", "inet_proto"],
+  options: `size ${handshakeEntriesMax}; flags dynamic,timeout; timeout ${ownSynSeconds}s`,
+} as const;
 
 /** Further sets of an address from which another instance sends, too. */
 export const sharedAddressSets = [
   /** Connections that the holder has opened. */
   { name: "own_open", key: tuple, options: `size ${followEntriesMax}; flags dynamic,timeout` },
-  /** Connections of this host that need another port, by their ends before its NAT. */
-  {
-    name: "clashing",
-    key: ["address", "inet_service", "address", "inet_service", "inet_proto"],
-    options: `size ${handshakeEntriesMax}; flags dynamic,timeout; timeout ${ownSynSeconds}s`,
-  },
+  clashingSet,
 ] as const;
 
 /** Clients that have flows at this host, if they stay here. */

@@ -71,7 +71,10 @@ export function wordsOf(address: IpAddress): FamilyWords {
  * Adds the chains for IPv6 to those for IPv4. Rules of a base chain move to a chain of their own, so that IPv4 packets
  * pass only one more rule. Other chains have names that contain a link or address of their family.
  */
-export function withIpv6Chains(ipv4: readonly Chain[], ipv6: readonly Chain[]): Chain[] {
+export function withIpv6Chains<Rule>(
+  ipv4: readonly Chain<Rule | string>[],
+  ipv6: readonly Chain<Rule | string>[],
+): Chain<Rule | string>[] {
   const { named, isFamily } = familyWords[6];
   const merged = [...ipv4];
   for (const { name, hook, rules } of ipv6) {

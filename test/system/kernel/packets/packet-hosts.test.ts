@@ -134,11 +134,12 @@ describe.each(["ipv4", "ipv6"] as const)("over %s", (family) => {
   });
 
   describe("a server on all addresses, if the default route prefers the second one (U5)", () => {
-    const set = () => `inet baton contacted_${network.plan.holder.replaceAll(/[.:]/g, "_")}`;
+    const map = `inet baton last_asked${family === "ipv6" ? "_ipv6" : ""}`;
     const key = () => `${network.plan.client} . ${clientPort} . ${port}`;
     /** As if the client had asked 100 s ago. */
-    const age = () => nft(`flush set ${set()}; add element ${set()} { ${key()} timeout 120s expires 20s }`);
-    const expectRenewed = () => expect(nft(`list set ${set()}`)).toMatch(/expires (1m|2m)/);
+    const age = () =>
+      nft(`flush map ${map}; add element ${map} { ${key()} timeout 120s expires 20s : ${network.plan.holder} }`);
+    const expectRenewed = () => expect(nft(`list map ${map}`)).toMatch(/expires (1m|2m)/);
 
     beforeAll(async () => {
       const { plan, hosts } = network;
@@ -174,7 +175,7 @@ describe.each(["ipv4", "ipv6"] as const)("over %s", (family) => {
     it("differs from a socket that is bound to the second address, which keeps it", async () => {
       const other = network.plan.client;
       const bound = await holder.call("associate", [second, port + 1], [other, ++clientPort]);
-      nft(`add element ${set()} { ${other} . ${clientPort} . ${port + 1} timeout 120s }`);
+      nft(`add element ${map} { ${other} . ${clientPort} . ${port + 1} timeout 120s : ${network.plan.holder} }`);
       const match = `${network.plan.ip} saddr ${second} udp sport ${port + 1}`;
       nft(`table inet sent { chain c { type filter hook postrouting priority 0; ${match} counter; }; }`);
       await holder.call("send", bound, "hello");
