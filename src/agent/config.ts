@@ -2,6 +2,7 @@
 import { join } from "node:path";
 import { z } from "zod";
 import { defaultBufferedMax } from "../cluster/bus/flow-publisher.ts";
+import { quietClientMs } from "../core/api/udp-policy.ts";
 import { defaultProbesPerSecond } from "../core/failover/packet-budget.ts";
 import { defaultFlushLimits } from "../core/flow/flush-window.ts";
 import { portsPerAddressMax } from "../core/flow/port.ts";
@@ -90,7 +91,7 @@ const settings = z.strictObject({
       /** UDP ports that are tracked all the time with `tracking: on-demand`, so that their silent flows are known. */
       ports: z.array(udpPortField).max(portsPerAddressMax).default([]),
       /** Time for which a remap lets this host watch its other UDP servers, if it has not tracked them. */
-      watchMs: z.int().min(0).max(600_000).default(30_000),
+      watchMs: z.int().min(0).max(600_000).default(quietClientMs),
     })
     .prefault({}),
   /** Takes this host offline at the end of a remap with `--offline-source`. Without it, such remaps are refused. */

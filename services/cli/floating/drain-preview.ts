@@ -1,6 +1,7 @@
 /** Says what a drain will do, and afterwards what it has not kept. */
 import { formatDuration } from "../../../src/core/api/duration.ts";
 import type { JsonObject } from "../../../src/core/api/json.ts";
+import { quietClientMs } from "../../../src/core/api/udp-policy.ts";
 import { counted, formatCount } from "../../../src/core/api/units.ts";
 import { type Forecast, type PortCounts, totalOf } from "../../../src/floating/ports/forecast.ts";
 import type { Line } from "../render/text.ts";
@@ -8,6 +9,7 @@ import type { DrainOptions } from "./drain-options.ts";
 
 /** Each outgoing connection has a port of its own, so there may be thousands. */
 const portsMax = { text: 6, json: 64 } as const;
+const quiet = formatDuration(quietClientMs);
 
 export function previewLines(
   forecasts: readonly Forecast[],
@@ -48,7 +50,7 @@ function addressLines({ entry, moves, kept, broken, udpToLearn, udpLeftOut }: Fo
     broken.size > 0 && `The move breaks ${countsText(broken)}. baton is not set up to keep these ports.`,
     moves && kept.size + broken.size === 0 && "No connection is open now.",
     udpToLearn.length > 0 &&
-      `A client of ${shortList(udpToLearn)} stays here only if the server sends to it just before the move.`,
+      `A client of ${shortList(udpToLearn)} stays here if it gets an answer at least every ${quiet}. The move may wait that long to find it.`,
     udpLeftOut.length > 0 && `The clients of ${shortList(udpLeftOut)} change to the peer's server at once.`,
   ];
   const title = moves
@@ -61,7 +63,7 @@ function unknownOf({ udpToLearn, udpLeftOut }: Forecast): string[] {
   const texts: string[] = [];
   if (udpToLearn.length > 0)
     texts.push(
-      `the flows at ${shortList(udpToLearn)}: baton keeps those in which the server sends just before the move`,
+      `the flows at ${shortList(udpToLearn)}: baton keeps those in which the server answers at least every ${quiet}`,
     );
   if (udpLeftOut.length > 0) texts.push(`the flows at ${shortList(udpLeftOut)}: they change their server at once`);
   return texts;

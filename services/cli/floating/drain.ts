@@ -13,6 +13,7 @@ import { backupScriptsOf } from "../../../src/floating/keepalived/instances.ts";
 import { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
 import type { Trouble } from "../../../src/floating/peer-paths.ts";
 import { countNotKept, forecastDrain, tcpCountsOf } from "../../../src/floating/ports/forecast.ts";
+import { watchLimitMs } from "../../../src/floating/quiet-clients/watch-time.ts";
 import { findScreeningWarnings } from "../../../src/floating/screening.ts";
 import { findTrackingShortage } from "../../../src/host/connections/tracking-room.ts";
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
@@ -98,6 +99,7 @@ export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
     ...caller,
     endsOwnLogin,
     guard: () => resumeIfKilled(options),
+    watchLimitMs: () => udpWatchLimitMs(options, clock.monotonicMs() - beganMs),
     onReady: () => options.alongside?.move(),
     untilFree(watch) {
       limit[Symbol.dispose]();
@@ -128,6 +130,13 @@ function handoverDeadlineOf(options: Options): Pick<DrainOptions, "deadline" | "
     deadline: Math.max(deadline, onDeadline === "cut" || endsAtReboot ? handoverMinMs.patient : handoverMinMs.plain),
     onDeadline: "fail",
   };
+}
+
+/** A shutdown would cut the flows soon anyway. */
+function udpWatchLimitMs(options: Options, passedMs: number): number {
+  const { deadline, atShutdown } = options;
+  if (atShutdown) return 0;
+  return watchLimitMs(deadline === undefined || waitsPastDeadline(options) ? undefined : deadline - passedMs);
 }
 
 function fateOfLogin(

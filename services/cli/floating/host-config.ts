@@ -27,6 +27,7 @@ export interface HostConfig
     FloatingConfig,
     "name" | "stateDirectory" | "mover" | "floating" | "tryPorts" | "checks" | "announcementsPerSecond"
   > {
+  readonly udpIdleMs?: number;
   readonly isInCluster: boolean;
   /** `floating`, with the removed addresses and peers that still drain. */
   readonly served: readonly FloatingAddress[];
@@ -37,6 +38,7 @@ export async function schemaOf(isInCluster: boolean): Promise<
   z.ZodType<
     Pick<HostConfig, "name" | "stateDirectory" | "mover" | "tryPorts" | "checks" | "announcementsPerSecond"> & {
       readonly floating?: FloatingConfig["floating"] | undefined;
+      readonly udpIdleMs: number;
     }
   >
 > {
@@ -60,6 +62,7 @@ export async function readFloating(options: FloatingOptions): Promise<HostConfig
     tryPorts,
     checks,
     announcementsPerSecond: loaded.value.announcementsPerSecond,
+    udpIdleMs: loaded.value.udpIdleMs,
     floating,
     served: union(floating, files.withoutForced(files.read()?.served ?? [])),
     isInCluster,

@@ -19,10 +19,14 @@ import { addServedPorts } from "../../host/dataplane/agent/elements.ts";
 import { cutFlows, type SetChange, sentFlows } from "../../host/dataplane/agent/flow-sets.ts";
 import { clientPortMin } from "../../host/dataplane/agent/rule-scope.ts";
 import type { MarkLayout } from "../../host/dataplane/nft/mark.ts";
+import { mayTake } from "../../host/dataplane/nft/virtual-services.ts";
 import { parseRefusal } from "../../host/dataplane/packets/port-unreachable.ts";
 import { deleteConntrack, openConntrack, streamConntrack } from "../../host/kernel/conntrack/conntrack.ts";
 import type { ConntrackRows } from "../../host/kernel/conntrack/conntrack-row.ts";
+import { listIpvsServices } from "../../host/kernel/ipvs.ts";
+import { RulesetMemo } from "../../host/kernel/nftables/ruleset-memo.ts";
 import { SetFull } from "../../host/kernel/nftables/set-changes.ts";
+import { mayDivert } from "../../host/kernel/nftables/tracking-rules.ts";
 import { listUdpPorts, openSockDiag } from "../../host/kernel/sockets/sock-diag.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 import type { FlowObserver } from "../flows/flow-observer.ts";
@@ -56,7 +60,7 @@ interface Drain {
   restorations: number | undefined;
   /** Ports that this agent has put into the set `udp_served`. */
   readonly served: Set<number>;
-  /** Ports that had a socket at the last count, or have refused a datagram since. A transparent proxy needs none. */
+  /** Ports that had a socket at the last count, or have refused a datagram since. IPVS and a transparent proxy need none. */
   socketPorts: Set<number>;
   /** Flows that the last count has missed in the set. */
   missed: ReadonlySet<string>;
@@ -70,6 +74,7 @@ export class DatagramFlows implements Disposable {
   readonly #listing = this.#resources.use(openConntrack());
   readonly #changes = this.#resources.use(openConntrack());
   readonly #sockets = this.#resources.use(openSockDiag());
+  readonly #diverts = new RulesetMemo<boolean>();
   readonly #closed = new AbortController();
   readonly #slices = { sliceMs, itemsPerLook: 64, signal: this.#closed.signal };
   /** By private address. */
@@ -220,18 +225,30 @@ export class DatagramFlows implements Disposable {
     return sent;
   }
 
-  /** Ends the flows whose port has lost its last socket. The kernel refuses only one datagram a second for each client. */
+  /**
+   * Ends the flows whose port has no socket, even if their server exited before the drain. A quiet client provokes no refusal,
+   * and the kernel refuses only one datagram a second for each client.
+   */
   async #endWithoutSocket(drain: Drain, sent: Map<string, FlowKey>, known: Map<string, KnownFlow>): Promise<void> {
-    const list = () => listUdpPorts(this.#sockets, drain.address.private);
-    const bound = sent.size === 0 ? undefined : list();
+    const own = drain.address.private;
+    const bound = sent.size === 0 ? undefined : listUdpPorts(this.#sockets, own);
     if (bound === undefined) return;
-    const missing = [...drain.socketPorts].filter((port) => !bound.has(port));
+    const lost = drain.socketPorts;
     drain.socketPorts = new Set(bound);
-    if (missing.length === 0) return;
+    const unbound = [...sent.values()].filter((key) => {
+      if (bound.has(key.port)) return false;
+      const record = known.get(idOf(key))?.record;
+      // Without an entry, only an earlier socket shows that the flow is not a container's.
+      return record === undefined ? lost.has(key.port) : isOfSocket(record);
+    });
+    if (unbound.length === 0) return;
     // A listing may miss a socket while others are closed.
-    const again = list();
-    const closed = new Set(missing.filter((port) => again?.has(port) === false));
-    const ended = [...sent.values()].filter((key) => closed.has(key.port) && isOfSocket(known.get(idOf(key))?.record));
+    const again = listUdpPorts(this.#sockets, own);
+    const virtual = listIpvsServices();
+    const diverts = this.#diverts.get(this.#changes, () => mayDivert(this.#changes));
+    const needsSocket = (port: number): boolean =>
+      lost.has(port) || !(diverts || virtual.some(({ service }) => mayTake(service, own, "udp", port)));
+    const ended = unbound.filter(({ port }) => again?.has(port) === false && needsSocket(port));
     const end = (key: FlowKey): void => {
       this.#change(sentFlows("remove", drain.link, [key]));
       this.#end(known.get(idOf(key)) ?? { key }, "closed");
@@ -268,8 +285,7 @@ function isQuestion({ original, status }: ConntrackRecord, { private: own }: Age
 }
 
 /** Whether connection tracking shows that this host does not translate the flow. */
-function isOfSocket(record: ConntrackRecord | undefined): boolean {
-  if (record === undefined) return false;
+function isOfSocket(record: ConntrackRecord): boolean {
   const back = reversed(record.original);
   return (["source", "sourcePort", "destination", "destinationPort"] as const).every(
     (end) => back[end] === record.reply[end],

@@ -18,6 +18,9 @@ export const defaultUdpPolicy: UdpPolicy = { idleMs: 120_000, flows: "follow", e
 /** By default, Linux forgets a silent flow after this time, unless both ends have sent in it for two seconds. */
 export const kernelUdpTimeoutMs = 30_000;
 
+/** By default, a client that sends at least this often keeps its server, even if it is quiet during the move. */
+export const quietClientMs = 30_000;
+
 /** Maximum number of ports in {@link UdpPolicy.exceptPorts}. */
 export const udpPortsMax = 64;
 

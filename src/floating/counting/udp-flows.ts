@@ -1,13 +1,21 @@
-/** Reads the UDP flows of floating addresses from the set in which the rules keep them. */
+/** Reads and fills the set in which the rules keep the UDP flows of floating addresses. */
 
 import { type AddressFamily, familyOf, type IpAddress, ipAddressToBytes } from "../../core/flow/address.ts";
 import type { FlowKey } from "../../core/flow/flow.ts";
+import type { SetChange } from "../../host/dataplane/agent/flow-sets.ts";
 import { floatingTable } from "../../host/dataplane/floating/layout.ts";
 import { udpSet } from "../../host/dataplane/floating/sets.ts";
 import { KernelError } from "../../host/kernel/kernel-error.ts";
 import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
-import { absentFrom, type ElementKeys } from "../../host/kernel/nftables/set-changes.ts";
+import {
+  absentFrom,
+  commit,
+  type ElementKeys,
+  SetFull,
+  transactionsOf,
+} from "../../host/kernel/nftables/set-changes.ts";
 import { streamSetKeys } from "../../host/kernel/nftables/set-elements.ts";
+import { TableWatch } from "../../host/kernel/nftables/table-watch.ts";
 import { addressFromRaw } from "../../host/kernel/routing/rtnetlink.ts";
 
 export interface UdpFlow {
@@ -40,6 +48,23 @@ const udpKeys: ElementKeys<FlowKey> = {
 
 export function hasUdpFlow(netfilter: NetlinkSocket, key: FlowKey): boolean {
   return absentFrom(netfilter, floatingTable(familyOf(key.address)), udpSet, [key], udpKeys).length === 0;
+}
+
+/** Flows that the set has keep their time. Those for which it has no room are left out. @throws KernelError */
+export function addUdpFlows(
+  netfilter: NetlinkSocket,
+  family: AddressFamily,
+  keys: readonly FlowKey[],
+  times: Pick<SetChange, "timeoutSeconds" | "expiresSeconds">,
+): void {
+  const table = floatingTable(family);
+  const flows = absentFrom(netfilter, table, udpSet, keys, udpKeys);
+  try {
+    for (const transaction of transactionsOf([{ action: "add", set: udpSet, flows, ...times }], () => [table], udpKeys))
+      TableWatch.own(() => commit(netfilter, transaction));
+  } catch (error) {
+    if (!(error instanceof SetFull || isMissing(error))) throw error;
+  }
 }
 
 export const isMissing = (error: unknown): boolean => error instanceof KernelError && error.errno === "ENOENT";

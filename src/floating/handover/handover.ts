@@ -19,6 +19,7 @@ import { type Inquiry, InquiryFile } from "../planned/inquiry.ts";
 import { type Advertised, floorsOf } from "../planned/priorities.ts";
 import { answerOf } from "../planned/questions.ts";
 import { type PeerReadiness, readReadiness } from "../planned/readiness.ts";
+import { findQuietClients, type UdpWatch } from "../quiet-clients/quiet-clients.ts";
 import { announceHeld } from "./announce-held.ts";
 import { Checks } from "./checks.ts";
 import { readClients } from "./client-facts.ts";
@@ -209,6 +210,20 @@ export class Handover implements Disposable {
       if (objection === undefined) for (const text of warningsOf(readiness)) warn(text);
       if (objection === undefined || clock.monotonicMs() - beganMs >= objection.patienceMs) return objection;
       await clock.sleep(pollMs, signal);
+    }
+  }
+
+  /** Call it after {@link untilReady}. Returns what remains to be watched. */
+  findQuietClients(): UdpWatch {
+    return findQuietClients(this.#kernelReader, this.held(), this.#settings);
+  }
+
+  /** Lets the rules note UDP flows for this time, or until the addresses have left. Returns why the drain has ended meanwhile. */
+  async watchUdp(waitMs: number): Promise<Trouble | undefined> {
+    const { clock, signal } = this.#context;
+    for (const endMs = clock.monotonicMs() + waitMs; ; await clock.sleep(pollMs, signal)) {
+      if (this.#drainRequests.read()?.phase !== "leaving") return resumed;
+      if (clock.monotonicMs() >= endMs || this.held().length === 0) return undefined;
     }
   }
 

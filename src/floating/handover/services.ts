@@ -5,7 +5,6 @@ import type { FlowKey } from "../../core/flow/flow.ts";
 import { includesPort, type PortRange } from "../../core/flow/port-range.ts";
 import { firstEphemeralPort } from "../../core/serving/server-ports.ts";
 import {
-  type HostListener,
   listensAt,
   listListeners,
   readEphemeralPorts,
@@ -13,16 +12,14 @@ import {
   sorterOf,
 } from "../../host/connections/listeners.ts";
 import type { FloatingAddress } from "../../host/dataplane/floating/layout.ts";
-import { isFollowed } from "../../host/dataplane/floating/ports.ts";
 import { conntrackUsage } from "../../host/kernel/conntrack/conntrack.ts";
 import { readDurableFile } from "../../runtime/durable-file.ts";
 import type { FloatingKernelReader } from "../kernel-reader.ts";
 import type { Service } from "../planned/drain-request.ts";
 import { watchArrivals } from "../ports/arrival-watch.ts";
 import { findClientPorts } from "../ports/client-ports.ts";
+import { sessionServersOf } from "../quiet-clients/session-servers.ts";
 
-/** DNS and DHCP have no lasting flows. */
-const flowlessUdpPorts = [53, 67, 547];
 /** On a host with more sockets and tracking entries, a listing would delay the handover. */
 const listedMax = 1_000;
 
@@ -40,17 +37,11 @@ export function mayHaveConnections(kernelReader: FloatingKernelReader, addresses
   const held = addresses.filter(({ address }) => kernelReader.holds(address));
   if (held.length > 0 && isBusyHost()) return true;
   const listeners = listListeners(kernelReader);
-  const sort = sorterOf(listeners);
-  const mayHaveFlows = (entry: FloatingAddress, server: HostListener): boolean =>
-    entry.keep === "planned" &&
-    server.protocol === "udp" &&
-    !flowlessUdpPorts.includes(server.port) &&
-    isFollowed(entry, "udp", server.port);
   return (
     held.some(
       (entry) =>
         listeners.some((each) => each.via === "ipvs" && listensAt(each, entry.address)) ||
-        sort({ address: entry.address, isPublic: true }).configured.some((server) => mayHaveFlows(entry, server)),
+        sessionServersOf(entry, listeners).length > 0,
     ) || [...kernelReader.count(addresses).values()].some(({ total }) => total > 0)
   );
 }

@@ -5,6 +5,7 @@ import type { LanRates } from "../../core/failover/packet-budget.ts";
 import type { PortRange } from "../../core/flow/port-range.ts";
 import type { TrySettings } from "../../host/tries/port-tries.ts";
 import type { MoverCommands } from "../movers/commands.ts";
+import type { QuietSettings } from "../quiet-clients/quiet-clients.ts";
 import type { CheckSettings } from "./checks.ts";
 
 /** What the operator demands or accepts of a peer. */
@@ -17,7 +18,7 @@ export interface Overrides {
   readonly check?: readonly Check[] | undefined;
 }
 
-export interface HandoverSettings extends LanRates, Overrides, TrySettings, CheckSettings {
+export interface HandoverSettings extends LanRates, Overrides, TrySettings, CheckSettings, QuietSettings {
   /** The peers are asked, but do not prepare. */
   readonly dryRun?: boolean | undefined;
   readonly mover?: MoverCommands | undefined;

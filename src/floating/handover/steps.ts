@@ -1,4 +1,6 @@
 /** The order of a drain's steps, and what is undone if one of them fails. The steps gather facts, and the verdict decides. */
+
+import { formatDuration } from "../../core/api/duration.ts";
 import type { IgnorableCause } from "../../core/api/maintenance.ts";
 import type { HostFacts } from "../../core/maintenance/facts.ts";
 import { mayBeSwitchedOff, reasonTo } from "../../core/maintenance/verdict.ts";
@@ -25,11 +27,15 @@ export interface DrainCaller extends Caller {
   guard(): Disposable;
   /** The drain may end the operator's login, and sudo or systemd may then kill this process. */
   readonly endsOwnLogin: boolean;
+  /** How long the move may still wait for quiet UDP clients. Absent: it does not wait. */
+  watchLimitMs?(): number;
   /** Runs when the peers are ready, before this host gives up its addresses. */
   onReady?(): Promise<void> | undefined;
   /** Returns when this host is free. It calls `watch` regularly for further facts, and passes its errors on. */
   untilFree(watch: () => Promise<PairFacts>): Promise<void>;
 }
+
+const portsNamedMax = 6;
 
 /** The reason that ends a drain, if these facts have one. */
 export function findRefusal(facts: PairFacts, { ignore }: Pick<Caller, "ignore">): Trouble | undefined {
@@ -51,6 +57,22 @@ export async function expectReady(handover: Handover, caller: Caller): Promise<v
   expect({ peersMover: await handover.untilPeersMoverRuns() });
   expect({ checks: await handover.checks.atPeers() });
   for (const text of handover.checks.deferredTexts) warn(text);
+}
+
+/** Returns when the rules know the quiet UDP clients, and the peers are still ready. */
+async function awaitQuietClients(handover: Handover, caller: DrainCaller): Promise<void> {
+  const { ports, waitMs } = handover.findQuietClients();
+  if (waitMs === 0) return;
+  const named = ports.length > portsNamedMax ? `${ports.length} UDP ports` : ports.join(", ");
+  const watchMs = Math.min(waitMs, caller.watchLimitMs?.() ?? 0);
+  if (watchMs < waitMs)
+    caller.note(`warning: the drain has too little time to watch ${named}, so quiet clients may change their server`);
+  if (watchMs === 0) return;
+  caller.say(`Watching ${named} for ${formatDuration(Math.ceil(watchMs / 1_000) * 1_000)} to find quiet clients.`);
+  const refusal = findRefusal({ handover: await handover.watchUdp(watchMs) }, caller);
+  if (refusal !== undefined) throw caller.errorOf("refused", refusal);
+  // A new request would take the drain back from the newer command.
+  if (!handover.isSuperseded) await expectReady(handover, caller);
 }
 
 /** The caller has checked the obstacles (obstacles.ts). */
@@ -75,6 +97,7 @@ export async function drainHost(handover: Handover, caller: DrainCaller): Promis
   using guard = staysDrained ? undefined : caller.guard();
   try {
     await expectReady(handover, caller);
+    await awaitQuietClients(handover, caller);
     caller.say("The peers are ready. This host gives up its addresses.");
     // A peer's server may stop meanwhile.
     const later = findRefusal(

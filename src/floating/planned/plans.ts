@@ -2,16 +2,19 @@
  * Decides which addresses are in a planned drain. One begins with a host's drain request. It lasts through the address's return, until no
  * host has followed connections. Outside it, an address with `keep: planned` *rests*: no rule applies to its clients.
  */
+import { uptime } from "node:os";
 import { join } from "node:path";
 import { z } from "zod";
 import { familyOf, type IpAddress } from "../../core/flow/address.ts";
 import { type FloatingAddress, peersOf } from "../../host/dataplane/floating/layout.ts";
 import type { PeerSet } from "../../host/dataplane/floating/sets.ts";
+import { countReceivedDatagrams } from "../../host/kernel/datagram-count.ts";
 import { removeBootFile, writeBootFile } from "../../runtime/boot-file.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import { addressField } from "../../runtime/config-fields.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { FloatingKernelReader } from "../kernel-reader.ts";
+import { type LastRest, lastRestSchema, RestWatch } from "../quiet-clients/last-rest.ts";
 import type { Roles } from "../roles.ts";
 import { ageMsOf, type DrainRequest, DrainRequestFile, type Service } from "./drain-request.ts";
 import { type Inquiry, InquiryFile } from "./inquiry.ts";
@@ -44,9 +47,15 @@ const stateSchema = z.object({
   returned: z.int().optional(),
   /** All addresses rest. baton-agent-gate.service reads this. */
   isResting: z.boolean(),
+  /** Only during a planned drain. */
+  lastRest: lastRestSchema.optional(),
 });
 
 export const plansFile = ({ stateDirectory }: Directory): string => join(stateDirectory, "floating-plans.json");
+
+export function readLastRest(directory: Directory): LastRest | undefined {
+  return readRecord(plansFile(directory), stateSchema)?.lastRest;
+}
 
 export class Plans {
   readonly #file: string;
@@ -56,6 +65,7 @@ export class Plans {
   readonly #clock: Clock;
   readonly #preempts: () => boolean;
   readonly #log: Pick<Logger, "info" | "error">;
+  readonly #rest = new RestWatch(countReceivedDatagrams);
   /** For each address in a planned drain, the updates since it was last needed. */
   #ages: ReadonlyMap<IpAddress, number>;
   #ownNeeds: ReadonlySet<IpAddress> = new Set();
@@ -227,7 +237,9 @@ export class Plans {
 
   #save(): void {
     const isResting = this.#resting.length > 0 && this.#resting.length === this.#addresses.length;
-    const text = JSON.stringify({ planned: [...this.#ages.keys()], returned: this.#returned, isResting });
+    const rest = this.#rest.update(this.#resting.length > 0, uptime() * 1_000);
+    const lastRest = this.isActive ? rest : undefined;
+    const text = JSON.stringify({ planned: [...this.#ages.keys()], returned: this.#returned, isResting, lastRest });
     if (text === this.#saved) return;
     this.#saved = text;
     try {

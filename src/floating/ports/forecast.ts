@@ -6,6 +6,7 @@ import { listListeners, sorterOf } from "../../host/connections/listeners.ts";
 import type { FloatingAddress } from "../../host/dataplane/floating/layout.ts";
 import { isFollowed } from "../../host/dataplane/floating/ports.ts";
 import type { FloatingKernelReader } from "../kernel-reader.ts";
+import { sessionServersOf } from "../quiet-clients/session-servers.ts";
 
 /** Connections and UDP flows by local port. */
 export type PortCounts = ReadonlyMap<Port, number>;
@@ -32,19 +33,21 @@ export function forecastDrain(
   held: readonly FloatingAddress[],
 ): Forecast[] {
   const counts = countAllPorts(kernelReader, served);
-  const sort = sorterOf(listListeners(kernelReader));
+  const all = listListeners(kernelReader);
+  const sort = sorterOf(all);
   return served.map((entry) => {
     const moves = held.some(({ address }) => address === entry.address);
     const open = [...(counts.get(entry.address) ?? [])];
     const servers = moves ? sort({ address: entry.address, isPublic: true }).configured : [];
     const listeners = servers.filter(({ protocol, port }) => protocol === "udp" && port !== dnsPort);
     const udp = [...new Set(listeners.map(({ port }): Port => `udp/${port}`))];
+    const unknown = moves && kernelReader.isResting(entry) ? sessionServersOf(entry, all) : [];
     return {
       entry,
       moves,
       kept: new Map(open.filter(([port]) => isKept(entry, port))),
       broken: new Map(open.filter(([port]) => moves && !isKept(entry, port))),
-      udpToLearn: kernelReader.isResting(entry) ? udp.filter((port) => isKept(entry, port)) : [],
+      udpToLearn: [...new Set(unknown.map(({ port }): Port => `udp/${port}`))],
       udpLeftOut: udp.filter((port) => !isKept(entry, port)),
     };
   });

@@ -9,6 +9,7 @@ import { repositoryRoot } from "../../check/files.ts";
 import { inSoak } from "../../support/variants.ts";
 import { until } from "../lab-fixture.ts";
 import { patiently } from "./databases.ts";
+import { configure, startDrain, startPair } from "./draining.ts";
 import { Lan } from "./lan.ts";
 import { configOf, untilReadiness } from "./readiness.ts";
 import { withinMs } from "./site.ts";
@@ -85,6 +86,34 @@ describe.concurrent("a planned drain", { timeout: 240_000 }, () => {
       await traffic.expectReset("last");
     },
   );
+
+  it.each([
+    { family: 4, table: "ip6", finds: "a watch before the move" },
+    { family: 6, table: "inet", finds: "the firewall's connection tracking" },
+  ] as const)("keeps UDP clients that have been quiet since before it, by $finds (U9)", async ({ family, table }) => {
+    await using lan = new Lan(family);
+    await startPair(lan, { keep: "planned" });
+    // A firewall for the other family tracks none of the clients.
+    lan.sh(
+      "lb1",
+      `nft 'table ${table} firewall { chain in { type filter hook input priority 0; ct state new accept; }; }'`,
+    );
+    // The watch is no longer than this time.
+    configure(lan, "lb1", "udpIdleMs: 14000\n");
+    const client = lan.client("far");
+    const seen = () => client.collect("quiet", { end: false });
+    await client.datagrams({ group: "quiet", to: lan.address, count: 3, intervalMs: 12_000 });
+    await expect.poll(async () => (await seen()).servers, patiently).toEqual({ lb1: 3 });
+
+    const drain = startDrain(lan, "lb1");
+    const steps = table === "ip6" ? /Watching udp\/7003 for .*has taken/s : /^(?!.*Watching).*has taken/s;
+    await drain.prints(steps);
+    await drain.prints(/ 3 UDP flows/);
+    const { sent } = await seen();
+    await expect.poll(async () => (await seen()).sent, patiently).toBeGreaterThanOrEqual(sent + 3);
+    expect(await client.collect("quiet", { end: true })).toMatchObject({ lostAtMs: [], servers: { lb1: 3 } });
+    await drain.kill("SIGINT");
+  });
 
   it("shows each host the other's wish, and only reports a server that pauses (Z12)", async () => {
     await using lan = new Lan(4);

@@ -1,4 +1,5 @@
 /** Finds out what the rules of other programs on this host do with connection tracking. */
+import type { AddressFamily } from "../../../core/flow/address.ts";
 import { readKernelText } from "../../../runtime/kernel-text.ts";
 import { decodeAttributes, textAttribute } from "../netlink/attributes.ts";
 import type { NetlinkSocket } from "../netlink/netlink.ts";
@@ -12,6 +13,14 @@ export interface ForeignTracking {
   readonly exempts: boolean;
 }
 
+interface ForeignRule {
+  /** NFPROTO_* of its table. */
+  readonly family: number;
+  readonly expressions: Buffer;
+}
+
+/** `inet`, and `ip` or `ip6`. */
+const tableFamilies: Readonly<Record<AddressFamily, readonly number[]>> = { 4: [1, 2], 6: [1, 10] };
 /** All zero: rules of every family. */
 const header = new Uint8Array(nftHeaderBytes);
 const ruleField = { table: 1, expressions: 4 } as const;
@@ -24,6 +33,7 @@ const needing = encoded([
   ...["conntrack", "state", "connmark", "CONNMARK", "connbytes", "SNAT", "DNAT", "MASQUERADE", "REDIRECT", "NETMAP"],
 ]);
 const exempting = encoded(["notrack", "CT", "NOTRACK"]);
+const diverting = encoded(["tproxy", "TPROXY"]);
 
 /**
  * @param socket of the family netfilter
@@ -34,16 +44,34 @@ export function readForeignTracking(socket: NetlinkSocket, memo?: RulesetMemo<Fo
   return memo?.get(socket, () => readRules(socket)) ?? readRules(socket);
 }
 
+/** Whether the kernel surely tracks all packets of the family for other programs. @throws KernelError */
+export function tracksEveryPacket(socket: NetlinkSocket, family: AddressFamily): boolean {
+  if (hasLegacyTables()) return false;
+  const rules = listForeignRules(socket);
+  const ofFamily = rules.filter((rule) => tableFamilies[family].includes(rule.family));
+  return hasAny(ofFamily, needing) && !hasAny(rules, exempting);
+}
+
+/** Whether a rule may give packets to a socket with another port, without translating them. @throws KernelError */
+export function mayDivert(socket: NetlinkSocket): boolean {
+  return hasLegacyTables() || hasAny(listForeignRules(socket), diverting);
+}
+
 function readRules(socket: NetlinkSocket): ForeignTracking {
-  const rules = socket.dump(nftMessage.getRule, header, "list the rules of nftables");
-  const foreign = rules.flatMap(({ payload }) => {
+  const rules = listForeignRules(socket);
+  return { needs: hasAny(rules, needing), exempts: hasAny(rules, exempting) };
+}
+
+function listForeignRules(socket: NetlinkSocket): ForeignRule[] {
+  return socket.dump(nftMessage.getRule, header, "list the rules of nftables").flatMap(({ payload }) => {
     const rule = decodeAttributes(payload.subarray(header.length));
     if (rule === undefined || rule.text(ruleField.table)?.startsWith("baton")) return [];
-    return [Buffer.from(rule.bytes(ruleField.expressions) ?? [])];
+    return [{ family: payload[0] ?? 0, expressions: Buffer.from(rule.bytes(ruleField.expressions) ?? []) }];
   });
-  const hasAny = (names: readonly Buffer[]): boolean =>
-    foreign.some((expressions) => names.some((name) => expressions.includes(name)));
-  return { needs: hasAny(needing), exempts: hasAny(exempting) };
+}
+
+function hasAny(rules: readonly ForeignRule[], names: readonly Buffer[]): boolean {
+  return rules.some(({ expressions }) => names.some((name) => expressions.includes(name)));
 }
 
 /** Netlink does not list the rules of iptables-legacy, so each of its tables counts. */

@@ -21,6 +21,7 @@ const portOf = {
   moving: 9_004,
   sourceOnly: 9_005,
   untracked: 9_006,
+  exited: 9_007,
 } as const;
 /** WireGuard's port, which lies in the kernel's range for clients. */
 const highPort = 51_820;
@@ -250,8 +251,11 @@ describe("UDP flows", () => {
     }
 
     beforeAll(async () => {
+      await lab.peers["vm-b"].call("serve", portOf.exited, "vm-b");
       for (const family of families) {
         const { clientAddress, publicAddress } = addressesOf[family];
+        await begin(family, "exited", { port: portOf.exited, intervalMs: 600_000 });
+        await expectServers(family, "exited", { "vm-b": 1 });
         sockets[family] = await lab.peers.client1.call(
           "associate",
           [clientAddress, peerPort],
@@ -262,6 +266,7 @@ describe("UDP flows", () => {
         await begin(family, "endless", {});
         await expectServers(family, "endless", { "vm-b": 1 });
       }
+      await lab.peers["vm-b"].call("stop", portOf.exited);
       await lab.remap("vm-a");
       await lab.peers["vm-b"].call("stop", portOf.exiting);
     });
@@ -280,6 +285,16 @@ describe("UDP flows", () => {
       it("carry datagrams that need fragments", () => expectEcho(family, 5_000));
 
       it("end when the source's server has exited (U3)", () => expectServers(family, "exiting", { "vm-b, vm-a": 1 }));
+
+      it("end at once if the server exited before the remap, although their client is quiet (U3)", async () => {
+        const { publicAddress, clientAddress } = addressesOf[family];
+        const listed = async () =>
+          (await lab.fixture.baton("flows", publicAddress, "--peer", clientAddress)).json.flat();
+        // The flow's tracking entry lasts 30 s.
+        await expect
+          .poll(listed, { timeout: 15_000 })
+          .not.toContainEqual(expect.objectContaining({ port: portOf.exited }));
+      });
 
       it("let the source discover a smaller MTU (D17)", async () => {
         await lab.fixture.exec(
