@@ -18,10 +18,10 @@ import { ownedFlows } from "../../src/agent/owned-flows.ts";
 import type { TrackerClient } from "../../src/cluster/rpc/client/tracker-client.ts";
 import type { Ownership } from "../../src/core/api/owner.ts";
 import type { FlowKey } from "../../src/core/flow/flow.ts";
+import { EndWatch } from "../../src/host/connections/end-watch.ts";
 import { IpvsEntries } from "../../src/host/connections/ipvs-entries.ts";
 import { KernelConnections } from "../../src/host/connections/kernel-connections.ts";
 import { eachEntry, sampleEntries, sampleSockets } from "../../src/host/connections/kernel-samples.ts";
-import { tcpServersAt } from "../../src/host/connections/listeners.ts";
 import { externalActivity } from "../../src/host/connections/open-connections.ts";
 import { ProgressWatch } from "../../src/host/connections/progress-watch.ts";
 import { sendSampleKeepAlives } from "../../src/host/connections/sample-keep-alives.ts";
@@ -37,7 +37,7 @@ import {
 } from "../../src/host/kernel/conntrack/conntrack.ts";
 import { directRouting } from "../../src/host/kernel/ipvs.ts";
 import { RawIpSocket } from "../../src/host/kernel/sockets/raw-socket.ts";
-import { listTcpListeners, openSockDiag } from "../../src/host/kernel/sockets/sock-diag.ts";
+import { openSockDiag } from "../../src/host/kernel/sockets/sock-diag.ts";
 import { countTcpSockets, listTcpActivity } from "../../src/host/kernel/sockets/tcp-activity.ts";
 import { systemClock } from "../../src/runtime/clock.ts";
 import { connectionHost } from "./connection-host.ts";
@@ -144,7 +144,7 @@ export function watchDrains(
     superseded: new SupersededSockets({ instance: config.name, lookup, clock: systemClock, log }),
     silence: resources.use(silence),
     timeouts: { eachEntry: (own, visit) => eachEntry(own, visit, closed.signal), entryTimeouts },
-    listeners: (address) => tcpServersAt(address.private, listTcpListeners(diag)),
+    ends: resources.use(new EndWatch("inet baton_ends", log)),
     opened: (address) => observer.opened(address),
     flows: (address) => observer.countOf(address),
     mute: (link, sockets) => kernel.changeSets([muteSockets(link, sockets)]),

@@ -1,6 +1,7 @@
 /** Creates the parts of the agent for floating addresses. */
 
 import type { IpAddress } from "../core/flow/address.ts";
+import { EndWatch } from "../host/connections/end-watch.ts";
 import { FirewallKeepAlives, type NewPath } from "../host/connections/firewall-keep-alives.ts";
 import { fastTable } from "../host/dataplane/floating/fast-path.ts";
 import { type FloatingAddress, familiesOf, floatingTable, type Peer } from "../host/dataplane/floating/layout.ts";
@@ -105,7 +106,9 @@ export function openAgentParts(config: FloatingSettings, { sysctls, log, clock }
   const isResting = (address: IpAddress): boolean => plans.resting.includes(address);
   const isPlanned = (address: IpAddress): boolean => plans.isPlanned(address);
   const roles = new Roles(kernelReader, () => list.served, clock, isResting);
-  const moves = new MoveRecorder(new HistoryFile(config, (message) => log.warn(message)), kernelReader, roles, clock);
+  const history = new HistoryFile(config, (message) => log.warn(message));
+  const ends = resources.use(new EndWatch("inet baton_pair_ends", log));
+  const moves = new MoveRecorder(history, kernelReader, roles, ends, clock);
   const lossLog = new LossLog(config, log, { onLosses: (losses) => moves.noteLosses(losses) });
   const stallWarnings = new LossLog(config, log, { kind: "doubts" });
   const tries = new AskedTries(resources.use(new PortTries(config, clock)), clock);

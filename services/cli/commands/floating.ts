@@ -126,7 +126,7 @@ function registerWaitAndHistory(command: (text: CommandText) => Command, host: H
 
   command({
     usage: "history",
-    summary: "list the last moves, with the connections that were kept, cut and given up",
+    summary: "list the last moves, with the connections that survived and who ended them",
     examples: [{ command: "baton floating history", what: "the newest move is last" }],
   }).action(
     action(host, async (options: FloatingOptions) => (await import("../floating/history.ts")).history(shell, options)),

@@ -3,7 +3,7 @@ import type { PlannedMove } from "../../../src/core/api/evacuation.ts";
 import { hasEnded } from "../../../src/core/api/goal.ts";
 import type { Remap } from "../../../src/core/api/remap.ts";
 import { remapToJson } from "../../../src/core/api/remap-json.ts";
-import { endNote, phaseText } from "../../../src/core/api/report.ts";
+import { endedTexts, endNote, phaseText, survivalText } from "../../../src/core/api/report.ts";
 import { connectionsLeftText, progressLines } from "../render/evacuation.ts";
 import { Screen } from "../screen.ts";
 import type { Shell } from "../shell.ts";
@@ -23,7 +23,13 @@ const linePauseMs = 2_000;
 
 export function phaseLine(remap: Remap): string {
   const why = remap.phase === "aborted" && remap.error ? `, ${remap.error.code}: ${remap.error.message}` : "";
-  return `${remap.address} → ${remap.target}: ${phaseText(remap)}${why}${endNote(remap)}`;
+  return `${remap.address} → ${remap.target}: ${phaseText(remap)}${why}${endNote(remap)}${survivalNote(remap)}`;
+}
+
+/** Empty unless the source has watched its connections. */
+function survivalNote({ phase, flows, flowsUnknown }: Remap): string {
+  if (phase !== "completed" || flowsUnknown || flows.ended === undefined) return "";
+  return `. ${survivalText(flows.atSwitch, endedTexts(flows))}.`;
 }
 
 /** Leaves out the phases, and counts the connections. */

@@ -9,7 +9,7 @@ import type { DrainOptions } from "./drain-options.ts";
 
 /** Each outgoing connection has a port of its own, so there may be thousands. */
 const portsMax = { text: 6, json: 64 } as const;
-const quiet = formatDuration(quietClientMs);
+const quiet = `${quietClientMs / 1_000} s`;
 
 export function previewLines(
   forecasts: readonly Forecast[],

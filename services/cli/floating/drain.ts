@@ -8,11 +8,10 @@ import { Handover } from "../../../src/floating/handover/handover.ts";
 import { findObstacles, findUnstartedAgent } from "../../../src/floating/handover/obstacles.ts";
 import type { Overrides } from "../../../src/floating/handover/settings.ts";
 import { drainHost, expectReady, findRefusal } from "../../../src/floating/handover/steps.ts";
-import { InterruptionWatch } from "../../../src/floating/history/interruption-watch.ts";
 import { backupScriptsOf } from "../../../src/floating/keepalived/instances.ts";
 import { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
 import type { Trouble } from "../../../src/floating/peer-paths.ts";
-import { countNotKept, forecastDrain, tcpCountsOf } from "../../../src/floating/ports/forecast.ts";
+import { countNotKept, forecastDrain } from "../../../src/floating/ports/forecast.ts";
 import { watchLimitMs } from "../../../src/floating/quiet-clients/watch-time.ts";
 import { findScreeningWarnings } from "../../../src/floating/screening.ts";
 import { findTrackingShortage } from "../../../src/host/connections/tracking-room.ts";
@@ -67,11 +66,9 @@ export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
   using kernelReader = new FloatingKernelReader();
   using handover = new Handover({ ...settings, served }, limit.shell);
   const held = handover.held();
-  const interruptions = new InterruptionWatch(kernelReader.diag, clock);
   // At shutdown the addresses move first, because counting takes time on a busy host.
   if (!options.atShutdown) {
     const forecasts = forecastDrain(kernelReader, served, held);
-    interruptions.note(new Map(forecasts.map(({ entry, kept }) => [entry.address, tcpCountsOf(kept)])));
     const notifyScripts = held.length > 0 ? backupScriptsOf(handover.mover.instances()) : [];
     if (options.json && options.dryRun)
       terminal.json({ dryRun: true, addresses: previewJson(forecasts), notifyScripts });
@@ -111,7 +108,7 @@ export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
         shell,
         config,
         served,
-        { ...options, ...rest, notKept, interruptions, isSuperseded: () => handover.isSuperseded },
+        { ...options, ...rest, notKept, isSuperseded: () => handover.isSuperseded },
         () => options.alongside?.check().then(watch) ?? watch(),
       );
     },

@@ -9,7 +9,6 @@ import { type Progress, usesOfHost } from "../../../src/floating/drain/progress.
 import { thisHost } from "../../../src/floating/handover/client-facts.ts";
 import type { PairFacts } from "../../../src/floating/handover/steps.ts";
 import { HistoryFile } from "../../../src/floating/history/history-file.ts";
-import type { InterruptionWatch } from "../../../src/floating/history/interruption-watch.ts";
 import { recentLosses, recentStallWarnings } from "../../../src/floating/letting-go/loss-log.ts";
 import { findOwnConnections } from "../../../src/floating/own-connections.ts";
 import type { Trouble } from "../../../src/floating/peer-paths.ts";
@@ -44,7 +43,6 @@ const superseded: Trouble = {
 interface FollowOptions extends DrainOptions, FloatingOptions {
   readonly notKept?: PortCounts;
   readonly alongside?: Alongside | undefined;
-  readonly interruptions?: InterruptionWatch;
   readonly atShutdown?: true;
   readonly ignore?: readonly IgnorableCause[] | undefined;
   /** A newer command's options count, so this one cuts nothing. */
@@ -69,11 +67,11 @@ export async function followDrain(
   const history = new HistoryFile(config, (message) => terminal.note(`warning: ${message}`));
   for (const { found, next } of config.isInCluster ? findOwnConnections(addresses) : [])
     terminal.note(`warning: ${found}\nnext: ${next}`);
-  using drain = new Drain(shell, addresses, history, new CountReader(config, clock), options.interruptions);
+  using drain = new Drain(shell, addresses, history, new CountReader(config, clock));
   let notices: readonly string[];
   try {
     notices = await untilFree(shell, drain, options, () => recentStallWarnings(config, addresses), watch);
-    await drain.noteInterruptions();
+    await drain.untilEndsAreNoted();
     // An address may come back meanwhile.
     await options.alongside?.untilFree().then(watch);
   } finally {

@@ -1,8 +1,9 @@
 /** Renders the moves of floating addresses as a table, as a drain's report and as JSON. */
 import { formatDuration } from "../../../src/core/api/duration.ts";
 import { type Json, timeText } from "../../../src/core/api/json.ts";
+import { endedTexts, survivalText } from "../../../src/core/api/report.ts";
 import { counted, formatCount } from "../../../src/core/api/units.ts";
-import { interruptedOf, keptOf, lostOf, type RecordedMove } from "../../../src/floating/history/moves.ts";
+import { closedOf, keptOf, lostOf, type RecordedMove, survivedOf } from "../../../src/floating/history/moves.ts";
 import { table } from "./table.ts";
 import type { Line } from "./text.ts";
 
@@ -17,14 +18,10 @@ const stateTexts: Readonly<Record<RecordedMove["state"], (move: RecordedMove) =>
   rebooted: (move) => `${formatCount(lostOf(move))} lost in a reboot`,
 };
 
-function interruptedText(move: RecordedMove): string {
-  const count = interruptedOf(move);
-  return count === 0 ? "" : `, ${formatCount(count)} ended when the server stopped`;
-}
-
 export function moveJson(move: RecordedMove): Json {
   const { address, state, peer, atMs, endedAtMs, connections, remaining, cut, letGo } = move;
-  const kept = keptOf(move);
+  const [kept, survived] = [keptOf(move), survivedOf(move)];
+  const { ended, interrupted } = closedOf(move);
   return {
     address,
     state,
@@ -33,7 +30,9 @@ export function moveJson(move: RecordedMove): Json {
     ...(endedAtMs !== undefined && { endedAt: timeText(endedAtMs) }),
     ...(state !== "arrived" && state !== "unplanned" && { connections, remaining, cut, lost: lostOf(move) }),
     ...(kept !== undefined && { kept }),
-    ...(interruptedOf(move) > 0 && { interrupted: interruptedOf(move) }),
+    ...(survived !== undefined && { survived }),
+    ...(ended && { ended: { ...ended } }),
+    ...(interrupted !== undefined && { interrupted }),
     letGo,
   };
 }
@@ -42,30 +41,29 @@ export function moveTable(moves: readonly RecordedMove[]): Line[] {
   if (moves.length === 0) return [["This host has seen no move of a floating address."]];
   const rows = moves.map((move) => {
     const { address, state, peer = "not known", atMs, cut, letGo } = move;
-    const kept = keptOf(move);
+    const survived = survivedOf(move);
     const cells =
       state === "arrived"
         ? [peer, "this host", "-", "-"]
-        : ["this host", peer, kept === undefined ? "?" : formatCount(kept), formatCount(cut)];
+        : ["this host", peer, survived === undefined ? "?" : formatCount(survived), formatCount(cut)];
     return [
       timeText(atMs).replace(/\.\d+/, ""),
       address,
       ...cells,
       formatCount(letGo),
-      stateTexts[state](move) + interruptedText(move),
+      [stateTexts[state](move), ...endedTexts(closedOf(move))].join(", "),
     ];
   });
-  const counts = ["KEPT", "CUT", "GIVEN UP"];
+  const counts = ["SURVIVED", "CUT", "GIVEN UP"];
   return table(["TIME", "ADDRESS", "FROM", "TO", ...counts, "DRAIN"], rows, counts);
 }
 
 /** For a drain that has ended. */
 export function moveReport(move: RecordedMove): Line {
   const { address, peer, cut, letGo } = move;
-  const kept = keptOf(move);
-  const ofKept = kept === undefined ? "an unknown number of connections" : counted(kept, "connection");
-  const counts = `${ofKept} kept, ${formatCount(cut)} cut, ${formatCount(letGo)} given up`;
+  const fates = [...endedTexts(closedOf(move)), ...(cut > 0 ? [`${formatCount(cut)} cut`] : [])];
+  const givenUp = letGo > 0 ? ` baton gave up ${counted(letGo, "other connection")}.` : "";
   return [
-    `${address} ${peer === undefined ? "left this host" : `moved to ${peer}`} and drained in ${took(move)}: ${counts}${interruptedText(move)}.`,
+    `${address} ${peer === undefined ? "left this host" : `moved to ${peer}`} and drained in ${took(move)}: ${survivalText(survivedOf(move), fates)}.${givenUp}`,
   ];
 }

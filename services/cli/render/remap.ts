@@ -15,7 +15,7 @@ import {
   remapPhases,
 } from "../../../src/core/api/remap.ts";
 import { channelToJson } from "../../../src/core/api/remap-json.ts";
-import { firstClientText, phaseText, startMsOf, switchMsOf } from "../../../src/core/api/report.ts";
+import { endedParts, firstClientText, phaseText, startMsOf, switchMsOf } from "../../../src/core/api/report.ts";
 import { udpText } from "../../../src/core/api/udp-policy.ts";
 import { counted, formatBytes, formatCount } from "../../../src/core/api/units.ts";
 import { busyRows, steeringRows } from "./drain.ts";
@@ -192,8 +192,7 @@ function flowsText({ flows, flowsUnknown, source, returned }: Remap): string {
   if (flowsUnknown) return `unknown, because ${source} has not reported them`;
   const parts: [number, string][] = [
     [flows.remaining, returned === undefined ? "still open" : `stayed at ${source}`],
-    [flows.closed - (flows.interrupted ?? 0), "closed by client or server"],
-    [flows.interrupted ?? 0, "ended when the server stopped"],
+    ...endedParts(flows),
     [flows.superseded, "superseded"],
     [flows.cut, "cut"],
     [flows.lost, "lost"],

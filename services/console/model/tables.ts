@@ -4,6 +4,7 @@ import type { AuditMessage } from "../../../src/cluster/bus/messages.ts";
 import type { DrainEstimate, DrainSample, FlowGroups } from "../../../src/core/api/drain.ts";
 import type { Evacuation } from "../../../src/core/api/evacuation.ts";
 import type { Remap } from "../../../src/core/api/remap.ts";
+import type { Closed } from "../../../src/core/api/report.ts";
 import type { AddressView, FloatingHostView, GatewayView, InstanceView } from "../../../src/core/api/views.ts";
 import type { Duties } from "../../../src/core/status/duties.ts";
 import type { Judgement } from "../../../src/core/status/judge.ts";
@@ -50,13 +51,13 @@ export interface FloatingRow {
 }
 
 /** A move of a floating address, as one of its two hosts has seen it. */
-export interface MoveRow extends Plain<Omit<RecordedMove, "peer">> {
+export interface MoveRow extends Plain<Omit<RecordedMove, "peer" | "ended" | "interrupted">>, Closed {
   readonly id: string;
   /** Undefined: no peer has reported. */
   readonly source: string | undefined;
   readonly target: string | undefined;
   /** Undefined: this host can't know. */
-  readonly kept: number | undefined;
+  readonly survived: number | undefined;
   readonly lost: number;
   /** What this console has seen of the drain. It does not know the target's connections. */
   readonly samples: readonly DrainSample[];

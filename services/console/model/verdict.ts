@@ -1,12 +1,15 @@
 /** One sentence about how a remap or a move has ended. Pure. */
 import type { RemapOutcome } from "../../../src/core/api/remap.ts";
-import { lostText } from "../../../src/core/api/report.ts";
+import { type Closed, lostText } from "../../../src/core/api/report.ts";
 import { counted } from "../../../src/core/api/units.ts";
 import type { MoveRow, RemapRow } from "./tables.ts";
 
 type Verdict = readonly [tone: "good" | "warn" | "bad" | "plain", text: string];
 
-const interruptedText = (count: number): string => ` ${counted(count, "connection")} ended when the server stopped.`;
+function interruptedText({ interrupted = 0, ended }: Closed): string {
+  const connections = counted(interrupted, "connection");
+  return ended ? ` The server has reset ${connections}.` : ` ${connections} ended when the server stopped.`;
+}
 
 const verdicts: Readonly<Record<RemapOutcome, (remap: RemapRow) => Verdict>> = {
   completed(remap) {
@@ -14,7 +17,7 @@ const verdicts: Readonly<Record<RemapOutcome, (remap: RemapRow) => Verdict>> = {
     if (!remap.policy.follow) return ["warn", `${moved} at once, without its connections.`];
     if (remap.flows.lost > 0 || remap.flowsUnknown)
       return ["bad", `${moved}, and ${remap.source} has lost ${lostText(remap)}.`];
-    if (remap.flows.interrupted) return ["warn", `${moved}.${interruptedText(remap.flows.interrupted)}`];
+    if (remap.flows.interrupted) return ["warn", `${moved}.${interruptedText(remap.flows)}`];
     return ["good", `${moved}, and ${remap.source} has finished its connections.`];
   },
   cut: ({ target, flows }) => [
@@ -56,7 +59,7 @@ const moveVerdicts: Readonly<Record<MoveRow["state"], (move: MoveRow) => Verdict
 export function verdictOfMove(move: MoveRow): Verdict {
   const [tone, text] = moveVerdicts[move.state](move);
   const harm = [
-    move.interrupted ? interruptedText(move.interrupted) : "",
+    move.interrupted ? interruptedText(move) : "",
     move.cut > 0 ? ` A cut has reset ${counted(move.cut, "connection")}.` : "",
     move.letGo > 0 ? ` baton has given up ${counted(move.letGo, "connection")}.` : "",
   ].join("");

@@ -3,7 +3,7 @@ import type { FlowGroups } from "../../../src/core/api/drain.ts";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { estimateEnd, withSample } from "../../../src/core/remap/drain-estimate.ts";
 import type { Busy } from "../../../src/floating/drain/progress.ts";
-import { interruptedOf, keptOf, lostOf, type RecordedMove } from "../../../src/floating/history/moves.ts";
+import { closedOf, lostOf, type RecordedMove, survivedOf } from "../../../src/floating/history/moves.ts";
 import type { PeerView } from "../../../src/floating/survey.ts";
 import type { FloatingRow, InstanceRow, MoveRow, Tables } from "../model/tables.ts";
 
@@ -67,7 +67,8 @@ function moveRow(noted: RecordedMove, facts: HostFacts, before: Tables["moves"])
   const remaining = busy === undefined ? noted.remaining : countAt(address, facts);
   const move = { ...noted, remaining, connections: Math.max(noted.connections, remaining) };
   const [source, target] = state === "arrived" ? [peer, facts.name] : [facts.name, peer];
-  const row = { ...move, id, source, target, kept: keptOf(move), lost: lostOf(move), interrupted: interruptedOf(move) };
+  const { ended: _ended, interrupted: _interrupted, ...plain } = move;
+  const row = { ...plain, ...closedOf(move), id, source, target, survived: survivedOf(move), lost: lostOf(move) };
   const seen = before.get(id)?.samples ?? [];
   const last = { atMs: endedAtMs ?? facts.nowMs, remaining, newAtTarget: 0 };
   if (busy === undefined) {

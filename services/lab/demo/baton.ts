@@ -3,6 +3,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
+import type { EndCounts } from "../../../src/core/api/remap.ts";
 import { installationDirectory } from "../../../src/runtime/installation.ts";
 import { outsideEndpoints } from "../config-files.ts";
 import type { OpenLab } from "../directory.ts";
@@ -29,6 +30,7 @@ export interface RemapJson {
     readonly atSwitch: number;
     readonly remaining: number;
     readonly closed: number;
+    readonly ended?: EndCounts;
     readonly interrupted?: number;
     readonly superseded: number;
     readonly cut: number;

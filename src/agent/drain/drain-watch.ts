@@ -8,7 +8,6 @@
 
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { FlowKey } from "../../core/flow/flow.ts";
-import type { ListenersByPort } from "../../core/flow/interruptions.ts";
 import type { ConntrackRecord } from "../../core/flow/observe.ts";
 import { type AgentAddress, type AgentState, cutsSome, hasSwitched, type LinkId } from "../../core/node/state.ts";
 import type { DrainReport } from "../../core/node/status.ts";
@@ -27,7 +26,7 @@ import { eachInSlices } from "../../runtime/slices.ts";
 import { WorkCost } from "../../runtime/work-cost.ts";
 import { leastPeriodMs, shareOf } from "./budget.ts";
 import type { DatagramFlows } from "./datagram-flows.ts";
-import { DrainInterruptions } from "./drain-interruptions.ts";
+import { DrainEnds, type Ends } from "./drain-ends.ts";
 import { discardedAddress, servedAddress } from "./served-addresses.ts";
 import type { SilenceWatch } from "./silence-watch.ts";
 import type { SupersededSockets } from "./superseded-sockets.ts";
@@ -38,7 +37,7 @@ export interface DrainWatchParts {
   readonly datagrams: Pick<DatagramFlows, "count">;
   readonly silence: Pick<SilenceWatch, "watch" | "longestMs">;
   readonly timeouts: TimeoutsParts;
-  listeners(address: AgentAddress): ListenersByPort;
+  readonly ends: Ends;
   /** Connections opened here since the address has had its current generation. */
   opened(address: IpAddress): number;
   /** The number of the address's flows, as the kernel's events show it. */
@@ -72,7 +71,7 @@ const resetSlices = { sliceMs: 10, itemsPerLook: 32 } as const;
 interface Drain {
   readonly generation: bigint;
   readonly timeouts: Timeouts;
-  readonly interruptions: DrainInterruptions;
+  readonly ends: DrainEnds;
   readonly partial: PartialCuts;
   /** Set when the first listing has ended. Until then the sockets alone could pass for all connections. */
   isCounted?: boolean;
@@ -119,8 +118,11 @@ export class DrainWatch {
     const watched = state.addresses.filter(
       ({ watchDrain, follows, egress }) => watchDrain || follows.length > 0 || egress.kind === "relayed",
     );
-    for (const address of this.#drains.keys())
-      if (!watched.some((candidate) => candidate.address === address)) this.#drains.delete(address);
+    for (const [address, { ends }] of this.#drains) {
+      if (watched.some((candidate) => candidate.address === address)) continue;
+      ends[Symbol.dispose]();
+      this.#drains.delete(address);
+    }
     for (const address of watched) this.#drainOf(address);
     this.#listing ??= this.#listDue(watched, state);
     const reports = watched.flatMap((address) => this.#report(address));
@@ -155,7 +157,7 @@ export class DrainWatch {
       superseded: drain.superseded,
       unresettable,
       ...(drain.timeouts.count > 0 && { timedOut: drain.timeouts.count }),
-      ...(drain.interruptions.count > 0 && { interrupted: drain.interruptions.count }),
+      ...(drain.ends.counts && { ended: drain.ends.counts, interrupted: drain.ends.counts.resetByServer }),
       ...(drain.partial.done.length > 0 && { cutsDone: drain.partial.done }),
       ...(drain.atSwitch !== undefined && { atSwitch: drain.atSwitch }),
       ...(longestSilenceMs !== undefined && { longestSilenceMs }),
@@ -166,10 +168,11 @@ export class DrainWatch {
   #drainOf(address: AgentAddress): Drain {
     const known = this.#drains.get(address.address);
     if (known?.generation === address.generation) return known;
+    known?.ends[Symbol.dispose]();
     const drain = {
       generation: address.generation,
       timeouts: new Timeouts(address.private, this.#parts.timeouts),
-      interruptions: new DrainInterruptions(() => this.#parts.listeners(address), this.#parts.clock),
+      ends: new DrainEnds(address.private, this.#parts.ends),
       partial: new PartialCuts(this.#parts),
       cut: 0,
       superseded: 0,
@@ -236,6 +239,7 @@ export class DrainWatch {
     drain.flows = this.#parts.flows(address.address);
     drain.cutsPart = false;
     const beginsCut = address.cut && !drain.cutting;
+    if (beginsCut) drain.ends.count(ownResetsOf(drain), true);
     const isCutting = beginsCut || drain.partial.isBusy(address);
     const sockets = await this.#listSockets(address, state, isCutting);
     drain.cutting = address.cut;
@@ -260,6 +264,7 @@ export class DrainWatch {
     if (address.cut) drain.datagrams = 0;
     const open = sockets.length + drain.translated + drain.datagrams;
     if (hasSwitched(address.egress)) drain.atSwitch ??= open;
+    drain.ends.count(ownResetsOf(drain), open === drain.datagrams);
     if (open === 0) this.#parts.onEmpty(address.address);
   }
 
@@ -277,7 +282,7 @@ export class DrainWatch {
     drain.sockets = sockets.length;
     if (address.cut && this.#parts.resets) await this.#cut(sockets, drain);
     else if (hasSwitched(address.egress)) {
-      drain.interruptions.noteSockets(sockets);
+      drain.ends.note("sockets", sockets);
       const superseded = await this.#parts.superseded.among(sockets, address);
       drain.superseded += await this.#resetSuperseded(superseded, address);
       await drain.timeouts.noteSockets(sockets, superseded);
@@ -317,7 +322,7 @@ export class DrainWatch {
     const isDirect = directRouting();
     if (hasSwitched(address.egress)) {
       const watched = translated.filter((one) => !chosen.has(one) && !isDirect(one));
-      drain.interruptions.noteTranslated(watched);
+      drain.ends.note("translated", watched);
       await drain.timeouts.noteTranslated(watched);
     }
     drain.translated = translated.length;
@@ -381,6 +386,10 @@ export class DrainWatch {
   }
 }
 
+function ownResetsOf({ cut, translatedCut, superseded, timeouts }: Drain): number {
+  return cut + translatedCut + superseded + timeouts.count;
+}
+
 /** A new cut is due at once. */
 function isDue(drain: Drain, address: AgentAddress, nowMs: number): boolean {
   if (drain.partial.isBusy(address) && !(drain.cutsPart && drain.partial.sockets.hasListed(address))) return true;
@@ -397,7 +406,7 @@ function isSame(left: DrainReport, right: DrainReport | undefined): boolean {
     left.cut === right.cut &&
     left.superseded === right.superseded &&
     left.unresettable === right.unresettable &&
-    left.interrupted === right.interrupted &&
+    JSON.stringify(left.ended) === JSON.stringify(right.ended) &&
     left.timedOut === right.timedOut &&
     left.cutsDone?.join() === right.cutsDone?.join() &&
     left.longestSilenceMs === right.longestSilenceMs

@@ -51,6 +51,10 @@ const besideRecord = {
     inReceipts: false,
   },
   withoutTrackers: { schema: z.literal(true), inReceipts: false },
+  ended: {
+    schema: z.object({ closedByClient: count, closedByServer: count, resetByClient: count, resetByServer: count }),
+    inReceipts: false,
+  },
 } satisfies Partial<Record<keyof RemapRecord, BesideRow>>;
 
 type BesideName = keyof typeof besideRecord;

@@ -100,9 +100,11 @@ export const remapMessage = z
       atSwitch: count,
       remaining: count,
       closed: count,
-      interrupted: count
+      ended: z
+        .object({ closedByClient: count, closedByServer: count, resetByClient: count, resetByServer: count })
         .exactOptional()
-        .describe("those of closed that ended when their server stopped; absent if none"),
+        .describe("who sent the first FIN or reset of those of closed; absent if the source has watched none"),
+      interrupted: count.exactOptional().describe("those of closed that the server has reset; absent if none"),
       superseded: count,
       cut: count,
       lost: count,
@@ -160,6 +162,7 @@ export function remapToJson(remap: Remap): JsonObject {
       atSwitch: remap.flows.atSwitch,
       remaining: remap.flows.remaining,
       closed: remap.flows.closed,
+      ...(remap.flows.ended && { ended: { ...remap.flows.ended } }),
       ...(remap.flows.interrupted !== undefined && { interrupted: remap.flows.interrupted }),
       superseded: remap.flows.superseded,
       cut: remap.flows.cut,

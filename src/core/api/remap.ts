@@ -22,11 +22,18 @@ export type RemapPhase = (typeof remapPhases)[number];
 
 export type RemapOutcome = "completed" | "cut" | "source-lost" | "target-lost" | "aborted";
 
+/** Which end of a TCP connection sent the first FIN or reset. The server is the end at the draining host. */
+export const endKinds = ["closedByClient", "closedByServer", "resetByClient", "resetByServer"] as const;
+export type EndKind = (typeof endKinds)[number];
+export type EndCounts = Readonly<Record<EndKind, number>>;
+
 export interface RemapFlows {
   readonly atSwitch: number;
   readonly remaining: number;
   readonly closed: number;
-  /** Those of `closed` that ended when their server stopped. Absent if there are none. */
+  /** Who ended those of `closed` whose end the source's kernel has shown. Absent if the source has watched none. */
+  readonly ended?: EndCounts;
+  /** Those of `closed` that the server has reset. Absent if there are none. */
   readonly interrupted?: number;
   readonly superseded: number;
   readonly cut: number;

@@ -1,7 +1,7 @@
 /** How a remap has begun and ended, in the words and times that the command line and the console share. */
 import { formatDuration } from "./duration.ts";
-import type { Remap } from "./remap.ts";
-import { counted } from "./units.ts";
+import { type EndKind, endKinds, type Remap, type RemapFlows } from "./remap.ts";
+import { counted, formatCount } from "./units.ts";
 
 type Ending = Pick<Remap, "phase" | "outcome" | "returned" | "flows" | "flowsUnknown" | "clients">;
 
@@ -30,6 +30,38 @@ export function endNote(remap: Ending): string {
     returned === undefined ? "" : `, the address went back because ${returned}`,
     clients?.unserved && returned === undefined ? `, clients are not served at ${clients.unserved.join(", ")}` : "",
   ].join("");
+}
+
+const endWords: Readonly<Record<EndKind, string>> = {
+  closedByClient: "closed by the client",
+  closedByServer: "closed by the server",
+  resetByClient: "reset by the client",
+  resetByServer: "reset by the server",
+};
+
+/** The connections that baton has not ended itself, of a remap or of a floating address's move. */
+export type Closed = Pick<RemapFlows, "closed" | "ended" | "interrupted">;
+
+/** Who ended the connections, and how. The rest are UDP flows, and connections whose end nobody has seen. No count is 0. */
+export function endedParts({ closed, ended, interrupted = 0 }: Closed): [count: number, words: string][] {
+  // Agents up to version 0.6.0 count only the connections that ended at about the time of their listening socket.
+  const known: [number, string][] =
+    ended === undefined
+      ? [[interrupted, "ended when the server stopped"]]
+      : endKinds.map((kind) => [ended[kind], endWords[kind]]);
+  const rest = known.reduce((left, [count]) => left - count, closed);
+  known.push([rest, rest < closed ? "ended otherwise" : "ended"]);
+  return known.filter(([count]) => count > 0);
+}
+
+export function endedTexts(closed: Closed): string[] {
+  return endedParts(closed).map(([count, words]) => `${formatCount(count)} ${words}`);
+}
+
+/** @param fates what has become of the connections since */
+export function survivalText(survived: number | undefined, fates: readonly string[]): string {
+  const subject = survived === undefined ? "an unknown number of connections" : counted(survived, "connection");
+  return `${subject} survived the move${fates.length > 0 ? `; then ${fates.join(", ")}` : ""}`;
 }
 
 /** A takeover precedes the remap with which a leader adopts it. */

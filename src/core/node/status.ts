@@ -9,7 +9,7 @@ import type { FlowGroups, SideCounts } from "../api/drain.ts";
 import type { ErrorCode } from "../api/error.ts";
 import type { ChannelKind } from "../api/policy.ts";
 import type { Unreached } from "../api/reach.ts";
-import type { OfflineReport } from "../api/remap.ts";
+import type { EndCounts, OfflineReport } from "../api/remap.ts";
 import type { IpAddress } from "../flow/address.ts";
 import type { Port } from "../flow/port.ts";
 import type { ProgressCounts } from "../flow/progress.ts";
@@ -246,6 +246,7 @@ export interface DrainReport {
   readonly unresettable?: number;
   readonly longestSilenceMs?: number;
   readonly timedOut?: number;
+  readonly ended?: EndCounts;
   readonly interrupted?: number;
   readonly cutsDone?: readonly number[];
 }

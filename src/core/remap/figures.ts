@@ -3,6 +3,7 @@
  * value.
  */
 
+import { endCountsOf, sumOfEnds } from "../api/end-counts.ts";
 import type { RemapFlows } from "../api/remap.ts";
 import type { LinkId } from "../node/state.ts";
 import type { DrainReport, LinkReport } from "../node/status.ts";
@@ -86,7 +87,7 @@ export function measure<S extends RemapState>(state: S, { view }: Pick<Context, 
   const path = fastPathObstacle === undefined ? {} : { fastPathObstacle };
   const measured = { ...path, ...(lostBefore && { lostBefore }), traffic, counts, flows: withClosed(figures) };
   const pending = drain && { isCountPending: state.record.policy.follow && drain.atSwitch === undefined };
-  return withInterrupted(withSilence({ ...state, live: { ...live, ...measured, ...pending } }, drain), drain);
+  return withEnds(withSilence({ ...state, live: { ...live, ...measured, ...pending } }, drain), drain);
 }
 
 /** Agents count timeouts from their start. A new leader assumes that the present run has counted the stored ones. */
@@ -96,10 +97,16 @@ function lostBeforeRun({ record, live }: RemapState, { world }: Context["view"])
   return { boot, count: live.lostBefore === undefined ? 0 : live.flows.lost };
 }
 
-/** A restarted agent counts from zero, so the highest count stays. */
-function withInterrupted<S extends RemapState>(state: S, drain: DrainReport | undefined): S {
+/** A restarted agent counts from zero, so the highest counts stay. */
+function withEnds<S extends RemapState>(state: S, drain: DrainReport | undefined): S {
+  const { record } = state;
+  const ended = endCountsOf((kind) => Math.max(drain?.ended?.[kind] ?? 0, record.ended?.[kind] ?? 0));
   const interrupted = drain?.interrupted ?? 0;
-  return interrupted > (state.record.interrupted ?? 0) ? { ...state, record: { ...state.record, interrupted } } : state;
+  const news = {
+    ...(drain?.ended && sumOfEnds(ended) > (record.ended ? sumOfEnds(record.ended) : -1) && { ended }),
+    ...(interrupted > (record.interrupted ?? 0) && { interrupted }),
+  };
+  return Object.keys(news).length === 0 ? state : { ...state, record: { ...record, ...news } };
 }
 
 function withSilence<S extends RemapState>(state: S, drain: DrainReport | undefined): S {

@@ -12,7 +12,15 @@ import type { DrainEstimate, DrainSample, FlowGroups, RemapSides } from "../api/
 import type { AddressEdge } from "../api/edge.ts";
 import type { BatonError } from "../api/error.ts";
 import type { ChannelKind, RemapPolicy } from "../api/policy.ts";
-import type { OfflineReport, RemapClients, RemapFlows, RemapOutcome, RemapPhase, RemapStall } from "../api/remap.ts";
+import type {
+  EndCounts,
+  OfflineReport,
+  RemapClients,
+  RemapFlows,
+  RemapOutcome,
+  RemapPhase,
+  RemapStall,
+} from "../api/remap.ts";
 import type { ClientOutcome } from "../clients/judgement.ts";
 import type { IpAddress } from "../flow/address.ts";
 import type { Port } from "../flow/port.ts";
@@ -118,12 +126,13 @@ export interface RemapRecord {
   readonly drainedMs?: number;
   /** Packet size that every gateway has proven through the remap's channels; 0: not proven yet. */
   readonly provenMtu: number;
-  readonly flows: Omit<RemapFlows, "interrupted">;
+  readonly flows: Omit<RemapFlows, "ended" | "interrupted">;
   readonly traffic: readonly LinkTraffic[];
   readonly counts: readonly RunCounts[];
   readonly switchMs?: number;
   readonly longestSilenceMs?: number;
-  /** The connections that ended when their server stopped. */
+  /** As the source has reported them. */
+  readonly ended?: EndCounts;
   readonly interrupted?: number;
   readonly offline?: OfflineReport;
   readonly remarks?: readonly string[];

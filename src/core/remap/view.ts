@@ -1,5 +1,6 @@
 /** Converts the coordinator's records of remaps into their public form. */
 
+import { limitedTo } from "../api/end-counts.ts";
 import type { Remap, RemapOutcome } from "../api/remap.ts";
 import type { AddressView } from "../api/views.ts";
 import { comparePorts } from "../flow/port.ts";
@@ -16,7 +17,8 @@ export function remapOf(state: RemapState): Remap {
   const { record, live } = state;
   const own = relayLinkOf(record) ?? record.owners.find(({ owner }) => owner === record.source);
   const outcome = outcomeOf(record);
-  const interrupted = Math.min(record.interrupted ?? 0, live.flows.closed);
+  const ended = record.ended && limitedTo(record.ended, live.flows.closed);
+  const interrupted = ended?.resetByServer ?? Math.min(record.interrupted ?? 0, live.flows.closed);
   const stall = stallOf(state);
   const path = live.fastPathObstacle === undefined ? {} : { fastPathObstacle: live.fastPathObstacle };
   const error = record.phase.kind === "aborting" || record.phase.kind === "aborted" ? record.phase.why : live.trouble;
@@ -42,7 +44,7 @@ export function remapOf(state: RemapState): Remap {
         ...path,
       },
     }),
-    flows: interrupted > 0 ? { ...live.flows, interrupted } : live.flows,
+    flows: { ...live.flows, ...(ended && { ended }), ...(interrupted > 0 && { interrupted }) },
     followed: {
       packets: live.traffic.reduce((sum, link) => sum + link.packets, 0n),
       bytes: live.traffic.reduce((sum, link) => sum + link.bytes, 0n),

@@ -17,8 +17,6 @@ export interface Count {
   readonly sockets: number;
   readonly udp: number;
   readonly groups: FlowGroups;
-  /** As in a tally. The file does not have it. */
-  readonly attended?: ReadonlyMap<number, number>;
 }
 
 export type Counts = ReadonlyMap<IpAddress, Count>;

@@ -1,4 +1,5 @@
 /** Counts and groups the connections of one floating address. It keeps no object for an ordinary TCP connection. */
+
 import type { FlowGroups } from "../../core/api/drain.ts";
 import { familyOf, type IpAddress, ipAddressFromWords, writeIpAddressWords } from "../../core/flow/address.ts";
 import type { Protocol } from "../../core/flow/flow.ts";
@@ -6,7 +7,9 @@ import { largestGroups, networkBits, networksMax } from "../../core/flow/flow-su
 import { type ConntrackRecord, isTranslatedByIpvs, type Tuple } from "../../core/flow/observe.ts";
 import { unreadDataOf } from "../../core/flow/signs.ts";
 import type { FloatingAddress } from "../../host/dataplane/floating/layout.ts";
+import { watchedMax } from "../../host/dataplane/nft/end-table.ts";
 import type { TcpSocket } from "../../host/kernel/sockets/sock-diag-codec.ts";
+import { PackedSockets } from "../../host/kernel/sockets/socket-list.ts";
 import type { SocketRow } from "../../host/kernel/sockets/socket-row.ts";
 import type { UdpFlow } from "./udp-flows.ts";
 import type { ConnectionVisitor } from "./walk.ts";
@@ -25,8 +28,8 @@ export class Tally implements ConnectionVisitor {
   readonly udpFlows: UdpFlow[] = [];
   /** Connections by their port at the floating address. */
   readonly ports: Readonly<Record<Protocol, Map<number, number>>> = { tcp: new Map(), udp: new Map() };
-  /** TCP connections by their port, without the sockets that no process has open. */
-  readonly attended = new Map<number, number>();
+  /** The first TCP connections of the listing. The agent watches how they end. */
+  readonly first = { sockets: new PackedSockets(), translated: [] as ConntrackRecord[] };
   /** The clients' addresses. They are collected only for a floating address with affinity. */
   readonly clients: Set<IpAddress> | undefined;
   /** Some of the sockets with unread data, and some with a retransmission. */
@@ -69,7 +72,7 @@ export class Tally implements ConnectionVisitor {
 
   onSocket(row: SocketRow): void {
     this.sockets++;
-    if (row.inode !== 0) increment(this.attended, row.localPort);
+    if (this.sockets <= watchedMax) this.first.sockets.add(row);
     this.#group(this.ports.tcp, row.localPort, row.remoteWords);
     this.clients?.add(row.remote);
     if (row.unreadBytes > 0 && unreadDataOf(row) > 0) this.unread.offer(row);
@@ -79,7 +82,7 @@ export class Tally implements ConnectionVisitor {
   onTranslated(record: ConntrackRecord, inbound: Tuple): void {
     const { id, original, reply } = record;
     this.entryIds.push(id);
-    increment(this.attended, inbound.destinationPort);
+    if (this.entryIds.length <= watchedMax) this.first.translated.push(record);
     this.innerAddresses.add((original.destination === this.entry.address ? reply : original).source);
     if (isTranslatedByIpvs(record)) this.ipvs.push(original);
     writeIpAddressWords(inbound.source, this.#words);

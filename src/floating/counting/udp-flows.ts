@@ -1,19 +1,14 @@
 /** Reads and fills the set in which the rules keep the UDP flows of floating addresses. */
 
-import { type AddressFamily, familyOf, type IpAddress, ipAddressToBytes } from "../../core/flow/address.ts";
+import { type AddressFamily, familyOf, type IpAddress } from "../../core/flow/address.ts";
 import type { FlowKey } from "../../core/flow/flow.ts";
 import type { SetChange } from "../../host/dataplane/agent/flow-sets.ts";
 import { floatingTable } from "../../host/dataplane/floating/layout.ts";
 import { udpSet } from "../../host/dataplane/floating/sets.ts";
 import { KernelError } from "../../host/kernel/kernel-error.ts";
 import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
-import {
-  absentFrom,
-  commit,
-  type ElementKeys,
-  SetFull,
-  transactionsOf,
-} from "../../host/kernel/nftables/set-changes.ts";
+import { flowKeys } from "../../host/kernel/nftables/flow-keys.ts";
+import { absentFrom, commit, SetFull, transactionsOf } from "../../host/kernel/nftables/set-changes.ts";
 import { streamSetKeys } from "../../host/kernel/nftables/set-elements.ts";
 import { TableWatch } from "../../host/kernel/nftables/table-watch.ts";
 import { addressFromRaw } from "../../host/kernel/routing/rtnetlink.ts";
@@ -34,20 +29,8 @@ export function udpFlowOf(family: AddressFamily, key: Uint8Array): UdpFlow | und
   return address && client && { address, client, clientPort: portAt(2 * size), port: portAt(2 * size + 4) };
 }
 
-const udpKeys: ElementKeys<FlowKey> = {
-  bytes: ({ address }) => (familyOf(address) === 4 ? 16 : 40),
-  write({ address, peer, peerPort, port }, view, at, length) {
-    const size = (length - 8) / 2;
-    const key = new Uint8Array(view.buffer, view.byteOffset + at, length);
-    key.set(ipAddressToBytes(address).subarray(-size));
-    key.set(ipAddressToBytes(peer).subarray(-size), size);
-    view.setUint16(at + 2 * size, peerPort);
-    view.setUint16(at + 2 * size + 4, port);
-  },
-};
-
 export function hasUdpFlow(netfilter: NetlinkSocket, key: FlowKey): boolean {
-  return absentFrom(netfilter, floatingTable(familyOf(key.address)), udpSet, [key], udpKeys).length === 0;
+  return absentFrom(netfilter, floatingTable(familyOf(key.address)), udpSet, [key], flowKeys).length === 0;
 }
 
 /** Flows that the set has keep their time. Those for which it has no room are left out. @throws KernelError */
@@ -58,9 +41,13 @@ export function addUdpFlows(
   times: Pick<SetChange, "timeoutSeconds" | "expiresSeconds">,
 ): void {
   const table = floatingTable(family);
-  const flows = absentFrom(netfilter, table, udpSet, keys, udpKeys);
+  const flows = absentFrom(netfilter, table, udpSet, keys, flowKeys);
   try {
-    for (const transaction of transactionsOf([{ action: "add", set: udpSet, flows, ...times }], () => [table], udpKeys))
+    for (const transaction of transactionsOf(
+      [{ action: "add", set: udpSet, flows, ...times }],
+      () => [table],
+      flowKeys,
+    ))
       TableWatch.own(() => commit(netfilter, transaction));
   } catch (error) {
     if (!(error instanceof SetFull || isMissing(error))) throw error;

@@ -9,7 +9,6 @@ import type { CountReader } from "../counting/count-reader.ts";
 import { walkConnections } from "../counting/walk.ts";
 import { cutConnections } from "../cut.ts";
 import { type HistoryFile, lookTime } from "../history/history-file.ts";
-import { InterruptionWatch } from "../history/interruption-watch.ts";
 import type { Look } from "../history/moves.ts";
 import { holdingPeers } from "../history/recorder.ts";
 import { type Connections, countOf, FloatingKernelReader } from "../kernel-reader.ts";
@@ -22,8 +21,8 @@ const cuttingShare = 0.25;
 /** A listing may miss a socket while others close, so a cut of all lists again. */
 const finalListingsMax = 4;
 
-/** The time in which a server whose workers have ended closes its listener. */
-const lastListenerMs = 250;
+/** An agent that runs counts about twice a second. */
+const notingMs = { limit: 1_500, poll: 50 } as const;
 
 interface Listing {
   readonly endedMs: number;
@@ -40,7 +39,6 @@ export class Drain implements Disposable {
   readonly #reader: CountReader;
   readonly #cuts: readonly DrainCuts[];
   readonly #pace: CountPace;
-  readonly #interruptions: InterruptionWatch;
   #listing: Listing | undefined;
   #progress: Progress | undefined;
   #canReset = true;
@@ -48,19 +46,11 @@ export class Drain implements Disposable {
   /** Connections that were cut, and whose ends have got no reset. */
   unanswered = 0;
 
-  /** @param interruptions has seen the servers before the move */
-  constructor(
-    context: CutContext,
-    addresses: readonly FloatingAddress[],
-    history: HistoryFile,
-    reader: CountReader,
-    interruptions?: InterruptionWatch,
-  ) {
+  constructor(context: CutContext, addresses: readonly FloatingAddress[], history: HistoryFile, reader: CountReader) {
     this.#context = context;
     this.#addresses = addresses;
     this.#history = history;
     this.#reader = reader;
-    this.#interruptions = interruptions ?? new InterruptionWatch(this.#kernelReader.diag, context.clock);
     this.#cuts = addresses.map((entry) => new DrainCuts(entry, context.clock));
     this.#pace = new CountPace(new ProcessorBudget(context.clock));
   }
@@ -74,9 +64,6 @@ export class Drain implements Disposable {
     this.#progress = lookAtDrain(this.#kernelReader, this.#reader, this.#addresses, time.atMs, this.#progress);
     const { draining, listed } = this.#progress;
     const fresh = [...draining].filter(([address]) => listed.includes(address));
-    this.#interruptions.note(
-      new Map(fresh.flatMap(([address, { attended }]) => (attended ? [[address, attended]] : []))),
-    );
     this.#noteCounts(
       fresh.map(([address, { tcp, udp }]) => ({ address, remaining: tcp + udp })),
       time,
@@ -84,19 +71,15 @@ export class Drain implements Disposable {
     return this.#progress;
   }
 
-  /** Notes in the history how many connections ended when their server stopped. Call it when the host is free. */
-  async noteInterruptions(): Promise<void> {
-    if (this.#interruptions.isUndecided && this.#progress?.remaining === 0) {
-      await this.#context.clock.sleep(lastListenerMs, this.#context.signal);
-      this.look();
-    }
-    this.#history.note(
-      this.#addresses.map(({ address }) => ({
-        kind: "interrupted",
-        address,
-        count: this.#interruptions.countOf(address),
-      })),
-    );
+  /** Waits until the agent has noted who ended the last connections. Call it when the host is free. */
+  async untilEndsAreNoted(): Promise<void> {
+    const { clock, signal } = this.#context;
+    const isWatched = (): boolean => {
+      const moves = this.#history.moves();
+      return this.#addresses.some(({ address }) => moves.findLast((move) => move.address === address)?.isWatched);
+    };
+    const endMs = clock.monotonicMs() + notingMs.limit;
+    while (isWatched() && clock.monotonicMs() < endMs) await clock.sleep(notingMs.poll, signal);
   }
 
   /**

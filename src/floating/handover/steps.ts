@@ -1,6 +1,5 @@
 /** The order of a drain's steps, and what is undone if one of them fails. The steps gather facts, and the verdict decides. */
 
-import { formatDuration } from "../../core/api/duration.ts";
 import type { IgnorableCause } from "../../core/api/maintenance.ts";
 import type { HostFacts } from "../../core/maintenance/facts.ts";
 import { mayBeSwitchedOff, reasonTo } from "../../core/maintenance/verdict.ts";
@@ -68,7 +67,7 @@ async function awaitQuietClients(handover: Handover, caller: DrainCaller): Promi
   if (watchMs < waitMs)
     caller.note(`warning: the drain has too little time to watch ${named}, so quiet clients may change their server`);
   if (watchMs === 0) return;
-  caller.say(`Watching ${named} for ${formatDuration(Math.ceil(watchMs / 1_000) * 1_000)} to find quiet clients.`);
+  caller.say(`Watching ${named} for ${Math.ceil(watchMs / 1_000)} s to find quiet clients.`);
   const refusal = findRefusal({ handover: await handover.watchUdp(watchMs) }, caller);
   if (refusal !== undefined) throw caller.errorOf("refused", refusal);
   // A new request would take the drain back from the newer command.

@@ -58,9 +58,9 @@ export class HistoryFile {
   }
 
   #isNew(seen: Observation): boolean {
-    if (seen.kind !== "look") return seen.count !== 0;
+    if (seen.kind !== "look") return seen.kind === "ended" || seen.count !== 0;
     const last = this.#looks.get(seen.address);
-    const text = `${seen.holds} ${seen.peer} ${seen.remaining} ${seen.interrupted}`;
+    const text = `${seen.holds} ${seen.peer} ${seen.remaining}`;
     this.#looks.set(seen.address, text);
     return text !== last;
   }

@@ -1,5 +1,9 @@
 /** Derives the moves of floating addresses from what the agent and the commands of one host observe. Pure. */
+
 import { z } from "zod";
+import { endCountsOf, limitedTo, withoutOwnResets } from "../../core/api/end-counts.ts";
+import type { EndCounts } from "../../core/api/remap.ts";
+import type { Closed } from "../../core/api/report.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import { floatingAddressesMax } from "../../host/dataplane/floating/layout.ts";
 import { addressField } from "../../runtime/config-fields.ts";
@@ -23,8 +27,14 @@ const moveSchema = z.object({
   remaining: z.int(),
   cut: z.int(),
   letGo: z.int(),
-  /** Connections that ended when their server stopped. Absent if there are none. */
+  /** Only up to version 0.6.0: connections that ended when their server stopped. */
   interrupted: z.int().optional(),
+  /** As the kernel has counted them, with baton's own resets and with half-closed connections. */
+  ended: z
+    .object({ closedByClient: z.int(), closedByServer: z.int(), resetByClient: z.int(), resetByServer: z.int() })
+    .optional(),
+  /** The agent may still add to `ended`. */
+  isWatched: z.boolean().optional(),
 });
 
 export const historySchema = z.object({
@@ -48,8 +58,6 @@ export interface Look {
   /** A peer that reports that it holds the address. */
   readonly peer: IpAddress | undefined;
   readonly remaining: number;
-  /** Like the observation `interrupted`, but it does not count after a command has reported the host as free. */
-  readonly interrupted?: number;
   readonly atMs: number;
   /** When the look began. It orders the looks of different processes. */
   readonly uptimeMs: number;
@@ -57,8 +65,7 @@ export interface Look {
 
 export type Observation =
   | Look
-  /** One process's total for the move. The agent and a command count the same connections. */
-  | { readonly kind: "interrupted"; readonly address: IpAddress; readonly count: number }
+  | { readonly kind: "ended"; readonly address: IpAddress; readonly added: EndCounts; readonly isWatched: boolean }
   /** A negative count corrects an earlier one. */
   | { readonly kind: "cut" | "letGo"; readonly address: IpAddress; readonly count: number };
 
@@ -75,7 +82,7 @@ export function observe(history: History, seen: Observation): History {
   const last = history.moves.findLast((move) => move.address === address);
   const amended = (change: (move: RecordedMove) => Partial<RecordedMove>): RecordedMove[] =>
     history.moves.map((move) => (move === last ? { ...move, ...change(move) } : move));
-  if (seen.kind === "interrupted") return { ...history, moves: amended((move) => withInterrupted(move, seen.count)) };
+  if (seen.kind === "ended") return { ...history, moves: amended((move) => withEnds(move, seen)) };
   if (seen.kind !== "look")
     return { ...history, moves: amended((move) => ({ [seen.kind]: Math.max(0, move[seen.kind] + seen.count) })) };
   const { holds, uptimeMs, atMs, remaining } = seen;
@@ -92,7 +99,7 @@ export function observe(history: History, seen: Observation): History {
   return { ...history, looks, moves: [...earlier, { ...begun, ...progress(begun, seen) }].slice(-movesMax) };
 }
 
-function progress(move: RecordedMove, { peer, remaining, interrupted = 0, atMs }: Look): Partial<RecordedMove> {
+function progress(move: RecordedMove, { peer, remaining, atMs }: Look): Partial<RecordedMove> {
   const taker = move.peer === undefined && atMs - move.atMs <= takeoverMs ? { peer } : {};
   if (move.state !== "draining") return taker;
   const connections = Math.max(move.connections, remaining);
@@ -100,20 +107,22 @@ function progress(move: RecordedMove, { peer, remaining, interrupted = 0, atMs }
     ...taker,
     connections,
     remaining,
-    ...withInterrupted({ ...move, connections }, interrupted),
     ...(remaining === 0 && { state: "drained", endedAtMs: atMs }),
   };
 }
 
-/** A notify script may stop the server before the first count, so the total may rise too. */
-function withInterrupted(move: RecordedMove, count: number): Partial<RecordedMove> {
-  if (move.state === "arrived" || count <= (move.interrupted ?? 0)) return {};
-  return { interrupted: count, connections: Math.max(move.connections, count) };
+function withEnds(move: RecordedMove, { added, isWatched }: Observation & { kind: "ended" }): Partial<RecordedMove> {
+  if (move.state === "arrived") return {};
+  return { ended: endCountsOf((kind) => (move.ended?.[kind] ?? 0) + added[kind]), isWatched };
 }
 
-/** A cut at the time of the server's stop counts only as a cut. */
-export function interruptedOf({ interrupted = 0, connections, cut, letGo }: RecordedMove): number {
-  return Math.max(0, Math.min(interrupted, connections - cut - letGo));
+/** The connections that have ended without baton's doing, in the form of a remap's. */
+export function closedOf(move: RecordedMove): Closed {
+  const { connections, remaining, cut, letGo } = move;
+  const closed = Math.max(0, connections - remaining - cut - letGo);
+  const ended = move.ended && limitedTo(withoutOwnResets(move.ended, cut + letGo), closed);
+  const interrupted = ended?.resetByServer ?? Math.min(move.interrupted ?? 0, closed);
+  return { closed, ...(ended && { ended }), ...(interrupted > 0 && { interrupted }) };
 }
 
 /** Connections that were open at the last count before a reboot. */
@@ -121,8 +130,14 @@ export function lostOf({ state, remaining }: RecordedMove): number {
   return state === "rebooted" ? remaining : 0;
 }
 
+/** The connections that this host went on serving after the move. Undefined if {@link keptOf} is. */
+export function survivedOf(move: RecordedMove): number | undefined {
+  return keptOf(move) === undefined ? undefined : Math.max(0, move.connections - move.letGo);
+}
+
 /** Undefined if this host can't know: it did not have the connections, or the new holder may have reset them. */
 export function keptOf(move: RecordedMove): number | undefined {
-  const kept = Math.max(0, move.connections - move.cut - move.letGo - lostOf(move) - interruptedOf(move));
+  const { interrupted = 0 } = closedOf(move);
+  const kept = Math.max(0, move.connections - move.cut - move.letGo - lostOf(move) - interrupted);
   return move.state === "arrived" || (move.peer === undefined && kept > 0) ? undefined : kept;
 }

@@ -1,13 +1,14 @@
 /** Notes in the history what the agent knows of its roles and its losses. */
 
 import type { IpAddress } from "../../core/flow/address.ts";
+import type { EndWatch } from "../../host/connections/end-watch.ts";
 import { type FloatingAddress, peersOf } from "../../host/dataplane/floating/layout.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { FloatingKernelReader } from "../kernel-reader.ts";
 import type { Loss } from "../letting-go/causes.ts";
 import type { Roles } from "../roles.ts";
 import { type HistoryFile, lookTime } from "./history-file.ts";
-import { InterruptionWatch } from "./interruption-watch.ts";
+import { MoveEnds } from "./move-ends.ts";
 import type { Look } from "./moves.ts";
 
 /** For each address, a peer that has reported that it holds the address. */
@@ -27,14 +28,14 @@ export class MoveRecorder {
   readonly #kernelReader: FloatingKernelReader;
   readonly #roles: Roles;
   readonly #clock: Clock;
-  readonly #interruptions: InterruptionWatch;
+  readonly #ends: MoveEnds;
 
-  constructor(file: HistoryFile, kernelReader: FloatingKernelReader, roles: Roles, clock: Clock) {
+  constructor(file: HistoryFile, kernelReader: FloatingKernelReader, roles: Roles, ends: EndWatch, clock: Clock) {
     this.#clock = clock;
     this.#file = file;
     this.#kernelReader = kernelReader;
     this.#roles = roles;
-    this.#interruptions = new InterruptionWatch(kernelReader.diag, clock);
+    this.#ends = new MoveEnds(ends);
   }
 
   /** @param countedMs the monotonic time before the roles' last update */
@@ -43,8 +44,6 @@ export class MoveRecorder {
     const { atMs, uptimeMs } = lookTime();
     const time = { atMs, uptimeMs: Math.floor(uptimeMs - (this.#clock.monotonicMs() - countedMs)) };
     const peers = holdingPeers(this.#kernelReader, addresses);
-    const tallies = addresses.flatMap(({ address }) => roles.tally(address) ?? []);
-    this.#interruptions.note(new Map(tallies.map(({ entry, attended }) => [entry.address, attended])));
     const lookAt = (entry: FloatingAddress): Look => {
       const { address } = entry;
       const holds = roles.of(address) === "holder" && !roles.isBypassed(address);
@@ -56,11 +55,14 @@ export class MoveRecorder {
         isResting,
         peer: peers.get(address),
         remaining: roles.left(address),
-        interrupted: this.#interruptions.countOf(address),
         ...time,
       };
     };
-    this.#file.note(addresses.map(lookAt));
+    const looks = addresses.map(lookAt);
+    const tallies = looks.flatMap(({ address, holds }) => (holds ? [] : (roles.tally(address) ?? [])));
+    const draining = new Map(tallies.map((tally) => [tally.entry.address, tally]));
+    // A look may begin another move.
+    this.#file.note([...this.#ends.collect(draining), ...looks, ...this.#ends.begin(draining)]);
   }
 
   noteLosses(losses: readonly Loss[]): void {

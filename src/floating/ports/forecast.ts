@@ -69,12 +69,6 @@ export function totalOf(counts: PortCounts): number {
   return [...counts.values()].reduce((sum, count) => sum + count, 0);
 }
 
-/** By the port's number. */
-export function tcpCountsOf(counts: PortCounts): ReadonlyMap<number, number> {
-  const tcp = [...counts].filter(([port]) => partsOfPort(port).protocol === "tcp");
-  return new Map(tcp.map(([port, count]) => [partsOfPort(port).number, count]));
-}
-
 function isKept(entry: FloatingAddress, port: Port): boolean {
   const { protocol, number } = partsOfPort(port);
   return isFollowed(entry, protocol, number);

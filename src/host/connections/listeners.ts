@@ -2,7 +2,6 @@
 
 import type { AddressFamily, IpAddress } from "../../core/flow/address.ts";
 import type { Protocol } from "../../core/flow/flow.ts";
-import type { ListenersByPort } from "../../core/flow/interruptions.ts";
 import type { Listener } from "../../core/node/status.ts";
 import { accepts, everyPort } from "../../core/serving/judge.ts";
 import {
@@ -133,15 +132,6 @@ export function listenersOfSockets(
         backlog,
       }));
     });
-}
-
-/** Leaves out ephemeral ports, where a listener often serves a single connection, as in FTP. */
-export function tcpServersAt(address: IpAddress, sockets: readonly TcpListener[]): ListenersByPort {
-  const servers = listenersOfSockets("tcp", sockets).filter(
-    (each) => each.port < firstEphemeralPort && listensAt(each, address),
-  );
-  const byPort = Map.groupBy(servers, ({ port }) => port);
-  return new Map(Array.from(byPort, ([port, sharing]) => [port, sharing.map(({ inode }) => inode)]));
 }
 
 export function udpSockets(diag: NetlinkSocket): TcpListener[] {

@@ -43,6 +43,7 @@ export type {
 export type { Ownership } from "../../core/api/owner.ts";
 export type { ChannelKind, OnDeadline, RemapPolicy, ReturnPath, UnknownPolicy } from "../../core/api/policy.ts";
 export type {
+  EndCounts,
   Remap,
   RemapChannel,
   RemapFlows,

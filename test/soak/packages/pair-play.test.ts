@@ -96,6 +96,6 @@ it("installs baton on a pair of slow hosts, and upgrades both while no connectio
   };
   const [{ stdout }] = await Promise.all([play, clients()]);
   await traffic.endVisits();
-  expect(stdout.match(/6\d connections kept, 0 cut, 0 given up/g)).toHaveLength(2);
+  expect(stdout.match(/6\d connections survived the move; then (?![^\n]*( cut|gave up))/g)).toHaveLength(2);
   for (const terminal of terminals) await terminal.perform(run("rm /upgraded && baton resume", /not drained/));
 });

@@ -1,6 +1,7 @@
 /** Runs the suite of drains for a remap and for floating addresses. */
 import { describe, expect } from "vitest";
 import { hasVariants, inSoak } from "../../support/variants.ts";
+import { eventually } from "../dual-lab.ts";
 import { Lan } from "../floating/lan.ts";
 import { Routed } from "../floating/routed.ts";
 import type { Site } from "../floating/site.ts";
@@ -21,7 +22,7 @@ describe("the drain of a remap", () =>
         ({ id } = await fixture.remap("vm-b", "draining"));
       },
       count: async () => (await fixture.show(id)).flows.remaining,
-      interrupted: async () => (await fixture.show(id)).flows.interrupted,
+      ended: async () => (await fixture.show(id)).flows.ended,
       async cutPorts(ports) {
         const options = ports.flatMap((port) => ["--port", `tcp/${port}`]);
         expect(await fixture.baton("remaps", "cut", id, "--yes", ...options)).toMatchObject({ code: 0 });
@@ -62,17 +63,20 @@ function floating(site: Site, move: () => Promise<void>): Drained {
   };
 }
 
-describe.each([...inSoak([4, "runs"]), [6, "has died"]] as const)(
+describe.each([[4, "runs"], ...inSoak([6, "runs"]), [6, "has died"]] as const)(
   "the drain of a floating IPv%i address whose agent %s",
   (family, agent) =>
     drainSuite(async (resources) => {
       const lan = resources.use(new Lan(family));
       lan.move("lb1");
       await lan.install();
-      return floating(lan, async () => {
+      const ended = async () => JSON.parse((await lan.floating("lb1", "history", "--json")).stdout).at(-1)?.ended;
+      const drained = floating(lan, async () => {
         lan.move("lb2");
         if (agent === "has died") await lan.kill("agent-lb1", "SIGKILL");
+        else await eventually(async () => (await ended()) !== undefined, true);
       });
+      return agent === "runs" ? { ...drained, ended } : drained;
     }),
 );
 

@@ -1,7 +1,10 @@
 /** What every drain does, whichever way its address has moved. Each test continues the one before. */
+
 import { execFileSync } from "node:child_process";
 import { isIPv6 } from "node:net";
 import { afterAll, beforeAll, expect, it } from "vitest";
+import { noEnds } from "../../../src/core/api/end-counts.ts";
+import type { EndCounts } from "../../../src/core/api/remap.ts";
 import { eventually } from "../dual-lab.ts";
 import { Actor } from "../kernel/actor.ts";
 import { Namespace } from "../kernel/namespace.ts";
@@ -14,8 +17,8 @@ export interface Drained {
   move(): Promise<void>;
   /** The connections that baton reports at the source. */
   count(): Promise<number | undefined>;
-  /** Those that it reports as ended by a stop of their server. floating-handover.test.ts tests that for a pair. */
-  interrupted?(): Promise<number | undefined>;
+  /** Who has ended connections. Absent if no agent runs. */
+  ended?(): Promise<EndCounts | undefined>;
   cutPorts(ports: readonly number[]): Promise<unknown>;
   /** Returns the number of connections that baton reports as cut by this call. */
   cutAll(): Promise<number>;
@@ -30,8 +33,15 @@ const kinds = Object.keys(backends) as Backend[];
 const serverPorts = [backends.socket, backends.socket + 1];
 const stoppingPort = backends.socket + 2;
 /** Each backend has a connection for each use. The one that is `chosen` has the backend's second port. */
-const uses = ["silent", "chosen", "closed", "reset", "upload", "download"] as const;
+const uses = ["silent", "chosen", "closed", "reset", "aborted", "upload", "download"] as const;
 type Use = (typeof uses)[number];
+
+const allEnds: EndCounts = {
+  closedByClient: 2 * kinds.length,
+  closedByServer: kinds.length + 2,
+  resetByClient: kinds.length,
+  resetByServer: kinds.length,
+};
 
 class Ends {
   readonly client: End;
@@ -107,7 +117,7 @@ async function connectEnds({ address, namespaces }: Drained, resources: AsyncDis
     for (const use of uses) await ends.open(`${use} ${kind}`, kind, address, backends[kind] + Number(use === "chosen"));
   await ends.open("abandoned", "socket", address);
   await ends.servers.socket.call("listen", stoppingPort);
-  await ends.open("interrupted", "socket", address, stoppingPort);
+  await ends.open("stopped", "socket", address, stoppingPort);
   return ends;
 }
 
@@ -116,6 +126,9 @@ export function drainSuite(start: (resources: AsyncDisposableStack) => Promise<D
   let drained: Drained;
   let ends: Ends;
   const counts = (connections: number) => eventually(() => drained.count(), connections);
+  async function hasEnded(expected: Partial<EndCounts>): Promise<void> {
+    if (drained.ended) await eventually(drained.ended, { ...noEnds, ...expected });
+  }
 
   beforeAll(async () => {
     drained = await start(resources);
@@ -127,10 +140,10 @@ export function drainSuite(start: (resources: AsyncDisposableStack) => Promise<D
 
   it("counts each connection once (D33)", () => counts(uses.length * kinds.length + 2));
 
-  it("tells a connection that has ended with its server (Z22)", async () => {
+  it("says that the server has closed a connection, and claims no more (R34, Z22)", async () => {
     await ends.servers.socket.call("stop", stoppingPort);
     await counts(uses.length * kinds.length + 1);
-    if (drained.interrupted) await eventually(drained.interrupted, 1);
+    await hasEnded({ closedByServer: 1 });
   });
 
   it("does not count a socket that its process has closed, although the client stays (R8)", async () => {
@@ -144,13 +157,14 @@ export function drainSuite(start: (resources: AsyncDisposableStack) => Promise<D
     for (const use of ["download", "closed"] as const) await ends.each(use, shutDown);
     await ends.each("closed", (name, client, server) => shutDown(name, server, client));
     await ends.each("reset", (name, client) => client.call("reset", name));
+    await ends.each("aborted", (name, _client, server) => server.call("reset", name));
     await counts(4 * kinds.length);
     await ends.each("upload", carries);
     await ends.each("download", (name, client, server) => carries(name, server, client));
     await ends.each("upload", shutDown);
     await ends.each("download", (name, client, server) => shutDown(name, server, client));
     await counts(2 * kinds.length);
-    if (drained.interrupted) expect(await drained.interrupted()).toBe(1);
+    await hasEnded(allEnds);
   });
 
   it("cuts the chosen connections, and no others", async () => {
@@ -158,6 +172,7 @@ export function drainSuite(start: (resources: AsyncDisposableStack) => Promise<D
     await ends.each("chosen", areReset);
     await counts(kinds.length);
     await ends.each("silent", carries);
+    await hasEnded(allEnds);
   });
 
   it("resets both ends at a cut, although neither sends, and leaves no table (D35)", async () => {

@@ -102,7 +102,7 @@ describe("the console of a pair", { timeout: 120_000 }, () => {
   it("lists the moves in both directions", async () => {
     await resume(lan, "lb1");
     await visit("History");
-    await seesRow("lb1 to 10.0.1.12 drained 8 kept, 12 cut");
+    await seesRow("lb1 to 10.0.1.12 drained 20 survived, 12 cut");
     await seesRow("10.0.1.12 to lb1 arrived");
     await expectAccessible("history");
   });

@@ -100,13 +100,13 @@ it("names the operator's login and a notify script, and stays drained when the l
   expect(await lan.listed("lb1")).toMatchObject({ drained: true });
 });
 
-it("does not count a connection as kept if it ends with its server (Z22)", async () => {
+it("says that the server has closed the connection of a killed process (Z22)", async () => {
   const wait = startDrain(lan, "lb1", ["floating", "wait"]);
   await wait.prints(/1 connection and 0 UDP/);
   await lan.kill("web-lb1", "SIGKILL");
-  await wait.prints(/ended when the server stopped/);
+  await wait.prints(/2 connections survived the move; then .*closed by the server/);
   const moves = JSON.parse((await lan.floating("lb1", "history", "--json")).stdout);
-  expect(moves.at(-1)).toMatchObject({ connections: 2, kept: 1, interrupted: 1 });
+  expect(moves.at(-1)).toMatchObject({ connections: 2, survived: 2, ended: { resetByServer: 0 } });
   await lan.kill("sshd", "SIGKILL");
 });
 

@@ -51,8 +51,10 @@ it("closes idle connections, spreads the cut, and reports what the clients saw",
   await expect.poll(async () => seen.add(await resets("long")).has(20), patiently).toBe(true);
   expect(seen.size).toBeGreaterThan(5);
   expect((await cutting).stdout).toMatch(/"endsAt".*"free":true,"cut":20/s);
-  expect((await lan.floating("lb1", "wait")).stdout).toMatch(/to 10.0.1.12 .*: 3 connections kept, 25 cut, 0 given up/);
-  expect((await lan.floating("lb1", "history")).stdout).toMatch(/this host +10\.0\.1\.12 +3 +25 +0 +ended after/);
+  expect((await lan.floating("lb1", "wait")).stdout).toMatch(
+    /to 10.0.1.12 .*: 28 connections survived the move; then 3 closed by the client, 25 cut\./,
+  );
+  expect((await lan.floating("lb1", "history")).stdout).toMatch(/this host +10\.0\.1\.12 +28 +25 +0 +ended after/);
   await history("lb2").toMatchObject([{ state: "arrived", peer: lan.own("lb1"), letGo: 0 }]);
 
   lan.sh("lb2", `ip address del ${lan.address}/32 dev eth0`);

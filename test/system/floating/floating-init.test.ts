@@ -83,7 +83,7 @@ it("a drain says what it will keep and break, does that, and counts both (Z21)",
   await drain.prints(/4 connections and 0 UDP flows here/);
   for (const kind of await client.close("proxied")) expectWhole(kind, "closed", "lb1");
   for (const kind of await own.close("outgoing")) expectWhole(kind, "closed", "far");
-  await drain.prints(/4 connections kept.*2 connections not kept, .*tcp\/7001 \(2\).*This host is free/s);
+  await drain.prints(/4 connections survived.*2 connections not kept, .*tcp\/7001 \(2\).*This host is free/s);
   await resume(lan, "lb1");
   await lan.untilHeldBy("lb1");
 });

@@ -19,7 +19,7 @@ it("a pair with version 0.6.0 on one host drains in both directions (Z1)", async
   await there.prints(/has taken \S+ over/);
   await traffic.open("at the released host", "lb2");
   await traffic.close("old");
-  await there.prints(/connections kept.*You can switch it off now/s);
+  await there.prints(/connections survived.*You can switch it off now/s);
   expect(await lan.baton("lb1", "resume", "--directory", lan.directory("lb1"))).toMatchObject({ code: 0 });
   expect(lan.hosts.filter((host) => lan.holds(host))).toEqual(["lb2"]);
 

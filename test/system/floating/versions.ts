@@ -124,7 +124,7 @@ export async function upgradeDrainingHost(released: string): Promise<void> {
   await traffic.close("old");
   expect(await floating(current, "drain")).toMatchObject({
     code: 0,
-    stdout: expect.stringContaining("31 connections kept"),
+    stdout: expect.stringContaining("31 connections survived"),
   });
   await resume(lan, "lb1");
   await lan.untilHeldBy("lb1");

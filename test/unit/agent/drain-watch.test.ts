@@ -99,7 +99,7 @@ class Rig {
       },
       silence: { watch: () => undefined, longestMs: () => undefined },
       timeouts: { eachEntry: async () => undefined, entryTimeouts: () => ({ established: 600, unacknowledged: 300 }) },
-      listeners: () => new Map(),
+      ends: { add: () => undefined, read: () => undefined, forget: () => undefined },
       opened: () => 0,
       flows: () => this.sockets.length,
       mute: (link, muted) => {

@@ -42,7 +42,7 @@ describe("the live view", () => {
       203.0.113.10  vm-a → vm-b  remap r1, generation 2
       ✓ preparing 400 ms  ✓ arming 120 ms  ✓ switching 23 ms  ⠋ draining 29.5 s  · finalizing  · completed
       drained       █████████████████████░░░░░░░░░ 71%, 57 still open
-      connections   200 at the switch, 57 still open, 141 closed by client or server, 2 superseded
+      connections   200 at the switch, 57 still open, 141 ended, 2 superseded
       followed      1.20 GB in 34,123 packets
       new at vm-b   1,204 connections
       first client  unknown, because vm-b has not reported its clients
@@ -73,7 +73,7 @@ describe("the live view", () => {
       203.0.113.10  vm-a → vm-b  remap r1, generation 2
       ✓ preparing 400 ms  ✓ arming 120 ms  ✓ switching 23 ms  ⠇ draining 12.3 s  · finalizing  · completed
       drained       █████████████████████░░░░░░░░░ 71%, 57 still open
-      connections   200 at the switch, 57 still open, 141 closed by client or server, 2 superseded
+      connections   200 at the switch, 57 still open, 141 ended, 2 superseded
       followed      1.20 GB in 34,123 packets
       new at vm-b   1,204 connections
       first client  unknown, because vm-b has not reported its clients
@@ -89,7 +89,7 @@ describe("the live view", () => {
       "
       203.0.113.10  vm-a → vm-b  remap r1, generation 2
       ✓ preparing 400 ms  ✓ arming 120 ms  ✓ switching 23 ms  ✓ draining 59.5 s  ✓ finalizing 100 ms  ✓ completed (cut)
-      connections   200 at the switch, 141 closed by client or server, 2 superseded, 57 cut
+      connections   200 at the switch, 141 ended, 2 superseded, 57 cut
       followed      1.20 GB in 34,123 packets
       new at vm-b   1,204 connections
       first client  unknown, because vm-b has not reported its clients
@@ -192,7 +192,7 @@ describe("rendered remaps", () => {
       times         preparing 400 ms, arming 120 ms, switching 23 ms, draining 59.5 s, finalizing 100 ms
       requested by  root@here
       policy        deadline 30m, then wait, linger 10.0 s, unknown follow, return channel, channel auto
-      connections   200 at the switch, 141 closed by client or server, 2 superseded, 57 cut
+      connections   200 at the switch, 141 ended, 2 superseded, 57 cut
       followed      1.20 GB in 34,123 packets
       new at vm-b   1,204 connections
       first client  unknown, because vm-b has not reported its clients

@@ -2,6 +2,9 @@ import { mkdtempSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
+import { moveJson, moveReport } from "../../../services/cli/render/moves.ts";
+import { noEnds } from "../../../src/core/api/end-counts.ts";
+import type { EndCounts } from "../../../src/core/api/remap.ts";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { HistoryFile, historyPath } from "../../../src/floating/history/history-file.ts";
 import {
@@ -75,11 +78,29 @@ it("joins what two processes note, also after a damaged file and the lock of a k
   expect(open().moves()).toMatchObject([{ state: "drained", connections: 5, cut: 2 }]);
 });
 
-it("does not count as kept what ended with its server, and counts it once for all processes (Z22)", () => {
-  const ofCommand = { kind: "interrupted", address, count: 7 } as const;
-  const ofAgent = { ...away(3, 0), interrupted: 7 };
-  expect(after(here(0), away(1, 10), ofAgent, ofCommand).moves.map(keptOf)).toEqual([3]);
-  expect(after(here(0), away(1, 0), ofCommand).moves).toMatchObject([{ connections: 7, interrupted: 7 }]);
-  // The operator has stopped the server after the command's report.
-  expect(after(here(0), away(1, 10), away(2, 0), ofAgent).moves.map(keptOf)).toEqual([10]);
+it("says who ended the connections that survived, and blames no end for baton's resets (Z22)", () => {
+  const ended = (added: Partial<EndCounts>) =>
+    ({ kind: "ended", address, added: { ...noEnds, ...added }, isWatched: true }) as const;
+  const reportOf = (...all: Observation[]) => after(here(0), away(1, 10), ...all, away(3_001, 0)).moves;
+  const softStop = reportOf(ended({ closedByServer: 4 }), ended({ closedByServer: 6 }));
+  expect(softStop.map(moveReport).join()).toMatch(
+    /: 10 connections survived the move; then 10 closed by the server\.$/,
+  );
+  expect(softStop.map(moveJson)).toMatchObject([{ kept: 10, survived: 10, ended: { closedByServer: 10 } }]);
+  expect(softStop.map(moveJson)[0]).not.toHaveProperty("interrupted");
+  const own = [
+    { kind: "cut", address, count: 2 },
+    { kind: "letGo", address, count: 1 },
+  ] as const;
+  const mixed = reportOf(...own, ended({ resetByServer: 7, closedByClient: 2 }));
+  expect(mixed.map(moveReport).join()).toContain(
+    "9 connections survived the move; then 2 closed by the client, 4 reset by the server, 1 ended otherwise, 2 cut. baton gave up 1 other connection.",
+  );
+  expect(mixed.map(moveJson)).toMatchObject([{ kept: 3, interrupted: 4 }]);
+});
+
+it("shows the moves that version 0.6.0 has recorded", () => {
+  const moves = after(here(0), away(1, 10), away(2, 0)).moves.map((move) => ({ ...move, interrupted: 7 }));
+  expect(moves.map(moveJson)).toMatchObject([{ kept: 3, interrupted: 7 }]);
+  expect(moves.map(moveReport).join()).toContain("then 7 ended when the server stopped, 3 ended otherwise");
 });

@@ -24,7 +24,7 @@ function oldConnections({
   state,
   connections,
   remaining,
-  kept,
+  survived,
   cut,
   letGo,
   lost,
@@ -40,7 +40,7 @@ function oldConnections({
         open{broken}
       </>
     );
-  if (kept !== undefined) return `${formatCount(kept)} kept${broken}`;
+  if (survived !== undefined) return `${formatCount(survived)} survived${broken}`;
   return (
     <>
       <span class="dim">{state === "arrived" ? "see the old holder" : "not known"}</span>

@@ -5,6 +5,7 @@ import { formatDuration } from "../../../../src/core/api/duration.ts";
 import { firstClientText, startMsOf, switchMsOf } from "../../../../src/core/api/report.ts";
 import { counted, formatBytes, formatCount } from "../../../../src/core/api/units.ts";
 import { endMsOf, isEnded } from "../../model/curve.ts";
+import { endedFacts } from "../../model/ended-facts.ts";
 import { hasFlipped } from "../../model/fleet.ts";
 import { deadlineAtMs } from "../../model/outlook.ts";
 import type { RemapRow } from "../../model/tables.ts";
@@ -87,8 +88,7 @@ export function Figures({ remap }: Props): JSX.Element {
     "Open at the switch": ofSource(flows.atSwitch),
     [`Old, open at ${remap.source}`]: !isEnded(remap) && ofSource(flows.remaining),
     [`Stayed at ${remap.source}`]: remap.returned !== undefined && ofSource(flows.remaining),
-    "Ended by themselves": ofSource(flows.closed - (flows.interrupted ?? 0)),
-    "Ended when the server stopped": flows.interrupted !== undefined && formatCount(flows.interrupted),
+    ...(remap.flowsUnknown ? { Ended: "unknown" } : endedFacts(flows)),
     Superseded: flows.superseded > 0 && formatCount(flows.superseded),
     Cut: formatCount(flows.cut),
     Lost: ofSource(flows.lost),

@@ -1,8 +1,10 @@
 /** One move of a floating address: live while this host drains, and as a report afterwards. */
+
 import type { JSX } from "preact";
 import { formatDuration } from "../../../../src/core/api/duration.ts";
 import { counted, formatCount } from "../../../../src/core/api/units.ts";
 import { curveOfMove } from "../../model/curve.ts";
+import { endedFacts } from "../../model/ended-facts.ts";
 import type { MoveRow } from "../../model/tables.ts";
 import { verdictOfMove } from "../../model/verdict.ts";
 import { useCluster } from "../cluster.ts";
@@ -103,12 +105,12 @@ function Waits({ move }: Props): JSX.Element {
 }
 
 function Figures({ move }: Props): JSX.Element {
-  const { state, kept, interrupted = 0, atMs, endedAtMs } = move;
+  const { state, survived, atMs, endedAtMs } = move;
   const ofDrain = {
     "Open at the move": formatCount(move.connections),
     [`Old, open at ${move.source}`]: state === "draining" && formatCount(move.remaining),
-    Kept: kept === undefined ? "unknown" : formatCount(kept),
-    "Ended when the server stopped": interrupted > 0 && formatCount(interrupted),
+    "Survived the move": survived === undefined ? "unknown" : formatCount(survived),
+    ...endedFacts(move),
     Cut: formatCount(move.cut),
     Lost: move.lost > 0 && formatCount(move.lost),
   };

@@ -90,7 +90,7 @@ async function upgrade(
   await arrive(back);
   await sleep(trafficMs, signal);
   await onBoth((pair) => pair.close(back));
-  return output.filter((line) => line.includes(" kept, "));
+  return output.filter((line) => line.includes(" survived the move"));
 }
 
 /** Returns the exit code. */

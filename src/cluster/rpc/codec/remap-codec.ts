@@ -3,7 +3,7 @@
 import { knownCause } from "../../../core/api/cause.ts";
 import type { DetailedError } from "../../../core/api/error.ts";
 import { receivedCause } from "../../../core/api/released-phrases.ts";
-import type { OfflineReport } from "../../../core/api/remap.ts";
+import type { EndCounts, OfflineReport } from "../../../core/api/remap.ts";
 import {
   type MtuVerdict,
   type Remap,
@@ -16,6 +16,7 @@ import {
 } from "../../../core/api/remap.ts";
 import type { Result } from "../../../core/api/result.ts";
 import type {
+  EndCounts as EndCountsMessage,
   RemapChannel as RemapChannelMessage,
   RemapError as RemapErrorMessage,
   Remap as RemapMessage,
@@ -74,6 +75,7 @@ export function remapToProto(remap: Remap): RemapMessage {
       atSwitch: BigInt(flows.atSwitch),
       remaining: BigInt(flows.remaining),
       closed: BigInt(flows.closed),
+      ended: flows.ended && endCountsToProto(flows.ended),
       interrupted: BigInt(flows.interrupted ?? 0),
       superseded: BigInt(flows.superseded),
       cut: BigInt(flows.cut),
@@ -269,11 +271,30 @@ export function readRemarks(remarks: readonly string[]): readonly string[] {
   return readList("remarks", remarks, remarksMax, (text, field) => readText(field, text));
 }
 
+export function endCountsToProto(counts: EndCounts): EndCountsMessage {
+  return {
+    closedByClient: BigInt(counts.closedByClient),
+    closedByServer: BigInt(counts.closedByServer),
+    resetByClient: BigInt(counts.resetByClient),
+    resetByServer: BigInt(counts.resetByServer),
+  };
+}
+
+export function readEndCounts(field: string, message: EndCountsMessage): EndCounts {
+  return {
+    closedByClient: readCount(`${field}.closed_by_client`, message.closedByClient),
+    closedByServer: readCount(`${field}.closed_by_server`, message.closedByServer),
+    resetByClient: readCount(`${field}.reset_by_client`, message.resetByClient),
+    resetByServer: readCount(`${field}.reset_by_server`, message.resetByServer),
+  };
+}
+
 function readFlows(message: NonNullable<RemapMessage["flows"]>): RemapFlows {
   return {
     atSwitch: readCount("flows.at_switch", message.atSwitch),
     remaining: readCount("flows.remaining", message.remaining),
     closed: readCount("flows.closed", message.closed),
+    ...(message.ended && { ended: readEndCounts("flows.ended", message.ended) }),
     ...(message.interrupted > 0n && { interrupted: readCount("flows.interrupted", message.interrupted) }),
     superseded: readCount("flows.superseded", message.superseded),
     cut: readCount("flows.cut", message.cut),

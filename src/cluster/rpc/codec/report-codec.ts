@@ -55,6 +55,7 @@ import {
 import { fenceToProto, positionToProto, readFence, readLinkId, readPosition, shardMax } from "./node-codec.ts";
 import { nodeKinds } from "./node-enums.ts";
 import { readPorts } from "./port-codec.ts";
+import { endCountsToProto, readEndCounts } from "./remap-codec.ts";
 import { readServiceReports, serviceReportsToProto } from "./service-report-codec.ts";
 
 const bootBytes = 16;
@@ -320,6 +321,7 @@ function drainToProto(drain: DrainReport): DrainReportMessage {
     superseded: BigInt(drain.superseded ?? 0),
     unresettable: BigInt(drain.unresettable ?? 0),
     longestSilenceMs: drain.longestSilenceMs,
+    ended: drain.ended && endCountsToProto(drain.ended),
     interrupted: BigInt(drain.interrupted ?? 0),
     timedOut: BigInt(drain.timedOut ?? 0),
     cutsDone: [...(drain.cutsDone ?? [])],
@@ -337,6 +339,7 @@ function readDrain(message: DrainReportMessage, field: string): DrainReport {
     ...(message.superseded > 0n && { superseded: readCount(`${field}.superseded`, message.superseded) }),
     ...(message.unresettable > 0n && { unresettable: readCount(`${field}.unresettable`, message.unresettable) }),
     ...(message.cutsDone.length > 0 && { cutsDone: message.cutsDone.slice(-cutOrdersMax) }),
+    ...(message.ended && { ended: readEndCounts(`${field}.ended`, message.ended) }),
     ...(message.interrupted > 0n && { interrupted: readCount(`${field}.interrupted`, message.interrupted) }),
     ...(message.timedOut > 0n && { timedOut: readCount(`${field}.timed_out`, message.timedOut) }),
     ...(message.longestSilenceMs !== undefined && {

@@ -4,7 +4,9 @@
  *
  * The kernel can't rename a table. So libnftables writes a draft, which is copied over netlink and then deleted.
  */
+
 import type { IpAddress } from "../../../core/flow/address.ts";
+import type { FlowTuple, SetChange } from "../../dataplane/agent/flow-sets.ts";
 import { padded } from "../../dataplane/nft/saved-copies.ts";
 import { KernelError } from "../kernel-error.ts";
 import { attribute, nestedAttribute } from "../netlink/attributes.ts";
@@ -12,8 +14,8 @@ import { NetlinkSocket, netlinkFamily } from "../netlink/netlink.ts";
 import { rawAddress } from "../routing/rtnetlink.ts";
 import { nftMessage } from "./nft-message.ts";
 import { Nftables } from "./nftables.ts";
-import { commit, SetFull, type Transaction } from "./set-changes.ts";
-import { elementField } from "./set-elements.ts";
+import { commit, type ElementKeys, SetFull, type Transaction, transactionsOf } from "./set-changes.ts";
+import { elementField, type SetElement, streamSetElements } from "./set-elements.ts";
 import { elementRequests, ownedCopy, requestAbout } from "./table-copy.ts";
 import { TableWatch } from "./table-watch.ts";
 
@@ -57,6 +59,19 @@ export class OwnedTables implements Disposable {
       elementRequests(padded(table), type, map, elements.map(encodeElement)),
     );
     return refusalOf(() => this.#commit(requests));
+  }
+
+  /** Changes a set of flows. A large change may fail after a part of it. */
+  changeSet<T extends FlowTuple>(table: string, change: SetChange<T>, keys: ElementKeys<T>): string | undefined {
+    return refusalOf(() => {
+      for (const transaction of transactionsOf([change], () => [padded(table)], keys)) this.#commit(transaction);
+    });
+  }
+
+  /** @throws KernelError if there is no such set */
+  elementsOf(table: string, set: string): SetElement[] {
+    const elements = streamSetElements(this.#owner, padded(table), set);
+    return Array.from(elements, (element) => ({ ...element, key: element.key.slice() }));
   }
 
   [Symbol.dispose](): void {

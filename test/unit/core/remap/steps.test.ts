@@ -622,6 +622,14 @@ it.each<[string, Fields, Around, string | undefined]>([
   expect(bypassWarnings(state).map(([name]) => name)).toEqual(bypassed ? [bypassed] : []);
 });
 
+it("a remap says who ended its connections, and leaves out the half-closed ones (R34)", () => {
+  const ended = { closedByClient: 5, closedByServer: 3, resetByClient: 0, resetByServer: 1 };
+  const { state } = after(remapIn("draining", { flows: { ...noFlows, atSwitch: 20 } }), {
+    a: drainWith(13, { atSwitch: 20, ended, interrupted: 1 }),
+  });
+  expect(remapOf(state).flows).toMatchObject({ closed: 7, ended: { ...ended, closedByClient: 3 }, interrupted: 1 });
+});
+
 it("the figures of a drain add up over a restart of the source's agent", () => {
   const target = drainWith(0, { generation: 2n, opened: 7 });
   const first = after(remapIn("draining", { flows: { ...noFlows, atSwitch: 20 } }), {

@@ -23,6 +23,7 @@ import { Need, Unreached } from "./reach.ts";
 import {
   ChannelKind,
   CheckResult,
+  EndCounts,
   ErrorCode,
   FlowGroups,
   HookOutcome,
@@ -997,8 +998,10 @@ export interface DrainReport {
   timedOut: bigint;
   /** Ids of the cut orders that are carried out. */
   cutsDone: number[];
-  /** Connections that ended when their server stopped, since the agent started. */
+  /** See interrupted of RemapFlows. */
   interrupted: bigint;
+  /** Who has ended connections since the agent started. Includes half-closed ones. */
+  ended: EndCounts | undefined;
 }
 
 /** A sample of a source's old TCP connections: up to about 1,000 sockets and 1,000 translated connections. */
@@ -8066,6 +8069,7 @@ function createBaseDrainReport(): DrainReport {
     timedOut: 0n,
     cutsDone: [],
     interrupted: 0n,
+    ended: undefined,
   };
 }
 
@@ -8137,6 +8141,9 @@ export const DrainReport: MessageFns<DrainReport> = {
         throw new globalThis.Error("value provided for field message.interrupted of type uint64 too large");
       }
       writer.uint32(96).uint64(message.interrupted);
+    }
+    if (message.ended !== undefined) {
+      EndCounts.encode(message.ended, writer.uint32(106).fork()).join();
     }
     return writer;
   },
@@ -8260,6 +8267,14 @@ export const DrainReport: MessageFns<DrainReport> = {
             message.interrupted = reader.uint64() as bigint;
             continue;
           }
+          case 13: {
+            if (tag !== 106) {
+              break;
+            }
+
+            message.ended = EndCounts.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -8299,6 +8314,9 @@ export const DrainReport: MessageFns<DrainReport> = {
     message.interrupted = (object.interrupted !== undefined && object.interrupted !== null)
       ? BigInt(object.interrupted)
       : 0n;
+    message.ended = (object.ended !== undefined && object.ended !== null)
+      ? EndCounts.fromPartial(object.ended)
+      : undefined;
     return message;
   },
 };

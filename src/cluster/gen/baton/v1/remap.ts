@@ -684,8 +684,21 @@ export interface RemapFlows {
   /** Flows that timed out, were released, or ended with their source. */
   lost: bigint;
   newAtTarget: bigint;
-  /** Those of the closed flows that ended when their server stopped: its listening socket closed at about the same time. */
+  /**
+   * Those of the closed flows that the server has reset. Without `ended`: those that ended at about the same time as their
+   * server's listening socket.
+   */
   interrupted: bigint;
+  /** Those of the closed flows whose end the source's kernel has shown. Absent if the source has watched none. */
+  ended: EndCounts | undefined;
+}
+
+/** TCP connections by their first FIN or reset. The server is the end at the source. */
+export interface EndCounts {
+  closedByClient: bigint;
+  closedByServer: bigint;
+  resetByClient: bigint;
+  resetByServer: bigint;
 }
 
 /** Packets that the target forwarded to the source. */
@@ -3418,6 +3431,7 @@ function createBaseRemapFlows(): RemapFlows {
     lost: 0n,
     newAtTarget: 0n,
     interrupted: 0n,
+    ended: undefined,
   };
 }
 
@@ -3470,6 +3484,9 @@ export const RemapFlows: MessageFns<RemapFlows> = {
         throw new globalThis.Error("value provided for field message.interrupted of type uint64 too large");
       }
       writer.uint32(64).uint64(message.interrupted);
+    }
+    if (message.ended !== undefined) {
+      EndCounts.encode(message.ended, writer.uint32(74).fork()).join();
     }
     return writer;
   },
@@ -3551,6 +3568,14 @@ export const RemapFlows: MessageFns<RemapFlows> = {
             message.interrupted = reader.uint64() as bigint;
             continue;
           }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.ended = EndCounts.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3581,6 +3606,120 @@ export const RemapFlows: MessageFns<RemapFlows> = {
       : 0n;
     message.interrupted = (object.interrupted !== undefined && object.interrupted !== null)
       ? BigInt(object.interrupted)
+      : 0n;
+    message.ended = (object.ended !== undefined && object.ended !== null)
+      ? EndCounts.fromPartial(object.ended)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseEndCounts(): EndCounts {
+  return { closedByClient: 0n, closedByServer: 0n, resetByClient: 0n, resetByServer: 0n };
+}
+
+export const EndCounts: MessageFns<EndCounts> = {
+  encode(message: EndCounts, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.closedByClient !== 0n) {
+      if (BigInt.asUintN(64, message.closedByClient) !== message.closedByClient) {
+        throw new globalThis.Error("value provided for field message.closedByClient of type uint64 too large");
+      }
+      writer.uint32(8).uint64(message.closedByClient);
+    }
+    if (message.closedByServer !== 0n) {
+      if (BigInt.asUintN(64, message.closedByServer) !== message.closedByServer) {
+        throw new globalThis.Error("value provided for field message.closedByServer of type uint64 too large");
+      }
+      writer.uint32(16).uint64(message.closedByServer);
+    }
+    if (message.resetByClient !== 0n) {
+      if (BigInt.asUintN(64, message.resetByClient) !== message.resetByClient) {
+        throw new globalThis.Error("value provided for field message.resetByClient of type uint64 too large");
+      }
+      writer.uint32(24).uint64(message.resetByClient);
+    }
+    if (message.resetByServer !== 0n) {
+      if (BigInt.asUintN(64, message.resetByServer) !== message.resetByServer) {
+        throw new globalThis.Error("value provided for field message.resetByServer of type uint64 too large");
+      }
+      writer.uint32(32).uint64(message.resetByServer);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): EndCounts {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseEndCounts();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.closedByClient = reader.uint64() as bigint;
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.closedByServer = reader.uint64() as bigint;
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.resetByClient = reader.uint64() as bigint;
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.resetByServer = reader.uint64() as bigint;
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<EndCounts>, I>>(base?: I): EndCounts {
+    return EndCounts.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<EndCounts>, I>>(object: I): EndCounts {
+    const message = createBaseEndCounts();
+    message.closedByClient = (object.closedByClient !== undefined && object.closedByClient !== null)
+      ? BigInt(object.closedByClient)
+      : 0n;
+    message.closedByServer = (object.closedByServer !== undefined && object.closedByServer !== null)
+      ? BigInt(object.closedByServer)
+      : 0n;
+    message.resetByClient = (object.resetByClient !== undefined && object.resetByClient !== null)
+      ? BigInt(object.resetByClient)
+      : 0n;
+    message.resetByServer = (object.resetByServer !== undefined && object.resetByServer !== null)
+      ? BigInt(object.resetByServer)
       : 0n;
     return message;
   },

@@ -1,0 +1,46 @@
+/** Turns the ends of the connections that this host had when an address left into observations for the history. */
+
+import { endCountsOf, noEnds, sumOfEnds } from "../../core/api/end-counts.ts";
+import type { EndCounts } from "../../core/api/remap.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
+import type { EndWatch } from "../../host/connections/end-watch.ts";
+import type { Tally } from "../counting/tally.ts";
+import type { Observation } from "./moves.ts";
+
+/** The last count of each address that has left this host. */
+type Draining = ReadonlyMap<IpAddress, Pick<Tally, "tcp" | "first">>;
+
+export class MoveEnds {
+  readonly #watch: Pick<EndWatch, "add" | "read" | "forget">;
+  /** What the history has of each watched address. */
+  readonly #noted = new Map<IpAddress, EndCounts>();
+
+  constructor(watch: Pick<EndWatch, "add" | "read" | "forget">) {
+    this.#watch = watch;
+  }
+
+  /** Returns the new ends. The watch of an address ends with its last TCP connection, or when it returns. */
+  collect(draining: Draining): Observation[] {
+    return [...this.#noted].flatMap(([address, noted]): Observation[] => {
+      const counts = this.#watch.read(address) ?? noted;
+      const added = endCountsOf((kind) => counts[kind] - noted[kind]);
+      const isWatched = (draining.get(address)?.tcp ?? 0) > 0;
+      this.#noted.set(address, counts);
+      if (!isWatched) {
+        this.#noted.delete(address);
+        this.#watch.forget(address);
+      }
+      return isWatched && sumOfEnds(added) === 0 ? [] : [{ kind: "ended", address, added, isWatched }];
+    });
+  }
+
+  /** Begins to watch the addresses that have just left. */
+  begin(draining: Draining): Observation[] {
+    return [...draining].flatMap(([address, { tcp, first }]): Observation[] => {
+      if (tcp === 0 || this.#noted.has(address)) return [];
+      this.#watch.add(address, first);
+      this.#noted.set(address, noEnds);
+      return [{ kind: "ended", address, added: noEnds, isWatched: true }];
+    });
+  }
+}

@@ -1,0 +1,113 @@
+/**
+ * Watches who ends the TCP connections that a host has after a move, in pairs and clusters. Its table exists only while it
+ * watches a connection. If the kernel refuses the table, the ends stay unknown.
+ */
+
+import { closerOfState, endCountsOf } from "../../core/api/end-counts.ts";
+import type { EndCounts, EndKind } from "../../core/api/remap.ts";
+import { familyOf, type IpAddress } from "../../core/flow/address.ts";
+import type { FlowKey } from "../../core/flow/flow.ts";
+import type { ConntrackRecord } from "../../core/flow/observe.ts";
+import type { Logger } from "../../runtime/log.ts";
+import { endSet, endTable, watchedMax } from "../dataplane/nft/end-table.ts";
+import { directRouting } from "../kernel/ipvs.ts";
+import { flowKeys } from "../kernel/nftables/flow-keys.ts";
+import { OwnedTables } from "../kernel/nftables/owned-tables.ts";
+import { addressFromRaw } from "../kernel/routing/rtnetlink.ts";
+import type { SocketList } from "../kernel/sockets/socket-list.ts";
+
+/** Connections of one address from a listing. */
+export interface Listed {
+  readonly sockets?: SocketList;
+  readonly translated?: readonly ConntrackRecord[];
+}
+
+interface Watched {
+  readonly keys: FlowKey[];
+  /** What to add to the kernel's counters: the sockets that were closing already, less the counts of an earlier drain. */
+  readonly offsets: Record<EndKind, number>;
+}
+
+export class EndWatch implements Disposable {
+  readonly #table: string;
+  readonly #log: Pick<Logger, "warn">;
+  readonly #watched = new Map<IpAddress, Watched>();
+  #tables: OwnedTables | undefined;
+  #hasTable = false;
+  #hasWarned = false;
+
+  /** @param table its family and name, which no other watch of this host has */
+  constructor(table: string, log: Pick<Logger, "warn">) {
+    this.#table = table;
+    this.#log = log;
+  }
+
+  /** Watches these connections too, up to {@link watchedMax} of all addresses. Add each only once. */
+  add(address: IpAddress, { sockets, translated = [] }: Listed): void {
+    if ((sockets?.length ?? 0) + translated.length === 0) return;
+    const room = [...this.#watched.values()].reduce((left, { keys }) => left - keys.length, watchedMax);
+    const watched = this.#watched.get(address) ?? this.#begin(address);
+    const flows: FlowKey[] = [];
+    for (const { state, remote: peer, remotePort: peerPort, localPort: port } of sockets?.slice(0, room) ?? []) {
+      const closer = closerOfState[state];
+      if (closer === undefined) flows.push({ address, protocol: "tcp", peer, peerPort, port });
+      else watched.offsets[closer]++;
+    }
+    // A half-closed entry does not say who has closed, and with direct routing the server's packets bypass this host.
+    const isDirect = directRouting();
+    for (const record of translated.slice(0, room - flows.length)) {
+      if (record.tcpState !== "ESTABLISHED" || isDirect(record)) continue;
+      const inbound = record.original.destination === address ? record.original : record.reply;
+      const { source: peer, sourcePort: peerPort, destinationPort: port } = inbound;
+      flows.push({ address, protocol: "tcp", peer, peerPort, port });
+    }
+    if (flows.length > 0 && this.#ensureTable() && this.#change("add", address, flows)) watched.keys.push(...flows);
+  }
+
+  /** Includes the resets of baton's own cuts. Undefined if no connection of the address is watched. */
+  read(address: IpAddress): EndCounts | undefined {
+    const watched = this.#watched.get(address);
+    return watched && endCountsOf((kind) => this.#counter(address, kind) + watched.offsets[kind]);
+  }
+
+  forget(address: IpAddress): void {
+    const watched = this.#watched.get(address);
+    this.#watched.delete(address);
+    if (watched === undefined || !this.#hasTable) return;
+    if (this.#watched.size > 0) this.#change("remove", address, watched.keys);
+    else this.#hasTable = !this.#succeeded(this.#tables?.replace(""));
+  }
+
+  [Symbol.dispose](): void {
+    this.#tables?.[Symbol.dispose]();
+  }
+
+  #begin(address: IpAddress): Watched {
+    const watched = { keys: [], offsets: { ...endCountsOf((kind) => 0 - this.#counter(address, kind)) } };
+    this.#watched.set(address, watched);
+    return watched;
+  }
+
+  #ensureTable(): boolean {
+    this.#tables ??= new OwnedTables();
+    this.#hasTable ||= this.#succeeded(this.#tables.replace(endTable(this.#table)));
+    return this.#hasTable;
+  }
+
+  #change(action: "add" | "remove", address: IpAddress, flows: readonly FlowKey[]): boolean {
+    const change = { action, set: endSet("open", familyOf(address)), flows };
+    return this.#succeeded(this.#tables?.changeSet(this.#table, change, flowKeys));
+  }
+
+  #counter(address: IpAddress, kind: EndKind): number {
+    const elements = this.#hasTable ? this.#tables?.elementsOf(this.#table, endSet(kind, familyOf(address))) : [];
+    return elements?.find(({ key }) => addressFromRaw(key) === address)?.packets ?? 0;
+  }
+
+  #succeeded(refusal: string | undefined): boolean {
+    if (refusal !== undefined && !this.#hasWarned)
+      this.#log.warn({ message: refusal }, "this kernel refused a table: reports may not say who ended connections");
+    this.#hasWarned ||= refusal !== undefined;
+    return refusal === undefined;
+  }
+}
