@@ -11,9 +11,12 @@ import type { AgentDesired } from "../../src/agent/agent-part.ts";
 import { LinkCounters } from "../../src/agent/channels/link-counters.ts";
 import { LinkProbes } from "../../src/agent/channels/link-probes.ts";
 import { SshTunnels } from "../../src/agent/channels/ssh-tunnels.ts";
+import type { ServiceWatch } from "../../src/agent/checks/service-watch.ts";
 import type { ClaimKeeper } from "../../src/agent/claims/claim-keeper.ts";
 import { DeviceReport } from "../../src/agent/device-report.ts";
 import type { DatagramFlows } from "../../src/agent/drain/datagram-flows.ts";
+import type { DrainWatch } from "../../src/agent/drain/drain-watch.ts";
+import { HostDrainWatch } from "../../src/agent/drain/host-drain-watch.ts";
 import { OfflineHook } from "../../src/agent/drain/offline-hook.ts";
 import { EdgeTasks } from "../../src/agent/edges/edge-tasks.ts";
 import { Barriers } from "../../src/agent/flows/barriers.ts";
@@ -41,6 +44,7 @@ import type { Fence } from "../../src/core/node/fence.ts";
 import type { Link, WatchOrder } from "../../src/core/node/state.ts";
 import type { NodeHello, NodeStatus } from "../../src/core/node/status.ts";
 import type { TranslatedResets } from "../../src/host/connections/translated-resets.ts";
+import { DrainHook } from "../../src/host/hooks/drain-hook.ts";
 import { conntrackUsage } from "../../src/host/kernel/conntrack/conntrack.ts";
 import { networkIdentity } from "../../src/host/kernel/network-identity.ts";
 import { Removals } from "../../src/host/kernel/removals.ts";
@@ -174,6 +178,7 @@ function openAgent(
     orphans,
     sshTunnels,
     offlineHook: offlineHookOf(surroundings, report),
+    hostDrain: hostDrainOf(surroundings, drainWatch, services, resources),
     hosting,
     health,
     reach: resources.use(reachOf(surroundings, flowEvents, report)),
@@ -368,6 +373,23 @@ function keptStateOf({ stateFile, log }: Surroundings): KeptState<AgentDesired> 
 function offlineHookOf({ config, stateFile, log }: Surroundings, onReport: () => void): OfflineHook {
   const { command, timeoutMs = 0 } = config.offlineHook ?? {};
   return new OfflineHook({ command, timeoutMs, instance: config.name, file: `${stateFile}.offline`, onReport, log });
+}
+
+function hostDrainOf(
+  { config, floating, log }: Surroundings,
+  drainWatch: DrainWatch,
+  services: ServiceWatch,
+  resources: AsyncDisposableStack,
+): HostDrainWatch {
+  const watch = new HostDrainWatch({
+    hook: resources.use(new DrainHook(config, log)),
+    floatingSide: () => floating.agent.side,
+    drains: () => drainWatch.reports(),
+    summaries: () => services.reports().censuses ?? [],
+    clock: systemClock,
+    log,
+  });
+  return resources.use(watch);
 }
 
 function canReset(): boolean {

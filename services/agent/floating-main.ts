@@ -6,6 +6,7 @@ import { type FloatingConfig, floatingConfigSchema } from "../../src/floating/co
 import { FloatingAgent } from "../../src/floating/floating-agent.ts";
 import { removeFloating, sysctlFile } from "../../src/floating/removal.ts";
 import { configFileSource } from "../../src/floating/sources/config-file.ts";
+import { DrainHook } from "../../src/host/hooks/drain-hook.ts";
 import { claimHost, explainKernelError, requireRewriting } from "../../src/host/kernel/host-claim.ts";
 import { SavedSysctls } from "../../src/host/kernel/sysctl.ts";
 import { notifyReady } from "../../src/host/kernel/systemd-notify.ts";
@@ -57,7 +58,11 @@ async function serve(
   await using _admin =
     config.admin && (await (await import("./floating-metrics.ts")).serveFloatingAdmin(config.admin.listen, agent, log));
   log.info({ floating: config.floating.map(({ address }) => address) }, "agent started");
-  const tick = (): Promise<void> => agent.tick(signal);
+  using hook = new DrainHook(config, log);
+  const tick = async (): Promise<void> => {
+    await agent.tick(signal);
+    hook.follow(() => [agent.side]);
+  };
   const keepTicking = async (): Promise<never> => {
     await awaitPeers(agent, tick);
     notifyReady(log);

@@ -10,6 +10,7 @@ import type { ClientWatcher } from "../../src/agent/clients/client-watcher.ts";
 import type { VisitWatcher } from "../../src/agent/clients/visit-watcher.ts";
 import type { DeviceReport } from "../../src/agent/device-report.ts";
 import type { DrainWatch } from "../../src/agent/drain/drain-watch.ts";
+import type { HostDrainWatch } from "../../src/agent/drain/host-drain-watch.ts";
 import type { OfflineHook } from "../../src/agent/drain/offline-hook.ts";
 import { drainingAddresses, moveStep } from "../../src/agent/drain/served-addresses.ts";
 import type { OldPathWatch } from "../../src/agent/edges/old-path-watch.ts";
@@ -49,6 +50,7 @@ export interface PartSources {
   /** Undefined if this host does not support channels of kind `ssh`. */
   readonly sshTunnels: SshTunnels | undefined;
   readonly offlineHook: OfflineHook;
+  readonly hostDrain: HostDrainWatch;
   /** Undefined if this agent does not host a tracker. */
   readonly hosting: Hosting | undefined;
   readonly health: HostHealth;
@@ -85,6 +87,8 @@ export function orderParts(sources: PartSources): PartOrder {
       orphans,
       sshTunnels,
       offlineHook,
+      // After `drains`, whose counts it reads.
+      sources.hostDrain,
       hosting,
     ],
     watch: [
@@ -103,6 +107,7 @@ export function orderParts(sources: PartSources): PartOrder {
       // Before `ipvsEntries`, because a tick can pause or resume tracking.
       tracking,
       unserved,
+      sources.hostDrain,
       ipvsEntries,
       new TransferReport(() => sources.publisher.snapshotFlows + sources.followSets.loadedFlows),
     ],

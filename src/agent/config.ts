@@ -5,7 +5,7 @@ import { defaultBufferedMax } from "../cluster/bus/flow-publisher.ts";
 import { defaultProbesPerSecond } from "../core/failover/packet-budget.ts";
 import { defaultFlushLimits } from "../core/flow/flush-window.ts";
 import { portsPerAddressMax } from "../core/flow/port.ts";
-import { floatingFields } from "../floating/config.ts";
+import { commandField, floatingFields } from "../floating/config.ts";
 import { trackingKinds } from "../host/dataplane/agent/tracking-plan.ts";
 import { markMaskField } from "../host/dataplane/nft/mark-mask.ts";
 import { conntrackReceiveBufferBytes } from "../host/kernel/conntrack/conntrack-events.ts";
@@ -96,8 +96,8 @@ const settings = z.strictObject({
   /** Takes this host offline at the end of a remap with `--offline-source`. Without it, such remaps are refused. */
   offlineHook: z
     .strictObject({
-      /** Program and arguments, run without a shell. BATON_REMAP and BATON_INSTANCE are set in its environment. */
-      command: z.array(z.string().min(1).max(4_096)).min(1).max(64),
+      /** BATON_REMAP and BATON_INSTANCE are set in its environment. */
+      command: commandField,
       timeoutMs: z.int().min(100).max(3_600_000).default(60_000),
     })
     .optional(),

@@ -28,6 +28,9 @@ const entry = z.strictObject({
   keep: z.enum(["all", "planned"]).optional(),
 });
 
+/** Program and arguments, run without a shell. */
+export const commandField = z.array(z.string().min(1).max(4_096)).min(1).max(64);
+
 export const floatingFields = {
   /** Addresses that other software moves, each with the other hosts that may hold it. */
   floating: z
@@ -48,13 +51,17 @@ export const floatingFields = {
     .array(
       z.strictObject({
         name: nameField,
-        /** Program and arguments, run without a shell. BATON_ADDRESS and BATON_PRIVATE_ADDRESS are set in its environment. */
-        command: z.array(z.string().min(1).max(4_096)).min(1).max(64),
+        /** BATON_ADDRESS and BATON_PRIVATE_ADDRESS are set in its environment. */
+        command: commandField,
         timeoutMs: z.int().min(100).max(60_000).default(2_000),
       }),
     )
     .max(64)
     .refine((checks) => new Set(checks.map(({ name }) => name)).size === checks.length, { error: "each name once" })
+    .optional(),
+  /** Makes this host's servers let their clients go during a drain. BATON_INSTANCE is set in the command's environment. */
+  drainHook: z
+    .strictObject({ command: commandField, timeoutMs: z.int().min(100).max(3_600_000).default(60_000) })
     .optional(),
   /** Packets with which baton may announce addresses on each device. An IPv4 address takes two. Absent: no limit. */
   announcementsPerSecond: z.int().min(2).max(1_000).optional(),

@@ -4,6 +4,7 @@
  */
 
 import type { IpAddress } from "../core/flow/address.ts";
+import type { Side } from "../core/maintenance/drain-hook.ts";
 import type { FloatingAddress } from "../host/dataplane/floating/layout.ts";
 import type { FloatingParts, StallJudge } from "./agent-parts.ts";
 import { type Due, type KernelQuestions, mustReconcile, mustRestoreRules, mustUpdateRoles } from "./schedule.ts";
@@ -60,6 +61,16 @@ export class FloatingAgent implements Disposable {
   /** Whether the rules have sets that name each flow's owner. They shorten the search only if an address has several peers. */
   get hasOwnerSets(): boolean {
     return this.#parts.config.hasOwnerSets === true && this.addresses.some(({ peers }) => peers.length > 1);
+  }
+
+  /** What the host's drainHook needs to know. */
+  get side(): Side {
+    const { roles, addresses } = this;
+    return {
+      order: this.#parts.plans.hookOrder,
+      holdsAddress: addresses.some(({ address }) => roles.of(address) === "holder" && !roles.isBypassed(address)),
+      hasConnections: addresses.some(({ address }) => roles.isDraining(address)),
+    };
   }
 
   /** Takes the complete list, which may be empty. Repeating it is harmless. A failure appears in {@link troubles}. */

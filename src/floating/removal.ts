@@ -8,6 +8,7 @@ import { fastTable } from "../host/dataplane/floating/fast-path.ts";
 import { removeReclaimTable, removeVrrpTable } from "../host/dataplane/floating/vrrp-rules.ts";
 import { removeGate } from "../host/dataplane/nft/boot-gate.ts";
 import { defaultMarks } from "../host/dataplane/nft/mark.ts";
+import { drainHookFile } from "../host/hooks/drain-hook.ts";
 import { listDevices } from "../host/kernel/devices/device.ts";
 import { removeTunnelFilter } from "../host/kernel/devices/tunnel-filter.ts";
 import { Nftables } from "../host/kernel/nftables/nftables.ts";
@@ -59,6 +60,7 @@ export function removeFloating(
     lossLogFile(config),
     lossLogFile(config, "doubts"),
     plansFile(config),
+    drainHookFile(config),
     new InquiryFile(config).path,
     new DrainRequestFile(config).path,
   ])

@@ -36,6 +36,7 @@ export const folderOrder = [
   "src/host/kernel",
   "src/host/connections",
   "src/host/checks",
+  "src/host/hooks",
   "src/host/tries",
   "src/host/databases",
   "src/host/proof",

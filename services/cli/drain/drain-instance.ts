@@ -1,6 +1,8 @@
 /** Shows the drain of a cluster's instance. */
+
 import { HostDrain } from "../../../src/cluster/rpc/client/maintenance/host-drain.ts";
 import { counted } from "../../../src/core/api/units.ts";
+import { DrainNews } from "../../../src/core/maintenance/drain-news.ts";
 import { previewMoves } from "../evacuation/preview.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
@@ -12,7 +14,8 @@ import { warnOfOwnLogin } from "./instance-login.ts";
 /** Shows the plan, and returns the steps that carry it out. Changes nothing. */
 export async function planDrain(instance: Instance): Promise<Alongside> {
   const { shell, options, coordinators, name } = instance;
-  const drain = new HostDrain(contextOf(instance), requestOf(instance));
+  const news = new DrainNews(name);
+  const drain = new HostDrain(contextOf(instance, news), requestOf(instance));
   const { plan, facts, verdict } = await drain.plan().catch(explainOlderLeader(name, "drain"));
   const findings = await previewMoves(coordinators, plan.moves, plan.policy);
   const { leaving = 0, staying = 0 } = facts.shards ?? {};
@@ -37,7 +40,7 @@ To wait again: baton drain ${name}. To undo it: baton resume ${name}`;
       const { notices } = await drain.untilFree();
       say(
         instance,
-        notices.filter((notice) => !meanwhile.includes(notice)),
+        news.untold(notices).filter((notice) => !meanwhile.includes(notice)),
       );
     },
     stateText: () => (drain.isDrained ? state : undefined),

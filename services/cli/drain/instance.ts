@@ -1,8 +1,10 @@
 /** What the drain and the resume of a cluster's instance share: the connection, the request and the output. */
+
 import type { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
 import { isUnknownCall } from "../../../src/cluster/rpc/client/leader-calls.ts";
 import type { HostContext } from "../../../src/cluster/rpc/client/maintenance/host-steps.ts";
 import type { DrainHostRequest } from "../../../src/core/api/maintenance.ts";
+import type { DrainNews } from "../../../src/core/maintenance/drain-news.ts";
 import { findEndpoints } from "../../../src/runtime/discovery.ts";
 import { coordinatorSocket, hostFiles } from "../../../src/runtime/host-paths.ts";
 import { hostSettings } from "../../../src/runtime/host-settings.ts";
@@ -62,7 +64,9 @@ export function requestOf({ name, options }: Instance): DrainHostRequest {
   };
 }
 
-export function contextOf({ shell, options, coordinators, name, isInPair }: Instance): HostContext {
+/** @param news for a drain */
+export function contextOf(instance: Instance, news?: DrainNews): HostContext {
+  const { shell, options, coordinators, name, isInPair } = instance;
   const view = new ProgressView(shell, { source: name, json: options.json, lineOf: connectionsLine });
   return {
     calls: coordinators,
@@ -70,6 +74,12 @@ export function contextOf({ shell, options, coordinators, name, isInPair }: Inst
     signal: shell.signal,
     isInPair,
     onWaiting: (text) => shell.terminal.note(`Waiting, because ${text}`),
+    onStatus(status) {
+      const lines = news?.linesOf(status) ?? [];
+      if (lines.length === 0) return;
+      view.clear();
+      say(instance, lines);
+    },
     show: (id, goal, signal) => followEvacuation(coordinators, { id, goal }, view, signal),
   };
 }

@@ -43,6 +43,7 @@ export class ProgressView {
   readonly #printed = new Map<string, { readonly line: string; readonly phase: string; readonly atMs: number }>();
   /** The first line of the live view. */
   #warning: string | undefined;
+  #screen: Screen | undefined;
 
   constructor(shell: Shell, options: ViewOptions) {
     this.#shell = shell;
@@ -71,13 +72,15 @@ export class ProgressView {
     this.#warning = undefined;
     if (!this.#isLive) return undefined;
     const screen = new Screen(this.#shell.terminal);
+    this.#screen = screen;
     const draw = (): void => {
       const warnings = this.#warning === undefined ? [] : [[`Warning: ${this.#warning}.`]];
       screen.draw(this.#moves.size === 0 ? [] : [...warnings, ...progressLines(this.#options.source, this.moves)]);
     };
     const timer = setInterval(draw, redrawMs);
     return {
-      [Symbol.dispose]() {
+      [Symbol.dispose]: () => {
+        this.#screen = undefined;
         clearInterval(timer);
         draw();
         screen[Symbol.dispose]();
@@ -98,6 +101,11 @@ export class ProgressView {
     const where = target === source ? "was at" : "had left";
     if (progress.kind === "gone" && !json) terminal.lines([[`${address}: ${where} ${source} already`]]);
     if (progress.kind === "moving") this.#print(progress.remap);
+  }
+
+  /** Removes the live view until its next frame, so that the caller can print lines that stay. */
+  clear(): void {
+    this.#screen?.draw([]);
   }
 
   warn(text: string): void {

@@ -2,9 +2,11 @@
 
 import type { IgnorableCause } from "../../../src/core/api/maintenance.ts";
 import { counted } from "../../../src/core/api/units.ts";
+import { DrainNews, lateAdvice } from "../../../src/core/maintenance/drain-news.ts";
 import { mayBeSwitchedOff } from "../../../src/core/maintenance/verdict.ts";
 import { CountReader } from "../../../src/floating/counting/count-reader.ts";
 import { Drain } from "../../../src/floating/drain/drain.ts";
+import { DrainStatusWatch } from "../../../src/floating/drain/drain-status.ts";
 import { type Progress, usesOfHost } from "../../../src/floating/drain/progress.ts";
 import { thisHost } from "../../../src/floating/handover/client-facts.ts";
 import type { PairFacts } from "../../../src/floating/handover/steps.ts";
@@ -20,6 +22,7 @@ import { CommandFailed } from "../failure.ts";
 import { moveJson, moveReport } from "../render/moves.ts";
 import type { Shell } from "../shell.ts";
 import type { Alongside } from "./alongside.ts";
+import { callerOf } from "./drain-caller.ts";
 import { type DrainOptions, waitsPastDeadline } from "./drain-options.ts";
 import { notKeptLines } from "./drain-preview.ts";
 import { openDrainView } from "./drain-view.ts";
@@ -33,7 +36,7 @@ const evidenceMs = 15_000;
 
 const overdue: Trouble = {
   found: "the deadline has passed, and the command goes on waiting",
-  next: "to reset the remaining connections, run it with --on-deadline cut",
+  next: lateAdvice,
 };
 
 const superseded: Trouble = {
@@ -70,9 +73,17 @@ export async function followDrain(
   for (const { found, next } of config.isInCluster ? findOwnConnections(addresses) : [])
     terminal.note(`warning: ${found}\nnext: ${next}`);
   using drain = new Drain(shell, addresses, history, new CountReader(config, clock), options.interruptions);
+  using statuses = new DrainStatusWatch(config, addresses, clock);
+  const news = new DrainNews(thisHost, options);
   let notices: readonly string[];
   try {
-    notices = await untilFree(shell, drain, options, () => recentStallWarnings(config, addresses), watch);
+    notices = await untilFree(
+      shell,
+      { drain, statuses, news },
+      options,
+      () => recentStallWarnings(config, addresses),
+      watch,
+    );
     await drain.noteInterruptions();
     // An address may come back meanwhile.
     await options.alongside?.untilFree().then(watch);
@@ -101,7 +112,7 @@ export async function followDrain(
     });
   else
     terminal.lines([
-      ...notices.map((notice) => [notice]),
+      ...news.untold(notices).map((notice) => [notice]),
       ...moves.map(moveReport),
       ...(notKept ? notKeptLines(notKept) : []),
       [`This host is free${ofCut}.`],
@@ -111,7 +122,7 @@ export async function followDrain(
 /** Returns the verdict's notices. */
 async function untilFree(
   shell: Shell,
-  drain: Drain,
+  { drain, statuses, news }: { readonly drain: Drain; readonly statuses: DrainStatusWatch; readonly news: DrainNews },
   options: FollowOptions,
   stallWarnings: () => readonly Trouble[],
   watch?: Watch,
@@ -135,8 +146,17 @@ async function untilFree(
     // A UDP flow is listed again after its cut if its server still sends.
     const progress = hasCutAll ? undefined : drain.look();
     const uses = usesOfHost(thisHost, progress?.busy ?? []);
-    const { reasons, notices } = mayBeSwitchedOff({ ...facts, host: thisHost, uses }, options.ignore);
+    const drainStatus = statuses.look(progress, facts?.clients);
+    for (const line of news.linesOf(drainStatus)) {
+      view.clear();
+      callerOf(shell, options).say(line);
+    }
+    const { reasons, notices } = mayBeSwitchedOff({ ...facts, host: thisHost, uses, drainStatus }, options.ignore);
     const [reason] = reasons;
+    if (reason === undefined && statuses.awaitsClients && !hasCutAll && !options.atShutdown) {
+      await clock.sleep(pollMs.cutting, signal);
+      continue;
+    }
     if (reason === undefined) {
       view.clear();
       return notices;
@@ -174,5 +194,5 @@ function expectCutToFree({ busy }: Progress, { onDeadline }: DrainOptions): void
       `, and a neighbour still sends packets for ${stray.address} to this host`,
       "let the holder announce the address again",
     );
-  if (onDeadline !== "cut") throw late("", "wait longer, or reset the connections with --on-deadline cut");
+  if (onDeadline !== "cut") throw late("", lateAdvice);
 }

@@ -25,7 +25,7 @@ export const agentFile = ({ directory }: FloatingOptions): string => configFile(
 export interface HostConfig
   extends Pick<
     FloatingConfig,
-    "name" | "stateDirectory" | "mover" | "floating" | "tryPorts" | "checks" | "announcementsPerSecond"
+    "name" | "stateDirectory" | "mover" | "floating" | "tryPorts" | "checks" | "announcementsPerSecond" | "drainHook"
   > {
   readonly isInCluster: boolean;
   /** `floating`, with the removed addresses and peers that still drain. */
@@ -35,7 +35,10 @@ export interface HostConfig
 /** The schema that the agent reads this host's file with. */
 export async function schemaOf(isInCluster: boolean): Promise<
   z.ZodType<
-    Pick<HostConfig, "name" | "stateDirectory" | "mover" | "tryPorts" | "checks" | "announcementsPerSecond"> & {
+    Pick<
+      HostConfig,
+      "name" | "stateDirectory" | "mover" | "tryPorts" | "checks" | "announcementsPerSecond" | "drainHook"
+    > & {
       readonly floating?: FloatingConfig["floating"] | undefined;
     }
   >
@@ -59,6 +62,7 @@ export async function readFloating(options: FloatingOptions): Promise<HostConfig
     mover,
     tryPorts,
     checks,
+    drainHook: loaded.value.drainHook,
     announcementsPerSecond: loaded.value.announcementsPerSecond,
     floating,
     served: union(floating, files.withoutForced(files.read()?.served ?? [])),

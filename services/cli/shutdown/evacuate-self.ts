@@ -7,6 +7,7 @@ import { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
 import { type HostContext, HostSteps } from "../../../src/cluster/rpc/client/maintenance/host-steps.ts";
 import { knownEndpoints } from "../../../src/cluster/rpc/known-endpoints.ts";
 import { type Evacuation, isOpen } from "../../../src/core/api/evacuation.ts";
+import { DrainNews } from "../../../src/core/maintenance/drain-news.ts";
 import { loadConfig } from "../../../src/runtime/config.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
@@ -33,6 +34,8 @@ export async function evacuateSelf(shell: Shell, withinMs: number, options: Floa
   const request = { source: name, withinMs, idempotencyKey };
   const shown = new Set<string>();
   const warn = warningPrinter(shell);
+  const news = new DrainNews(name, { atShutdown: true });
+  const steps = new HostSteps({ calls: coordinators, clock, signal }, { instance: name }, {});
   let evacuation: Evacuation | undefined;
   try {
     do {
@@ -44,6 +47,8 @@ export async function evacuateSelf(shell: Shell, withinMs: number, options: Floa
         shown.add(line);
       }
       warn(evacuation.warnings);
+      const own = await steps.instance({ signal: clock.timeout(pollMs, signal) }).catch(() => undefined);
+      terminal.lines(news.linesOf(own?.drainStatus).map((line) => [line]));
     } while (isOpen(evacuation));
   } catch (error) {
     if (!(error instanceof Error && error.name === "TimeoutError")) throw error;

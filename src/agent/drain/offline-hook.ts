@@ -4,12 +4,11 @@
  * The start is recorded on disk before the command runs. An agent that restarts, perhaps because the command rebooted
  * the host, does not run it twice.
  */
-import { spawn } from "node:child_process";
-import { once } from "node:events";
-import type { Readable } from "node:stream";
+
 import { z } from "zod";
 import { hookOutcomes, type OfflineReport } from "../../core/api/remap.ts";
 import type { HookReport } from "../../core/node/status.ts";
+import { failedHook, runHook } from "../../host/hooks/run.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { type FileCodec, readStateFile, writeStateFile } from "../../runtime/state-file.ts";
 
@@ -23,11 +22,6 @@ export interface OfflineHookParts {
   readonly onReport: () => void;
   readonly log: Logger;
 }
-
-/** Time between SIGTERM and SIGKILL. */
-const killMs = 2_000;
-/** Only the end of the command's output is reported. */
-const outputCharactersMax = 1_000;
 
 interface Run {
   readonly id: string;
@@ -50,7 +44,7 @@ export class OfflineHook {
     if (id === this.#wanted) return;
     this.#wanted = id;
     if (id === undefined) return;
-    this.#work = this.#work.then(() => this.#ensure(id)).catch((error: unknown) => this.#finish(id, failed(error)));
+    this.#work = this.#work.then(() => this.#ensure(id)).catch((error: unknown) => this.#finish(id, failedHook(error)));
   }
 
   /** Whether this process has run the command successfully, so that the host is going offline. */
@@ -65,7 +59,7 @@ export class OfflineHook {
   }
 
   async #ensure(id: string): Promise<void> {
-    const { command, file, log } = this.#parts;
+    const { command, timeoutMs, instance, file, log } = this.#parts;
     const stored = await readStateFile(file, runCodec);
     if (stored.kind === "found" && stored.value.id === id) {
       this.#finish(
@@ -83,7 +77,7 @@ export class OfflineHook {
     }
     await writeStateFile(file, { id }, runCodec);
     log.info({ id, command }, "taking this host offline");
-    const report = await this.#execute(id, command);
+    const report = await runHook({ command, timeoutMs }, { BATON_REMAP: id, BATON_INSTANCE: instance });
     this.#isDone = report.outcome === "done";
     log.info({ id, ...report }, "the command that takes this host offline has ended");
     await writeStateFile(file, { id, report }, runCodec).catch((error: unknown) => {
@@ -96,43 +90,6 @@ export class OfflineHook {
     this.#run = { id, report };
     this.#parts.onReport();
   }
-
-  async #execute(id: string, [program = "", ...args]: readonly string[]): Promise<OfflineReport> {
-    const { timeoutMs, instance } = this.#parts;
-    const env = { ...process.env, BATON_REMAP: id, BATON_INSTANCE: instance };
-    // In its own process group, so that a timeout also ends the processes that the command started.
-    const child = spawn(program, args, { stdio: ["ignore", "pipe", "pipe"], detached: true, env });
-    const output = tailOf([child.stdout, child.stderr]);
-    let late = false;
-    const end = (signal: NodeJS.Signals): void => {
-      late = true;
-      if (child.pid !== undefined) process.kill(-child.pid, signal);
-    };
-    const timers = [setTimeout(() => end("SIGTERM"), timeoutMs), setTimeout(() => end("SIGKILL"), timeoutMs + killMs)];
-    try {
-      const [code, signal] = (await once(child, "exit")) as [number | null, NodeJS.Signals | null];
-      const how = code === null ? `ended by ${signal}` : `exit code ${code}`;
-      const message = [late ? `did not finish within ${timeoutMs} ms, ${how}` : how, output()]
-        .filter(Boolean)
-        .join(": ");
-      return { outcome: late ? "timed-out" : code === 0 ? "done" : "failed", message };
-    } finally {
-      for (const timer of timers) clearTimeout(timer);
-    }
-  }
-}
-
-function tailOf(streams: readonly Readable[]): () => string {
-  let text = "";
-  for (const stream of streams)
-    stream.setEncoding("utf8").on("data", (piece: string) => {
-      text = `${text}${piece}`.slice(-outputCharactersMax);
-    });
-  return () => text.trim();
-}
-
-function failed(error: unknown): OfflineReport {
-  return { outcome: "failed", message: error instanceof Error ? error.message : String(error) };
 }
 
 const runSchema = z.strictObject({

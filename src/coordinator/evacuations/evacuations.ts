@@ -49,6 +49,7 @@ import type { Reconciler } from "../reconciler.ts";
 import type { RemapRequests } from "../requests/remap-requests.ts";
 import { SerialQueue } from "../requests/serial-queue.ts";
 import { endedEvacuationsMax } from "../store/stored-steps.ts";
+import { DrainOrders } from "./drain-orders.ts";
 import { Drains } from "./drains.ts";
 import { EvacuatedHosts } from "./evacuated-hosts.ts";
 import { type FactSources, planFacts, progressFacts, warningsOf } from "./facts.ts";
@@ -72,6 +73,7 @@ export class Evacuations {
   readonly #options: EvacuationsOptions;
   readonly #facts: ProgressFacts;
   readonly #hosts: EvacuatedHosts;
+  readonly #orders: DrainOrders;
   readonly #drains: Drains;
   readonly #turns = new SerialQueue();
   /** Oldest first. */
@@ -91,6 +93,7 @@ export class Evacuations {
     this.#options = options;
     this.#facts = progressFacts(options);
     this.#hosts = new EvacuatedHosts(options.cluster);
+    this.#orders = new DrainOrders(options.cluster, options.clock);
     this.#drains = new Drains(options);
     for (const record of stored) this.#keep(record);
     for (const record of this.#open()) {
@@ -199,6 +202,7 @@ export class Evacuations {
   /** Advances every open evacuation. The leader calls this at intervals. */
   advanceAll(): void {
     this.#hosts.review();
+    this.#orders.review();
     this.#advanceLater(this.#open());
   }
 
@@ -324,7 +328,9 @@ export class Evacuations {
       this.#useCauses.delete(oldest);
     }
     const { drains } = this.#options.cluster;
-    const drain = currentDrainOf(this.#recordsOf(record.source));
+    const own = this.#recordsOf(record.source);
+    if (!this.#options.reconciler.stopped) this.#orders.note(record.source, own);
+    const drain = currentDrainOf(own);
     if (drain === undefined) drains.delete(record.source);
     else drains.set(record.source, drain);
     for (const watcher of this.#watchers) watcher(record.id);

@@ -16,7 +16,7 @@ import {
   type Reservation,
 } from "../../core/inventory/inventory.ts";
 import { compareText, entriesAfter, mappingKey } from "../../core/node/gateway-change.ts";
-import type { LinkId } from "../../core/node/state.ts";
+import type { HostDrainOrder, LinkId } from "../../core/node/state.ts";
 import type { NodeHello, NodeKind } from "../../core/node/status.ts";
 import type { Reach } from "../../core/reach/moves.ts";
 import { type AddressRemaps, addressRemapsOf, instancesOf, laterOf } from "../../core/remap/address-remaps.ts";
@@ -84,6 +84,7 @@ export class ClusterState implements Holdings {
   readonly #unexplained = new Set<FencedNode>();
   /** Instances that hand over their shards because of an evacuation. */
   readonly #evacuated = new Set<string>();
+  readonly #hostDrains = new Map<string, HostDrainOrder>();
   readonly #hosts = new HostIndex();
   readonly #inventory = emptyInventory();
   /** The newest remap of an address describes its relay. While the store is loaded, the address may not be known yet. */
@@ -430,7 +431,20 @@ export class ClusterState implements Holdings {
 
   drainView(name: string): DrainView {
     const drain = this.drains.get(name);
-    return drain === undefined ? {} : drainViewOf(drain, this.inventory.cordoned.has(name), this);
+    const agent = this.world.agents.get(name);
+    const drainStatus = agent?.connected === true ? agent.status.drainStatus : undefined;
+    return {
+      ...(drain && drainViewOf(drain, this.inventory.cordoned.has(name), this)),
+      ...(drainStatus && { drainStatus }),
+    };
+  }
+
+  setHostDrain(name: string, order: HostDrainOrder | undefined): void {
+    const before = this.#hostDrains.get(name);
+    if (before?.id === order?.id && before?.isHookDue === order?.isHookDue) return;
+    if (order === undefined) this.#hostDrains.delete(name);
+    else this.#hostDrains.set(name, order);
+    if (this.#nodes.get(name)?.connected === true) this.projectNode(name);
   }
 
   setEvacuated(name: string, isEvacuated: boolean): void {
@@ -449,7 +463,12 @@ export class ClusterState implements Holdings {
       if (addresses.some((addressRemaps) => isHeldBack(name, addressRemaps))) return;
       const state = withCurrentLinks(name, projectAgent(name, addresses, this.config), this.world);
       const offered = this.edges.mayTranslate ? node.hello?.privateAddresses : undefined;
-      const wanted = this.#evacuated.has(name) ? { ...state, vacate: true as const } : state;
+      const hostDrain = this.#hostDrains.get(name);
+      const wanted = {
+        ...state,
+        ...(this.#evacuated.has(name) && { vacate: true as const }),
+        ...(hostDrain && { hostDrain }),
+      };
       this.#want(node, { kind: "agent", state: withSpares(wanted, offered) });
     }
   }

@@ -80,9 +80,9 @@ export class StaleRows implements Disposable {
 /** The part of a report that views show. Heartbeats and the figures of drains don't change it. */
 function shownOf(facts: AgentFacts | undefined): string {
   if (facts === undefined) return "";
-  const { troubles, defaultHops, floating, flowsUnpublished, tracking } = facts.status;
+  const { troubles, defaultHops, floating, flowsUnpublished, tracking, drainStatus } = facts.status;
   const faults = facts.faults.map(({ message }) => message);
-  return JSON.stringify([faults, troubles, defaultHops, floating, flowsUnpublished, tracking?.bySnapshot]);
+  return JSON.stringify([faults, troubles, defaultHops, floating, flowsUnpublished, tracking?.bySnapshot, drainStatus]);
 }
 
 /** A copy of a map or set, which tells how the original has changed. */

@@ -7,6 +7,7 @@ import type { LastMove } from "../placement/assignment.ts";
 import type { HostingReadiness } from "../placement/candidate.ts";
 import type { ReplicaPhase } from "../placement/replica-phase.ts";
 import type { Cause, TroubleLists } from "./cause.ts";
+import type { DrainStatus } from "./drain-status.ts";
 import type { AddressEdge } from "./edge.ts";
 import type { ClientEvidence } from "./maintenance.ts";
 import type { AddressUpdate } from "./requests.ts";
@@ -84,6 +85,8 @@ export interface InstanceView extends HeldBack, TroubleLists {
   readonly drained?: boolean;
   /** For each address that its drain or its open resume has moved. */
   readonly movedClients?: readonly ClientEvidence[];
+  /** What its agent says once the addresses of a drain have left. */
+  readonly drainStatus?: DrainStatus;
 }
 
 export interface GatewayView extends HeldBack, TroubleLists {

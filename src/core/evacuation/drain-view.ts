@@ -1,4 +1,5 @@
 /** What the view of an instance says about its drain or its resume. */
+
 import { isOpen } from "../api/evacuation.ts";
 import type { ClientEvidence } from "../api/maintenance.ts";
 import type { InstanceView } from "../api/views.ts";
@@ -7,6 +8,7 @@ import { type PortRange, portsOutside } from "../flow/port-range.ts";
 import type { AddressRemaps } from "../remap/address-remaps.ts";
 import { clientEvidenceOf } from "../remap/client-evidence.ts";
 import type { World } from "../remap/world.ts";
+import { isOwnRequest } from "./drain.ts";
 import type { EvacuationRecord } from "./progress.ts";
 import { notUndone } from "./undo.ts";
 
@@ -29,7 +31,26 @@ export function currentDrainOf(own: readonly EvacuationRecord[]): CurrentDrain |
   return { isDrain: drains.length > 0, remaps, ignorePorts: newest.ignorePorts };
 }
 
-export type DrainView = Pick<InstanceView, "drained" | "movedClients">;
+/** A drain, or the evacuation at a shutdown. Its repetitions belong to it. */
+export interface HostDrain {
+  readonly id: string;
+  readonly remaps: ReadonlySet<string>;
+  readonly isShutdown: boolean;
+}
+
+/** Undefined from the start of a resume on. `own`: the instance's evacuations, oldest first. */
+export function hostDrainOf(own: readonly EvacuationRecord[]): HostDrain | undefined {
+  const records = notUndone(own).filter((one) => one.drain !== undefined || isOwnRequest(one));
+  const beginsAnew = ({ drain, moves }: EvacuationRecord): boolean =>
+    drain?.changedCordon === true || moves.some(({ adopted }) => !adopted);
+  const current = records.slice(Math.max(0, records.findLastIndex(beginsAnew)));
+  const [first] = current;
+  if (first === undefined || own.slice(-1).some((one) => one.undo && isOpen(one))) return undefined;
+  const remaps = new Set(current.flatMap(({ moves }) => moves.flatMap(({ remap }) => remap ?? [])));
+  return { id: first.id, remaps, isShutdown: current.at(-1)?.drain === undefined };
+}
+
+export type DrainView = Pick<InstanceView, "drained" | "movedClients" | "drainStatus">;
 
 export function drainViewOf(
   { isDrain, remaps, ignorePorts }: CurrentDrain,

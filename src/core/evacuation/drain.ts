@@ -182,6 +182,6 @@ function decisionOfOthers({ moves }: EvacuationPlan, facts: DrainFacts): string 
   return moved && `${moved.address} has moved on to ${facts.holderOf(moved.address)}`;
 }
 
-function isOwnRequest({ source, idempotencyKey }: EvacuationRecord): boolean {
+export function isOwnRequest({ source, idempotencyKey }: EvacuationRecord): boolean {
   return idempotencyKey.startsWith(ownKeyPrefix(source));
 }

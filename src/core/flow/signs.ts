@@ -17,6 +17,9 @@ export interface SocketProgress {
   readonly state?: string | undefined;
   /** Since the last segment with new data. */
   readonly dataAgoMs?: number;
+  /** Since data or an acknowledgement last arrived, and since data was last sent or received. */
+  readonly heardAgoMs?: number;
+  readonly silentMs?: number;
 }
 
 export interface Queues {

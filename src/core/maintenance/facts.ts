@@ -1,4 +1,5 @@
 /** What the verdicts know about a host of a pair or a cluster. An absent fact is no reason against the host. */
+import type { DrainStatus } from "../api/drain-status.ts";
 import type { ClientEvidence } from "../api/maintenance.ts";
 import type { Use } from "../api/use.ts";
 
@@ -37,6 +38,7 @@ export interface HostFacts {
   readonly uses?: readonly Use[] | undefined;
   /** For each address that its drain or its resume has moved. */
   readonly clients?: readonly ClientEvidence[] | undefined;
+  readonly drainStatus?: DrainStatus | undefined;
   /** It gets no addresses until it is resumed. */
   readonly isDrained?: boolean | undefined;
   /** Why its servers would not serve clients. */

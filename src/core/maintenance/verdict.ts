@@ -2,7 +2,9 @@
  * Decides whether a host may be switched off, and whether it is in service (SPEC V12, V13). The commands, their dry runs, the
  * status, the console and the API ask here, for pairs and for clusters. A new reason is an entry in one of the two lists.
  */
+
 import { type IgnorableCause, isIgnorable, type Reason, type Verdict } from "../api/maintenance.ts";
+import { hookNotice } from "./drain-news.ts";
 import type { HostFacts } from "./facts.ts";
 import { keptShardsNotice, noClientsNotice, offlineNotice, outageNotice } from "./notices.ts";
 import {
@@ -42,7 +44,7 @@ const switchOff: Question = {
     pendingClients,
     leavingShards,
   ],
-  notices: [outageNotice, keptShardsNotice, offlineNotice, noClientsNotice],
+  notices: [outageNotice, keptShardsNotice, offlineNotice, noClientsNotice, hookNotice],
 };
 
 const service: Question = {

@@ -51,6 +51,14 @@ export interface AgentState {
   readonly clientWatches?: readonly ClientWatch[];
   readonly visitWatches?: readonly VisitWatch[];
   readonly segments?: readonly SegmentRequest[];
+  readonly hostDrain?: HostDrainOrder;
+}
+
+/** The whole host drains, and its addresses have left it. */
+export interface HostDrainOrder {
+  readonly id: string;
+  /** The agent runs its drainHook, once for this id. */
+  readonly isHookDue: boolean;
 }
 
 export interface CheckRequest {

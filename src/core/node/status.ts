@@ -6,6 +6,7 @@
 import type { TroubleLists } from "../api/cause.ts";
 import type { CheckResult } from "../api/check.ts";
 import type { FlowGroups, SideCounts } from "../api/drain.ts";
+import type { DrainStatus } from "../api/drain-status.ts";
 import type { ErrorCode } from "../api/error.ts";
 import type { ChannelKind } from "../api/policy.ts";
 import type { Unreached } from "../api/reach.ts";
@@ -89,6 +90,8 @@ export interface NodeStatus extends TroubleLists {
   readonly links: readonly LinkReport[];
   readonly retired: readonly IpAddress[];
   readonly hooks?: readonly HookReport[];
+  /** Present while the state has `hostDrain`. */
+  readonly drainStatus?: DrainStatus;
   /** Absent if the agent cannot host a tracker. */
   readonly hosting?: HostingReport;
   /** Trackers do not know the newest connections, because the agent can't publish them. */

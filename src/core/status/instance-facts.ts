@@ -9,11 +9,12 @@ export interface ClusterLists extends DutyFacts, UseFacts {
 }
 
 export function factsOfInstance(instance: InstanceView, lists: ClusterLists): HostFacts {
-  const { name, cordoned, connected, movedClients } = instance;
+  const { name, cordoned, connected, movedClients, drainStatus } = instance;
   return {
     host: name,
     uses: usesOf(name, lists),
     clients: movedClients,
+    drainStatus,
     isDrained: cordoned,
     isOffline: !connected,
     uncovered: uncoveredBy(name, lists),

@@ -1,5 +1,5 @@
 /** The file in which a command tells the agent that this host wants to drain. */
-import { randomInt } from "node:crypto";
+import { randomInt, randomUUID } from "node:crypto";
 import { uptime } from "node:os";
 import { join } from "node:path";
 import { z } from "zod";
@@ -36,6 +36,8 @@ const drainRequestSchema = z.object({
   held: z.array(addressField),
   /** The agent asks whether the peers listen at these ports. */
   services: z.array(serviceSchema),
+  /** The agent runs its drainHook, once for this id. A repeated drain keeps the id. */
+  hookOrder: z.string().optional(),
 });
 
 export type Service = Readonly<z.infer<typeof serviceSchema>>;
@@ -91,6 +93,7 @@ export class DrainRequestFile {
       held: [...new Set([...(earlier?.phase === "leaving" ? earlier.held : []), ...held])],
       services: [...services],
       ...(earlier?.phase === "leaving" && earlier.outlastsBoot && { outlastsBoot: true }),
+      ...(earlier?.phase === "leaving" && earlier.hookOrder !== undefined && { hookOrder: earlier.hookOrder }),
     });
   }
 
@@ -104,6 +107,12 @@ export class DrainRequestFile {
   endQuestions(open: readonly Service[] = []): void {
     const drainRequest = this.read();
     if (drainRequest?.phase === "leaving") this.#write({ ...drainRequest, services: [...open] });
+  }
+
+  orderHook(): void {
+    const drainRequest = this.read();
+    if (drainRequest?.phase === "leaving" && drainRequest.hookOrder === undefined)
+      this.#write({ ...drainRequest, hookOrder: randomUUID() });
   }
 
   withdraw(): void {

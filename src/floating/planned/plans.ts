@@ -107,6 +107,10 @@ export class Plans {
     return this.#drainRequest?.phase === "leaving" ? this.#drainRequest.ticket : undefined;
   }
 
+  get hookOrder(): string | undefined {
+    return this.#drainRequest?.phase === "leaving" ? this.#drainRequest.hookOrder : undefined;
+  }
+
   /** What to ask the peers about. */
   get services(): readonly Service[] {
     return this.#clock.monotonicMs() - this.#requestedMs < askingMs ? (this.#drainRequest?.services ?? []) : [];

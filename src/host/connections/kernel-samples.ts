@@ -1,4 +1,5 @@
 /** Reads from the kernel how the connections of an address fare. A sample reads a limited number of them. */
+
 import type { IpAddress } from "../../core/flow/address.ts";
 import {
   type ConntrackRecord,
@@ -12,10 +13,11 @@ import { eachInSlices } from "../../runtime/slices.ts";
 import { openConntrack, streamConntrack } from "../kernel/conntrack/conntrack.ts";
 import { directRouting } from "../kernel/ipvs.ts";
 import { openSockDiag } from "../kernel/sockets/sock-diag.ts";
+import type { TcpSocket } from "../kernel/sockets/sock-diag-codec.ts";
 import { streamTcpProgress } from "../kernel/sockets/tcp-progress.ts";
 
 /** Connections of each kind in a sample. */
-const sampledMax = 1_000;
+export const sampledMax = 1_000;
 /** Sockets of the address that are searched for those with an external peer. */
 const socketsReadMax = 5_000;
 /** Steps in which the connection table is searched for translated connections: 10,240 entries. */
@@ -27,9 +29,9 @@ export async function sampleSockets(
   own: IpAddress,
   flowScope: FlowScope,
   signal: AbortSignal,
-): Promise<SocketProgress[]> {
+): Promise<(TcpSocket & SocketProgress)[]> {
   using netlink = openSockDiag();
-  const found: SocketProgress[] = [];
+  const found: (TcpSocket & SocketProgress)[] = [];
   const sockets = abandonable(
     streamTcpProgress(netlink, own),
     (read) => found.length >= sampledMax || read >= socketsReadMax,
@@ -42,13 +44,15 @@ export async function sampleSockets(
   return found;
 }
 
+type SampledEntry = TranslatedEntry & { readonly record: ConntrackRecord };
+
 export async function sampleEntries(
   own: IpAddress,
   flowScope: FlowScope,
   signal: AbortSignal,
-): Promise<TranslatedEntry[]> {
+): Promise<SampledEntry[]> {
   using netlink = openConntrack();
-  const found: TranslatedEntry[] = [];
+  const found: SampledEntry[] = [];
   // This host sees no acknowledgement of such a server.
   const isDirect = directRouting();
   const take = (records: Iterable<ConntrackRecord>) => {

@@ -16,7 +16,7 @@ import { type HostListener, listenersOfSockets, listensAt, type ServicePort } fr
 const firstFiles = 1_024;
 
 /** Returns a look-up of a socket's process. It reads all files only if the first ones of each process lack the socket. */
-function socketOwners(processes: readonly Process[]): (inode: number) => Process | undefined {
+export function socketOwners(processes: readonly Process[]): (inode: number) => Process | undefined {
   const owners = new Map<number, Process>();
   const passes = [firstFiles, Number.POSITIVE_INFINITY];
   return (wanted) => {

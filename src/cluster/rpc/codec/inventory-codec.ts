@@ -17,6 +17,7 @@ import type {
 import { addressesMax, addressesPerDeviceMax, nodesMax } from "../limits.ts";
 import { heldBackToProto, readHeldBack, readTroubles, troublesToProto } from "./cause-codec.ts";
 import { checksToProto, checkTextsOf, readChecks } from "./check-codec.ts";
+import { drainStatusToProto, readDrainStatus } from "./drain-status-codec.ts";
 import { decode, readAddress, readCount, readId, readList, readName, readText } from "./fields.ts";
 import { readServicePort } from "./port-codec.ts";
 import { readRemarks } from "./remap-codec.ts";
@@ -142,6 +143,7 @@ export function instanceToProto(view: InstanceView): InstanceMessage {
     coveredAddresses: [...(view.coveredAddresses ?? [])],
     cordoned: view.cordoned ?? false,
     drained: view.drained ?? false,
+    drainStatus: view.drainStatus && drainStatusToProto(view.drainStatus),
     movedClients: (view.movedClients ?? []).map((evidence) => ({ ...evidence, ports: [...evidence.ports] })),
   };
 }
@@ -167,6 +169,7 @@ export function instanceFromProto(message: InstanceMessage): Result<InstanceView
     }),
     ...(message.cordoned && { cordoned: true }),
     ...(message.drained && { drained: true }),
+    ...(message.drainStatus && { drainStatus: readDrainStatus(message.drainStatus) }),
     ...(message.movedClients.length > 0 && {
       movedClients: readList("moved_clients", message.movedClients, addressesMax, (one, field) => ({
         address: readAddress(`${field}.address`, one.address),

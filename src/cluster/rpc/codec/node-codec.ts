@@ -126,6 +126,7 @@ export function agentStateToProto(state: AgentState): AgentStateMessage {
     marks: state.barriers.map((barrier) => ({ ...barrier })),
     offline: state.offline ?? "",
     vacate: state.vacate ?? false,
+    hostDrain: state.hostDrain,
     discards: [...(state.discards ?? [])],
     proofs: (state.proofs ?? []).map(proofToProto),
     spares: [...(state.spares ?? [])],
@@ -238,6 +239,9 @@ function readAgentState(message: AgentStateMessage): AgentState {
     barriers: readBarrierRequests("marks", message.marks),
     ...(message.offline !== "" && { offline: readId("offline", message.offline) }),
     ...(message.vacate && { vacate: true }),
+    ...(message.hostDrain && {
+      hostDrain: { id: readId("host_drain.id", message.hostDrain.id), isHookDue: message.hostDrain.isHookDue },
+    }),
     ...(message.discards.length > 0 && {
       discards: readList("discards", message.discards, limits.addressesMax, (text, field) => readAddress(field, text)),
     }),

@@ -7,6 +7,7 @@ import { addressesMax, nodesMax, requestsMax } from "../limits.ts";
 import { readCheckResult } from "./check-codec.ts";
 import { claimReportToProto, readClaimReport } from "./claim-codec.ts";
 import { groupsToProto, readGroups, readSide, sideToProto } from "./drain-codec.ts";
+import { drainStatusToProto, readDrainStatus } from "./drain-status-codec.ts";
 import { readAddress, readList, readPresent, readText } from "./fields.ts";
 import { readServicePort } from "./port-codec.ts";
 import { readUnreached } from "./reach-codec.ts";
@@ -20,6 +21,7 @@ type Field =
   | "databases"
   | "bgpSessions"
   | "claims"
+  | "drainStatus"
   | "unreached"
   | "oldPathsInUse";
 
@@ -36,6 +38,7 @@ export function serviceReportsToProto(status: NodeStatus): Pick<proto.NodeStatus
     hosts: [...hosts],
     databases: [...(status.databases ?? [])],
     bgpSessions: status.bgpSessions,
+    drainStatus: status.drainStatus && drainStatusToProto(status.drainStatus),
     oldPathsInUse: [...(status.oldPathsInUse ?? [])],
     unreached: [...(status.unreached ?? [])],
     claims: (status.claims ?? []).map(claimReportToProto),
@@ -89,6 +92,7 @@ export function readServiceReports(message: proto.NodeStatus): Pick<NodeStatus, 
     ...(late && { latePorts: readList("listeners.late", late.ports, listenersMax, readServicePort) }),
     ...(databases.length > 0 && { databases }),
     ...(message.bgpSessions !== undefined && { bgpSessions: message.bgpSessions }),
+    ...(message.drainStatus && { drainStatus: readDrainStatus(message.drainStatus) }),
     ...(censuses.length > 0 && { censuses }),
     ...(sides.length > 0 && { sides }),
     ...(hosts.length > 0 && { hosts }),

@@ -243,6 +243,7 @@ export function decodeProgress(payload: Uint8Array): (TcpSocket & SocketProgress
   const info = socket && decodeAttributes(payload.subarray(answerBytes))?.bytes(attributeNumber.tcpInfo);
   if (socket === undefined || info === undefined || info.length < progressField.end) return undefined;
   const view = viewOf(info);
+  const dataAgoMs = view.getUint32(tcpInfoField.lastDataReceived, true);
   return Object.assign(socket, {
     unanswered: socket.unanswered ?? 0,
     bytes: view.getBigUint64(progressField.bytesAcked, true) + view.getBigUint64(progressField.bytesReceived, true),
@@ -250,7 +251,9 @@ export function decodeProgress(payload: Uint8Array): (TcpSocket & SocketProgress
     dataSegments: view.getUint32(progressField.dataSegments, true),
     unreadBytes: viewOf(payload).getUint32(answerField.unread, true),
     unsentBytes: viewOf(payload).getUint32(answerField.unsent, true),
-    dataAgoMs: view.getUint32(tcpInfoField.lastDataReceived, true),
+    dataAgoMs,
+    heardAgoMs: Math.min(dataAgoMs, view.getUint32(tcpInfoField.lastAckReceived, true)),
+    silentMs: Math.min(dataAgoMs, view.getUint32(tcpInfoField.lastDataSent, true)),
   });
 }
 

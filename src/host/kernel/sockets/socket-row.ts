@@ -147,6 +147,8 @@ export class SocketRow {
       unreadBytes: this.unreadBytes,
       unsentBytes: this.unsentBytes,
       dataAgoMs: this.#number(info + tcpInfoField.lastDataReceived),
+      heardAgoMs: this.idleMs,
+      silentMs: this.silentMs,
     });
   }
 

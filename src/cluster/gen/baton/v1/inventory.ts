@@ -181,6 +181,35 @@ export interface Instance {
   drained: boolean;
   /** For each address that its drain or its open resume has moved. */
   movedClients: MovedClients[];
+  /** What its agent says once the addresses of a drain have left. */
+  drainStatus: DrainStatus | undefined;
+}
+
+/** A draining host's hook, and the connections that stay. */
+export interface DrainStatus {
+  /**
+   * The command that the agent's configuration names as drainHook: "none", "waiting", "running", "done" or "failed".
+   * Read other words as "waiting".
+   */
+  hook: string;
+  /** Its exit code or signal, and the end of its output. */
+  hookMessage: string;
+  /** At most 8 ports, the one with the most connections first. Empty while the number of connections falls. */
+  held: HeldConnections[];
+  /** The host has more connections than `held` counts. */
+  isSample: boolean;
+}
+
+export interface HeldConnections {
+  /** Such as "tcp/443". */
+  port: string;
+  /** Empty: not known. */
+  program: string;
+  /** Connections that have carried data in the last ten seconds, and all UDP flows. */
+  busy: number;
+  idle: number;
+  /** Connections whose clients don't answer. */
+  vanished: number;
 }
 
 /** What the new clients of an address have met since it moved to `target`. */
@@ -1544,6 +1573,7 @@ function createBaseInstance(): Instance {
     troubleCauses: [],
     drained: false,
     movedClients: [],
+    drainStatus: undefined,
   };
 }
 
@@ -1599,6 +1629,9 @@ export const Instance: MessageFns<Instance> = {
     }
     for (const v of message.movedClients) {
       MovedClients.encode(v!, writer.uint32(330).fork()).join();
+    }
+    if (message.drainStatus !== undefined) {
+      DrainStatus.encode(message.drainStatus, writer.uint32(338).fork()).join();
     }
     return writer;
   },
@@ -1744,6 +1777,14 @@ export const Instance: MessageFns<Instance> = {
             message.movedClients.push(MovedClients.decode(reader, reader.uint32()));
             continue;
           }
+          case 42: {
+            if (tag !== 338) {
+              break;
+            }
+
+            message.drainStatus = DrainStatus.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1779,6 +1820,203 @@ export const Instance: MessageFns<Instance> = {
     message.troubleCauses = object.troubleCauses?.map((e) => e) || [];
     message.drained = object.drained ?? false;
     message.movedClients = object.movedClients?.map((e) => MovedClients.fromPartial(e)) || [];
+    message.drainStatus = (object.drainStatus !== undefined && object.drainStatus !== null)
+      ? DrainStatus.fromPartial(object.drainStatus)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseDrainStatus(): DrainStatus {
+  return { hook: "", hookMessage: "", held: [], isSample: false };
+}
+
+export const DrainStatus: MessageFns<DrainStatus> = {
+  encode(message: DrainStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.hook !== "") {
+      writer.uint32(10).string(message.hook);
+    }
+    if (message.hookMessage !== "") {
+      writer.uint32(18).string(message.hookMessage);
+    }
+    for (const v of message.held) {
+      HeldConnections.encode(v!, writer.uint32(26).fork()).join();
+    }
+    if (message.isSample !== false) {
+      writer.uint32(32).bool(message.isSample);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DrainStatus {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDrainStatus();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.hook = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.hookMessage = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.held.push(HeldConnections.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.isSample = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<DrainStatus>, I>>(base?: I): DrainStatus {
+    return DrainStatus.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<DrainStatus>, I>>(object: I): DrainStatus {
+    const message = createBaseDrainStatus();
+    message.hook = object.hook ?? "";
+    message.hookMessage = object.hookMessage ?? "";
+    message.held = object.held?.map((e) => HeldConnections.fromPartial(e)) || [];
+    message.isSample = object.isSample ?? false;
+    return message;
+  },
+};
+
+function createBaseHeldConnections(): HeldConnections {
+  return { port: "", program: "", busy: 0, idle: 0, vanished: 0 };
+}
+
+export const HeldConnections: MessageFns<HeldConnections> = {
+  encode(message: HeldConnections, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.port !== "") {
+      writer.uint32(10).string(message.port);
+    }
+    if (message.program !== "") {
+      writer.uint32(18).string(message.program);
+    }
+    if (message.busy !== 0) {
+      writer.uint32(24).uint32(message.busy);
+    }
+    if (message.idle !== 0) {
+      writer.uint32(32).uint32(message.idle);
+    }
+    if (message.vanished !== 0) {
+      writer.uint32(40).uint32(message.vanished);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): HeldConnections {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseHeldConnections();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.port = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.program = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.busy = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.idle = reader.uint32();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.vanished = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<HeldConnections>, I>>(base?: I): HeldConnections {
+    return HeldConnections.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<HeldConnections>, I>>(object: I): HeldConnections {
+    const message = createBaseHeldConnections();
+    message.port = object.port ?? "";
+    message.program = object.program ?? "";
+    message.busy = object.busy ?? 0;
+    message.idle = object.idle ?? 0;
+    message.vanished = object.vanished ?? 0;
     return message;
   },
 };

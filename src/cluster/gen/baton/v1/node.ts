@@ -18,6 +18,7 @@ import {
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
 import { BucketLayout } from "./flow.ts";
+import { DrainStatus } from "./inventory.ts";
 import { LookupOwnersRequest, LookupOwnersResponse } from "./owner.ts";
 import { Need, Unreached } from "./reach.ts";
 import {
@@ -513,6 +514,14 @@ export interface AgentState {
   clientWatches: ClientWatch[];
   segments: SegmentRequest[];
   visitWatches: VisitWatch[];
+  hostDrain: HostDrainOrder | undefined;
+}
+
+/** The whole host drains, and its addresses have left it. The agent reports `drain_status`. */
+export interface HostDrainOrder {
+  id: string;
+  /** The agent runs the command that its own configuration names as drainHook, once for each id. */
+  isHookDue: boolean;
 }
 
 /** Asks the holder of an address to have the clients of a lost owner reset, once for each id. It reports the id in `loads`. */
@@ -817,6 +826,10 @@ export interface NodeStatus {
   clients: ClientReport[];
   segments: SegmentReport[];
   visits: VisitReport[];
+  /** Present while the state has `host_drain`. */
+  drainStatus:
+    | DrainStatus
+    | undefined;
   /** Guarded and armed addresses, except those whose clients have not been heard for two seconds, despite keep-alive packets. */
   oldPathsInUse: string[];
   /** Of WatchOrder.needs and the NATS servers. Agents only; empty up to 0.6.0. */
@@ -4303,6 +4316,7 @@ function createBaseAgentState(): AgentState {
     clientWatches: [],
     segments: [],
     visitWatches: [],
+    hostDrain: undefined,
   };
 }
 
@@ -4352,6 +4366,9 @@ export const AgentState: MessageFns<AgentState> = {
     }
     for (const v of message.visitWatches) {
       VisitWatch.encode(v!, writer.uint32(442).fork()).join();
+    }
+    if (message.hostDrain !== undefined) {
+      HostDrainOrder.encode(message.hostDrain, writer.uint32(450).fork()).join();
     }
     return writer;
   },
@@ -4489,6 +4506,14 @@ export const AgentState: MessageFns<AgentState> = {
             message.visitWatches.push(VisitWatch.decode(reader, reader.uint32()));
             continue;
           }
+          case 56: {
+            if (tag !== 450) {
+              break;
+            }
+
+            message.hostDrain = HostDrainOrder.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4521,6 +4546,76 @@ export const AgentState: MessageFns<AgentState> = {
     message.clientWatches = object.clientWatches?.map((e) => ClientWatch.fromPartial(e)) || [];
     message.segments = object.segments?.map((e) => SegmentRequest.fromPartial(e)) || [];
     message.visitWatches = object.visitWatches?.map((e) => VisitWatch.fromPartial(e)) || [];
+    message.hostDrain = (object.hostDrain !== undefined && object.hostDrain !== null)
+      ? HostDrainOrder.fromPartial(object.hostDrain)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseHostDrainOrder(): HostDrainOrder {
+  return { id: "", isHookDue: false };
+}
+
+export const HostDrainOrder: MessageFns<HostDrainOrder> = {
+  encode(message: HostDrainOrder, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.isHookDue !== false) {
+      writer.uint32(16).bool(message.isHookDue);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): HostDrainOrder {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseHostDrainOrder();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.isHookDue = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<HostDrainOrder>, I>>(base?: I): HostDrainOrder {
+    return HostDrainOrder.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<HostDrainOrder>, I>>(object: I): HostDrainOrder {
+    const message = createBaseHostDrainOrder();
+    message.id = object.id ?? "";
+    message.isHookDue = object.isHookDue ?? false;
     return message;
   },
 };
@@ -6225,6 +6320,7 @@ function createBaseNodeStatus(): NodeStatus {
     clients: [],
     segments: [],
     visits: [],
+    drainStatus: undefined,
     oldPathsInUse: [],
     unreached: [],
   };
@@ -6327,6 +6423,9 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     }
     for (const v of message.visits) {
       VisitReport.encode(v!, writer.uint32(442).fork()).join();
+    }
+    if (message.drainStatus !== undefined) {
+      DrainStatus.encode(message.drainStatus, writer.uint32(450).fork()).join();
     }
     for (const v of message.oldPathsInUse) {
       writer.uint32(562).string(v!);
@@ -6598,6 +6697,14 @@ export const NodeStatus: MessageFns<NodeStatus> = {
             message.visits.push(VisitReport.decode(reader, reader.uint32()));
             continue;
           }
+          case 56: {
+            if (tag !== 450) {
+              break;
+            }
+
+            message.drainStatus = DrainStatus.decode(reader, reader.uint32());
+            continue;
+          }
           case 70: {
             if (tag !== 562) {
               break;
@@ -6672,6 +6779,9 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     message.clients = object.clients?.map((e) => ClientReport.fromPartial(e)) || [];
     message.segments = object.segments?.map((e) => SegmentReport.fromPartial(e)) || [];
     message.visits = object.visits?.map((e) => VisitReport.fromPartial(e)) || [];
+    message.drainStatus = (object.drainStatus !== undefined && object.drainStatus !== null)
+      ? DrainStatus.fromPartial(object.drainStatus)
+      : undefined;
     message.oldPathsInUse = object.oldPathsInUse?.map((e) => e) || [];
     message.unreached = object.unreached?.map((e) => Unreached.fromPartial(e)) || [];
     return message;

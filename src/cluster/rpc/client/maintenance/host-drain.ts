@@ -1,4 +1,5 @@
 /** The drain of a cluster's instance, until its host may be switched off (SPEC V14). The command, the library and gRPC run it. */
+
 import type { Cause } from "../../../../core/api/cause.ts";
 import { type Evacuation, movesIn } from "../../../../core/api/evacuation.ts";
 import {
@@ -7,6 +8,7 @@ import {
   type HostReport,
   type Verdict,
 } from "../../../../core/api/maintenance.ts";
+import { lateAdvice } from "../../../../core/maintenance/drain-news.ts";
 import { readOneOf } from "../../codec/fields.ts";
 import { type CallFailed, hasCause } from "../failover.ts";
 import { checked } from "../leader-calls.ts";
@@ -93,9 +95,7 @@ export class HostDrain {
 
   #limit(minMs: number, state = "the drain continues"): Bounds & Disposable {
     const cuts = this.#request.onDeadline === "cut";
-    const next = cuts
-      ? "baton status  says what is left"
-      : "wait longer, or reset the connections with --on-deadline cut";
+    const next = cuts ? "baton status  says what is left" : lateAdvice;
     const late = failureOf("NODE_TIMEOUT", { cause: "deadline", text: `the deadline has passed, and ${state}`, next });
     return this.steps.limit(Math.max(this.#endMs, this.#context.clock.monotonicMs() + minMs), late);
   }

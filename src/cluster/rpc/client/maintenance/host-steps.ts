@@ -1,4 +1,5 @@
 /** The steps that a drain and a resume share. They wait and act; src/core/maintenance decides. */
+import type { DrainStatus } from "../../../../core/api/drain-status.ts";
 import type { ErrorCode } from "../../../../core/api/error.ts";
 import {
   type DrainRequest,
@@ -31,6 +32,8 @@ export interface HostContext extends Bounds {
   readonly isInPair?: boolean;
   /** Learns of each new reason to wait. */
   readonly onWaiting?: (text: string) => void;
+  /** Learns regularly what the draining host says. */
+  readonly onStatus?: (status: DrainStatus | undefined) => void;
   /** Shows the remaps of an evacuation until they have reached the goal. */
   readonly show?: (id: string, goal: RemapGoal, signal: AbortSignal) => Promise<void>;
 }
@@ -145,7 +148,7 @@ export class HostSteps {
 
   /** Undoes the moves and throws if clients fail. */
   async expectNoHarm(bounds: Bounds): Promise<void> {
-    const harm = await this.#findHarm(bounds);
+    const harm = this.#harmAt(await this.instance(bounds));
     if (harm !== undefined) await this.#undo(harm);
   }
 
@@ -192,15 +195,16 @@ export class HostSteps {
     throw new Error(`the coordinator ended the watch of evacuation ${id} too early`);
   }
 
-  async #findHarm(bounds: Bounds): Promise<Reason | undefined> {
-    const { name, movedClients } = await this.instance(bounds);
+  #harmAt({ name, movedClients }: InstanceView): Reason | undefined {
     return reasonTo("undo", this.#question({ host: name, clients: movedClients }, this.#request.ignore));
   }
 
   async #untilHarm(bounds: Bounds): Promise<Reason> {
     for (;;) {
       await this.#context.clock.sleep(pollMs, bounds.signal);
-      const harm = await this.#findHarm(bounds);
+      const instance = await this.instance(bounds);
+      this.#context.onStatus?.(instance.drainStatus);
+      const harm = this.#harmAt(instance);
       if (harm !== undefined) return harm;
     }
   }

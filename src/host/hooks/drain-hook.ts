@@ -1,0 +1,100 @@
+/**
+ * Runs the command that makes this host's servers let their clients go, once for each drain (SPEC V32).
+ *
+ * The leader orders that for a cluster's addresses, and the drain's command for floating ones. An order is only an id. The start is
+ * recorded before the command runs, so an agent that restarts does not run it twice.
+ */
+import { join } from "node:path";
+import { z } from "zod";
+import { type DrainHookReport, drainHookStates } from "../../core/api/drain-status.ts";
+import { ordersToFollow, type Side } from "../../core/maintenance/drain-hook.ts";
+import { readBootFile, writeBootFile } from "../../runtime/boot-file.ts";
+import type { Logger } from "../../runtime/log.ts";
+import { failedHook, type Hook, runHook } from "./run.ts";
+
+export interface DrainHookSettings {
+  readonly name: string;
+  readonly stateDirectory: string;
+  readonly drainHook?: Hook | undefined;
+}
+
+const runSchema = z.object({
+  orders: z.array(z.string()).readonly(),
+  state: z.enum(drainHookStates),
+  message: z.string(),
+});
+type Run = z.infer<typeof runSchema>;
+
+export const drainHookFile = ({ stateDirectory }: Pick<DrainHookSettings, "stateDirectory">): string =>
+  join(stateDirectory, "drain-hook.json");
+
+/** For a command on the agent's host. */
+export function readDrainHook(settings: DrainHookSettings, order: string | undefined): DrainHookReport {
+  return reportOf(settings, readRun(settings), order);
+}
+
+export class DrainHook implements Disposable {
+  readonly #settings: DrainHookSettings;
+  readonly #log: Pick<Logger, "info" | "warn" | "error">;
+  readonly #closed = new AbortController();
+  #run: Run | undefined;
+
+  constructor(settings: DrainHookSettings, log: Pick<Logger, "info" | "warn" | "error">) {
+    this.#settings = settings;
+    this.#log = log;
+    this.#run = readRun(settings);
+    if (this.#run?.state === "running")
+      this.#note({ ...this.#run, state: "failed", message: "the agent restarted while the command was running" });
+  }
+
+  /** Starts the command if it is due. Call it regularly, with one side for each kind of address that the agent serves. */
+  follow(sides: () => readonly Side[]): void {
+    const { drainHook } = this.#settings;
+    if (drainHook === undefined || this.#run?.state === "running" || this.#closed.signal.aborted) return;
+    const orders = ordersToFollow(sides(), this.#run?.orders ?? []);
+    if (orders.length > 0) void this.#execute(drainHook, orders);
+  }
+
+  reportOf(order: string): DrainHookReport {
+    return reportOf(this.#settings, this.#run, order);
+  }
+
+  /** Kills a running command, because nobody would enforce its time limit. */
+  [Symbol.dispose](): void {
+    this.#closed.abort();
+  }
+
+  async #execute(hook: Hook, orders: readonly string[]): Promise<void> {
+    const { signal } = this.#closed;
+    this.#note({ orders, state: "running", message: "" });
+    this.#log.info({ command: hook.command }, "running the drainHook");
+    const report = await runHook(hook, { BATON_INSTANCE: this.#settings.name }, signal).catch(failedHook);
+    if (signal.aborted) return;
+    const isDone = report.outcome === "done";
+    this.#log[isDone ? "info" : "warn"](report, isDone ? "the drainHook has ended" : "the drainHook has failed");
+    this.#note({ orders, state: isDone ? "done" : "failed", message: report.message.replaceAll(/\p{Cc}+/gu, " ") });
+  }
+
+  #note(run: Run): void {
+    this.#run = run;
+    try {
+      writeBootFile(drainHookFile(this.#settings), `${JSON.stringify(run)}\n`);
+    } catch (error) {
+      this.#log.error({ error }, "could not record the drainHook, so it may run again after a restart of the agent");
+    }
+  }
+}
+
+function reportOf({ drainHook }: DrainHookSettings, run: Run | undefined, order: string | undefined): DrainHookReport {
+  if (order !== undefined && run?.orders.includes(order)) return { state: run.state, message: run.message };
+  return { state: drainHook === undefined ? "none" : "waiting", message: "" };
+}
+
+function readRun(settings: DrainHookSettings): Run | undefined {
+  try {
+    const text = readBootFile(drainHookFile(settings));
+    return text === undefined ? undefined : runSchema.parse(JSON.parse(text));
+  } catch {
+    return undefined;
+  }
+}
