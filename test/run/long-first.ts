@@ -11,6 +11,7 @@ export const smallAndLong: readonly string[] = [
   "test/system/basic/floating-liveness.test.ts",
   "test/system/edges/edges.test.ts",
   "test/system/floating/comparison.test.ts",
+  "test/system/keep-alive/rolling-upgrade.test.ts",
   "test/system/maintenance/reboots.test.ts",
   "test/system/operations/backup.test.ts",
   "test/system/operations/upgrade.test.ts",

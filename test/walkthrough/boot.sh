@@ -1,7 +1,7 @@
 #!/bin/sh
-# Boots Debian in a container, until standard input ends:  boot.sh ROOT SHARE NETWORK_NAMESPACE HOST_NAME
+# Boots Debian in a container, until standard input ends:  boot.sh ROOT SHARE NETWORK_NAMESPACE HOST_NAME [CHECKOUT]
 # Prints the id of its first process. Needs a mount namespace of its own. ROOT does not change; SHARE appears as /share.
-# A ROOT without programs gets this machine's /usr.
+# A ROOT without programs gets this machine's /usr. CHECKOUT appears as /opt/baton.
 set -eu
 touch "$2/$4.net"
 mount --bind "/run/netns/$3" "$2/$4.net"
@@ -10,6 +10,7 @@ mkdir /run/upper /run/work /run/root
 mount -t overlay overlay -o "lowerdir=$1,upperdir=/run/upper,workdir=/run/work" /run/root
 echo "$4" >/run/root/etc/hostname
 [ -d "$1/usr/bin" ] || mount --bind -o ro /usr /run/root/usr
+[ -z "${5:-}" ] || mount --bind -o ro "$5" /run/root/opt/baton
 
 # Each systemd needs a control group of its own.
 groups=$(awk -v name="$3" '$3 == "cgroup2" || $4 ~ /name=systemd/ { print $2 "/" name }' /proc/mounts)

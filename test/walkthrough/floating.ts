@@ -1,5 +1,5 @@
 /** The commands of docs/floating.md. test/soak/debian/debian-floating.test.ts types them at lb1, between keepalived's moves. */
-import { retry, run, type Step } from "./step.ts";
+import { exits, retry, run, type Step, shown } from "./step.ts";
 
 const isFree = /^This host is free\.$/m;
 
@@ -23,4 +23,14 @@ export const draining = {
   resume: run("baton floating resume", /^This host may hold its addresses again\.$/m),
   on: run("baton drain-at-shutdown 5m", drainsAtShutdown),
   off: run("baton drain-at-shutdown off", /^This host does not drain at shutdown\.$/m),
+} as const satisfies Record<string, Step>;
+
+/** test/soak/drains/recipes.test.ts types these. */
+export const keepAlive = {
+  drainInVain: shown("docs/keep-alive.md", exits(1, run("baton drain --deadline 25s", /haproxy holds/))),
+  restart: run("systemctl restart baton-agent"),
+  drain: shown(
+    "docs/keep-alive.md",
+    run("baton drain", /^The drainHook of this host has run\.$.*^This host is free\.$/ms),
+  ),
 } as const satisfies Record<string, Step>;

@@ -22,6 +22,8 @@ interface Files {
   readonly root: string;
   /** The working directory of all hosts. */
   readonly share: string;
+  /** Appears as /opt/baton. */
+  readonly checkout?: string;
 }
 
 export async function performOnHosts(
@@ -61,8 +63,11 @@ export async function debianWith(name: string, suite: string, further: string): 
   return root;
 }
 
-export async function boot({ root, share }: Files, host: Pick<Host, "name" | "namespace">): Promise<Terminal> {
-  const script = [join(import.meta.dirname, "boot.sh"), root, share, host.namespace, host.name];
+export async function boot(
+  { root, share, checkout = "" }: Files,
+  host: Pick<Host, "name" | "namespace">,
+): Promise<Terminal> {
+  const script = [join(import.meta.dirname, "boot.sh"), root, share, host.namespace, host.name, checkout];
   const container = spawn("unshare", ["--mount", "sh", ...script], { stdio: ["pipe", "pipe", "inherit"] });
   const ended = once(container, "exit");
   onTestFinished(async () => {

@@ -85,10 +85,18 @@ export class ClusterSite extends Site {
     return this.#runAsOperator(join(repositoryRoot, "bin/baton"), ...args);
   }
 
-  #runAsOperator(...command: readonly string[]): Promise<Outcome> {
+  /** Runs its further arguments on the control host. */
+  get asOperator(): string[] {
+    return [...this.inside("coordinator1"), "env", this.#endpoint];
+  }
+
+  get #endpoint(): string {
     const { plan, directory } = this.lab.fixture.lab;
-    const endpoint = `BATON_ENDPOINT=${outsideEndpoints(plan, directory).join(",")}`;
-    return this.run("coordinator1", "env", endpoint, ...command);
+    return `BATON_ENDPOINT=${outsideEndpoints(plan, directory).join(",")}`;
+  }
+
+  #runAsOperator(...command: readonly string[]): Promise<Outcome> {
+    return this.run("coordinator1", "env", this.#endpoint, ...command);
   }
 
   holder(): Promise<string | undefined> {

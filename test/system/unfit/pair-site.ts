@@ -14,10 +14,11 @@ export class PairSite extends Site {
   readonly clientsNetwork = "10.0.2.0/24";
   readonly stranger = "near";
 
-  static async start(): Promise<PairSite> {
+  /** `options`: of `baton floating add`. */
+  static async start(...options: readonly string[]): Promise<PairSite> {
     const site = new PairSite();
     for (const host of site.lan.hosts) site.startKeepalived(host);
-    await site.lan.install();
+    await site.lan.install(...options);
     await site.lan.untilHeldBy("lb1");
     return site;
   }

@@ -5,7 +5,7 @@ import { describe, expect, it } from "vitest";
 import { repositoryRoot } from "../../check/files.ts";
 import { building } from "../../walkthrough/building.ts";
 import { composing } from "../../walkthrough/composing.ts";
-import { draining, floating } from "../../walkthrough/floating.ts";
+import { draining, floating, keepAlive } from "../../walkthrough/floating.ts";
 import { installing } from "../../walkthrough/installing.ts";
 import { measuring } from "../../walkthrough/measuring.ts";
 import { firstSteps, operating, pairSteps } from "../../walkthrough/operating.ts";
@@ -138,6 +138,7 @@ const steps = [
   Object.values(floating),
   Object.values(packages),
   Object.values(draining),
+  Object.values(keepAlive),
   ...Object.values(serving).map(({ steps }) => steps),
   ...[tutorials, operating, building, installing, measuring].flatMap((all) => Object.values(all)),
 ].flat();

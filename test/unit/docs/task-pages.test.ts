@@ -6,7 +6,18 @@ import { type Page, pageAt, proseOf } from "./pages.ts";
 const taskPages = [
   ...["tutorial-pair", "tutorial-cluster", "installing", "floating", "kubernetes"],
   ...["lan", "edges", "routed", "aws", "openstack", "hetzner", "gateways", "by-hand", "high-availability"],
-  ...["drain", "remaps", "gradual", "failover", "fleet", "autoscaling", "aws-resize", "backup", "console"],
+  ...[
+    "drain",
+    "keep-alive",
+    "remaps",
+    "gradual",
+    "failover",
+    "fleet",
+    "autoscaling",
+    "aws-resize",
+    "backup",
+    "console",
+  ],
   ...["events", "logs", "subscribers", "security", "containers", "drivers"],
 ];
 /** These show the output of a program, or link to that of `baton status`. */

@@ -2,7 +2,7 @@
 
 import { expect, test } from "vitest";
 import { drainToProto, readDrainOrder } from "../../../../src/cluster/rpc/codec/evacuation-codec.ts";
-import type { DrainRequest } from "../../../../src/core/api/evacuation.ts";
+import { type DrainRequest, ownKeyPrefix } from "../../../../src/core/api/evacuation.ts";
 import type { Port } from "../../../../src/core/flow/port.ts";
 import type { TryOutcome, TryQuery } from "../../../../src/core/serving/tries.ts";
 import { ip, publicA } from "../../../support/fake-cluster.ts";
@@ -266,4 +266,54 @@ test("a resume with the key of its drain is refused", async () => {
   const cluster = await serving();
   await drain(cluster, { idempotencyKey: "upgrade" });
   expect(await drain(cluster, { idempotencyKey: "upgrade", resume: true })).toContain("was already used");
+});
+
+const hookOrderAt = (cluster: SimulatedCluster, name: string): string | undefined => {
+  const order = cluster.node(name).agentState?.hostDrain;
+  return order?.isHookDue ? order.id : undefined;
+};
+
+test("the leader orders one hook for all addresses and repetitions of a drain, and none for a resume (V32)", async () => {
+  const cluster = await serving({ "vm-c": [] });
+  cluster.node("vm-a").open(publicA, 1);
+  await drain(cluster);
+  const first = hookOrderAt(cluster, "vm-a");
+  expect(first).toBeDefined();
+  await drain(cluster);
+  expect(hookOrderAt(cluster, "vm-a")).toBe(first);
+  cluster.node("vm-a").close(publicA);
+  await cluster.clock.advance(15_000);
+  cluster.node("vm-b").open(publicA, 1);
+  await drain(cluster, { resume: true });
+  expect([hookOrderAt(cluster, "vm-a"), hookOrderAt(cluster, "vm-b")]).toEqual([undefined, undefined]);
+  expect(await drain(cluster, { source: "vm-b" })).toBe("started");
+  expect(hookOrderAt(cluster, "vm-b")).toBeDefined();
+  await drain(cluster, { source: "vm-b", resume: true });
+  cluster.node("vm-a").open(publicA, 1);
+  await drain(cluster);
+  expect([undefined, first]).not.toContain(hookOrderAt(cluster, "vm-a"));
+});
+
+test("the hook waits for the drain's checks (V32)", async () => {
+  const cluster = await serving({ "vm-c": [] });
+  cluster.node("vm-a").open(publicA, 1);
+  await answerTo(cluster, (leader) => leader.evacuations.start(orderOf({ policy: { checks: ["tcp:443"] } })));
+  await cluster.clock.until("the move", () => cluster.node("vm-a").agentState?.hostDrain !== undefined);
+  Object.assign(cluster.node("vm-b"), { failsChecks: true }).report();
+  await cluster.clock.advance(30_000);
+  expect(hookOrderAt(cluster, "vm-a")).toBeUndefined();
+  Object.assign(cluster.node("vm-b"), { failsChecks: false }).report();
+  await cluster.clock.advance(12_000);
+  expect(hookOrderAt(cluster, "vm-a")).toBeDefined();
+});
+
+test.each([
+  ["a shutdown", `${ownKeyPrefix("vm-a")}key`, true],
+  ["an operator's evacuation", "key", false],
+])("%s orders the hook at once, or never (V32)", async (_what, idempotencyKey, isOrdered) => {
+  const cluster = await serving();
+  cluster.node("vm-a").open(publicA, 1);
+  await cluster.ask((leader) => leader.evacuations.start(evacuationOrder({ idempotencyKey })));
+  await cluster.clock.advance(isOrdered ? 5_000 : 30_000);
+  expect(hookOrderAt(cluster, "vm-a") !== undefined).toBe(isOrdered);
 });

@@ -1,0 +1,71 @@
+/** The command that lets a draining host's clients go, with real processes. */
+import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import pino from "pino";
+import { describe, expect, onTestFinished, test } from "vitest";
+import { DrainHook, readDrainHook } from "../../../src/host/hooks/drain-hook.ts";
+
+function hostWith(script: string, timeoutMs = 30_000) {
+  const stateDirectory = mkdtempSync(join(tmpdir(), "baton-hook-"));
+  onTestFinished(() => rmSync(stateDirectory, { recursive: true }));
+  const file = join(stateDirectory, "runs");
+  const command = ["sh", "-c", `echo $BATON_INSTANCE >>${file}; ${script}`];
+  const settings = { name: "vm-a", stateDirectory, drainHook: { command, timeoutMs } };
+  return {
+    settings,
+    runs: () => (existsSync(file) ? readFileSync(file, "utf8") : ""),
+    start: (more = {}) => new DrainHook({ ...settings, ...more }, pino({ level: "silent" })),
+  };
+}
+
+const order = (hook: DrainHook, id: string): void =>
+  hook.follow(() => [{ order: id, holdsAddress: false, hasConnections: true }]);
+const untilState = (hook: DrainHook, id: string, state: string): Promise<void> =>
+  expect.poll(() => hook.reportOf(id).state, { timeout: 20_000 }).toBe(state);
+
+describe("the hook of a drain (V32)", () => {
+  test("runs once for each order, also across a restart, and a command reads its outcome", async () => {
+    const host = hostWith("true");
+    using first = host.start();
+    expect(first.reportOf("a").state).toBe("waiting");
+    order(first, "a");
+    order(first, "a");
+    await untilState(first, "a", "done");
+    using second = host.start();
+    order(second, "a");
+    expect([second.reportOf("a").state, readDrainHook(host.settings, "a").state]).toEqual(["done", "done"]);
+    order(second, "b");
+    await untilState(second, "b", "done");
+    expect(host.runs()).toBe("vm-a\nvm-a\n");
+  });
+
+  test("runs nothing unless it is configured", () => {
+    using hook = hostWith("true").start({ drainHook: undefined });
+    order(hook, "a");
+    expect(hook.reportOf("a").state).toBe("none");
+  });
+
+  test.each([
+    ["printf 'no\\r\\nunit\\n' >&2; exit 5", 30_000, {}, /^exit code 5: no unit$/],
+    ["sleep 60", 100, {}, /^did not finish within 100 ms/],
+    ["", 30_000, { drainHook: { command: ["systemctl reload nginx"], timeoutMs: 100 } }, /ENOENT/],
+  ])("reports the failure of `%s`", async (script, timeoutMs, more, message) => {
+    using hook = hostWith(script, timeoutMs).start(more);
+    order(hook, "a");
+    await untilState(hook, "a", "failed");
+    expect(hook.reportOf("a").message).toMatch(message);
+  });
+
+  test("is not repeated by an agent that has stopped while it ran", async () => {
+    const host = hostWith("sleep 60");
+    {
+      using first = host.start();
+      order(first, "a");
+      await expect.poll(host.runs, { timeout: 20_000 }).not.toBe("");
+    }
+    using second = host.start();
+    order(second, "a");
+    expect(second.reportOf("a")).toEqual({ state: "failed", message: expect.stringContaining("restarted") });
+  });
+});
