@@ -27,6 +27,7 @@ export interface HostConfig
     FloatingConfig,
     "name" | "stateDirectory" | "mover" | "floating" | "tryPorts" | "checks" | "announcementsPerSecond" | "drainHook"
   > {
+  readonly udpIdleMs?: number;
   readonly isInCluster: boolean;
   /** `floating`, with the removed addresses and peers that still drain. */
   readonly served: readonly FloatingAddress[];
@@ -40,6 +41,7 @@ export async function schemaOf(isInCluster: boolean): Promise<
       "name" | "stateDirectory" | "mover" | "tryPorts" | "checks" | "announcementsPerSecond" | "drainHook"
     > & {
       readonly floating?: FloatingConfig["floating"] | undefined;
+      readonly udpIdleMs: number;
     }
   >
 > {
@@ -64,6 +66,7 @@ export async function readFloating(options: FloatingOptions): Promise<HostConfig
     checks,
     drainHook: loaded.value.drainHook,
     announcementsPerSecond: loaded.value.announcementsPerSecond,
+    udpIdleMs: loaded.value.udpIdleMs,
     floating,
     served: union(floating, files.withoutForced(files.read()?.served ?? [])),
     isInCluster,
