@@ -1,10 +1,22 @@
 /** Names the program that has a connection open. It also works for the packaged agent, which may not see other processes' files. */
+import { basename } from "node:path";
 import type { IpAddress } from "../../core/flow/address.ts";
 import { openConntrack } from "../kernel/conntrack/conntrack.ts";
-import { cgroupOf, listProcesses, networkIdOf, socketInodesOf, uidOf } from "../kernel/processes.ts";
+import {
+  cgroupOf,
+  commandLineOf,
+  listProcesses,
+  networkIdOf,
+  type Process,
+  socketInodesOf,
+  uidOf,
+} from "../kernel/processes.ts";
 import { listTcpListeners, listUdpListeners, openSockDiag, type TcpListener } from "../kernel/sockets/sock-diag.ts";
 import { readListenerPrograms, socketOwners } from "./listener-programs.ts";
 import { listensAt, listListeners, type ServicePort } from "./listeners.ts";
+
+/** As in /proc/PID/comm. */
+const nameCharactersMax = 15;
 
 type OwnedSocket = Pick<TcpListener, "inode" | "uid" | "cgroup">;
 
@@ -40,18 +52,19 @@ function programOfSocket({ inode, uid, cgroup }: OwnedSocket): string {
   const network = networkIdOf("self");
   const processes = listProcesses().filter(({ pid }) => networkIdOf(pid) === network);
   const owner = socketOwners(processes)(inode);
-  if (owner !== undefined) return owner.program;
+  if (owner !== undefined) return nameOf(owner);
   const hidden = processes.filter(({ pid }) => socketInodesOf(pid, 1) === undefined);
   const ofGroup = hidden.filter(({ pid }) => cgroup !== undefined && cgroupOf(pid) === cgroup);
   const ofUser = (ofGroup.length > 0 ? ofGroup : hidden).filter(({ pid }) => uidOf(pid) === uid);
   // A server may have changed its user after it opened the socket.
-  const [name = "", ...others] = new Set((ofUser.length > 0 ? ofUser : ofGroup).map(({ program }) => program));
+  const [name = "", ...others] = new Set((ofUser.length > 0 ? ofUser : ofGroup).map(nameOf));
   return others.length === 0 ? name : "";
 }
 
 function programBehind(target: ServicePort): string {
   const listener = { ...target, via: "dnat", target: target.address, targetPort: target.port } as const;
-  return readListenerPrograms()(listener)?.program ?? `the server at ${target.address}`;
+  const owner = readListenerPrograms()(listener);
+  return owner === undefined ? `the server at ${target.address}` : nameOf(owner);
 }
 
 function programOfDatagrams({ address, port }: Omit<ServicePort, "protocol">): string {
@@ -66,4 +79,11 @@ function programOfDatagrams({ address, port }: Omit<ServicePort, "protocol">): s
     found.some((each) => each.via === "socket" && each.inode === inode),
   );
   return socket === undefined ? "" : programOfSocket(socket);
+}
+
+/** Node.js 24 gives its process the name of its first thread. */
+function nameOf({ pid, program }: Process): string {
+  return program === "MainThread"
+    ? basename(commandLineOf(pid).split(" ")[0] ?? "").slice(0, nameCharactersMax)
+    : program;
 }

@@ -1,6 +1,6 @@
 /** The recipes of docs/keep-alive.md in a pair. The draining host is a container with this machine's systemd, Debian's units and baton's. */
 import { execFileSync } from "node:child_process";
-import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { repositoryRoot } from "../../check/files.ts";
@@ -137,7 +137,7 @@ test("each recipe ends a drain under systemd without a failed request, also at s
     const asAgent = "setpriv --bounding-set -all,+net_admin,+net_raw /opt/baton/bin/node";
     const script = "/opt/baton/test/soak/drains/program.script.ts";
     await perform(run(`${asAgent} ${script} ${lan.address}`, new RegExp(`^${recipe.program}$`)));
-    if (recipe === haproxy) await perform(keepAlive.drainInVain);
+    if (recipe === haproxy) await perform(keepAlive.drainInVain, run("baton resume"));
     await perform(
       ...configure(recipe.hook),
       recipe === haproxy ? keepAlive.drain : { ...keepAlive.drain, shownAt: [] },
@@ -151,10 +151,16 @@ test("each recipe ends a drain under systemd without a failed request, also at s
 
   const busy = await serve(haproxy);
   await perform(...configure("USR2, haproxy"), run("baton drain-at-shutdown 1m"), retry("baton floating", / ok$/m));
+  const reload = "[Service]\nExecStop=-sh -c 'systemctl reload haproxy >/share/reload.txt 2>&1'\n";
+  await perform(
+    write("/etc/systemd/system/baton-shutdown.service.d/reload.conf", reload),
+    run("systemctl daemon-reload"),
+  );
   // The shell ends first, because systemd would wait for it.
   await perform(run('systemd-run sh -c "tail --pid=$$ -s 0.1 -f /dev/null; systemctl poweroff"'));
   await expect(perform(run("exit"))).rejects.toThrow("the shell has ended");
   await until("the shutdown", withinMs, () => lan.sh("lb1", `ss -Hltn sport = ${ports.http1}`) === "");
   await busy.untilServedBy("lb2", answersInRow);
   expect(busy.failures).toEqual([]);
+  expect(readFileSync(join(lan.directory("share"), "reload.txt"), "utf8")).toContain("is destructive");
 });
