@@ -25,7 +25,7 @@ export const agentFile = ({ directory }: FloatingOptions): string => configFile(
 export interface HostConfig
   extends Pick<
     FloatingConfig,
-    "name" | "stateDirectory" | "mover" | "floating" | "tryPorts" | "checks" | "announcementsPerSecond"
+    "name" | "stateDirectory" | "mover" | "floating" | "tryPorts" | "checks" | "announcementsPerSecond" | "drainHook"
   > {
   readonly udpIdleMs?: number;
   readonly isInCluster: boolean;
@@ -36,7 +36,10 @@ export interface HostConfig
 /** The schema that the agent reads this host's file with. */
 export async function schemaOf(isInCluster: boolean): Promise<
   z.ZodType<
-    Pick<HostConfig, "name" | "stateDirectory" | "mover" | "tryPorts" | "checks" | "announcementsPerSecond"> & {
+    Pick<
+      HostConfig,
+      "name" | "stateDirectory" | "mover" | "tryPorts" | "checks" | "announcementsPerSecond" | "drainHook"
+    > & {
       readonly floating?: FloatingConfig["floating"] | undefined;
       readonly udpIdleMs: number;
     }
@@ -61,6 +64,7 @@ export async function readFloating(options: FloatingOptions): Promise<HostConfig
     mover,
     tryPorts,
     checks,
+    drainHook: loaded.value.drainHook,
     announcementsPerSecond: loaded.value.announcementsPerSecond,
     udpIdleMs: loaded.value.udpIdleMs,
     floating,
