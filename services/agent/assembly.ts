@@ -210,6 +210,7 @@ function openAgent(
 function ownConnectionsOf({ kernel }: Surroundings, listings: HostListings): OwnConnections {
   return new OwnConnections({
     kernel,
+    share: (addresses) => listings.share(addresses),
     sweepEntries: (address) => listings.sweepEntries(address),
     boundPorts: () => listings.boundPorts(),
     sockets: (address) => listings.sockets(address),

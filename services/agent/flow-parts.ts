@@ -22,9 +22,9 @@ import { EndWatch } from "../../src/host/connections/end-watch.ts";
 import { IpvsEntries } from "../../src/host/connections/ipvs-entries.ts";
 import { KernelConnections } from "../../src/host/connections/kernel-connections.ts";
 import { eachEntry, sampleEntries, sampleSockets } from "../../src/host/connections/kernel-samples.ts";
-import { externalActivity } from "../../src/host/connections/open-connections.ts";
 import { ProgressWatch } from "../../src/host/connections/progress-watch.ts";
 import { sendSampleKeepAlives } from "../../src/host/connections/sample-keep-alives.ts";
+import { externalActivity } from "../../src/host/connections/socket-activity.ts";
 import { TranslatedResets } from "../../src/host/connections/translated-resets.ts";
 import { muteSockets } from "../../src/host/dataplane/agent/flow-sets.ts";
 import { cutMark, segmentMark } from "../../src/host/dataplane/nft/mark.ts";
@@ -36,9 +36,9 @@ import {
   setConntrackMark,
 } from "../../src/host/kernel/conntrack/conntrack.ts";
 import { directRouting } from "../../src/host/kernel/ipvs.ts";
+import { SharedListings } from "../../src/host/kernel/shared-listings.ts";
 import { RawIpSocket } from "../../src/host/kernel/sockets/raw-socket.ts";
-import { openSockDiag } from "../../src/host/kernel/sockets/sock-diag.ts";
-import { countTcpSockets, listTcpActivity } from "../../src/host/kernel/sockets/tcp-activity.ts";
+import { countTcpSockets } from "../../src/host/kernel/sockets/socket-count.ts";
 import { systemClock } from "../../src/runtime/clock.ts";
 import { connectionHost } from "./connection-host.ts";
 import { trackingOf } from "./kernel-events.ts";
@@ -48,6 +48,8 @@ import type { Surroundings } from "./surroundings.ts";
 export interface Flows {
   readonly trackers: TrackerClient;
   readonly listings: HostListings;
+  /** For the counts of the drains. */
+  readonly drainListings: SharedListings;
   readonly flowEvents: FlowEvents;
   readonly observer: FlowObserver;
   readonly ipvsEntries: IpvsEntries;
@@ -83,7 +85,8 @@ export function openFlows(
   const flowEvents = openFlowEvents({ onClientEnded, listings, listed, trackers, config, boot, host, log }, resources);
   const { observer, connections } = flowEvents;
   const ipvsEntries = resources.use(new IpvsEntries(kernel, systemClock, log));
-  const datagrams = resources.use(new DatagramFlows(kernel, observer, ipvsEntries));
+  const drainListings = new SharedListings();
+  const datagrams = resources.use(new DatagramFlows(kernel, observer, ipvsEntries, drainListings));
   const unknownPackets = new UnknownPackets({
     lookup: (keys, signal) => trackers.lookup(keys, [], { signal }),
     kernel,
@@ -99,6 +102,7 @@ export function openFlows(
     ownersOf: (keys) => ownedFlows(keys, owned),
     trackers,
     listings,
+    drainListings,
     flowEvents,
     observer,
     ipvsEntries,
@@ -124,22 +128,21 @@ export function watchOldPaths({ kernel, log }: Surroundings, resources: AsyncDis
 
 export function watchDrains(
   { config, kernel, log }: Surroundings,
-  { trackers, listings, observer, datagrams, translatedResets }: Flows,
+  { trackers, listings, drainListings, observer, datagrams, translatedResets }: Flows,
   { resets, onCounted }: { readonly resets: boolean; onCounted(): void },
   resources: AsyncDisposableStack,
 ): { readonly drainWatch: DrainWatch; readonly progressWatch: ProgressWatch } {
   const lookup = (keys: readonly FlowKey[], signal: AbortSignal) => trackers.lookup(keys, [], { signal });
-  const diag = resources.use(openSockDiag());
   const silence = new SilenceWatch({
-    activity: (address, state) =>
-      externalActivity(listTcpActivity(diag, address.private), servedAddress(address, state)),
+    activity: (addresses, state) => externalActivity(addresses.map((address) => servedAddress(address, state))),
     sockets: countTcpSockets,
     clock: systemClock,
     log,
   });
   const closed = resources.adopt(new AbortController(), (end) => end.abort(new Error("the agent is stopping")));
   const drainWatch = new DrainWatch({
-    connections: resources.use(new KernelConnections(kernel.marks)),
+    connections: resources.use(new KernelConnections(kernel.marks, drainListings)),
+    listings: drainListings,
     datagrams,
     superseded: new SupersededSockets({ instance: config.name, lookup, clock: systemClock, log }),
     silence: resources.use(silence),
@@ -159,8 +162,10 @@ export function watchDrains(
     clock: systemClock,
     log,
   });
+  const samples = new SharedListings();
   const progressWatch = new ProgressWatch({
-    sockets: sampleSockets,
+    share: (addresses) => samples.share(addresses),
+    sockets: (own, flowScope, signal) => sampleSockets(own, flowScope, signal, samples),
     entries: sampleEntries,
     entryTimeouts,
     translates: (address) => drainWatch.translates(address),

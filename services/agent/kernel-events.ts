@@ -21,7 +21,7 @@ import { subscribeConntrack } from "../../src/host/kernel/conntrack/conntrack-ev
 import { NflogSubscription } from "../../src/host/kernel/nftables/nflog.ts";
 import type { LoggedPacket } from "../../src/host/kernel/nftables/nflog-source.ts";
 import { RawIpSocket } from "../../src/host/kernel/sockets/raw-socket.ts";
-import { countTcpSockets } from "../../src/host/kernel/sockets/tcp-activity.ts";
+import { countTcpSockets } from "../../src/host/kernel/sockets/socket-count.ts";
 import { systemClock } from "../../src/runtime/clock.ts";
 import type { Logger } from "../../src/runtime/log.ts";
 

@@ -80,6 +80,9 @@ export interface AgentDependencies {
 
 /** Ticks between complete comparisons of the kernel with the applied state: two seconds. */
 const repairTicks = 8;
+/** With more links, the agent reads their counters and sets only at every second tick or later, but once a second. */
+const linksPerTick = 32;
+const slowTicks = 4;
 /** Ticks between attempts to apply the saved state after a reboot, while the host is not ready for it: five seconds. */
 const resumeRetryTicks = 20;
 
@@ -221,7 +224,8 @@ export class Agent {
     const { parts } = this.#uses;
     const tick: Tick = { desired: this.#held, state: this.#state, isDue };
     for (const part of parts.tick) if (part.tick(tick)) this.report();
-    if (tick.state === undefined) return;
+    if (tick.state === undefined || !isDue(Math.min(Math.ceil(tick.state.links.length / linksPerTick), slowTicks) || 1))
+      return;
     try {
       if (parts.tickWithRules.map((part) => part.tick(tick)).includes(true)) this.report();
     } catch (error) {
@@ -287,7 +291,7 @@ export class Agent {
     kernel.restored();
     const state = this.#state;
     if (state !== undefined && areSetsLost) {
-      for (const address of state.addresses) this.#uses.own.keep(address);
+      this.#uses.own.keep(state.addresses);
       this.#uses.own.syncBoundPorts(state);
       followSets.refill(state.addresses, state.links);
     }
@@ -405,9 +409,10 @@ export class Agent {
     const newlyFollowing = state.addresses.filter((address) => this.#isNewlyFollowing(address));
     try {
       this.#uses.sshTunnels?.requirePorts(state.links);
-      for (const link of this.#nowSettled(state)) this.#uses.kernel.run(beginSettling(link));
+      const settled = this.#nowSettled(state);
+      if (settled.length > 0) this.#uses.kernel.run(settled.map(beginSettling).join(""));
       this.#uses.kernel.apply(this.#emptied.spare(state), fence);
-      for (const address of newlyFollowing) this.#uses.own.keep(address);
+      this.#uses.own.keep(newlyFollowing);
       this.#uses.relayClients.sync(state.addresses, state.links);
       return undefined;
     } catch (error) {

@@ -21,12 +21,13 @@ import { clientPortMin } from "../../host/dataplane/agent/rule-scope.ts";
 import type { MarkLayout } from "../../host/dataplane/nft/mark.ts";
 import { mayTake } from "../../host/dataplane/nft/virtual-services.ts";
 import { parseRefusal } from "../../host/dataplane/packets/port-unreachable.ts";
-import { deleteConntrack, openConntrack, streamConntrack } from "../../host/kernel/conntrack/conntrack.ts";
+import { deleteConntrack, openConntrack } from "../../host/kernel/conntrack/conntrack.ts";
 import type { ConntrackRows } from "../../host/kernel/conntrack/conntrack-row.ts";
 import { listIpvsServices } from "../../host/kernel/ipvs.ts";
 import { RulesetMemo } from "../../host/kernel/nftables/ruleset-memo.ts";
 import { SetFull } from "../../host/kernel/nftables/set-changes.ts";
 import { mayDivert } from "../../host/kernel/nftables/tracking-rules.ts";
+import { SharedListings } from "../../host/kernel/shared-listings.ts";
 import { listUdpPorts, openSockDiag } from "../../host/kernel/sockets/sock-diag.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 import type { FlowObserver } from "../flows/flow-observer.ts";
@@ -70,6 +71,7 @@ export class DatagramFlows implements Disposable {
   readonly #kernel: DatagramKernel;
   readonly #observer: Pick<FlowObserver, "flowsOf" | "report">;
   readonly #ipvsEntries: Pick<IpvsEntries, "compared">;
+  readonly #listings: SharedListings;
   readonly #resources = new DisposableStack();
   readonly #listing = this.#resources.use(openConntrack());
   readonly #changes = this.#resources.use(openConntrack());
@@ -84,7 +86,9 @@ export class DatagramFlows implements Disposable {
     kernel: DatagramKernel,
     observer: Pick<FlowObserver, "flowsOf" | "report">,
     ipvsEntries: Pick<IpvsEntries, "compared">,
+    listings: SharedListings = new SharedListings(),
   ) {
+    this.#listings = listings;
     this.#kernel = kernel;
     this.#observer = observer;
     this.#ipvsEntries = ipvsEntries;
@@ -184,7 +188,7 @@ export class DatagramFlows implements Disposable {
         if (key !== undefined) flows.set(idOf(key), { key, record });
       }
     };
-    const tracked = streamConntrack(this.#listing, { protocol: "udp", localAddress: address.private });
+    const tracked = this.#listings.entries(this.#listing, { protocol: "udp", localAddress: address.private });
     await eachInSlices(tracked, takeTracked, { ...this.#slices, itemsPerLook: 1 });
     return flows;
   }

@@ -18,13 +18,14 @@ import { Timeouts, type TimeoutsParts } from "../../host/connections/timeouts.ts
 import type { TranslatedResets } from "../../host/connections/translated-resets.ts";
 import { directRouting } from "../../host/kernel/ipvs.ts";
 import { KernelError } from "../../host/kernel/kernel-error.ts";
+import { type SharedListings, sharedFrom } from "../../host/kernel/shared-listings.ts";
 import type { TcpSocket } from "../../host/kernel/sockets/sock-diag-codec.ts";
 import type { SocketList } from "../../host/kernel/sockets/socket-list.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 import { WorkCost } from "../../runtime/work-cost.ts";
-import { leastPeriodMs, shareOf } from "./budget.ts";
+import { drainBudget, leastPeriodMs, shareOf } from "./budget.ts";
 import type { DatagramFlows } from "./datagram-flows.ts";
 import { DrainEnds, type Ends } from "./drain-ends.ts";
 import { discardedAddress, servedAddress } from "./served-addresses.ts";
@@ -33,6 +34,8 @@ import type { SupersededSockets } from "./superseded-sockets.ts";
 
 export interface DrainWatchParts {
   readonly connections: OpenConnections;
+  /** Those of `connections` and `datagrams`. */
+  readonly listings?: Pick<SharedListings, "share">;
   readonly superseded: SupersededSockets;
   readonly datagrams: Pick<DatagramFlows, "count">;
   readonly silence: Pick<SilenceWatch, "watch" | "longestMs">;
@@ -63,6 +66,9 @@ const cuttingShare = 0.4;
 const cuttingSocketsShare = 0.1;
 /** Counting translated connections requires reading the whole connection table, so it happens less often. */
 const translatedIntervalMs = 2_000;
+
+/** The time of a listing includes the agent's other work, which must not delay the end of a small drain for longer. */
+const sharedPeriodMaxMs = 3_000;
 
 /** From this number of flows on, the time between two listings is long enough to notice. */
 const manyFlows = 1_000;
@@ -107,6 +113,9 @@ export class DrainWatch {
   #discarded: readonly IpAddress[] = [];
   #reports: readonly DrainReport[] = [];
   #listing: Promise<void> | undefined;
+  readonly #sharedCost = new WorkCost();
+  /** Many addresses have one budget, and are listed together. */
+  #sharedDueMs = 0;
 
   constructor(parts: DrainWatchParts) {
     this.#parts = parts;
@@ -118,8 +127,9 @@ export class DrainWatch {
     const watched = state.addresses.filter(
       ({ watchDrain, follows, egress }) => watchDrain || follows.length > 0 || egress.kind === "relayed",
     );
+    const names = new Set(watched.map(({ address }) => address));
     for (const [address, { ends }] of this.#drains) {
-      if (watched.some((candidate) => candidate.address === address)) continue;
+      if (names.has(address)) continue;
       ends[Symbol.dispose]();
       this.#drains.delete(address);
     }
@@ -199,12 +209,20 @@ export class DrainWatch {
     const cutting = watched.filter((address) => address.cut || cutsSome(address)).map((address) => address.private);
     this.#parts.translatedResets.keepOnly([...cutting, ...(state.discards ?? [])]);
     for (const address of watched) this.#hastenIfHalved(address);
-    const due = watched.filter((address) => address.watchDrain && isDue(this.#drainOf(address), address, nowMs));
-    const stepping = watched.filter((address) => !due.includes(address) && this.#drainOf(address).cutsPart);
+    const draining = watched.filter((address) => address.watchDrain);
+    const isWaiting = (address: AgentAddress): boolean =>
+      this.#drainOf(address).atSwitch !== undefined && !address.cut && !cutsSome(address);
+    const areMany = draining.length >= sharedFrom;
+    const isShared = areMany && nowMs >= this.#sharedDueMs;
+    const due = draining.filter((address) =>
+      areMany && isWaiting(address) ? isShared : isDue(this.#drainOf(address), address, nowMs),
+    );
+    const stepping = watched.filter((address) => this.#drainOf(address).cutsPart && !due.includes(address));
     const discarded = (state.discards ?? []).filter((own) => !this.#discarded.includes(own));
     this.#discarded = state.discards ?? [];
     if (due.length + stepping.length + discarded.length === 0) return undefined;
     const work = async () => {
+      using _ = this.#parts.listings?.share(due.map((address) => address.private));
       for (const address of due) {
         const drain = this.#drainOf(address);
         try {
@@ -212,6 +230,12 @@ export class DrainWatch {
         } finally {
           drain.isCounted = drain.sockets !== undefined;
         }
+      }
+      if (isShared) {
+        const tookMs = this.#parts.clock.monotonicMs() - nowMs;
+        const flows = due.reduce((sum, address) => sum + this.#drainOf(address).flows, 0);
+        const periodMs = this.#sharedCost.periodMs(tookMs, drainBudget.sockets);
+        this.#sharedDueMs = nowMs + Math.max(Math.min(periodMs, sharedPeriodMaxMs), leastPeriodMs("sockets", flows));
       }
       for (const address of stepping) await this.#cutDueSockets(address);
       for (const own of discarded) await this.#discard(own, state);

@@ -2,7 +2,7 @@
  * Measures how long connections are silent around a switch. It samples the kernel's idle times every {@link sampleMs},
  * from the setup of a channel until shortly after the replies have moved into it.
  *
- * If sampling would cost the host too much, there is no figure.
+ * One sample serves all addresses. If sampling would cost the host too much, there is no figure.
  */
 import type { IpAddress } from "../../core/flow/address.ts";
 import { SilenceMeter, type SilenceSample } from "../../core/flow/silence.ts";
@@ -11,8 +11,8 @@ import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 
 export interface SilenceWatchParts {
-  /** Idle time of each connection between this private address and an external peer. */
-  activity(address: AgentAddress, state: AgentState): readonly SilenceSample[];
+  /** By private address: the idle time of each of its connections with an external peer. */
+  activity(addresses: readonly AgentAddress[], state: AgentState): ReadonlyMap<IpAddress, readonly SilenceSample[]>;
   /** Number of TCP sockets on this host, all of which each sample reads; undefined if the kernel does not report it. */
   sockets(): number | undefined;
   readonly clock: Clock;
@@ -38,17 +38,19 @@ interface Watch {
   readonly generation: bigint;
   readonly startMs: number;
   address: AgentAddress;
-  state: AgentState;
   switchedMs?: number;
   samples: number;
   costMs: number;
-  timer?: NodeJS.Timeout;
+  /** Sampling has ended. */
+  isOver?: true;
   longestMs?: number;
 }
 
 export class SilenceWatch implements Disposable {
   readonly #parts: SilenceWatchParts;
   readonly #watches = new Map<IpAddress, Watch>();
+  #state: AgentState | undefined;
+  #timer: NodeJS.Timeout | undefined;
 
   constructor(parts: SilenceWatchParts) {
     this.#parts = parts;
@@ -56,22 +58,32 @@ export class SilenceWatch implements Disposable {
 
   /** Starts and ends measurements as the state requires. Repeating a state has no effect. */
   watch(state: AgentState): void {
-    for (const [address, watch] of this.#watches) {
-      const now = state.addresses.find((entry) => entry.address === address);
-      if (now?.generation === watch.generation && now.egress.kind !== "relayed" && isOwner(now, state)) continue;
-      clearTimeout(watch.timer);
-      this.#watches.delete(address);
+    if (state === this.#state) return;
+    this.#state = state;
+    const nowMs = this.#parts.clock.monotonicMs();
+    const owned = new Set(state.links.flatMap(({ ownerEnd, localPrivate }) => (ownerEnd ? localPrivate : [])));
+    const leaving = state.addresses.filter(
+      (address) => owned.has(address.private) && address.egress.kind !== "relayed",
+    );
+    const generations = new Map(leaving.map(({ address, generation }) => [address, generation]));
+    for (const [address, { generation }] of this.#watches)
+      if (generations.get(address) !== generation) this.#watches.delete(address);
+    const fresh = leaving.filter(({ address, egress }) => !this.#watches.has(address) && !hasSwitched(egress));
+    for (const address of fresh) {
+      const { generation } = address;
+      this.#watches.set(address.address, {
+        meter: new SilenceMeter(),
+        generation,
+        startMs: nowMs,
+        address,
+        samples: 0,
+        costMs: 0,
+      });
     }
-    for (const address of state.addresses) {
-      const watch = this.#watches.get(address.address) ?? this.#begin(address, state);
-      if (watch === undefined) continue;
-      watch.address = address;
-      watch.state = state;
-      const nowMs = this.#parts.clock.monotonicMs();
-      if (address.egress.kind === "armed") watch.meter.arm(nowMs);
-      if (!hasSwitched(address.egress) || watch.switchedMs !== undefined) continue;
-      watch.switchedMs = nowMs;
-      watch.meter.switched(nowMs);
+    if (fresh.length > 0) this.#takeSample(state);
+    for (const address of leaving) {
+      const watch = this.#watches.get(address.address);
+      if (watch !== undefined) this.#follow(watch, address);
     }
   }
 
@@ -81,58 +93,64 @@ export class SilenceWatch implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    for (const watch of this.#watches.values()) clearTimeout(watch.timer);
+    clearTimeout(this.#timer);
     this.#watches.clear();
   }
 
-  /** Starts a measurement, unless the address has already switched. */
-  #begin(address: AgentAddress, state: AgentState): Watch | undefined {
-    if (hasSwitched(address.egress) || address.egress.kind === "relayed" || !isOwner(address, state)) return undefined;
-    const { generation } = address;
-    const startMs = this.#parts.clock.monotonicMs();
-    const watch: Watch = { meter: new SilenceMeter(), generation, startMs, address, state, samples: 0, costMs: 0 };
-    this.#watches.set(address.address, watch);
-    this.#takeSample(watch);
-    return watch;
+  #follow(watch: Watch, address: AgentAddress): void {
+    const nowMs = this.#parts.clock.monotonicMs();
+    watch.address = address;
+    if (address.egress.kind === "armed") watch.meter.arm(nowMs);
+    if (!hasSwitched(address.egress) || watch.switchedMs !== undefined) return;
+    watch.switchedMs = nowMs;
+    watch.meter.switched(nowMs);
   }
 
-  #takeSample(watch: Watch): void {
-    const { clock, log } = this.#parts;
+  #takeSample(state: AgentState): void {
+    const { clock, log, activity, sockets } = this.#parts;
+    clearTimeout(this.#timer);
     const beganMs = clock.monotonicMs();
+    const running = (): Watch[] => [...this.#watches.values()].filter(({ isOver }) => !isOver);
+    const counting = running().filter((watch) => ++watch.samples % firstSamples === 1);
+    if (counting.length > 0 && (sockets() ?? socketsMax + 1) > socketsMax)
+      this.#giveUp(running(), `more than ${socketsMax} sockets`);
+    const isCostly = ({ samples, costMs, startMs }: Watch): boolean =>
+      samples > firstSamples && costMs > costShareMax * (beganMs - startMs);
+    this.#giveUp(running().filter(isCostly), "sampling takes too long");
+    const isLate = ({ switchedMs, startMs }: Watch): boolean =>
+      switchedMs === undefined && beganMs - startMs > watchMaxMs;
+    this.#giveUp(running().filter(isLate), `no switch within ${watchMaxMs} ms`);
+    const watches = running();
+    if (watches.length === 0) return;
     try {
-      const why = this.#sample(watch, beganMs);
-      if (why === "done") return;
-      if (why !== undefined) {
-        log.info({ address: watch.address.address, why }, "the silence around the switch was not measured");
-        return;
-      }
+      const samples = activity(
+        watches.map(({ address }) => address),
+        state,
+      );
+      for (const watch of watches) note(watch, samples.get(watch.address.private) ?? [], beganMs);
     } catch (error) {
-      log.warn({ error, address: watch.address.address }, "the silence around the switch was not measured");
-      return;
+      for (const watch of watches) watch.isOver = true;
+      log.warn({ error }, "the silence around the switch was not measured");
     }
     const tookMs = clock.monotonicMs() - beganMs;
-    watch.costMs += tookMs;
-    watch.timer = setTimeout(() => this.#takeSample(watch), Math.max(0, sampleMs - tookMs));
+    for (const watch of watches) watch.costMs += tookMs;
+    this.#timer = setTimeout(() => this.#takeSample(this.#state ?? state), Math.max(0, sampleMs - tookMs));
   }
 
-  /** Takes a sample. Returns why sampling ends, or undefined if it continues. */
-  #sample(watch: Watch, nowMs: number): string | undefined {
-    if (++watch.samples % firstSamples === 1 && (this.#parts.sockets() ?? socketsMax + 1) > socketsMax)
-      return `more than ${socketsMax} sockets`;
-    if (watch.samples > firstSamples && watch.costMs > costShareMax * (nowMs - watch.startMs))
-      return "sampling takes too long";
-    watch.meter.note(this.#parts.activity(watch.address, watch.state), nowMs);
-    if (watch.switchedMs === undefined)
-      return nowMs - watch.startMs > watchMaxMs ? `no switch within ${watchMaxMs} ms` : undefined;
-    const sinceMs = nowMs - watch.switchedMs;
-    if (sinceMs < afterMs || (sinceMs < unheardMs && !watch.meter.complete)) return undefined;
-    const { longestMs } = watch.meter;
-    if (longestMs !== undefined) watch.longestMs = Math.round(longestMs);
-    return "done";
+  #giveUp(watches: readonly Watch[], why: string): void {
+    for (const watch of watches) {
+      watch.isOver = true;
+      this.#parts.log.info({ address: watch.address.address, why }, "the silence around the switch was not measured");
+    }
   }
 }
 
-/** Whether this host is the owner's end of a link for the address. */
-function isOwner(address: AgentAddress, state: AgentState): boolean {
-  return state.links.some((link) => link.ownerEnd && link.localPrivate === address.private);
+function note(watch: Watch, samples: readonly SilenceSample[], nowMs: number): void {
+  watch.meter.note(samples, nowMs);
+  if (watch.switchedMs === undefined) return;
+  const sinceMs = nowMs - watch.switchedMs;
+  if (sinceMs < afterMs || (sinceMs < unheardMs && !watch.meter.complete)) return;
+  const { longestMs } = watch.meter;
+  if (longestMs !== undefined) watch.longestMs = Math.round(longestMs);
+  watch.isOver = true;
 }

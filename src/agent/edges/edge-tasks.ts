@@ -14,6 +14,7 @@ import { logGroups } from "../../host/dataplane/nft/names.ts";
 import { proofSnapBytes } from "../../host/dataplane/packets/proof.ts";
 import type { NetworkDevice } from "../../host/kernel/devices/device.ts";
 import { NflogSubscription } from "../../host/kernel/nftables/nflog.ts";
+import { SharedListings } from "../../host/kernel/shared-listings.ts";
 import { FrameSocket } from "../../host/kernel/sockets/frame-socket.ts";
 import { RawIpSocket } from "../../host/kernel/sockets/raw-socket.ts";
 import { Prover } from "../../host/proof/prover.ts";
@@ -72,9 +73,10 @@ export class EdgeTasks implements AsyncDisposable {
       !this.#announcer.isBehindAt(device) && budgets.probes.spend(device, { reserve: probeReserves.ordinary }, send);
     this.#lan = this.#resources.use(new KernelLan(socket, () => kernel.devices(), spend));
     this.#segments = this.#resources.use(new SegmentQuestions({ lan: this.#lan, onChange: parts.onProven, clock }));
-    this.#connections = this.#resources.use(new KernelConnections(kernel.marks));
+    const listings = new SharedListings();
+    this.#connections = this.#resources.use(new KernelConnections(kernel.marks, listings));
     const account = new ProcessorBudget(clock).open({ share: drainBudget.keepAlives, savingsMs: keepAliveSavingsMs });
-    this.#keepAlives = this.#resources.use(new FirewallKeepAlives({ clock, log, account }));
+    this.#keepAlives = this.#resources.use(new FirewallKeepAlives({ clock, log, account, listings }));
     this.#prover = new Prover({
       sender: instance,
       send: (packet, destination, link) => raw.send(packet, destination, packetMark(kernel.marks, "probe", link)),

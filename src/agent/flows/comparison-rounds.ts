@@ -63,7 +63,7 @@ export class ComparisonRounds {
     const addresses = this.#needListing;
     this.#needListing = new Set();
     return this.#within(this.#entries, async () => {
-      for (const address of addresses) await this.#parts.list(address, true);
+      await Promise.all(Array.from(addresses, (address) => this.#parts.list(address, true)));
       await further();
     });
   }

@@ -211,7 +211,7 @@ export class FlowObserver implements Disposable {
 
   /** Makes the table equal to the kernel's connections. Rejects if a listing fails. */
   async listAll(): Promise<void> {
-    for (const [own, { address }] of this.#flowScope.owned) await this.#listings.ofMapped(own, address);
+    await this.#listMapped(() => true);
     await this.#refreshListed();
   }
 
@@ -376,6 +376,11 @@ export class FlowObserver implements Disposable {
     this.#comparer[Symbol.dispose]();
   }
 
+  async #listMapped(isWanted: (address: IpAddress) => boolean): Promise<void> {
+    const wanted = [...this.#flowScope.owned].filter(([, { address }]) => isWanted(address));
+    if (wanted.length > 0) await Promise.all(wanted.map(([own, { address }]) => this.#listings.ofMapped(own, address)));
+  }
+
   async #publishAddress(own: IpAddress, address: IpAddress): Promise<void> {
     await this.#listings.ofMapped(own, address);
     await this.#parts.sink.snapshot(address, this.#table.flowsOf(address));
@@ -383,8 +388,7 @@ export class FlowObserver implements Disposable {
 
   async #publishShard(shard: number): Promise<void> {
     try {
-      for (const [own, { address }] of this.#flowScope.owned)
-        if (this.#shardsOf(address).includes(shard)) await this.#listings.ofMapped(own, address);
+      await this.#listMapped((address) => this.#shardsOf(address).includes(shard));
       if (this.#listedAddresses().some((address) => this.#shardsOf(address).includes(shard)))
         await this.#refreshListed();
     } finally {

@@ -1,4 +1,5 @@
 /** Lists this host's tracking entries, TCP sockets and listeners on demand, and adds or removes single ones. */
+
 import type { IpAddress } from "../../core/flow/address.ts";
 import {
   type ConntrackRecord,
@@ -20,7 +21,8 @@ import {
   openConntrack,
 } from "../../host/kernel/conntrack/conntrack.ts";
 import { KernelListing } from "../../host/kernel/conntrack/listing.ts";
-import { listTcpListeners, listTcpSockets, openSockDiag } from "../../host/kernel/sockets/sock-diag.ts";
+import { SharedListings } from "../../host/kernel/shared-listings.ts";
+import { listTcpListeners, openSockDiag } from "../../host/kernel/sockets/sock-diag.ts";
 import type { TcpSocket } from "../../host/kernel/sockets/sock-diag-codec.ts";
 import type { Listings, ListingVisitor } from "./listings.ts";
 
@@ -29,7 +31,13 @@ export class HostListings implements Listings, Disposable {
   readonly #conntrack = this.#resources.use(openConntrack());
   readonly #sockets = this.#resources.use(openSockDiag());
   readonly #resets = this.#resources.use(new SocketResets(this.#sockets));
+  readonly #shared = new SharedListings();
   readonly #listing = this.#resources.use(new KernelListing());
+
+  /** For {@link sockets} and {@link sweepEntries}. Dispose of it within the same turn of the event loop. */
+  share(addresses: readonly IpAddress[]): Disposable {
+    return this.#shared.share(addresses);
+  }
 
   walk(local: IpAddress | undefined, visitor: ListingVisitor): Promise<void> {
     return this.#listing.walk(local, {
@@ -44,7 +52,9 @@ export class HostListings implements Listings, Disposable {
   }
 
   sockets(local: IpAddress): readonly TcpSocket[] {
-    return listTcpSockets(this.#sockets, { localAddress: local });
+    const sockets: TcpSocket[] = [];
+    Array.from(this.#shared.sockets({ localAddress: local }, (row) => sockets.push(row.toSocket())));
+    return sockets;
   }
 
   connections(local: IpAddress): readonly ConntrackRecord[] {
@@ -55,7 +65,8 @@ export class HostListings implements Listings, Disposable {
   sweepEntries(local: IpAddress): SocketEnds[] {
     if (conntrackUsage()?.count === 0) return [];
     const translated: SocketEnds[] = [];
-    for (const record of dumpConntrack(this.#conntrack, { protocol: "tcp", localAddress: local })) {
+    const steps = [...this.#shared.entries(this.#conntrack, { protocol: "tcp", localAddress: local })];
+    for (const record of steps.flatMap((rows) => [...rows])) {
       const { source: remote, sourcePort: remotePort, destination, destinationPort: localPort } = record.original;
       if (isEndedConnection(record)) deleteConntrack(this.#conntrack, record);
       else if (destination === local && isAssured(record) && isTranslated(record))

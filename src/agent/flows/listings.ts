@@ -26,8 +26,8 @@ export interface Listings {
   sockets(local: IpAddress): readonly TcpSocket[];
   /** Tracking entries with this address at either end. */
   connections(local: IpAddress): readonly ConntrackRecord[];
-  /** Lists both in slices, starting after this call. It may leave out an established entry without a translation or a mark. */
-  walk(local: IpAddress, visitor: ListingVisitor): Promise<void>;
+  /** Lists both in slices, starting after this call. It may leave out an established entry without a translation or a mark. Without `local` it lists all addresses. */
+  walk(local: IpAddress | undefined, visitor: ListingVisitor): Promise<void>;
 }
 
 /** What the comparison with the sockets needs. Implemented by host-lookups.ts. */

@@ -2,12 +2,14 @@
  * Makes the flow table equal to listings of the kernel's tracking entries and sockets, one listing at a time. Each starts after
  * its call, and rejects if the kernel refuses it. Events are still applied while it runs.
  */
+
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { FlowKey } from "../../core/flow/flow.ts";
 import type { FlowTable, ReconcileOptions } from "../../core/flow/flow-table.ts";
 import type { FlowEnd } from "../../core/flow/lifecycle.ts";
 import { type FlowScope, ListingObserver, type ObservedChange } from "../../core/flow/observe.ts";
 import type { Applied, Reconciliation } from "../../core/flow/reconciliation.ts";
+import { sharedFrom } from "../../host/kernel/shared-listings.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 import type { FlowComparer } from "./flow-comparer.ts";
 import type { KeptDatagrams } from "./kept-datagrams.ts";
@@ -27,6 +29,7 @@ export interface TableListingsParts
 
 /** `regular`: all flows, soon after the last listing and without missed events since. */
 export type ListingKind = "all" | "regular" | "udp";
+type MappedKind = Exclude<ListingKind, "udp">;
 
 /** `sliceMs`: longest work on many flows before other tasks of the event loop run. */
 const slices = { sliceMs: 4, itemsPerLook: 32 } as const;
@@ -34,6 +37,8 @@ const slices = { sliceMs: 4, itemsPerLook: 32 } as const;
 export class TableListings {
   readonly #parts: TableListingsParts;
   readonly #turns = new ListingQueue();
+  /** The public address of each private one that waits for a listing. */
+  readonly #waiting: Record<MappedKind, Map<IpAddress, IpAddress>> = { all: new Map(), regular: new Map() };
   #lastListed: readonly IpAddress[] = [];
 
   constructor(parts: TableListingsParts) {
@@ -45,25 +50,46 @@ export class TableListings {
     return this.#turns.take(subject, work);
   }
 
-  ofMapped(own: IpAddress, address: IpAddress, kind: Exclude<ListingKind, "udp"> = "all"): Promise<void> {
-    return this.#turns.take(`${own} ${address} ${kind}`, async () => {
-      const { table, listings, kept } = this.#parts;
-      const flowScope = this.#parts.flowScope();
+  /** One listing serves many addresses that wait for their turn. */
+  ofMapped(own: IpAddress, address: IpAddress, kind: MappedKind = "all"): Promise<void> {
+    const waiting = this.#waiting[kind];
+    waiting.set(own, address);
+    return this.#turns.take(`mapped flows: ${kind}`, async () => {
+      const wanted = [...waiting];
+      waiting.clear();
+      if (wanted.length >= sharedFrom) await this.#listMapped(wanted, kind);
+      else for (const one of wanted) await this.#listMapped([one], kind);
+    });
+  }
+
+  async #listMapped(
+    wanted: readonly (readonly [own: IpAddress, address: IpAddress])[],
+    kind: MappedKind,
+  ): Promise<void> {
+    const { table, listings, kept } = this.#parts;
+    const flowScope = this.#parts.flowScope();
+    using open = new DisposableStack();
+    const mapped = wanted.flatMap(([own, address]) => {
       const owned = flowScope.owned.get(own);
-      if (owned?.address !== address) return;
-      using reconciliation = table.reconcile(address, this.#optionsOf(kind));
-      const observer = new ListingObserver(flowScope);
-      const note = (change: ObservedChange | undefined) => change && reconciliation.note(change);
-      await listings.walk(own, {
-        notableMark: owned.openedSince,
-        connection: (record) => note(observer.connection(record)),
-        socket: (socket) => note(observer.socket(socket)),
-      });
+      if (owned?.address !== address) return [];
+      return { own, owned, reconciliation: open.use(table.reconcile(address, this.#optionsOf(kind))) };
+    });
+    const [first, second] = mapped;
+    if (first === undefined) return;
+    const byAddress = new Map(mapped.map(({ owned, reconciliation }) => [owned.address, reconciliation]));
+    const observer = new ListingObserver(flowScope);
+    const note = (change: ObservedChange | undefined) => change && byAddress.get(change.key.address)?.note(change);
+    await listings.walk(second === undefined ? first.own : undefined, {
+      notableMark: first.owned.openedSince,
+      connection: (record) => note(observer.connection(record)),
+      socket: (socket) => note(observer.socket(socket)),
+    });
+    for (const { own, owned, reconciliation } of mapped) {
       const { generation } = this.#parts.flowScope().owned.get(own) ?? owned;
       const noteKept = (key: FlowKey) => note({ key, state: "open", generation, forgotten: false });
-      await kept.list(address, table.flowsOf(address, "udp"), noteKept);
-      await this.#finish(address, reconciliation);
-    });
+      await kept.list(owned.address, table.flowsOf(owned.address, "udp"), noteKept);
+      await this.#finish(owned.address, reconciliation);
+    }
   }
 
   /** Lists the flows of the listed addresses, and ends those of addresses that are no longer among them. */

@@ -7,13 +7,15 @@ import type { IpAddress } from "../../core/flow/address.ts";
 import type { SocketEnds, SocketRecord } from "../../core/flow/observe.ts";
 import type { AgentAddress, AgentState } from "../../core/node/state.ts";
 import { setBoundPorts } from "../../host/dataplane/agent/elements.ts";
-import { keepSockets } from "../../host/dataplane/agent/flow-sets.ts";
+import { keepSockets, type SetChange } from "../../host/dataplane/agent/flow-sets.ts";
 import type { KernelState } from "../kernel/kernel-state.ts";
 
 export interface OwnConnectionsParts {
   readonly kernel: Pick<KernelState, "run" | "changeSets">;
   /** For each address, the ports with a listener bound to exactly that address. */
   boundPorts(): ReadonlyMap<IpAddress, readonly number[]>;
+  /** Lets these addresses share the listings of the next two. */
+  share?(addresses: readonly IpAddress[]): Disposable;
   /** Connections of this address, with any peer. */
   sockets(address: IpAddress): readonly SocketRecord[];
   /** Deletes the tracking entries of this address's TCP connections that have ended. Returns the open translated ones. */
@@ -35,12 +37,18 @@ export class OwnConnections {
    * A client may have reused the ports of an ended connection at the owner. The old tracking entry would claim the new
    * connection's packets (decision rule 6), so it is deleted. A relay needs no deletion: it has seen every SYN.
    */
-  keep(address: AgentAddress): void {
+  keep(addresses: readonly AgentAddress[]): void {
+    if (addresses.length === 0) return;
+    using _ = this.#parts.share?.(addresses.map((address) => address.private));
+    this.#parts.kernel.changeSets(addresses.flatMap((address) => this.#changesOf(address)));
+  }
+
+  #changesOf(address: AgentAddress): SetChange[] {
     const isHolder = address.follows.length > 0 && address.egress.kind !== "relay";
     const translated = isHolder ? this.#parts.sweepEntries(address.private) : [];
     const sockets = this.#parts.sockets(address.private).filter((socket) => socket.state !== "TIME_WAIT");
     const lists = translated.length === 0 ? [sockets] : [sockets, translated];
-    this.#parts.kernel.changeSets(address.follows.flatMap(({ link }) => lists.map((ends) => keepSockets(link, ends))));
+    return address.follows.flatMap(({ link }) => lists.map((ends) => keepSockets(link, ends)));
   }
 
   /** Updates the kernel's sets of ports that have a listener. */
@@ -49,12 +57,11 @@ export class OwnConnections {
     for (const own of this.#bound.keys()) if (!addresses.has(own)) this.#bound.delete(own);
     if (addresses.size === 0) return;
     const ports = this.#parts.boundPorts();
-    for (const own of addresses) {
-      const commands = setBoundPorts(own, ports.get(own) ?? []);
-      if (this.#bound.get(own) === commands) continue;
-      this.#parts.kernel.run(commands);
-      this.#bound.set(own, commands);
-    }
+    const changed = [...addresses]
+      .map((own) => [own, setBoundPorts(own, ports.get(own) ?? [])] as const)
+      .filter(([own, commands]) => this.#bound.get(own) !== commands);
+    if (changed.length > 0) this.#parts.kernel.run(changed.map(([, commands]) => commands).join(""));
+    for (const [own, commands] of changed) this.#bound.set(own, commands);
   }
 
   /** Called when the kernel has lost the sets. */

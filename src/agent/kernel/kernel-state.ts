@@ -28,7 +28,7 @@ import { agentGuard } from "../../host/dataplane/nft/guard-table.ts";
 import { connectionMark, type MarkLayout } from "../../host/dataplane/nft/mark.ts";
 import { fastShareOf, isChannelDevice, setName, tableName } from "../../host/dataplane/nft/names.ts";
 import { noObjects, removeTable, type TableObjects } from "../../host/dataplane/nft/table-update.ts";
-import { dumpConntrack, openConntrack, setConntrackMark } from "../../host/kernel/conntrack/conntrack.ts";
+import { openConntrack, setConntrackMark } from "../../host/kernel/conntrack/conntrack.ts";
 import type { NetworkDevice } from "../../host/kernel/devices/device.ts";
 import { keepTunnelFilter } from "../../host/kernel/devices/tunnel-filter.ts";
 import { Wireguard, type WireguardKeys } from "../../host/kernel/devices/wireguard.ts";
@@ -42,6 +42,7 @@ import { absentFrom, commit, transactionsOf } from "../../host/kernel/nftables/s
 import { TableWatch } from "../../host/kernel/nftables/table-watch.ts";
 import { openRouteSocket } from "../../host/kernel/routing/rtnetlink.ts";
 import { separateLocalTable } from "../../host/kernel/routing/rule.ts";
+import { SharedListings } from "../../host/kernel/shared-listings.ts";
 import { SavedSysctls } from "../../host/kernel/sysctl.ts";
 import { filteringBridges } from "./bridges.ts";
 import { CopyTables, copyTableNames } from "./copy-tables.ts";
@@ -513,14 +514,15 @@ export class KernelState implements Disposable {
    */
   #markOpening(state: AgentState): void {
     const { marks } = this.#options;
-    for (const address of state.addresses) {
-      if (address.egress.kind !== "armed") continue;
+    const armed = state.addresses.filter(({ egress }) => egress.kind === "armed");
+    const listings = new SharedListings();
+    using _ = listings.share(armed.map((address) => address.private));
+    for (const address of armed) {
       const mark = connectionMark(marks, "old", address.generation);
-      for (const record of dumpConntrack(this.#netfilter, {
-        protocol: "tcp",
-        localAddress: address.private,
-        mayOmitAssured: true,
-      })) {
+      const steps = [
+        ...listings.entries(this.#netfilter, { protocol: "tcp", localAddress: address.private, mayOmitAssured: true }),
+      ];
+      for (const record of steps.flatMap((rows) => [...rows])) {
         const opening = record.tcpState === "SYN_SENT" || record.tcpState === "SYN_SENT2";
         if (opening && record.reply.destination === address.private)
           setConntrackMark(this.#netfilter, record, mark, marks.mask);

@@ -3,7 +3,7 @@
  *
  * Invariant: after a step of one remap, all remaps that the step may affect are evaluated again until nothing changes.
  * A remap whose record is being written is evaluated when the write is done. Reports that arrive together cause one
- * evaluation, and orders leave before the next remap is evaluated.
+ * evaluation, and orders leave before the next remap is evaluated. Only the orders for a host with many remaps leave together.
  */
 import { isDeepStrictEqual } from "node:util";
 import { accept, type Result, reject } from "../../core/api/result.ts";
@@ -26,6 +26,10 @@ import { RemapAdmission } from "./start-queue.ts";
 
 /** Time for which remaps are evaluated before other work gets its turn. */
 const sliceMs = 10;
+/** From this number of open remaps on, a host gets one state for all that advance together. */
+const manyRemaps = 8;
+/** Longest time for which such a state waits for further remaps. */
+const gatherMs = 100;
 
 /** Whether a record has only passed a stage since the published one. */
 function isProgress(published: RemapRecord | undefined, { phase, sourceRetiring }: RemapRecord): boolean {
@@ -49,8 +53,10 @@ export class RemapSteps {
   readonly #progressed = new Set<string>();
   /** The last published record of each open remap. */
   readonly #published = new Map<string, RemapRecord>();
+  /** Agents whose states are gathering orders, and since when. */
+  readonly #gathering = new Map<string, number>();
   #isEvaluationScheduled = false;
-  /** Number of calls of {@link #commit}. It shows whether an evaluation has given orders. */
+  /** Grows when an evaluation has sent orders. */
   #commits = 0;
 
   constructor(cluster: ClusterState, dependencies: Dependencies, bounds: Bounds, log: Logger, leadership: Leadership) {
@@ -63,14 +69,14 @@ export class RemapSteps {
     this.#writes = new RemapWrites(dependencies.store, leadership);
     leadership.onStop(() => this.#queries.stop());
     for (const { record } of cluster.openRemaps())
-      if (record.phase.kind === "preparing") this.#admission.enqueue(record.id);
+      if (record.phase.kind === "preparing") this.#admission.enqueue(record);
   }
 
   /** Takes up a new remap whose record is stored. */
   begin(state: RemapState): void {
     this.#cluster.putRemap(state);
     this.#publish(state);
-    this.#admission.enqueue(state.record.id);
+    this.#admission.enqueue(state.record);
     this.#evaluateLater();
   }
 
@@ -101,7 +107,6 @@ export class RemapSteps {
   /** Applies a remap's new state, sends the nodes their new desired states, and publishes the change. */
   #commit(state: RemapState): void {
     const { record } = state;
-    this.#commits++;
     this.#cluster.putRemap(state);
     this.#admission.note(record);
     const agents = [record.source, record.target, ...record.owners.map(({ owner }) => owner)];
@@ -112,13 +117,31 @@ export class RemapSteps {
     const others = [...relays, ...stayingOf(remaps)].map(({ instance }) => instance);
     const delayed = ownersAfterSource(state);
     const named = [...agents, later.holder, ...related, ...others];
-    this.#cluster.project(
-      named.filter((name) => !delayed.includes(name)),
-      true,
-    );
+    const due = named.filter((name) => !delayed.includes(name));
+    const isOneOfMany = this.#cluster.openRemapsAt(record.target).length >= manyRemaps;
+    if (isOneOfMany) this.#gather(due);
+    else this.#commits++;
+    this.#cluster.project(isOneOfMany ? [] : due, true);
     for (const other of siblings) if (other.record.id !== record.id) this.#markDirty(other.record.id);
     if (isProgress(this.#published.get(record.id), record)) this.#progressed.add(record.id);
     else this.#publish(state);
+  }
+
+  #gather(agents: readonly string[]): void {
+    const nowMs = this.#dependencies.clock.monotonicMs();
+    for (const name of agents) if (!this.#gathering.has(name)) this.#gathering.set(name, nowMs);
+    this.#evaluateLater();
+  }
+
+  /** Sends the gathered orders once no remap is about to add to them. */
+  #sendGathered(isAtRest: boolean): void {
+    if (this.#gathering.size === 0 || this.#leadership.isOver()) return;
+    const [sinceMs = 0] = this.#gathering.values();
+    const isComplete = isAtRest && !this.#writes.isWritingAny;
+    if (!isComplete && this.#dependencies.clock.monotonicMs() - sinceMs < gatherMs) return;
+    const agents = [...this.#gathering.keys()];
+    this.#gathering.clear();
+    this.#cluster.project(agents, false);
   }
 
   #publish(state: RemapState): void {
@@ -141,6 +164,7 @@ export class RemapSteps {
     this.#isEvaluationScheduled = true;
     this.#dependencies.clock.defer(() => {
       const isAtRest = this.#evaluate();
+      this.#sendGathered(isAtRest);
       this.#isEvaluationScheduled = false;
       if (!isAtRest) this.#evaluateLater();
     });

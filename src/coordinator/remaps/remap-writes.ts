@@ -43,6 +43,10 @@ export class RemapWrites {
     return this.#waiting.has(id);
   }
 
+  get isWritingAny(): boolean {
+    return this.#waiting.size > 0;
+  }
+
   /** Refusal if too many requests wait for this remap. */
   refusal(id: string): BatonError | undefined {
     const waiting = this.#waiting.get(id)?.length ?? 0;

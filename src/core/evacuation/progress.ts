@@ -184,10 +184,12 @@ export function concluded(record: EvacuationRecord, facts: ProgressFacts): Evacu
   return { ...record, moves, phase: phaseOf(moves), ...(uses[0] && { inUse: useText(uses[0]) }) };
 }
 
-/** The waiting moves whose turn has come. */
+/** The waiting moves whose turn has come. They begin in batches, so that they take their steps together (SPEC V32). */
 export function dueMoves(record: Evacuation, facts: ProgressFacts): readonly EvacuationMove[] {
   if (record.phase !== "moving" || isThrottled(record, facts)) return [];
-  return movesIn("waiting", record).slice(0, Math.max(0, record.parallel - movesIn("switching", record).length));
+  const waiting = movesIn("waiting", record);
+  const free = Math.max(0, record.parallel - movesIn("switching", record).length);
+  return free >= Math.min(waiting.length, record.parallel / 2) ? waiting.slice(0, free) : [];
 }
 
 /**

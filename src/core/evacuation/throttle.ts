@@ -6,7 +6,7 @@ import { type Evacuation, movesIn } from "../api/evacuation.ts";
 import type { Remap } from "../api/remap.ts";
 
 /** With fewer draining remaps, a slow step has another cause, and waiting would not help. */
-export const drainingMin = 50;
+export const drainingMin = 250;
 /** The number of the newest remaps that count. Half of them must be slow. */
 const sampleSize = 10;
 /** By default, a phase times out after 10 s. */

@@ -1,5 +1,5 @@
 /** Says when a process may count a busy host's connections again. */
-import { countTcpSockets } from "../../host/kernel/sockets/tcp-activity.ts";
+import { countTcpSockets } from "../../host/kernel/sockets/socket-count.ts";
 import type { Account, ProcessorBudget } from "../../runtime/processor-budget.ts";
 import { drainBudget } from "../schedule.ts";
 

@@ -1,7 +1,7 @@
 /** Gives a command the counts of this host. It reuses only large counts, so "free" always rests on a complete listing of its own. */
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { FloatingAddress } from "../../host/dataplane/floating/layout.ts";
-import { countTcpSockets } from "../../host/kernel/sockets/tcp-activity.ts";
+import { countTcpSockets } from "../../host/kernel/sockets/socket-count.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import { ProcessorBudget } from "../../runtime/processor-budget.ts";
 import type { FloatingKernelReader } from "../kernel-reader.ts";

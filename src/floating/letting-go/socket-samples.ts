@@ -4,11 +4,10 @@
  */
 import { changesOfSocket, type Signs, type SocketProgress, unreadDataOf } from "../../core/flow/signs.ts";
 import { clientPortMin } from "../../host/dataplane/agent/rule-scope.ts";
-import { listTcpListeners, openSockDiag } from "../../host/kernel/sockets/sock-diag.ts";
+import { listTcpListeners, openSockDiag, progressStates as states } from "../../host/kernel/sockets/sock-diag.ts";
 import type { TcpSocket } from "../../host/kernel/sockets/sock-diag-codec.ts";
 import type { SocketRow } from "../../host/kernel/sockets/socket-row.ts";
 import { lookUpTcpSockets, scanTcpSockets } from "../../host/kernel/sockets/socket-scan.ts";
-import { progressStates as states } from "../../host/kernel/sockets/tcp-progress.ts";
 import type { Tally } from "../counting/tally.ts";
 
 export type SocketSigns = Signs & { readonly socket: TcpSocket & SocketProgress };

@@ -4,14 +4,15 @@
  * A stateful firewall in front of the new holder picks up a connection from an acknowledgement, but not from a FIN or a reset.
  * A keep-alive packet makes the client send one. A client that has closed the connection meanwhile answers with a reset.
  */
+
 import type { IpAddress } from "../../core/flow/address.ts";
 import { hasTrackingEntry, isTranslatedByIpvs } from "../../core/flow/observe.ts";
 import { type Clock, nextTurn } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { Account } from "../../runtime/processor-budget.ts";
+import { SharedListings, sharedFrom } from "../kernel/shared-listings.ts";
 import type { TcpSocket } from "../kernel/sockets/sock-diag-codec.ts";
 import type { SocketRow } from "../kernel/sockets/socket-row.ts";
-import { scanTcpSockets } from "../kernel/sockets/socket-scan.ts";
 import { removeLeftKeepAlives, sendKeepAlives } from "./keep-alives.ts";
 import { hasEnded, type TcpConnections } from "./open-connections.ts";
 
@@ -32,6 +33,8 @@ export interface FirewallKeepAlivesParts {
   readonly log: Logger;
   /** Slows the rounds down if they take too much processor time. */
   readonly account?: Account;
+  /** Those with which the paths list their connections. */
+  readonly listings?: SharedListings;
 }
 
 /** The pause before each round. A round leaves out the sockets whose clients were heard on the new path. */
@@ -54,12 +57,14 @@ interface Progress {
 
 export class FirewallKeepAlives implements Disposable {
   readonly #parts: FirewallKeepAlivesParts;
+  readonly #listings: SharedListings;
   readonly #paths = new Map<string, Progress>();
   /** One round runs at a time, so the limit of the rate holds for all addresses together. */
   #running: Promise<void> | undefined;
 
   constructor(parts: FirewallKeepAlivesParts) {
     this.#parts = parts;
+    this.#listings = parts.listings ?? new SharedListings();
     removeLeftKeepAlives();
   }
 
@@ -95,11 +100,20 @@ export class FirewallKeepAlives implements Disposable {
 
   async #runDue(): Promise<void> {
     const { clock, log, account } = this.#parts;
-    for (const progress of this.#paths.values()) {
-      if (clock.monotonicMs() < progress.dueMs) continue;
+    const startMs = clock.monotonicMs();
+    const due = [...this.#paths.values()].filter(({ dueMs }) => dueMs <= startMs);
+    if (due.length === 0) return;
+    using _ = this.#listings.share(due.map(({ path }) => path.own));
+    // The idle times of a shared listing are those of its start.
+    const listedMs = (): number => (due.length >= sharedFrom ? startMs : clock.monotonicMs());
+    for (const progress of due) {
       const { path, ended } = progress;
+      if (ended.signal.aborted) continue;
       try {
-        const connections = { sockets: this.#quietSockets(progress), translated: await translatedOf(progress) };
+        const connections = {
+          sockets: this.#quietSockets(progress, listedMs),
+          translated: await translatedOf(progress),
+        };
         await sendKeepAlives(path.own, connections, { clock, account, signal: ended.signal });
       } catch (error) {
         if (!ended.signal.aborted)
@@ -114,18 +128,18 @@ export class FirewallKeepAlives implements Disposable {
   }
 
   /** Reads the kernel's table only as fast as the packets leave, so a long round keeps no list and skips clients that speak meanwhile. */
-  async *#quietSockets({ path, sinceMs, ended }: Progress): AsyncGenerator<TcpSocket> {
+  async *#quietSockets({ path, sinceMs, ended }: Progress, listedMs: () => number): AsyncGenerator<TcpSocket> {
     const { clock } = this.#parts;
     const takesPath = await path.sockets();
     const rememberedMs = path.isOneWay ? renewalMs / 2 : Number.POSITIVE_INFINITY;
     const quiet: TcpSocket[] = [];
     const take = (row: SocketRow): void => {
       const awaitsLastAck = row.state === "LAST_ACK" || row.state === "CLOSING";
-      const isHeard = !awaitsLastAck && row.idleMs < Math.min(clock.monotonicMs() - sinceMs, rememberedMs);
+      const isHeard = !awaitsLastAck && row.idleMs < Math.min(listedMs() - sinceMs, rememberedMs);
       if (!isHeard && !hasEnded(row) && takesPath(row) && row.remote !== row.local) quiet.push(row.toSocket());
     };
     for (const states of statesInOrder)
-      for (const _ of scanTcpSockets({ localAddress: path.own, states, withInfo: true }, take)) {
+      for (const _ of this.#listings.sockets({ localAddress: path.own, states, withInfo: true }, take)) {
         yield* quiet.splice(0);
         await nextTurn(clock);
         ended.signal.throwIfAborted();

@@ -1,4 +1,5 @@
 /** Lists the connections that the source of a remap still serves, in slices between which other work runs. */
+
 import type { IpAddress } from "../../core/flow/address.ts";
 import {
   type ConntrackRecord,
@@ -10,13 +11,14 @@ import {
 } from "../../core/flow/observe.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 import type { MarkLayout } from "../dataplane/nft/mark.ts";
-import { openConntrack, streamConntrack } from "../kernel/conntrack/conntrack.ts";
+import { openConntrack } from "../kernel/conntrack/conntrack.ts";
 import type { ConntrackFilter } from "../kernel/conntrack/conntrack-request.ts";
+import { SharedListings } from "../kernel/shared-listings.ts";
 import { openSockDiag } from "../kernel/sockets/sock-diag.ts";
 import type { TcpSocketName } from "../kernel/sockets/sock-diag-codec.ts";
 import { PackedSockets, type SocketList, type SocketView } from "../kernel/sockets/socket-list.ts";
 import type { SocketRow } from "../kernel/sockets/socket-row.ts";
-import { lookUpTcpSockets, scanTcpSockets } from "../kernel/sockets/socket-scan.ts";
+import { lookUpTcpSockets } from "../kernel/sockets/socket-scan.ts";
 import { isOpen, isOpenTranslation, type OpenConnections } from "./open-connections.ts";
 import { flowScopeOf, publicAddressOf, type ServedAddress } from "./served-address.ts";
 
@@ -35,11 +37,13 @@ export class KernelConnections implements OpenConnections, Disposable {
   readonly #conntrack = this.#resources.use(openConntrack());
   readonly #closed = new AbortController();
   readonly #marks: MarkLayout;
+  readonly #listings: SharedListings;
   /** By private address. */
   readonly #judged = new Map<IpAddress, Judged>();
 
-  constructor(marks: MarkLayout) {
+  constructor(marks: MarkLayout, listings: SharedListings = new SharedListings()) {
     this.#marks = marks;
+    this.#listings = listings;
   }
 
   async sockets(address: ServedAddress, visit?: (row: SocketRow) => void): Promise<SocketList> {
@@ -48,7 +52,7 @@ export class KernelConnections implements OpenConnections, Disposable {
     const flowScope = flowScopeOf(address);
     const sockets = new PackedSockets();
     const visitOld = visit && this.#onlyOld(address.private, visit);
-    const steps = scanTcpSockets({ localAddress: address.private, withInfo: visit !== undefined }, (row) => {
+    const steps = this.#listings.sockets({ localAddress: address.private, withInfo: visit !== undefined }, (row) => {
       if (!isOpen(row, flowScope)) return;
       sockets.add(row);
       visitOld?.(row);
@@ -130,7 +134,11 @@ export class KernelConnections implements OpenConnections, Disposable {
     filter: ConntrackFilter,
     visit: (record: ConntrackRecord) => void,
   ): Promise<void> {
-    const steps = streamConntrack(this.#conntrack, { ...filter, protocol: "tcp", localAddress: address.private });
+    const steps = this.#listings.entries(this.#conntrack, {
+      ...filter,
+      protocol: "tcp",
+      localAddress: address.private,
+    });
     const take = (records: Iterable<ConntrackRecord>): void => {
       for (const record of records) visit(record);
     };

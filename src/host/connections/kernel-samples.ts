@@ -12,9 +12,10 @@ import type { SocketProgress, TranslatedEntry } from "../../core/flow/progress.t
 import { eachInSlices } from "../../runtime/slices.ts";
 import { openConntrack, streamConntrack } from "../kernel/conntrack/conntrack.ts";
 import { directRouting } from "../kernel/ipvs.ts";
-import { openSockDiag } from "../kernel/sockets/sock-diag.ts";
+import { SharedListings } from "../kernel/shared-listings.ts";
+import { progressStates } from "../kernel/sockets/sock-diag.ts";
 import type { TcpSocket } from "../kernel/sockets/sock-diag-codec.ts";
-import { streamTcpProgress } from "../kernel/sockets/tcp-progress.ts";
+import type { SocketRow } from "../kernel/sockets/socket-row.ts";
 
 /** Connections of each kind in a sample. */
 export const sampledMax = 1_000;
@@ -23,24 +24,27 @@ const socketsReadMax = 5_000;
 /** Steps in which the connection table is searched for translated connections: 10,240 entries. */
 const entryStepsMax = 80;
 const sliceMs = 4;
-const socketsPerLook = 32;
 
 export async function sampleSockets(
   own: IpAddress,
   flowScope: FlowScope,
   signal: AbortSignal,
+  listings: SharedListings = new SharedListings(),
 ): Promise<(TcpSocket & SocketProgress)[]> {
-  using netlink = openSockDiag();
   const found: (TcpSocket & SocketProgress)[] = [];
-  const sockets = abandonable(
-    streamTcpProgress(netlink, own),
-    (read) => found.length >= sampledMax || read >= socketsReadMax,
-  );
-  await eachInSlices(sockets, (socket) => observeSocket(socket, flowScope) && found.push(socket), {
-    sliceMs,
-    itemsPerLook: socketsPerLook,
-    signal,
-  });
+  let read = 0;
+  const isEnough = (): boolean => found.length >= sampledMax || read >= socketsReadMax;
+  const take = (row: SocketRow): void => {
+    const socket = isEnough() ? undefined : row.toProgress();
+    read++;
+    if (socket !== undefined && observeSocket(socket, flowScope)) found.push(socket);
+  };
+  const steps = listings.sockets({ localAddress: own, states: progressStates, withInfo: true }, take);
+  try {
+    await eachInSlices(abandonable(steps, isEnough), () => undefined, { sliceMs, signal });
+  } finally {
+    steps.return();
+  }
   return found;
 }
 

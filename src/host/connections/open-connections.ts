@@ -9,11 +9,10 @@ import {
   isTranslated,
 } from "../../core/flow/observe.ts";
 import { isSelected } from "../../core/flow/port.ts";
-import type { SilenceSample } from "../../core/flow/silence.ts";
-import type { TcpActivity, TcpSocket, TcpSocketName } from "../kernel/sockets/sock-diag-codec.ts";
+import type { TcpSocket, TcpSocketName } from "../kernel/sockets/sock-diag-codec.ts";
 import type { SocketList, SocketView } from "../kernel/sockets/socket-list.ts";
 import type { SocketRow } from "../kernel/sockets/socket-row.ts";
-import { flowScopeOf, type ServedAddress } from "./served-address.ts";
+import type { ServedAddress } from "./served-address.ts";
 
 /** The TCP connections of one address. */
 export interface TcpConnections {
@@ -34,14 +33,6 @@ export interface OpenConnections {
   lookUp(own: IpAddress, sockets: readonly TcpSocketName[], visit: (row: SocketRow) => void): void;
   /** TCP connections whose addresses this host translates, except those that end at one of the sockets. */
   translated(address: ServedAddress, sockets: SocketList): Promise<readonly ConntrackRecord[]>;
-}
-
-/** Idle times of the connections with an external peer. */
-export function externalActivity(activities: readonly TcpActivity[], address: ServedAddress): readonly SilenceSample[] {
-  const flowScope = flowScopeOf(address);
-  return activities.flatMap(({ cookie, remote, idleMs }) =>
-    isExternal(remote, address, flowScope) ? [{ flow: cookie, idleMs }] : [],
-  );
 }
 
 export function isOpen(socket: SocketView, flowScope: FlowScope): boolean {

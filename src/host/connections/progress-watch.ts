@@ -21,6 +21,8 @@ export interface ProgressWatchParts {
   sockets(own: IpAddress, flowScope: FlowScope, signal: AbortSignal): Promise<readonly SocketProgress[]>;
   entries(own: IpAddress, flowScope: FlowScope, signal: AbortSignal): Promise<readonly TranslatedEntry[]>;
   entryTimeouts(): EntryTimeouts;
+  /** Lets these private addresses share one listing of the sockets. */
+  share?(addresses: readonly IpAddress[]): Disposable;
   /** Whether the last listing of the address had translated connections. */
   translates(address: IpAddress): boolean;
   readonly clock: Pick<Clock, "monotonicMs">;
@@ -88,6 +90,7 @@ export class ProgressWatch implements Disposable {
     const { clock, log } = this.#parts;
     const startMs = clock.monotonicMs();
     try {
+      using _ = this.#parts.share?.(addresses.map((address) => address.private));
       for (const address of addresses) await this.#sample(address);
     } catch (error) {
       if (!this.#closed.signal.aborted) log.error({ error }, "could not sample the progress of connections");

@@ -3,7 +3,7 @@ import { formatCount } from "../../core/api/units.ts";
 import { crowdedShare, neededEntries } from "../dataplane/agent/tracking-plan.ts";
 import { conntrackUsage, openConntrack } from "../kernel/conntrack/conntrack.ts";
 import { readForeignTracking } from "../kernel/nftables/tracking-rules.ts";
-import { countTcpSockets } from "../kernel/sockets/tcp-activity.ts";
+import { countTcpSockets } from "../kernel/sockets/socket-count.ts";
 
 export interface TrackingShortage {
   readonly found: string;

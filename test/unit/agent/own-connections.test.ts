@@ -11,5 +11,5 @@ test("one listing of the listeners gives each address its bound ports", () => {
   const own = new OwnConnections({ kernel, boundPorts, sockets: () => [], sweepEntries: () => [] });
   own.syncBoundPorts(agentState(addresses, []));
   expect(boundPorts).toHaveBeenCalledOnce();
-  expect(kernel.run.mock.calls).toEqual([[setBoundPorts(bound, [80, 443])], [setBoundPorts(other, [])]]);
+  expect(kernel.run.mock.calls).toEqual([[setBoundPorts(bound, [80, 443]) + setBoundPorts(other, [])]]);
 });

@@ -18,6 +18,7 @@ import {
   type PlannedMove,
   parallelDefault,
   parallelMax,
+  parallelOfDrain,
   resumePolicyOptions,
 } from "../../../core/api/evacuation.ts";
 import { defaultPolicy } from "../../../core/api/policy.ts";
@@ -134,7 +135,7 @@ function expectOwnChecks({ undo, policy: { checks = [], skipChecks } }: Evacuati
 export function readDrainOrder(request: proto.DrainRequest, isOwn: boolean): EvacuationOrder {
   return {
     ...readDrainQuery(request, isOwn),
-    parallel: parallelDefault,
+    parallel: parallelOfDrain,
     confirmed: [],
     idempotencyKey: (isOwn ? ownKeyPrefix(request.source) : "") + readIdempotencyKey(request.idempotencyKey),
     requestedBy: readText("requested_by", request.requestedBy),

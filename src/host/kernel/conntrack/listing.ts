@@ -7,8 +7,8 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { IpAddress } from "../../../core/flow/address.ts";
 import type { TcpSocket } from "../sockets/sock-diag-codec.ts";
+import { countTcpSockets } from "../sockets/socket-count.ts";
 import { PackedSockets } from "../sockets/socket-list.ts";
-import { countTcpSockets } from "../sockets/tcp-activity.ts";
 import { conntrackUsage } from "./conntrack.ts";
 import type { MaskedMark } from "./conntrack-request.ts";
 import { ConntrackRows } from "./conntrack-row.ts";

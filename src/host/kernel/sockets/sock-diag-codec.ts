@@ -13,7 +13,6 @@ import {
   writeIpAddressWords,
 } from "../../../core/flow/address.ts";
 import type { SocketRecord, TcpSocketState } from "../../../core/flow/observe.ts";
-import type { SocketProgress } from "../../../core/flow/progress.ts";
 import { attribute, decodeAttributes, pooledBytes, viewOf } from "../netlink/attributes.ts";
 
 export const sockDiagMessage = { bothFamilies: 18, byFamily: 20, destroy: 21 } as const;
@@ -141,37 +140,6 @@ export function udpListenerRequest(
   return bytes;
 }
 
-/** Like {@link listRequest}, but the answers include tcp_info. */
-export function activityRequest(socketFamily: AddressFamily, states: Iterable<TcpSocketState>): Uint8Array {
-  const bytes = listRequest(socketFamily, states);
-  bytes[requestField.extensions] = infoExtension;
-  return bytes;
-}
-
-/** How long a TCP connection has been idle. */
-export interface TcpActivity {
-  readonly cookie: bigint;
-  readonly remote: IpAddress;
-  /** Milliseconds since data or an acknowledgement last arrived, in steps of the kernel's clock tick. */
-  readonly idleMs: number;
-}
-
-/** Undefined if the answer is malformed or has no tcp_info. */
-export function decodeActivity(payload: Uint8Array): TcpActivity | undefined {
-  if (payload.length < answerBytes) return undefined;
-  const info = decodeAttributes(payload.subarray(answerBytes))?.bytes(attributeNumber.tcpInfo);
-  if (info === undefined || info.length < tcpInfoField.end) return undefined;
-  const ends = answerField.ends;
-  const times = viewOf(info);
-  const data = times.getUint32(tcpInfoField.lastDataReceived, true);
-  const acknowledgement = times.getUint32(tcpInfoField.lastAckReceived, true);
-  return {
-    cookie: viewOf(payload).getBigUint64(ends + endsField.cookie, true),
-    remote: addressAt(payload, ends + endsField.destination, payload[answerField.family] === familyNumber[4] ? 4 : 6),
-    idleMs: Math.min(data, acknowledgement),
-  };
-}
-
 /**
  * Identifies one socket. The cookie is required: without it, the kernel would look for a listener on the local port if
  * the connection has ended.
@@ -235,26 +203,6 @@ export function decodeBacklog(payload: Uint8Array): number {
 export function decodeCgroup(payload: Uint8Array): bigint | undefined {
   const id = decodeAttributes(payload.subarray(answerBytes))?.bytes(attributeNumber.cgroup);
   return id?.length === 8 ? viewOf(id).getBigUint64(0, true) : undefined;
-}
-
-/** Decodes an answer to {@link activityRequest}. Undefined if it is malformed or has no tcp_info. */
-export function decodeProgress(payload: Uint8Array): (TcpSocket & SocketProgress) | undefined {
-  const socket = decodeSocket(payload);
-  const info = socket && decodeAttributes(payload.subarray(answerBytes))?.bytes(attributeNumber.tcpInfo);
-  if (socket === undefined || info === undefined || info.length < progressField.end) return undefined;
-  const view = viewOf(info);
-  const dataAgoMs = view.getUint32(tcpInfoField.lastDataReceived, true);
-  return Object.assign(socket, {
-    unanswered: socket.unanswered ?? 0,
-    bytes: view.getBigUint64(progressField.bytesAcked, true) + view.getBigUint64(progressField.bytesReceived, true),
-    segments: view.getUint32(progressField.segments, true),
-    dataSegments: view.getUint32(progressField.dataSegments, true),
-    unreadBytes: viewOf(payload).getUint32(answerField.unread, true),
-    unsentBytes: viewOf(payload).getUint32(answerField.unsent, true),
-    dataAgoMs,
-    heardAgoMs: Math.min(dataAgoMs, view.getUint32(tcpInfoField.lastAckReceived, true)),
-    silentMs: Math.min(dataAgoMs, view.getUint32(tcpInfoField.lastDataSent, true)),
-  });
 }
 
 /** INET_DIAG_REQ_BYTECODE, and offsets in its one instruction INET_DIAG_BC_S_COND. */

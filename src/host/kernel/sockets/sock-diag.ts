@@ -38,6 +38,16 @@ export const connectionStates: readonly ConnectionState[] = [
   "CLOSING",
 ];
 
+/** Without handshakes, because scans leave them unanswered. */
+export const progressStates: readonly ConnectionState[] = [
+  "ESTABLISHED",
+  "FIN_WAIT1",
+  "FIN_WAIT2",
+  "CLOSE_WAIT",
+  "LAST_ACK",
+  "CLOSING",
+];
+
 export interface TcpSocketQuery {
   /** Family of the endpoints' addresses. 4 includes AF_INET6 sockets with IPv4 connections. Both by default. */
   readonly family?: AddressFamily;

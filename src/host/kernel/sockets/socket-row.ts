@@ -162,6 +162,11 @@ export class SocketRow {
     for (let at = 0; at < answerBytes; at += 4) target.setUint32(start + at, this.#number(at), true);
   }
 
+  /** A copy of the whole answer. */
+  toBytes(): Uint8Array {
+    return new Uint8Array(this.#view.buffer, this.#view.byteOffset + this.#start, this.#end - this.#start).slice();
+  }
+
   #number(offset: number): number {
     return this.#view.getUint32(this.#start + offset, true);
   }
