@@ -57,7 +57,7 @@ export class ClusterFloating implements Disposable {
    * Writes the rules, and leaves the boot gate to the cluster's state. Without floating addresses it removes what an earlier
    * configuration has left in the kernel.
    */
-  constructor(config: AgentConfig, log: Logger) {
+  constructor(config: AgentConfig, configFile: string, log: Logger) {
     this.#config = config;
     this.#log = log;
     const sysctls = new SavedSysctls(sysctlFile(config), (message) => log.error(message));
@@ -69,7 +69,7 @@ export class ClusterFloating implements Disposable {
       leavesGate: true,
     };
     this.#resources = new DisposableStack();
-    this.agent = this.#resources.use(new FloatingAgent(openAgentParts(settings, { sysctls, log, clock })));
+    this.agent = this.#resources.use(new FloatingAgent(openAgentParts(settings, { configFile, sysctls, log, clock })));
   }
 
   get reports(): readonly FloatingReport[] {

@@ -174,7 +174,7 @@ async function serve(
   if (!(await awaitAdmission({ config, kernel, onWait, log }, signal))) return;
   const { hosting, fault, troubles = [] } = await openMember(config, log, resources);
   kernel.begin();
-  const floating = resources.use(new ClusterFloating(config, log));
+  const floating = resources.use(new ClusterFloating(config, configFile, log));
   warnOfMarkConflict(config, log);
   const fail = (error: Error): void => failed.abort(error);
   const parts = assemble(

@@ -53,7 +53,7 @@ async function serve(
   log: Logger,
   { configFile, signal }: RunOptions,
 ): Promise<number> {
-  using agent = new FloatingAgent(openAgentParts(config, { sysctls, log, clock: systemClock }));
+  using agent = new FloatingAgent(openAgentParts(config, { configFile, sysctls, log, clock: systemClock }));
   await using _admin =
     config.admin && (await (await import("./floating-metrics.ts")).serveFloatingAdmin(config.admin.listen, agent, log));
   log.info({ floating: config.floating.map(({ address }) => address) }, "agent started");

@@ -10,6 +10,8 @@ export const exitCodes = {
   unreachable: 4,
   /** Ctrl-C stopped the command. A remap that it watched continues. */
   interrupted: 130,
+  /** The reader of the output has gone. A shell reports this code for SIGPIPE. */
+  closedPipe: 141,
 } as const;
 
 export type ExitCode = (typeof exitCodes)[keyof typeof exitCodes];

@@ -1,4 +1,4 @@
-/** What a drain does if the operator has logged in at an address that it moves. */
+/** What a command does if the operator has logged in at an address for whose connections it waits. */
 import type { SocketEnds } from "../../src/core/flow/observe.ts";
 import { findOwnLogins } from "../../src/host/connections/own-logins.ts";
 import { outliveTerminal } from "./process-end.ts";
@@ -12,16 +12,24 @@ const fates = {
 
 export type LoginFate = keyof typeof fates;
 
+/** @param again the command that continues the wait */
+export function loginWarning(login: SocketEnds, fate: LoginFate, again: string): string {
+  return `warning: your own SSH session from ${login.remote} uses ${login.local}, so ${fates[fate]}
+next: close this session, log in at the host's own address, and run  ${again}  there; closing it does not undo the drain`;
+}
+
 /**
  * Warns of each login that the drain affects, and lets this process continue when the login ends. Returns whether there is one.
  * @param fateOf undefined if the drain does not move the login's `local` address
  */
-export function prepareForOwnLogin({ terminal }: Shell, fateOf: (login: SocketEnds) => LoginFate | undefined): boolean {
+export function prepareForOwnLogin(
+  { terminal }: Shell,
+  fateOf: (login: SocketEnds) => LoginFate | undefined,
+  again: string = "baton drain",
+): boolean {
   const warnings = findOwnLogins().flatMap((login) => {
     const fate = fateOf(login);
-    if (fate === undefined) return [];
-    return `warning: your own SSH session from ${login.remote} uses ${login.local}, so ${fates[fate]}
-next: close this session, log in at the host's own address, and run  baton drain  there; closing it does not undo the drain`;
+    return fate === undefined ? [] : loginWarning(login, fate, again);
   });
   for (const warning of warnings) terminal.note(warning);
   if (warnings.length > 0) outliveTerminal();

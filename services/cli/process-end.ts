@@ -1,6 +1,8 @@
 /** How the process of a command ends. */
+import { exitCodes } from "./exit-code.ts";
 
 let closedPipeCode = 0;
+let isPipeClosed = false;
 
 /** A reader such as `head` that closes the pipe early is not an error. */
 export function endAtClosedPipe(): void {
@@ -10,16 +12,23 @@ export function endAtClosedPipe(): void {
   });
 }
 
-/** For a command whose exit code 0 says that a host is free or in service. 141 is what a shell reports for SIGPIPE. */
+/** For a command whose exit code 0 says that a host is free or in service. */
 export function failAtClosedPipe(): void {
-  closedPipeCode = 141;
+  closedPipeCode = exitCodes.closedPipe;
 }
 
 /** Lets the command finish its work after its terminal or its pipes have closed. */
 export function outliveTerminal(): void {
-  const ignore = (): void => {};
-  process.on("SIGHUP", ignore);
-  for (const stream of [process.stdout, process.stderr]) stream.removeAllListeners("error").on("error", ignore);
+  const note = ({ code }: NodeJS.ErrnoException): void => {
+    isPipeClosed ||= code === "EPIPE";
+  };
+  process.on("SIGHUP", () => {});
+  for (const stream of [process.stdout, process.stderr]) stream.removeAllListeners("error").on("error", note);
+}
+
+/** Whether a write has found its pipe closed since {@link outliveTerminal}. */
+export function hasLostReader(): boolean {
+  return isPipeClosed;
 }
 
 export async function exitAfterOutput(code: number): Promise<never> {

@@ -10,6 +10,7 @@ import { remapToJson } from "../../src/core/api/remap-json.ts";
 import { type ExitCode, exitCodes } from "./exit-code.ts";
 import { CommandFailed } from "./failure.ts";
 import { expectFreeSources } from "./free.ts";
+import { warnOfAwaitedLogin } from "./remap-login.ts";
 import { advanceView, type LiveView, liveFrame, phaseChangeLine } from "./render/live.ts";
 import { Screen } from "./screen.ts";
 import type { Shell } from "./shell.ts";
@@ -41,7 +42,11 @@ export async function watchRemap(
   const { id, goal, json, isShared } = options;
   try {
     using sink = json ? jsonSink(shell) : shell.terminal.live && !isShared ? screenSink(shell) : lineSink(shell);
+    let needsLook = goal === "completed";
     for await (const remap of coordinators.watchRemap(id)) {
+      if (needsLook)
+        await warnOfAwaitedLogin(shell, coordinators, () => ({ underWay: [remap] }), `baton remaps watch ${id}`);
+      needsLook = false;
       sink.show(remap);
       if (!hasReached(remap, goal)) continue;
       if (remap.phase === "aborted") return exitCodes.failed;

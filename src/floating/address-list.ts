@@ -8,6 +8,7 @@ import type { AddressStateFiles } from "./address-state.ts";
 import { describeDrains, entryOf, stillNeeded, type Usage, union } from "./draining.ts";
 import type { FloatingKernelReader } from "./kernel-reader.ts";
 import { numberPeers, numbersOfTunnels, type PeerNumbers } from "./peer-numbers.ts";
+import { type AppliedChange, withChanges } from "./ports/changes.ts";
 import type { Roles } from "./roles.ts";
 
 type Addresses = readonly FloatingAddress[];
@@ -19,6 +20,9 @@ export class AddressList {
   readonly #log: Logger;
   #wanted: Addresses;
   #served: Addresses;
+  #changes: readonly AppliedChange[] = [];
+  /** `#served`, with `#changes`. */
+  #changed: Addresses;
   /**
    * The addresses and peers that the last check found needed; undefined before the first check. The agent removes rules only after
    * two checks, because a peer's report may be late.
@@ -35,12 +39,18 @@ export class AddressList {
     const saved = files.read((message) => log.error(message));
     this.#wanted = wanted;
     this.#served = union(wanted, files.withoutForced(saved?.served ?? []));
+    this.#changed = this.#served;
     files.clearForced();
     const peers = peersOf(this.#served);
     this.#numbers = numberPeers(peers, new Map(saved?.numbers ?? numbersOfTunnels(peers, kernelReader.devices())));
   }
 
   get served(): Addresses {
+    return this.#changed;
+  }
+
+  /** {@link served}, without the ports that a drain has changed. */
+  get configured(): Addresses {
     return this.#served;
   }
 
@@ -63,6 +73,12 @@ export class AddressList {
     this.#needed = undefined;
     this.#serve(union(wanted, this.#served));
     for (const sentence of describeDrains(wanted, this.#served)) this.#log.info(sentence);
+  }
+
+  setChanges(changes: readonly AppliedChange[]): void {
+    this.#changes = changes;
+    const changed = this.#served.map((entry) => withChanges(entry, changes));
+    if (!isDeepStrictEqual(changed, this.#changed)) this.#changed = changed;
   }
 
   noteSourceFault(cause: string): void {
@@ -100,6 +116,7 @@ export class AddressList {
     for (const { address } of this.#served)
       if (entryOf(address, served) === undefined) this.#files.clearForced(address);
     this.#served = served;
+    this.setChanges(this.#changes);
     this.#numbers = numberPeers(peersOf(served), this.#numbers);
     const floating = served.map(({ address }) => address);
     this.#log.info({ floating, peers: peersOf(served) }, "the floating addresses have changed");

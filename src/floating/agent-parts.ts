@@ -35,6 +35,9 @@ import { hasNewLinkAddress } from "./peers.ts";
 import { AskedTries } from "./planned/asked-tries.ts";
 import { type AnswerSettings, HostAnswers } from "./planned/host-answers.ts";
 import { Plans } from "./planned/plans.ts";
+import { ChangesFile } from "./ports/changes-file.ts";
+import { DrainPorts } from "./ports/drain-ports.ts";
+import { portFactsOf } from "./ports/port-facts.ts";
 import { Reporter } from "./reporter.ts";
 import { Roles } from "./roles.ts";
 import { drainBudget } from "./schedule.ts";
@@ -50,6 +53,7 @@ export interface FloatingSettings
 }
 
 export interface AgentContext {
+  readonly configFile: string;
   readonly sysctls: SavedSysctls;
   readonly log: Logger;
   readonly clock: Clock;
@@ -81,6 +85,7 @@ export interface FloatingParts extends Disposable {
   readonly countPace: Pick<CountPace, "isAffordable" | "measure">;
   readonly counts: Pick<CountsFile, "publish">;
   readonly list: AddressList;
+  readonly ports: Pick<DrainPorts, "apply">;
   readonly plans: Plans;
   readonly roles: Roles;
   readonly reporter: Pick<Reporter, "send" | "sendToBusy" | "sendMessages" | "sendOne">;
@@ -96,11 +101,14 @@ export interface FloatingParts extends Disposable {
 }
 
 /** @throws KernelError */
-export function openAgentParts(config: FloatingSettings, { sysctls, log, clock }: AgentContext): FloatingParts {
+export function openAgentParts(config: FloatingSettings, context: AgentContext): FloatingParts {
+  const { configFile, sysctls, log, clock } = context;
   const resources = new DisposableStack();
   const kernelReader = resources.use(new FloatingKernelReader());
   const events = resources.use(new RoutingEvents());
   const list = new AddressList(config.floating, new AddressStateFiles(config), kernelReader, log);
+  const facts = portFactsOf(kernelReader, list, configFile);
+  const ports = new DrainPorts({ list, file: new ChangesFile(config), facts, clock, log });
   const plans = new Plans(config, kernelReader, log, clock, keepalivedPreempts);
   const isResting = (address: IpAddress): boolean => plans.resting.includes(address);
   const isPlanned = (address: IpAddress): boolean => plans.isPlanned(address);
@@ -123,6 +131,7 @@ export function openAgentParts(config: FloatingSettings, { sysctls, log, clock }
     },
     events,
     list,
+    ports,
     plans,
     roles,
     moves,
@@ -131,7 +140,7 @@ export function openAgentParts(config: FloatingSettings, { sysctls, log, clock }
     pace: resources.use(new Pace(events, clock)),
     kernel: resources.use(new FloatingKernel(config, { kernelReader, roles, sysctls, log, clock })),
     keepAlives: resources.use(new FirewallKeepAlives({ clock, log, account: budget.open(drainBudget.keepAlives) })),
-    reporter: resources.use(new Reporter(kernelReader, roles, plans, clock, tries, answers)),
+    reporter: resources.use(new Reporter(kernelReader, roles, plans, clock, tries, answers, ports)),
     countPace: new CountPace(budget),
     counts: resources.use(new CountsFile(config)),
     clients: resources.use(new ClientWatch({ kernelReader, roles, plans, clock, file: evidenceFile(config) })),

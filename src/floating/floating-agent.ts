@@ -112,7 +112,11 @@ export class FloatingAgent implements Disposable {
     if (this.addresses.length > 0 || this.#fault !== undefined) this.#attempt(() => this.#keepKernel(due));
     else this.#parts.events.take();
     if (this.#isBusy) this.#parts.pace.stir();
-    if (due.report) this.#changeList(() => this.#parts.list.checkDrains(this.roles));
+    if (due.report)
+      this.#changeList(() => {
+        this.#parts.list.checkDrains(this.roles);
+        this.#parts.ports.apply((address) => this.#parts.plans.has(address));
+      });
     this.#parts.counts.publish(this.addresses, this.roles, this.#parts.clock.monotonicMs());
     this.#stalls.tick(this.addresses);
     if (due.report) this.#attempt(() => this.#parts.keepAlives.set(this.#parts.host.newPaths(this.addresses)));

@@ -23,6 +23,7 @@ import { lossLogFile } from "./letting-go/loss-log.ts";
 import { DrainRequestFile } from "./planned/drain-request.ts";
 import { InquiryFile } from "./planned/inquiry.ts";
 import { plansFile } from "./planned/plans.ts";
+import { ChangesFile } from "./ports/changes-file.ts";
 import { applyRouting } from "./routing.ts";
 import { removeTable } from "./tables.ts";
 import { removeTunnels } from "./tunnels.ts";
@@ -59,6 +60,7 @@ export function removeFloating(
     lossLogFile(config),
     lossLogFile(config, "doubts"),
     plansFile(config),
+    new ChangesFile(config).path,
     new InquiryFile(config).path,
     new DrainRequestFile(config).path,
   ])

@@ -12,6 +12,7 @@ import type { AskedTries } from "./planned/asked-tries.ts";
 import type { HostAnswers } from "./planned/host-answers.ts";
 import type { Plans } from "./planned/plans.ts";
 import { type PeerMessage, peerMessagesOf } from "./planned/questions.ts";
+import type { DrainPorts } from "./ports/drain-ports.ts";
 import { ReportSources } from "./report-sources.ts";
 import type { Roles } from "./roles.ts";
 
@@ -36,6 +37,7 @@ export class Reporter implements Disposable {
   readonly #plans: Plans;
   readonly #roles: Roles;
   readonly #host: HostAnswers;
+  readonly #ports: DrainPorts;
   readonly #tries: AskedTries;
   /** The last reports to each peer. Building one takes longer than sending it, and they rarely change. */
   readonly #built = new WeakMap<Peer, Map<string, Built>>();
@@ -51,7 +53,9 @@ export class Reporter implements Disposable {
     clock: Clock,
     tries: AskedTries,
     host: HostAnswers,
+    ports: DrainPorts,
   ) {
+    this.#ports = ports;
     this.#host = host;
     this.#tries = tries;
     this.#clock = clock;
@@ -91,7 +95,7 @@ export class Reporter implements Disposable {
   sendMessages(layout: FloatingLayout, isDue: boolean): boolean {
     if (isDue && this.#peerMessages.length === 0)
       this.#peerMessages = this.#tries.round((outcomeOf) =>
-        peerMessagesOf(this.#kernelReader, layout, this.#plans.questions(), outcomeOf, this.#host),
+        peerMessagesOf(this.#kernelReader, layout, this.#plans.questions(), outcomeOf, this.#host, this.#ports),
       );
     for (const { message, ...to } of this.#peerMessages.splice(0, peerMessagesMax * layout.peers.length))
       this.sendOne(layout, to, { message });

@@ -70,10 +70,11 @@ function registerSetUp(command: (text: CommandText) => Command, host: Host): voi
     usage: "init",
     summary: "set this host up to keep the connections of keepalived's addresses in a drain",
     details:
-      "It shows the change, and asks you to confirm it. Without a terminal, or with --json, a change needs --yes.",
+      "It shows the change, and asks you to confirm it. Without a terminal, or with --json, a change needs --yes.\n\n" +
+      "After you have confirmed at a terminal, it asks about each program that baton does not know.",
     examples: [
       { command: "baton floating init", what: "on each host, while your servers run" },
-      { command: "baton floating init --peer lb1,lb2", what: "if keepalived has no unicast_peer" },
+      { command: "baton floating init --peer lb1,lb2", what: "name the hosts yourself" },
       { command: "baton floating init --include tcp/8080", what: "also keep this port" },
     ],
   })

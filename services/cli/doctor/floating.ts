@@ -8,6 +8,7 @@ import { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
 import { recentLosses } from "../../../src/floating/letting-go/loss-log.ts";
 import type { Obstacle } from "../../../src/floating/movers/mover.ts";
 import { findOwnConnections } from "../../../src/floating/own-connections.ts";
+import { findPortRisks } from "../../../src/floating/ports/undecided.ts";
 import { findScreeningWarnings } from "../../../src/floating/screening.ts";
 import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
@@ -22,13 +23,14 @@ export function checkFloating(file: string): CheckResult[] {
     return [{ name: "agent configuration", state: "failed", found: loaded.errors.join("; "), next: `correct ${file}` }];
   return [
     { name: "agent configuration", state: "ok", found: file },
-    ...checkPeers(loaded.value.floating, loaded.value),
+    ...checkPeers(loaded.value.floating, loaded.value, file),
   ];
 }
 
 export function checkPeers(
   addresses: readonly FloatingAddress[],
   config: Pick<FloatingConfig, "stateDirectory" | "mover"> & { readonly coordinators?: readonly unknown[] },
+  file: string,
 ): CheckResult[] {
   const name = "floating peers";
   try {
@@ -45,6 +47,8 @@ export function checkPeers(
       others.push({ name: "own connections", state: "limited", ...trouble });
     for (const trouble of findScreeningWarnings(kernelReader, addresses))
       others.push({ name: "floating UDP flows", state: "limited", ...trouble });
+    for (const trouble of findPortRisks(kernelReader, addresses, file))
+      others.push({ name: "floating ports", state: "limited", ...trouble });
     const drainsAtShutdown = readShutdownLimit() !== "off";
     const drain = drainsAtShutdown ? "drain at shutdown" : "floating drain";
     const obstacles = addresses.length > 0 ? findObstacles(kernelReader, { ...config, served: addresses }) : [];

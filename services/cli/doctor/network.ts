@@ -255,7 +255,7 @@ async function readServices(directory: string): Promise<HostChecks> {
     coordinator: read("coordinator", coordinator.coordinatorConfigSchema),
   };
   if (ofAgent?.floating !== undefined)
-    results.push(...(await import("./floating.ts")).checkPeers(ofAgent.floating, ofAgent));
+    results.push(...(await import("./floating.ts")).checkPeers(ofAgent.floating, ofAgent, agentFile));
   const services = Object.fromEntries(Object.entries(found).filter(([, config]) => config !== undefined));
   return { services, results };
 }

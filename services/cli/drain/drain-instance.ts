@@ -5,9 +5,10 @@ import { previewMoves } from "../evacuation/preview.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import type { Alongside } from "../floating/alongside.ts";
+import { outliveTerminal } from "../process-end.ts";
+import { warnOfAwaitedLogin } from "../remap-login.ts";
 import { moveSentences, planJson } from "../render/evacuation.ts";
 import { contextOf, explainOlderLeader, type Instance, requestOf, say } from "./instance.ts";
-import { warnOfOwnLogin } from "./instance-login.ts";
 
 /** Shows the plan, and returns the steps that carry it out. Changes nothing. */
 export async function planDrain(instance: Instance): Promise<Alongside> {
@@ -27,7 +28,7 @@ export async function planDrain(instance: Instance): Promise<Alongside> {
   }
   const [refusal] = findings.refusals;
   if (refusal !== undefined) throw new CommandFailed(exitCodes.refused, refusal.message);
-  if (instance.isHere) await warnOfOwnLogin(instance, plan);
+  if (await warnOfAwaitedLogin(shell, coordinators, () => plan, `baton drain ${name}`)) outliveTerminal();
   const state = `${name} stays drained in the cluster, and serves its open connections.
 To wait again: baton drain ${name}. To undo it: baton resume ${name}`;
   return {

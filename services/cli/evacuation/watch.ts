@@ -5,6 +5,7 @@ import type { RemapGoal } from "../../../src/core/api/goal.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import { expectFree, expectFreeSources, warnIfOffline } from "../free.ts";
+import { type Awaited, awaitedOf, warnOfAwaitedLogin } from "../remap-login.ts";
 import type { Shell } from "../shell.ts";
 import { type Followed, type Follower, follow } from "./follow.ts";
 import { ProgressView, phaseLine } from "./view.ts";
@@ -24,6 +25,7 @@ export async function watchEvacuation(
 ): Promise<ExitCode> {
   const view = new ProgressView(shell, { ...options, lineOf: phaseLine });
   try {
+    if (options.goal === "completed") await warnOfLogin(shell, coordinators, options);
     await followEvacuation(coordinators, options, view, shell.signal);
   } catch (error) {
     if (!shell.signal.aborted) throw error;
@@ -42,6 +44,13 @@ export async function watchEvacuation(
   await (options.undo ? expectFreeSources(coordinators, remaps) : expectFree(coordinators, options.source));
   if (!options.undo) await warnIfOffline(shell, coordinators, options.source);
   return exitCodes.done;
+}
+
+function warnOfLogin(shell: Shell, coordinators: BatonClient, options: WatchOptions): Promise<boolean> {
+  if (!("id" in options))
+    return warnOfAwaitedLogin(shell, coordinators, () => ({ underWay: options.underWay }), "baton remaps --open");
+  const awaited = async (): Promise<Awaited> => awaitedOf(coordinators, await coordinators.getEvacuation(options.id));
+  return warnOfAwaitedLogin(shell, coordinators, awaited, `baton evacuations watch ${options.id}`);
 }
 
 /** The view has the result. Throws the abort reason, or CommandFailed if somebody has stopped the evacuation. */

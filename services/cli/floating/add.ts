@@ -1,10 +1,12 @@
 /** `baton floating add` */
 import type { IpAddress } from "../../../src/core/flow/address.ts";
+import { allPorts } from "../../../src/core/flow/port-range.ts";
 import { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
+import { fixProposals } from "../../../src/floating/ports/proposals.ts";
 import type { ExitCode } from "../exit-code.ts";
 import type { Shell } from "../shell.ts";
 import { type AddOptions, carryOut, planAddition } from "./addition.ts";
-import { readFloating } from "./host-config.ts";
+import { agentFile, readFloating } from "./host-config.ts";
 import { portArguments } from "./ports.ts";
 
 const riskOfAllMoves = [
@@ -24,5 +26,13 @@ export async function add(shell: Shell, address: IpAddress | undefined, options:
   const notes = followsAllByDefault ? [...addition.notes, ...riskOfAllMoves] : addition.notes;
   return await carryOut(shell, { ...addition, notes }, options, {
     json: address && !options.dryRun ? { added: address } : {},
+    onWritten() {
+      const isWholeList = options.ports !== undefined || options.except?.includes(allPorts);
+      if (isWholeList)
+        fixProposals(
+          agentFile(options),
+          addition.entries.map((entry) => entry.address),
+        );
+    },
   });
 }

@@ -4,17 +4,15 @@ import { randomBytes } from "node:crypto";
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
-import { formatDuration } from "../../../src/core/api/duration.ts";
 import type { JsonObject } from "../../../src/core/api/json.ts";
-import { familyOf, type IpAddress } from "../../../src/core/flow/address.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { AddressStateFiles } from "../../../src/floating/address-state.ts";
 import { entryOf } from "../../../src/floating/draining.ts";
 import type { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
 import { type HostNetwork, pathToPeer, settingsOf } from "../../../src/floating/peer-paths.ts";
 import { readHostNetwork } from "../../../src/floating/peers.ts";
 import { searchDatabases } from "../../../src/host/databases/search.ts";
-import type { ChannelSettings, FloatingAddress, PeerPath } from "../../../src/host/dataplane/floating/layout.ts";
-import { tunnelTraffic } from "../../../src/host/dataplane/floating/tunnel.ts";
+import type { ChannelSettings, FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
 import { isProxied } from "../../../src/kubernetes/kube-proxy.ts";
 import { replaceDurableFile } from "../../../src/runtime/durable-file.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
@@ -25,9 +23,10 @@ import type { ShutdownLimit } from "../shutdown/limit.ts";
 import type { Terminal } from "../terminal.ts";
 import { activate, newDocument, validText, without } from "./edit.ts";
 import { agentFile, type FloatingOptions, type HostConfig } from "./host-config.ts";
+import { commandAtPeer, stepsAtPeers } from "./peer-steps.ts";
 import type { PortOptions } from "./port-options.ts";
 import { choosePorts } from "./ports.ts";
-import { findWanted, type Wanted, type WantedOptions } from "./wanted.ts";
+import { findWanted, type PeerFinder, type Wanted, type WantedOptions } from "./wanted.ts";
 
 export type AddOptions = WantedOptions &
   ChannelSettings &
@@ -42,6 +41,9 @@ interface SetUpCommand {
   portOptionsOf(entry: FloatingAddress): PortOptions;
   /** The options about ports that the operator should give at a peer. */
   argumentsAtPeer(entry: FloatingAddress): string[];
+  readonly findPeers?: PeerFinder;
+  /** The same command line would give a peer other settings. */
+  readonly differsAtPeer?: boolean;
 }
 
 interface Context {
@@ -73,7 +75,7 @@ export async function planAddition(
 ): Promise<Addition> {
   const host = readHostNetwork(kernelReader.routes);
   const known = config ? [...config.floating, ...config.served] : [];
-  const wanted = await findWanted(address, options, { terminal, host, known });
+  const wanted = await findWanted(address, options, { terminal, host, known, findPeers: command.findPeers });
   const proxied = wanted.find((each) => isProxied(kernelReader.netfilter, host.devices, each.address));
   if (proxied !== undefined)
     throw new CommandFailed(
@@ -90,14 +92,31 @@ export async function planAddition(
   const text = await textWith(entries, config, options);
   const all = [...(config?.floating ?? []).filter((each) => entryOf(each.address, entries) === undefined), ...entries];
   // Another host may not find the same databases.
-  const isSame = wanted.every(({ isShared }) => isShared) && options.local === undefined && notes.length === 0;
-  const steps = entries.flatMap((entry) =>
-    entry.peers.flatMap((peer) => {
+  const isSame =
+    wanted.every(({ isShared }) => isShared) &&
+    options.local === undefined &&
+    notes.length === 0 &&
+    !command.differsAtPeer;
+  const atPeers = entries.flatMap((entry) =>
+    entry.peers.map((peer) => {
       const way = pathToPeer(peer, all, host);
       if (!way.ok) throw new CommandFailed(exitCodes.refused, way.error.found, way.error.next);
-      return stepsAtPeer(way.value, entry, settingsOf(peer, all), options, { ...command, isSame });
+      return commandAtPeer(
+        way.value,
+        entry,
+        settingsOf(peer, all),
+        options.drainAtShutdown,
+        command.argumentsAtPeer(entry),
+      );
     }),
   );
+  const heard = wanted.flatMap(({ isHeard, peers }) => (isHeard ? peers : []));
+  const isWhole = command.name === "init" && address === undefined;
+  const steps = stepsAtPeers(atPeers, { name: command.name, isSame, isWhole });
+  if (heard.length > 0)
+    notes.push(
+      `baton has heard keepalived's master at ${[...new Set(heard)].join(" and ")}. If more than two hosts share the addresses, name them all with --peer.`,
+    );
   const dropped = entries
     .flatMap((entry) => entryOf(entry.address, known)?.peers.filter((peer) => !entry.peers.includes(peer)) ?? [])
     .map((peer) => `${peer} is no longer a peer. To keep it, list all peers with --peer.`);
@@ -192,32 +211,4 @@ function createKey(entries: readonly FloatingAddress[], keyFile: string): string
   if (!entries.some((entry) => entry.keyFile === keyFile) || existsSync(keyFile)) return [];
   writeFileSync(keyFile, `${randomBytes(32).toString("base64")}\n`, { mode: 0o600 });
   return [`Wrote the secret ${keyFile}. Copy it to each peer before you run the command there.`];
-}
-
-function stepsAtPeer(
-  { address: peer, local, tunnel }: PeerPath,
-  entry: FloatingAddress,
-  settings: ChannelSettings,
-  given: AddOptions,
-  { name, argumentsAtPeer, isSame }: SetUpCommand & { readonly isSame: boolean },
-): string[] {
-  const options = [
-    `--peer ${[local, ...entry.peers.filter((other) => other !== peer)].join(",")}`,
-    ...(settings.channel === undefined ? [] : [`--channel ${settings.channel}`]),
-    ...(settings.return === undefined ? [] : [`--return ${settings.return}`]),
-    ...(tunnel === undefined ? [] : [`--local ${peer}`]),
-    ...argumentsAtPeer(entry),
-    ...(typeof given.drainAtShutdown === "number"
-      ? [`--drain-at-shutdown ${formatDuration(given.drainAtShutdown)}`]
-      : []),
-  ];
-  const open =
-    tunnel &&
-    `Packets reach ${peer} through a ${tunnel.kind} tunnel. Both firewalls must accept ${tunnelTraffic(tunnel, familyOf(peer))}.`;
-  return [
-    ...(open ? [open] : []),
-    isSame
-      ? `Run the same command on ${peer}, unless you have already.`
-      : `Run this on ${peer}, unless you have already: baton floating ${name} ${entry.address} ${options.join(" ")}`,
-  ];
 }

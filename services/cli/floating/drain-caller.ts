@@ -3,7 +3,9 @@ import { spawn } from "node:child_process";
 import type { Caller } from "../../../src/floating/handover/steps.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
+import { hasLostReader } from "../process-end.ts";
 import type { Shell } from "../shell.ts";
+import { type DrainOptions, resetsConnections } from "./drain-options.ts";
 import type { FloatingOptions } from "./host-config.ts";
 
 export function callerOf({ terminal }: Shell, { json, ignore }: FloatingOptions & Pick<Caller, "ignore">): Caller {
@@ -13,6 +15,12 @@ export function callerOf({ terminal }: Shell, { json, ignore }: FloatingOptions 
     note: (text) => terminal.note(text),
     errorOf: (outcome, { found, next }) => new CommandFailed(exitCodes[outcome], found, next),
   };
+}
+
+/** Ends the wait if nobody reads its output any more. A command that must still reset connections goes on. */
+export function expectReader(options: DrainOptions): void {
+  if (hasLostReader() && !resetsConnections(options))
+    throw new CommandFailed(exitCodes.closedPipe, "the reader of the command's output has gone");
 }
 
 /** Starts a process that resumes if this one ends before it has disposed the result. A host with a stopped server stays drained. */

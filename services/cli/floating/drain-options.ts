@@ -29,6 +29,10 @@ export function waitsPastDeadline({ onDeadline }: DrainOptions): boolean {
   return onDeadline === "wait" || onDeadline === "keep";
 }
 
+export function resetsConnections({ onDeadline, closeIdle }: DrainOptions): boolean {
+  return onDeadline === "cut" || closeIdle !== undefined;
+}
+
 export function checkDrainOptions({ deadline, onDeadline, cutOver, closeIdle }: DrainOptions): void {
   if (onDeadline !== undefined && deadline === undefined)
     throw new CommandFailed(exitCodes.wrongUsage, "--on-deadline needs a --deadline");

@@ -1,7 +1,6 @@
 /** Drains this host's floating addresses. */
 
 import type { IpAddress } from "../../../src/core/flow/address.ts";
-import type { SocketEnds } from "../../../src/core/flow/observe.ts";
 import { findDatabaseWarnings } from "../../../src/floating/databases.ts";
 import { entryOf } from "../../../src/floating/draining.ts";
 import { Handover } from "../../../src/floating/handover/handover.ts";
@@ -15,19 +14,19 @@ import type { Trouble } from "../../../src/floating/peer-paths.ts";
 import { countNotKept, forecastDrain, tcpCountsOf } from "../../../src/floating/ports/forecast.ts";
 import { findScreeningWarnings } from "../../../src/floating/screening.ts";
 import { findTrackingShortage } from "../../../src/host/connections/tracking-room.ts";
-import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
-import { isFollowed } from "../../../src/host/dataplane/floating/ports.ts";
 import { CommandDeadline } from "../command-deadline.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
-import { type LoginFate, prepareForOwnLogin } from "../own-login.ts";
-import { failAtClosedPipe } from "../process-end.ts";
+import { prepareForOwnLogin } from "../own-login.ts";
+import { failAtClosedPipe, outliveTerminal } from "../process-end.ts";
 import type { Shell } from "../shell.ts";
 import type { Alongside } from "./alongside.ts";
-import { callerOf, resumeIfKilled } from "./drain-caller.ts";
+import { callerOf, expectReader, resumeIfKilled } from "./drain-caller.ts";
 import { checkDrainOptions, type DrainOptions, waitsPastDeadline } from "./drain-options.ts";
 import { previewJson, previewLines } from "./drain-preview.ts";
 import { followDrain } from "./follow-drain.ts";
-import { type FloatingOptions, requireConfig } from "./host-config.ts";
+import { findDrainPorts } from "./found-ports.ts";
+import type { FloatingOptions } from "./host-config.ts";
+import { fateOfLogin } from "./login-fate.ts";
 
 interface Options extends DrainOptions, Overrides, FloatingOptions {
   readonly dryRun?: true;
@@ -46,7 +45,7 @@ export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
   const beganMs = clock.monotonicMs();
   failAtClosedPipe();
   checkDrainOptions(options);
-  const config = await requireConfig(options);
+  const config = await findDrainPorts(shell, options);
   const served = config.served.filter(({ address }) => !options.leftOut?.includes(address));
   const settings = {
     ...config,
@@ -69,7 +68,7 @@ export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
   const interruptions = new InterruptionWatch(kernelReader.diag, clock);
   // At shutdown the addresses move first, because counting takes time on a busy host.
   if (!options.atShutdown) {
-    const forecasts = forecastDrain(kernelReader, served, held);
+    const forecasts = forecastDrain(kernelReader, config.foreseen, held);
     interruptions.note(new Map(forecasts.map(({ entry, kept }) => [entry.address, tcpCountsOf(kept)])));
     const notifyScripts = held.length > 0 ? backupScriptsOf(handover.mover.instances()) : [];
     if (options.json && options.dryRun)
@@ -88,7 +87,7 @@ export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
   // At shutdown the time is short, and nobody can act on these warnings.
   if (!options.atShutdown)
     warn([...findDatabaseWarnings(kernelReader, config.served), ...findScreeningWarnings(kernelReader, served)]);
-  const endsOwnLogin = prepareForOwnLogin(shell, (login) => fateOfLogin(login, served, options));
+  const endsOwnLogin = prepareForOwnLogin(shell, (login) => fateOfLogin(login, config.foreseen, options));
   if (options.dryRun) {
     await expectReady(handover, caller);
     if (!options.json) caller.say("This dry run has changed nothing.");
@@ -96,9 +95,13 @@ export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
   }
   await drainHost(handover, {
     ...caller,
-    endsOwnLogin,
+    // sudo or systemd may kill this process when its login ends.
+    outlastsCommand: endsOwnLogin || settings.outlastsBoot,
     guard: () => resumeIfKilled(options),
-    onReady: () => options.alongside?.move(),
+    onReady() {
+      outliveTerminal();
+      return options.alongside?.move();
+    },
     untilFree(watch) {
       limit[Symbol.dispose]();
       // The time for this count must not delay the deadline.
@@ -110,7 +113,10 @@ export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
         config,
         served,
         { ...options, ...rest, notKept, interruptions, isSuperseded: () => handover.isSuperseded },
-        () => options.alongside?.check().then(watch) ?? watch(),
+        () => {
+          if (!endsOwnLogin) expectReader(options);
+          return options.alongside?.check().then(watch) ?? watch();
+        },
       );
     },
   });
@@ -128,15 +134,4 @@ function handoverDeadlineOf(options: Options): Pick<DrainOptions, "deadline" | "
     deadline: Math.max(deadline, onDeadline === "cut" || endsAtReboot ? handoverMinMs.patient : handoverMinMs.plain),
     onDeadline: "fail",
   };
-}
-
-function fateOfLogin(
-  { local, localPort }: SocketEnds,
-  served: readonly FloatingAddress[],
-  { onDeadline, closeIdle }: DrainOptions,
-): LoginFate | undefined {
-  const entry = entryOf(local, served);
-  if (entry === undefined) return undefined;
-  if (!isFollowed(entry, "tcp", localPort)) return "broken";
-  return onDeadline === "cut" || closeIdle !== undefined ? "cut" : "awaited";
 }

@@ -5,6 +5,8 @@ import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { AddressStateFiles } from "../../../src/floating/address-state.ts";
 import { type FloatingConfig, floatingConfigSchema } from "../../../src/floating/config.ts";
 import { union } from "../../../src/floating/draining.ts";
+import { withChanges } from "../../../src/floating/ports/changes.ts";
+import { ChangesFile } from "../../../src/floating/ports/changes-file.ts";
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
 import { requireNetworkCapabilities } from "../../../src/host/kernel/capabilities.ts";
 import { hasSetting, loadConfig } from "../../../src/runtime/config.ts";
@@ -28,7 +30,7 @@ export interface HostConfig
     "name" | "stateDirectory" | "mover" | "floating" | "tryPorts" | "checks" | "announcementsPerSecond"
   > {
   readonly isInCluster: boolean;
-  /** `floating`, with the removed addresses and peers that still drain. */
+  /** `floating`, with the removed addresses and peers that still drain, and with the ports that a drain has changed. */
   readonly served: readonly FloatingAddress[];
 }
 
@@ -53,6 +55,7 @@ export async function readFloating(options: FloatingOptions): Promise<HostConfig
   if (!loaded.ok) throw new CommandFailed(exitCodes.wrongUsage, loaded.errors.join("\n"), `correct ${file}`);
   const { name, stateDirectory, mover, tryPorts, checks, floating = [] } = loaded.value;
   const files = new AddressStateFiles(loaded.value);
+  const changes = new ChangesFile(loaded.value).read();
   return {
     name,
     stateDirectory,
@@ -61,7 +64,9 @@ export async function readFloating(options: FloatingOptions): Promise<HostConfig
     checks,
     announcementsPerSecond: loaded.value.announcementsPerSecond,
     floating,
-    served: union(floating, files.withoutForced(files.read()?.served ?? [])),
+    served: union(floating, files.withoutForced(files.read()?.served ?? [])).map((entry) =>
+      withChanges(entry, changes),
+    ),
     isInCluster,
   };
 }

@@ -1,6 +1,7 @@
 /** `baton floating list` */
 
 import type { Json } from "../../../src/core/api/json.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { isInService, mayBeSwitchedOff, remedyOf } from "../../../src/core/maintenance/verdict.ts";
 import { moverAdvice } from "../../../src/core/status/findings.ts";
 import { listed } from "../../../src/core/status/words.ts";
@@ -14,6 +15,7 @@ import { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
 import { recentLosses, recentStallWarnings } from "../../../src/floating/letting-go/loss-log.ts";
 import type { Trouble } from "../../../src/floating/peer-paths.ts";
 import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
+import { peersOf } from "../../../src/host/dataplane/floating/layout.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { table } from "../render/table.ts";
@@ -52,6 +54,8 @@ export function describeHost(config: HostConfig | undefined, reader?: CountReade
   const databases = findDatabaseWarnings(kernelReader, wanted);
   const counts =
     config === undefined ? [] : (reader ?? new CountReader(config, systemClock)).read(kernelReader, addresses).counts;
+  const leaving = peersOf(addresses).filter((peer) => kernelReader.ofPeer("leaves", peer)?.size);
+  const isLeaving = (peer: IpAddress): boolean => leaving.includes(peer);
   const views = [...counts].map(([address, { tcp, udp }]) => {
     const peers = surveyed.get(address) ?? [];
     const holders = peers.filter(({ role }) => role === "holder").map((peer) => peer.address);
@@ -69,6 +73,7 @@ export function describeHost(config: HostConfig | undefined, reader?: CountReade
       peers: peers.map(({ trouble, isSilent: _, ...peer }) => ({
         ...peer,
         ...(kept?.includes(peer.address) === false && { removed: true }),
+        ...(isLeaving(peer.address) && { drained: true }),
         healthy: trouble === undefined,
         ...trouble,
       })),
@@ -78,12 +83,14 @@ export function describeHost(config: HostConfig | undefined, reader?: CountReade
     address,
     [...(holdsHere ? ["this host"] : []), ...holders].join(", ") || "not known",
     String(connectionsHere),
-    peers.map((peer) => `${peer.address} ${peer.healthy ? "ok" : "FAILED"}`).join(", ") +
-      (letGo.length > 0 ? "; connections were GIVEN UP" : ""),
+    peers
+      .map((peer) => `${peer.address} ${peer.healthy ? "ok" : "FAILED"}${peer.drained ? " (drained)" : ""}`)
+      .join(", ") + (letGo.length > 0 ? "; connections were GIVEN UP" : ""),
   ]);
   const state = views.some(({ connectionsHere }) => connectionsHere > 0) ? "draining" : "drained";
   const remarks = [
     ...(isDrained ? [`This host is ${state}. To undo the drain: baton resume`] : []),
+    ...leaving.map((peer) => `${peer} is drained. To undo the drain, run  baton resume  there.`),
     ...describeDrains(wanted, addresses),
     ...resting.map(
       (address) =>

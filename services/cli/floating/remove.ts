@@ -7,6 +7,7 @@ import { Handover } from "../../../src/floating/handover/handover.ts";
 import { HandoverFile } from "../../../src/floating/handover/record.ts";
 import { takeBack } from "../../../src/floating/handover/steps.ts";
 import { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
+import { forgetProposal } from "../../../src/floating/ports/proposals.ts";
 import { removeFloating } from "../../../src/floating/removal.ts";
 import { type PeerView, surveyPeers } from "../../../src/floating/survey.ts";
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
@@ -21,7 +22,6 @@ import type { Shell } from "../shell.ts";
 import { setShutdownLimit } from "../shutdown/units.ts";
 import { activate, validText, without } from "./edit.ts";
 import { agentFile, type FloatingOptions, readFloating, requireFloating } from "./host-config.ts";
-import { forgetProposal } from "./init/proposals.ts";
 
 export interface RemoveOptions extends FloatingOptions {
   readonly force?: true;
@@ -45,7 +45,7 @@ export async function remove(shell: Shell, address: IpAddress, options: RemoveOp
     const text = await validText(without([address], config, options), options);
     if (options.force) state.force(address);
     replaceDurableFile(agentFile(options), text);
-    forgetProposal(options, address);
+    forgetProposal(agentFile(options), address);
     return activate(shell, options, { removed: address }, [`Removed ${address}.`]);
   }
   if (options.directory === undefined) setShutdownLimit("off");
@@ -54,7 +54,7 @@ export async function remove(shell: Shell, address: IpAddress, options: RemoveOp
   prepareStateDirectory(config.stateDirectory);
   removeFloating(config, (message) => shell.terminal.note(message));
   state.remove();
-  forgetProposal(options, address);
+  forgetProposal(agentFile(options), address);
   rmSync(agentFile(options), { force: true });
   if (options.json) shell.terminal.json({ removed: address, agent: "stopped" });
   else

@@ -143,7 +143,7 @@ async function drainAgain({ shell, config, options }: Resumption): Promise<void>
   try {
     await drainHost(handover, {
       ...callerOf(shell, options),
-      endsOwnLogin: false,
+      outlastsCommand: false,
       guard: () => resumeIfKilled(options),
       untilFree: async () => shell.terminal.note("baton has undone the resume: this host is drained again."),
     });

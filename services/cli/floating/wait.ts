@@ -6,11 +6,13 @@ import { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
 import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
+import { prepareForOwnLogin } from "../own-login.ts";
 import { failAtClosedPipe } from "../process-end.ts";
 import type { Shell } from "../shell.ts";
 import { checkDrainOptions, type DrainOptions } from "./drain-options.ts";
 import { followDrain } from "./follow-drain.ts";
 import { type FloatingOptions, requireConfig, requireFloating } from "./host-config.ts";
+import { fateOfLogin } from "./login-fate.ts";
 
 export type WaitOptions = FloatingOptions & DrainOptions;
 
@@ -24,6 +26,7 @@ export async function wait(shell: Shell, named: readonly IpAddress[], options: W
   warnOfPeers(shell, kernelReader, addresses);
   for (const { found, next } of findDatabaseWarnings(kernelReader, addresses))
     terminal.note(`warning: ${found}\nnext: ${next}`);
+  prepareForOwnLogin(shell, (login) => fateOfLogin(login, addresses, options), "baton floating wait");
   await followDrain(shell, config, addresses, options);
   return exitCodes.done;
 }

@@ -11,6 +11,7 @@ import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed, explainFailure } from "../failure.ts";
 import { drain } from "../floating/drain.ts";
+import { mayNeedNewPorts } from "../floating/found-ports.ts";
 import { type FloatingOptions, type HostConfig, readFloating } from "../floating/host-config.ts";
 import { resume } from "../floating/resume.ts";
 import type { Shell } from "../shell.ts";
@@ -52,7 +53,7 @@ async function drainFloating(
 ): Promise<void> {
   const startMs = Math.floor(process.uptime() * 1_000);
   using kernelReader = new FloatingKernelReader();
-  if (mayHaveConnections(kernelReader, config.served)) {
+  if (mayHaveConnections(kernelReader, config.served) || mayNeedNewPorts(kernelReader, config, options)) {
     const views = await findWithoutPeer(() => surveyPeers(kernelReader, config.served), shell);
     const [trouble] = troublesOf(views);
     const leftOut = [...views.keys()];

@@ -3,9 +3,11 @@
 import type { Finding } from "../../../src/core/status/findings.ts";
 import { count } from "../../../src/core/status/words.ts";
 import type { CountReader } from "../../../src/floating/counting/count-reader.ts";
+import { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
+import { findPortRisks } from "../../../src/floating/ports/undecided.ts";
 import { version } from "../../../src/runtime/version.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
-import { readFloating } from "../floating/host-config.ts";
+import { agentFile, readFloating } from "../floating/host-config.ts";
 import { describeHost, type HostDescription } from "../floating/list.ts";
 import { findingLines } from "../render/status.ts";
 import type { CommonOptions, Shell } from "../shell.ts";
@@ -21,9 +23,23 @@ export async function judgeFloating(
   return { ...host, findings };
 }
 
+/** They take a look at all processes and sockets, and don't change the host's health. */
+export async function findPortNotes(env: NodeJS.ProcessEnv): Promise<Finding[]> {
+  const options = { directory: env["BATON_DIRECTORY"] };
+  const config = await readFloating(options);
+  using kernelReader = new FloatingKernelReader();
+  return findPortRisks(kernelReader, config?.floating ?? [], agentFile(options)).map(({ found, next }) => ({
+    id: "floating-port",
+    severity: "note",
+    text: found,
+    next,
+  }));
+}
+
 export async function showFloating({ terminal, env }: Shell, options: CommonOptions): Promise<ExitCode> {
-  const { views: addresses, lines, findings } = await judgeFloating(env);
-  const health = findings.length === 0 ? "healthy" : "degraded";
+  const { views: addresses, lines, findings: faults } = await judgeFloating(env);
+  const findings = [...faults, ...(await findPortNotes(env))];
+  const health = faults.length === 0 ? "healthy" : "degraded";
   if (options.json)
     terminal.json({
       health,
@@ -40,5 +56,5 @@ export async function showFloating({ terminal, env }: Shell, options: CommonOpti
       [],
       ...lines,
     ]);
-  return findings.length === 0 ? exitCodes.done : exitCodes.failed;
+  return faults.length === 0 ? exitCodes.done : exitCodes.failed;
 }

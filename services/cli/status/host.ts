@@ -18,7 +18,7 @@ import { findingLines } from "../render/status.ts";
 import { table } from "../render/table.ts";
 import type { Line } from "../render/text.ts";
 import type { Shell } from "../shell.ts";
-import { judgeFloating } from "./floating.ts";
+import { findPortNotes, judgeFloating } from "./floating.ts";
 import { judgeHostDates } from "./host-dates.ts";
 
 export interface HostReport {
@@ -57,7 +57,7 @@ export async function reportHost({ env, terminal, clock, signal }: Shell): Promi
   };
   const addresses = await savedAddresses(settings).catch(unreadable);
   const floating = settings.agent?.floating?.length ? await judgeFloating(env).catch(unreadable) : undefined;
-  findings.push(...(floating?.findings ?? []));
+  if (floating) findings.push(...floating.findings, ...((await findPortNotes(env).catch(unreadable)) ?? []));
   const named = listed(services.map(({ role, name }) => `the ${role} ${name}`.trim()));
   return {
     findings,

@@ -23,8 +23,8 @@ export interface Caller {
 export interface DrainCaller extends Caller {
   /** Undoes the drain if this process ends before it has disposed the result. */
   guard(): Disposable;
-  /** The drain may end the operator's login, and sudo or systemd may then kill this process. */
-  readonly endsOwnLogin: boolean;
+  /** The guard ends with the handover, so the host stays drained however this process ends afterwards. */
+  readonly outlastsCommand: boolean;
   /** Runs when the peers are ready, before this host gives up its addresses. */
   onReady?(): Promise<void> | undefined;
   /** Returns when this host is free. It calls `watch` regularly for further facts, and passes its errors on. */
@@ -86,7 +86,7 @@ export async function drainHost(handover: Handover, caller: DrainCaller): Promis
     for (const entry of held) caller.say(`${handover.holdersOf(entry).join(", ")} has taken ${entry.address} over.`);
     expectServed({ handover: await handover.confirm(warn) });
     expectServed({ checks: await handover.checks.afterMove((address) => !handover.has(address), warn) });
-    if (caller.endsOwnLogin) guard?.[Symbol.dispose]();
+    if (caller.outlastsCommand) guard?.[Symbol.dispose]();
     await caller.untilFree(async () => {
       if (handover.isSuperseded) guard?.[Symbol.dispose]();
       expectPeers({ handover: await handover.check() });

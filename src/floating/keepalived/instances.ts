@@ -9,6 +9,8 @@ const defaultIntervalMs = 1_000;
 export interface Instance {
   readonly name: string;
   readonly place: string;
+  /** The interface on which the instance advertises. */
+  readonly device?: string | undefined;
   readonly routerId: number;
   /** The addresses in the instance's advertisements, sorted. */
   readonly advertised: readonly IpAddress[];
@@ -56,6 +58,7 @@ export function instancesOf(root: readonly Statement[]): Instance[] {
     return {
       name,
       place,
+      device: settingOf(block, "interface"),
       routerId: Number(settingOf(block, "virtual_router_id")),
       advertised: linesOf(block, "virtual_ipaddress").flatMap(addressesIn).sort(),
       priority,

@@ -14,7 +14,7 @@ import type { Logger } from "../../runtime/log.ts";
 import type { FloatingKernelReader } from "../kernel-reader.ts";
 import type { Roles } from "../roles.ts";
 import { ageMsOf, type DrainRequest, DrainRequestFile, type Service } from "./drain-request.ts";
-import { type Inquiry, InquiryFile } from "./inquiry.ts";
+import { InquiryFile, type Questions } from "./inquiry.ts";
 import { readRecord } from "./record.ts";
 import { isPlannedReturn, nextReturnState, type ReturnState } from "./returns.ts";
 
@@ -113,9 +113,9 @@ export class Plans {
   }
 
   /** {@link services}, and the questions of a dry run or a check. */
-  questions(): Pick<Inquiry, "services" | "checks"> {
-    const { services = [], checks = [] } = this.#inquiries.read() ?? {};
-    return { services: [...this.services, ...services], checks };
+  questions(): Questions {
+    const { services = [], checks = [], offers = [] } = this.#inquiries.read() ?? {};
+    return { services: [...this.services, ...services], checks, offers };
   }
 
   has(address: IpAddress): boolean {

@@ -18,25 +18,23 @@ import type { BusyPeer } from "../busy-peers.ts";
 import { entryOf } from "../draining.ts";
 import { findKeepalived, readKeepalived } from "../keepalived/host-source.ts";
 import type { FloatingKernelReader } from "../kernel-reader.ts";
+import type { DrainPorts } from "../ports/drain-ports.ts";
+import { questionsOfOffer } from "../ports/offers.ts";
 import type { OutcomeOf } from "./asked-tries.ts";
 import { prioritiesPort, type Service, servicesMax } from "./drain-request.ts";
 import { checkAnswerOf, type HostAnswers, stoppedMoverAnswer } from "./host-answers.ts";
-import type { Inquiry, NamedCheck } from "./inquiry.ts";
+import type { NamedCheck, Questions } from "./inquiry.ts";
 import { priorityAnswerOf } from "./priorities.ts";
+import { packQuestion, tagOf, unpackQuestion } from "./question-bits.ts";
 
 export type PeerMessage = BusyPeer & { readonly message: Message };
 
-/** A question has 15 bits of the address's hash, this bit and the port. */
-const udpBit = 1 << 16;
-const addressShift = 17;
-const tagOf = (text: string): number => fnv1a32(text) % 2 ** (32 - addressShift);
-
 const questionOf = ({ address, protocol, port }: Service): number =>
-  ((tagOf(address) << addressShift) | (protocol === "udp" ? udpBit : 0) | port) >>> 0;
+  packQuestion({ tag: tagOf(address), protocol, port });
 
 /** It looks like a question about UDP port 0, with the hash of the address and the check's name. */
 const checkQuestionOf = ({ address, name }: NamedCheck): number =>
-  ((tagOf(`${address} ${name}`) << addressShift) | udpBit) >>> 0;
+  packQuestion({ tag: tagOf(`${address} ${name}`), protocol: "udp", port: 0 });
 
 export const answerOf = ({ address, protocol, port }: Service, listens: boolean): number =>
   fnv1a32(`${address} ${protocol} ${port} ${listens}`);
@@ -57,10 +55,12 @@ export const tryAnswerOf = ({ address, protocol, port }: Service, outcome: TryFa
 export function peerMessagesOf(
   kernelReader: FloatingKernelReader,
   layout: FloatingLayout,
-  { services, checks }: Pick<Inquiry, "services" | "checks">,
+  { services, checks, offers }: Questions,
   outcomeOf: OutcomeOf,
   host: HostAnswers,
+  ports: Pick<DrainPorts, "takeOwn" | "answer">,
 ): PeerMessage[] {
+  ports.takeOwn(offers);
   const verdictOf = judgeOfHost(kernelReader);
   let priorities: number[] | undefined;
   const answersTo = (service: Service): number[] => {
@@ -86,15 +86,20 @@ export function peerMessagesOf(
     const shared = sharedWith(peer.address, layout.addresses);
     const asked = kernelReader.numbersOfPeer("questions", peer.address).slice(0, servicesMax);
     const tagged = Map.groupBy(asked.length > 0 ? shared : [], tagOf);
-    const answers = asked.flatMap((question) =>
-      (tagged.get(question >>> addressShift) ?? []).flatMap((address): PeerMessage[] => {
-        const service: Service = { address, protocol: question & udpBit ? "udp" : "tcp", port: question % udpBit };
-        return answersTo(service).map((value) => ({ peer, address, message: { kind: "answer", value } }));
-      }),
-    );
+    const answers = [
+      ...ports.answer(asked, shared),
+      ...asked
+        .map(unpackQuestion)
+        .flatMap(({ tag, ...port }) =>
+          (tagged.get(tag) ?? []).flatMap((address) =>
+            answersTo({ address, ...port }).map((value) => ({ address, value })),
+          ),
+        ),
+    ].map(({ address, value }): PeerMessage => ({ peer, address, message: { kind: "answer", value } }));
     const questions = [
       ...services.map((each) => ({ address: each.address, value: questionOf(each) })),
       ...checks.map((each) => ({ address: each.address, value: checkQuestionOf(each) })),
+      ...offers.flatMap((each) => questionsOfOffer(each).map((value) => ({ address: each.address, value }))),
     ]
       .filter(({ address }) => shared.includes(address))
       .map(({ address, value }): PeerMessage => ({ peer, address, message: { kind: "question", value } }));

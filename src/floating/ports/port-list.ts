@@ -10,6 +10,8 @@ export interface PortUse extends Judgement {
   readonly isOutgoing?: boolean;
   /** The socket serves the host itself, as that of a DHCP client does. */
   readonly isHousekeeping?: boolean;
+  /** The port is unsafe only because baton can't see which program serves it. */
+  readonly isUnidentified?: boolean;
 }
 
 export interface PortList {
@@ -41,6 +43,10 @@ export function withoutPorts(ranges: readonly PortRange[], others: readonly Port
 
 export function overlaps(range: PortRange, others: readonly PortRange[]): boolean {
   return withoutPorts([range], withoutPorts([range], others)).length > 0;
+}
+
+export function covers(ranges: readonly PortRange[], range: PortRange): boolean {
+  return withoutPorts([range], ranges).length === 0;
 }
 
 export function keptPorts({ ports = [allPorts], except = [] }: FloatingAddress): PortRange[] {

@@ -7,7 +7,7 @@ import { formatInterval, type PortRange } from "../../core/flow/port-range.ts";
 import { everyPort } from "../../core/serving/judge.ts";
 import { firstEphemeralPort, isHousekeepingPort } from "../../core/serving/server-ports.ts";
 import { findLateServers, type LateServer } from "../../host/connections/late-servers.ts";
-import { readListenerPrograms } from "../../host/connections/listener-programs.ts";
+import { readCandidates, readListenerPrograms } from "../../host/connections/listener-programs.ts";
 import {
   type HostListener,
   type HostSockets,
@@ -19,13 +19,17 @@ import { kindOf } from "../../host/databases/kinds.ts";
 import { addressesBeside, commandLineOf, listProcesses, type Process } from "../../host/kernel/processes.ts";
 import { readSysctl } from "../../host/kernel/sysctl.ts";
 import type { PortUse } from "./port-list.ts";
-import { type Judgement, judgeProgram } from "./programs.ts";
+import { isKnownProgram, type Judgement, judgeProgram } from "./programs.ts";
 
-type Judged = HostListener & Judgement & { readonly program: string };
+type Judged = HostListener & Judgement & { readonly program: string; readonly isUnidentified?: boolean };
 
-/** Reads the host once. The result lists each port once, sorted by number. @throws KernelError */
-export function readPortUses(sockets: HostSockets): (address: IpAddress) => PortUse[] {
-  const listeners = judgeListeners(sockets);
+/**
+ * Reads the host once. The result lists each port once, sorted by number.
+ * @param infers takes the likely program if a listener's process is hidden. That alone is no reason to keep a port.
+ * @throws KernelError
+ */
+export function readPortUses(sockets: HostSockets, { infers = false } = {}): (address: IpAddress) => PortUse[] {
+  const listeners = judgeListeners(sockets, infers);
   const isEphemeral = readEphemeralPorts();
   const late = findLateServers(sockets.diag);
   const held = late.length === 0 ? [] : addressesBeside("self");
@@ -54,7 +58,7 @@ function comingListeners({ program, ports }: LateServer, address: IpAddress): Ju
 }
 
 /** The ports that the kernel gives to outgoing TCP connections. */
-function readOutgoingPorts(): { readonly range: PortRange; readonly mayHaveServers: boolean } {
+export function readOutgoingPorts(): { readonly range: PortRange; readonly mayHaveServers: boolean } {
   const numbers = readSysctl("net/ipv4/ip_local_port_range")?.split(/\s+/).map(Number) ?? [];
   const [from = firstEphemeralPort, to = 60_999] = numbers;
   return { range: `tcp/${formatInterval({ from, to })}`, mayHaveServers: from < firstEphemeralPort };
@@ -68,18 +72,25 @@ function outgoingUse(): PortUse {
   return { ...use, isSafe: true, reason: "outgoing connections" };
 }
 
-function judgeListeners(sockets: HostSockets): Judged[] {
+function judgeListeners(sockets: HostSockets, infers: boolean): Judged[] {
   const processOf = readListenerPrograms();
   // A pooler may reach its database by a Unix socket or in a container, so every process counts.
   const databases = listProcesses().flatMap(
     ({ pid, program }) => kindOf(program, () => commandLineOf(pid))?.name ?? [],
   );
+  const candidatesOf = infers ? readCandidates(sockets.diag) : () => [];
+  const likely = (listener: HostListener): string | undefined => {
+    const known = candidatesOf(listener).filter(isKnownProgram);
+    return known.find((program) => !judgeProgram(program, listener, databases).isSafe) ?? known[0];
+  };
   return listListeners(sockets).map((listener) => {
-    const program = listener.via === "ipvs" ? "IPVS" : nameOf(processOf(listener));
+    const program = listener.via === "ipvs" ? "IPVS" : (nameOf(processOf(listener)) ?? likely(listener));
+    // systemd has the socket until the first client starts the server.
+    const isUnidentified = program === undefined || program === "systemd";
     const otherwise = listener.via === "dnat" ? `NAT to ${listener.target}` : "unknown";
     // A process chooses its own name, and the name goes to a terminal.
     const shown = program?.replace(/\p{Cc}/gu, "?") ?? otherwise;
-    return { ...listener, ...judgeProgram(program, listener, databases), program: shown };
+    return { ...listener, ...judgeProgram(program, listener, databases), program: shown, isUnidentified };
   });
 }
 
@@ -89,7 +100,7 @@ function nameOf(process: Process | undefined): string | undefined {
   return basename(commandLineOf(process.pid).split(" ")[0] ?? "");
 }
 
-function rangeOf({ protocol, port }: HostListener): PortRange {
+export function rangeOf({ protocol, port }: HostListener): PortRange {
   return `${protocol}/${port === everyPort ? "1-65535" : port}`;
 }
 
@@ -102,6 +113,7 @@ function useOf(port: PortRange, listeners: readonly Judged[]): PortUse {
     program: joined(listeners.map(({ program }) => program)),
     isSafe: unsafe.length === 0,
     reason: joined((unsafe.length > 0 ? unsafe : listeners).map(({ reason }) => reason)),
+    isUnidentified: unsafe.length > 0 && unsafe.every(({ isUnidentified }) => isUnidentified),
     isHousekeeping: listeners.every((each) => isHousekeepingPort(each.protocol, each.port)),
   };
 }

@@ -31,6 +31,8 @@ export interface Judgement {
   readonly reason: string;
 }
 
+export const isKnownProgram = (program: string): boolean => kinds.some(({ programs }) => programs.includes(program));
+
 /**
  * @param program undefined for a socket of the kernel, and for NAT to another machine
  * @param databases the names of the databases that run on this host

@@ -1,8 +1,10 @@
 /** Finds the program behind each listener, also in a container. Only root with CAP_SYS_PTRACE sees other users' sockets. */
 import { familyOf, type IpAddress, parseIpAddress } from "../../core/flow/address.ts";
+import type { NetlinkSocket } from "../kernel/netlink/netlink.ts";
 import type { PublishedPort } from "../kernel/nftables/published-ports.ts";
 import {
   addressesBeside,
+  cgroupOf,
   commandLineOf,
   listenersBeside,
   listProcesses,
@@ -10,7 +12,8 @@ import {
   type Process,
   socketInodesOf,
 } from "../kernel/processes.ts";
-import { type HostListener, listenersOfSockets, listensAt, type ServicePort } from "./listeners.ts";
+import { listTcpListeners } from "../kernel/sockets/sock-diag.ts";
+import { type HostListener, listenersOfSockets, listensAt, type ServicePort, udpSockets } from "./listeners.ts";
 
 /** A busy server has a file for each connection, but it usually opens its listeners first. */
 const firstFiles = 1_024;
@@ -56,6 +59,28 @@ export function readListenerPrograms(): (listener: HostListener) => Process | un
     const published = listener.via === "dnat" ? listener : owner && proxiedByDocker(owner);
     if (published === undefined) return owner;
     return behind({ protocol: listener.protocol, address: published.target, port: published.targetPort });
+  };
+}
+
+/** These open sockets for programs of other cgroups. */
+const intermediaries = ["systemd", "docker-proxy"];
+
+/**
+ * Returns a look-up of the programs that may serve a listener: those in the cgroup of its socket, or else all. It needs no
+ * privilege. @throws KernelError
+ */
+export function readCandidates(diag: NetlinkSocket): (listener: HostListener) => string[] {
+  const processes = listProcesses();
+  const byCgroup = Map.groupBy(
+    processes.filter(({ pid }) => networkIdOf(pid) === networkIdOf("self")),
+    ({ pid }) => cgroupOf(pid),
+  );
+  const cgroups = new Map([...listTcpListeners(diag), ...udpSockets(diag)].map(({ inode, cgroup }) => [inode, cgroup]));
+  return (listener) => {
+    const cgroup = listener.via === "socket" ? cgroups.get(listener.inode) : undefined;
+    const beside = cgroup === undefined ? undefined : byCgroup.get(cgroup);
+    const isUnclear = beside === undefined || beside.some(({ program }) => intermediaries.includes(program));
+    return (isUnclear ? processes : beside).map(({ program }) => program);
   };
 }
 

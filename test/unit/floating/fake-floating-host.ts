@@ -63,6 +63,7 @@ export class FakeFloatingHost implements Disposable {
       log,
       clock,
       list,
+      ports: { apply: nothing },
       plans,
       roles,
       kernel: this.#kernel(roles),

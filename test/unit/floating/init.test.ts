@@ -2,7 +2,6 @@
 import { describe, expect, it } from "vitest";
 import { previewLines } from "../../../services/cli/floating/drain-preview.ts";
 import { chooseOptions, type InitPortOptions } from "../../../services/cli/floating/init/choice.ts";
-import type { Proposal } from "../../../services/cli/floating/init/proposals.ts";
 import { choosePorts } from "../../../services/cli/floating/ports.ts";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
 import type { Port } from "../../../src/core/flow/port.ts";
@@ -10,6 +9,7 @@ import type { PortRange } from "../../../src/core/flow/port-range.ts";
 import { floatingFields } from "../../../src/floating/config.ts";
 import { keptPorts, type PortUse } from "../../../src/floating/ports/port-list.ts";
 import { judgeProgram } from "../../../src/floating/ports/programs.ts";
+import type { Proposal } from "../../../src/floating/ports/proposals.ts";
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
 
 const fresh: FloatingAddress = { address: "10.0.1.100" as IpAddress, peers: ["10.0.1.12" as IpAddress] };

@@ -1,9 +1,9 @@
 /** Chooses the ports and settings that `baton floating init` writes for an address. */
 import { allPorts, type PortRange } from "../../../../src/core/flow/port-range.ts";
 import { overlaps, type PortUse, updatePortList, withoutPorts } from "../../../../src/floating/ports/port-list.ts";
+import type { Proposal } from "../../../../src/floating/ports/proposals.ts";
 import type { FloatingAddress } from "../../../../src/host/dataplane/floating/layout.ts";
 import type { PortOptions } from "../port-options.ts";
-import type { Proposal } from "./proposals.ts";
 
 export interface InitPortOptions extends PortOptions {
   readonly include?: readonly PortRange[];

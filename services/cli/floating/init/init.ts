@@ -6,21 +6,37 @@ import { findObstacles } from "../../../../src/floating/handover/obstacles.ts";
 import { findKeepalived } from "../../../../src/floating/keepalived/host-source.ts";
 import { FloatingKernelReader } from "../../../../src/floating/kernel-reader.ts";
 import { readPortUses } from "../../../../src/floating/ports/port-uses.ts";
+import { type Proposal, readProposals, writeProposals } from "../../../../src/floating/ports/proposals.ts";
+import { findUndecided } from "../../../../src/floating/ports/undecided.ts";
 import { type ExitCode, exitCodes } from "../../exit-code.ts";
 import { CommandFailed } from "../../failure.ts";
 import type { Shell } from "../../shell.ts";
 import { readShutdownLimit } from "../../shutdown/units.ts";
-import { type AddOptions, carryOut, planAddition } from "../addition.ts";
+import { type Addition, type AddOptions, carryOut, planAddition } from "../addition.ts";
 import { defaultStateDirectory } from "../edit.ts";
-import { agentFile, readFloating } from "../host-config.ts";
+import { agentFile, type HostConfig, readFloating } from "../host-config.ts";
 import { givenPortArguments } from "../ports.ts";
 import { chooseOptions, type InitPortOptions } from "./choice.ts";
-import { readProposals, writeProposals } from "./proposals.ts";
-import { describePorts, portLines, portsJson } from "./view.ts";
+import { peerFinder } from "./heard-peers.ts";
+import { type Answer, askAboutPrograms, withAnswers } from "./questions.ts";
+import { type AddressPorts, describePorts, portLines, portsJson } from "./view.ts";
 
 export type InitOptions = AddOptions & InitPortOptions & { readonly yes?: true };
 
 const shutdownOffer = "To drain before each reboot and shutdown too: baton drain-at-shutdown 5m";
+
+interface SetUp {
+  readonly shell: Shell;
+  readonly kernelReader: FloatingKernelReader;
+  readonly address: IpAddress | undefined;
+  readonly options: InitOptions;
+}
+
+interface Plan {
+  readonly addition: Addition;
+  readonly proposals: ReadonlyMap<string, Proposal>;
+  readonly ports: readonly AddressPorts[];
+}
 
 export async function init(shell: Shell, address: IpAddress | undefined, given: InitOptions): Promise<ExitCode> {
   const { terminal } = shell;
@@ -28,37 +44,66 @@ export async function init(shell: Shell, address: IpAddress | undefined, given: 
   const hasOtherMover = address !== undefined && findKeepalived(given).length === 0;
   const options: InitOptions = hasOtherMover ? given : { ...given, from: "keepalived" };
   using kernelReader = new FloatingKernelReader();
+  const setUp = { shell, kernelReader, address, options };
+  const { addition, proposals, ports } = await plan(setUp, config);
+  if (!options.json) terminal.lines(portLines(ports));
+  const settings = { stateDirectory: defaultStateDirectory(options), ...config, served: addition.floating };
+  for (const { found, next } of findObstacles(kernelReader, settings))
+    terminal.note(`warning: ${found}\nnext: ${next}`);
+  const needsConsent = !options.dryRun && addition.changed && !options.yes;
+  // Scripts know only the question for consent. So the others come after the set-up, and only if no answer was waiting.
+  const isAttended = needsConsent && terminal.interactive && !options.json && !(await terminal.hasInput());
+  if (needsConsent && !(await isConfirmed(shell, options))) {
+    terminal.note("Nothing was changed.");
+    return exitCodes.failed;
+  }
+  const offersShutdown = options.drainAtShutdown === undefined && readShutdownLimit() === "off";
+  const code = await carryOut(shell, addition, options, {
+    json: { ports: portsJson(ports) },
+    remarks: offersShutdown ? [shutdownOffer] : [],
+    onWritten: () => writeProposals(agentFile(options), proposals),
+  });
+  if (!isAttended || (await terminal.hasInput())) return code;
+  const choices = addition.entries.map((entry) => ({ entry, proposal: proposals.get(entry.address) }));
+  const answers = await askAboutPrograms(shell, findUndecided(kernelReader, choices));
+  return answers.length === 0 ? code : await applyAnswers(setUp, answers);
+}
+
+async function applyAnswers(setUp: SetUp, answers: readonly Answer[]): Promise<ExitCode> {
+  const { shell, options } = setUp;
+  // The operator has seen the table of addresses.
+  const quiet = { ...shell, terminal: { ...shell.terminal, lines: () => {}, note: () => {} } };
+  const { addition, proposals } = await plan({ ...setUp, shell: quiet }, await readFloating(options), answers);
+  return await carryOut(shell, addition, options, {
+    json: {},
+    onWritten: () => writeProposals(agentFile(options), proposals),
+  });
+}
+
+async function plan(
+  { shell, kernelReader, address, options }: SetUp,
+  config: HostConfig | undefined,
+  answers: readonly Answer[] = [],
+): Promise<Plan> {
   const usesOf = readPortUses(kernelReader);
-  const proposals = readProposals(options);
-  const addition = await planAddition({ terminal, kernelReader, config }, address, options, {
+  const proposals = readProposals(agentFile(options));
+  const addition = await planAddition({ terminal: shell.terminal, kernelReader, config }, address, options, {
     portOptionsOf(entry) {
       const last = entryOf(entry.address, config?.served ?? []) && proposals.get(entry.address);
-      const choice = chooseOptions(entry, last, usesOf(entry.address), options);
+      const choice = chooseOptions(entry, last, usesOf(entry.address), withAnswers(options, entry, answers));
       expectRoom(entry.address, choice.options.ports?.length ?? 0);
       proposals.set(entry.address, choice.proposal);
       return choice.options;
     },
     name: "init",
-    argumentsAtPeer: () => [
-      ...givenPortArguments(options),
-      ...(options.include ? [`--include ${options.include}`] : []),
-    ],
+    argumentsAtPeer(entry) {
+      const given = withAnswers(options, entry, answers);
+      return [...givenPortArguments(given), ...(given.include ? [`--include ${given.include}`] : [])];
+    },
+    findPeers: peerFinder(shell, kernelReader),
+    differsAtPeer: answers.length > 0,
   });
-  const ports = addition.entries.map((entry) => describePorts(entry, usesOf(entry.address)));
-  if (!options.json) terminal.lines(portLines(ports));
-  const settings = { stateDirectory: defaultStateDirectory(options), ...config, served: addition.floating };
-  for (const { found, next } of findObstacles(kernelReader, settings))
-    terminal.note(`warning: ${found}\nnext: ${next}`);
-  if (!options.dryRun && addition.changed && !(await isConfirmed(shell, options))) {
-    terminal.note("Nothing was changed.");
-    return exitCodes.failed;
-  }
-  const offersShutdown = options.drainAtShutdown === undefined && readShutdownLimit() === "off";
-  return await carryOut(shell, addition, options, {
-    json: { ports: portsJson(ports) },
-    remarks: offersShutdown ? [shutdownOffer] : [],
-    onWritten: () => writeProposals(options, proposals),
-  });
+  return { addition, proposals, ports: addition.entries.map((entry) => describePorts(entry, usesOf(entry.address))) };
 }
 
 function expectRoom(address: IpAddress, count: number): void {
@@ -71,7 +116,6 @@ function expectRoom(address: IpAddress, count: number): void {
 }
 
 async function isConfirmed({ terminal, signal }: Shell, options: InitOptions): Promise<boolean> {
-  if (options.yes) return true;
   if (terminal.interactive && !options.json)
     return await terminal.confirm(`Write this to ${agentFile(options)}?`, signal);
   throw new CommandFailed(

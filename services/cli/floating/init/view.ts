@@ -1,6 +1,6 @@
 /** Shows which ports `baton floating init` keeps. */
 import type { JsonObject } from "../../../../src/core/api/json.ts";
-import { keptPorts, overlaps, type PortUse, withoutPorts } from "../../../../src/floating/ports/port-list.ts";
+import { covers, keptPorts, overlaps, type PortUse } from "../../../../src/floating/ports/port-list.ts";
 import type { FloatingAddress } from "../../../../src/host/dataplane/floating/layout.ts";
 import { table } from "../../render/table.ts";
 import type { Line } from "../../render/text.ts";
@@ -18,7 +18,7 @@ export function describePorts(entry: FloatingAddress, uses: readonly PortUse[]):
   const ports = keptPorts(entry);
   const rows = uses.map((use): PortRow => {
     // An unsafe range of outgoing ports may contain the port of a safe server.
-    const kept = use.isSafe ? overlaps(use.port, ports) : withoutPorts([use.port], ports).length === 0;
+    const kept = use.isSafe ? overlaps(use.port, ports) : covers(ports, use.port);
     return { ...use, kept, reason: kept === use.isSafe ? use.reason : "your choice" };
   });
   const unused = (entry.ports ?? [])
