@@ -2,7 +2,6 @@
 
 import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { findDatabaseWarnings } from "../../../src/floating/databases.ts";
-import { entryOf } from "../../../src/floating/draining.ts";
 import { Handover } from "../../../src/floating/handover/handover.ts";
 import { findObstacles, findUnstartedAgent } from "../../../src/floating/handover/obstacles.ts";
 import type { Overrides } from "../../../src/floating/handover/settings.ts";

@@ -3,9 +3,10 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, expect, it } from "vitest";
+import { commandLineOf } from "../../../src/host/kernel/processes.ts";
 import { failure, handOver, resume, setCheck, startDrain, startPair, weighted } from "./draining.ts";
 import { Lan } from "./lan.ts";
-import { withinMs } from "./site.ts";
+import { baton, withinMs } from "./site.ts";
 import type { Traffic } from "./traffic.ts";
 
 let lan: Lan;
@@ -76,6 +77,33 @@ it("hands the address over, stays drained through Ctrl-C and a firewall's restar
   expect(tables()).not.toContain("baton_vrrp");
 });
 
+it("stays drained when its reader or its terminal goes away after the move, as the peer shows (Z23)", async () => {
+  await traffic.open("long", "lb1");
+  const piped = `set -o pipefail; ${baton} drain --directory ${lan.directory("lb1")} | grep -q "has taken"`;
+  expect(await lan.run("lb1", "bash", "-c", piped)).toMatchObject(failure(141, /This host stays drained/));
+  expect(await lan.listed("lb2")).toMatchObject({ holdsHere: true, peers: [{ drained: true }] });
+  await resume(lan, "lb1");
+  await lan.untilHeldBy("lb1");
+
+  const pidFile = `${lan.directory("lb1")}.drain`;
+  const command = `echo $$ >${pidFile}; exec ${baton} drain --directory ${lan.directory("lb1")}`;
+  lan.start("terminal", "lb1", "script", "-qfc", command, "/dev/null");
+  await expect.poll(() => lan.log("terminal"), { timeout: withinMs }).toContain("has taken");
+  await lan.kill("terminal", "SIGKILL");
+  // keepalived would preempt after four advertisements.
+  await lan.run("lb1", "tcpdump", "-nc", "7", "-i", "eth0", "vrrp");
+  expect((await lan.floating("lb2", "list")).stdout).toMatch(/this host .*10.0.1.11 ok \(drained\)/);
+  const isRunning = (): boolean => commandLineOf(Number(readFileSync(pidFile, "utf8"))) !== "";
+  expect(isRunning()).toBe(true);
+  await traffic.close("long");
+  await expect.poll(isRunning, { timeout: withinMs }).toBe(false);
+  await resume(lan, "lb1");
+  await lan.untilHeldBy("lb1");
+  await expect
+    .poll(async () => (await lan.floating("lb2", "list")).stdout, { timeout: withinMs })
+    .not.toContain("drained");
+});
+
 async function startProgram(name: string, host: string, ...args: string[]): Promise<void> {
   lan.start(name, host, process.execPath, ...args);
   await expect.poll(() => lan.log(name), { timeout: withinMs }).toContain("ready");
@@ -95,6 +123,14 @@ it("names the operator's login and a notify script, and stays drained when the l
   await connectTo(22);
   const session = () => expect.poll(() => lan.log("sshd"), { timeout: withinMs });
   await session().toMatch(/script "\/bin\/true web".*your own SSH session from 10.0.2.2 .*2 connections and 0 UDP/s);
+  const ends = lan
+    .sh("lb1", "ss -Htn state established sport = 22")
+    .match(/([\d.]+)\]?:(\d+)\s*$/)
+    ?.slice(1);
+  const wait = [baton, "floating", "wait", "--deadline=1s", "--directory", lan.directory("lb1")];
+  expect(await lan.run("lb1", "env", `SSH_CONNECTION=${ends?.join(" ")} ${lan.address} 22`, ...wait)).toMatchObject(
+    failure(1, /your own SSH session .* waits until you log out.*baton floating wait/s),
+  );
   await lan.kill("client-22", "SIGKILL");
   await session().toContain("logged out");
   expect(await lan.listed("lb1")).toMatchObject({ drained: true });

@@ -1,13 +1,15 @@
 /** `baton floating init` and a drain's preview, with keepalived, HAProxy and a server that baton does not know. */
 
-import { existsSync, readdirSync, writeFileSync } from "node:fs";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { beforeAll, expect, it } from "vitest";
 import { until } from "../lab-fixture.ts";
 import { expectWhole } from "../live-remap.ts";
-import { failure, handOver, resume } from "./draining.ts";
+import { failure, handOver, resume, startDrain } from "./draining.ts";
 import { Lan } from "./lan.ts";
 import { beginFlow } from "./outgoing.ts";
-import { withinMs } from "./site.ts";
+import { baton, withinMs } from "./site.ts";
 
 let lan: Lan;
 const peers = ["--peer", "10.0.1.11,10.0.1.12"];
@@ -20,10 +22,35 @@ async function startServers(host: string): Promise<void> {
   await lan.serve(`in-${host}`, { name: host });
   const rules = "iif eth0 tcp dport 7001 dnat to 10.0.9.2; iif eth0 udp dport 7003 dnat to 10.0.9.2";
   lan.sh(host, `nft 'table ip nat { chain c { type nat hook prerouting priority dstnat; ${rules}; }; }'`);
-  const file = `${lan.directory(host)}.cfg`;
-  writeFileSync(file, "listen echo\n bind :7000\n server one 10.0.9.2:7000\n");
-  lan.start(`haproxy-${host}`, host, "haproxy", "-n", "100", "-f", file);
-  await until("HAProxy to listen", withinMs, () => lan.sh(host, "ss -Hltn").includes(":7000"));
+  await startProxy(host, 7000);
+}
+
+async function startProxy(host: string, port: number): Promise<void> {
+  const file = `${lan.directory(host)}-${port}.cfg`;
+  writeFileSync(file, `listen echo\n bind :${port}\n server one 10.0.9.2:${port}\n`);
+  lan.start(`haproxy-${host}-${port}`, host, "haproxy", "-n", "100", "-f", file);
+  await until("HAProxy to listen", withinMs, () => lan.sh(host, "ss -Hltn").includes(`:${port}`));
+}
+
+/** Runs a command at a terminal, and types each answer when its question has appeared. Returns the screen. */
+async function converse(
+  host: string,
+  command: string,
+  dialogue: readonly (readonly [RegExp, string])[],
+): Promise<string> {
+  const [program = "", ...words] = [...lan.inside(host), "script", "-qefc", command, "/dev/null"];
+  const child = spawn(program, words, { timeout: withinMs });
+  const ended = once(child, "close");
+  let screen = "";
+  child.stdout.on("data", (part) => {
+    screen += part;
+  });
+  for (const [question, answer] of dialogue) {
+    await expect.poll(() => screen, { timeout: withinMs }).toMatch(question);
+    child.stdin.write(`${answer}\n`);
+  }
+  expect(await ended, screen).toEqual([0, null]);
+  return screen;
 }
 
 beforeAll(async () => {
@@ -46,6 +73,7 @@ it("shows each port with its program, and writes only after the operator has agr
   expect(existsSync(lan.directory("lb1"))).toBe(false);
   const { stdout } = await answer("y");
   expect(stdout.match(/\[y\/N\]/g)).toHaveLength(1);
+  expect(stdout).not.toContain("Keep the connections");
   expect(stdout).toMatch(/Wrote .*baton drain-at-shutdown/s);
   expect(JSON.parse((await init("lb1", "--json")).stdout)).toMatchObject({
     changed: false,
@@ -53,10 +81,28 @@ it("shows each port with its program, and writes only after the operator has agr
   });
 });
 
+it("a backup finds its master, and asks about each unknown program after the set-up (Z30, Z31)", async () => {
+  const directory = `${lan.directory("lb2")}-asked`;
+  const screen = await converse("lb2", `${baton} floating init --directory ${directory}`, [
+    [/pair +10.0.1.11 .*Write this to/s, "y"],
+    [/Wrote .*Keep the connections of node at tcp\/7001\?/s, "YES"],
+    [/Keep the connections of node at udp\/7003\?/, "n"],
+  ]);
+  expect(screen).toMatch(
+    /on 10.0.1.11, .*: baton floating init --peer 10.0.1.12 --except udp\/7003 --include tcp\/7001\s*$/,
+  );
+  expect(readFileSync(`${directory}/agent.yaml`, "utf8")).toMatch(
+    /ports: \[ tcp\/7000, tcp\/7001 \],\s+except: \[ udp\/7003 \]/,
+  );
+});
+
 it("a drain says what it will keep and break, does that, and counts both (Z21)", async () => {
   expect(await lan.floating("lb1", "drain", "--dry-run")).toMatchObject(failure(3, /agent/));
   expect(await init("lb2", "--yes")).toMatchObject({ code: 0 });
-  for (const host of lan.hosts) lan.startAgent(host);
+  lan.startAgent("lb1");
+  // Like the packaged agent, this one can't see which process has a socket.
+  const limited = ["setpriv", "--bounding-set=-all,+net_admin,+net_raw,+dac_override", baton];
+  lan.start("agent-lb2", "lb2", ...limited, "agent", "--config", `${lan.directory("lb2")}/agent.yaml`);
   for (const host of lan.hosts) await lan.untilHealthy(host);
   const client = lan.client("far");
   const common = { to: lan.address, intervalMs: 100, timeoutMs: withinMs };
@@ -86,6 +132,39 @@ it("a drain says what it will keep and break, does that, and counts both (Z21)",
   await drain.prints(/4 connections kept.*2 connections not kept, .*tcp\/7001 \(2\).*This host is free/s);
   await resume(lan, "lb1");
   await lan.untilHeldBy("lb1");
+});
+
+it("the status names ports that a drain would break, and a drain keeps a proxy's new port (Z29, Z30)", async () => {
+  await Promise.all(lan.hosts.map((host) => startProxy(host, 7002)));
+  const client = lan.client("near");
+  const common = { to: lan.address, intervalMs: 100, timeoutMs: withinMs, count: 2 };
+  await client.open({ ...common, group: "old", kind: "upload" });
+  await client.open({ ...common, group: "unknown", kind: "push" });
+  const directory = lan.directory("lb1");
+  const status = () => lan.run("lb1", "env", `BATON_DIRECTORY=${directory}`, baton, "status", "--json");
+  const risk = /node has clients at tcp\/7001 of 10.0.1.100, and a drain would break.*--include tcp\/7001/s;
+  expect(await status()).toMatchObject({ code: 0, stdout: expect.stringMatching(risk) });
+  expect((await lan.baton("lb1", "doctor", "--json", "--config", directory)).stdout).toMatch(risk);
+  expect(JSON.parse((await lan.floating("lb1", "drain", "--dry-run", "--json")).stdout)).toMatchObject({
+    addresses: [{ keeps: { ports: { "tcp/7002": 2 } } }],
+  });
+  for (const host of lan.hosts) expect(lan.sh(host, `find ${lan.directory(host)} -name floating-ports.json`)).toBe("");
+
+  const drain = startDrain(lan, "lb1", ["drain"]);
+  await drain.prints(/also keeps tcp\/7002 of 10.0.1.100 \(haproxy\).*has taken \S+ over/s);
+  await client.open({ ...common, group: "at the peer", kind: "upload" });
+  for (const kind of await client.close("old")) expectWhole(kind, "closed", "lb1");
+  await drain.prints(/You can switch it off now/);
+  await resume(lan, "lb1");
+  await lan.untilHeldBy("lb1");
+  await client.open({ ...common, group: "back", kind: "upload" });
+  for (const kind of await client.close("at the peer")) expectWhole(kind, "closed", "lb2");
+  for (const kind of await client.close("back")) expectWhole(kind, "closed", "lb1");
+  for (const host of lan.hosts) await lan.kill(`haproxy-${host}-7002`, "SIGKILL");
+
+  expect((await status()).stdout).toContain("udp/7003");
+  expect(await init("lb1", "--yes", "--except", "tcp/7001,udp/7003")).toMatchObject({ code: 0 });
+  expect((await status()).stdout).not.toContain("floating-port");
 });
 
 it("a drain is refused if the peer leaves out a port that this host keeps", async () => {

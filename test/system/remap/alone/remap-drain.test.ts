@@ -5,6 +5,7 @@ import { createInterface } from "node:readline";
 import type { Readable, Writable } from "node:stream";
 import { setTimeout as delay } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { outsideEndpoints } from "../../../../services/lab/config-files.ts";
 import type { RemapJson } from "../../../../services/lab/demo/baton.ts";
 import { serviceOf } from "../../../../services/lab/lab.ts";
 import { killService, startService } from "../../../../services/lab/services.ts";
@@ -135,6 +136,39 @@ describe("a drain", () => {
       over.abort();
       expect(await scanning).toBeGreaterThan(scanPackets);
     }
+  });
+
+  it("is named as waiting for the operator's own login by each command that waits for it (Z23)", async () => {
+    const [source, port] = [holder, 63_000];
+    holder = holder === "vm-a" ? "vm-b" : "vm-a";
+    await client.open({ group: "login", kind: "echo", to: publicAddress, count: 1, fromPort: port });
+    const env = {
+      ...process.env,
+      BATON_ENDPOINT: outsideEndpoints(fixture.lab.plan, fixture.lab.directory).join(","),
+      SSH_CONNECTION: `${clientAddress} ${port} ${privateOf[source]} ${ports.echo}`,
+    };
+    await until("the trackers to know the login", patienceMs, async () =>
+      JSON.stringify((await fixture.baton("flows", publicAddress)).json).includes(String(port)),
+    );
+    const ends: Promise<unknown>[] = [];
+    for (const [line, again] of [
+      [`remap ${publicAddress} --to ${holder} --linger 200ms --wait completed`, "remaps watch"],
+      [`remaps watch ${publicAddress}`, "remaps watch"],
+      [`evacuate ${source} --wait completed`, ""],
+    ] as const) {
+      const [ip = "", ...words] = [...fixture.inside(source), program("../../../../bin/baton"), ...line.split(" ")];
+      const child = spawn(ip, words, { env, stdio: ["ignore", "ignore", "pipe"], timeout: 4 * patienceMs });
+      ends.push(once(child, "close").then(([code]) => code));
+      let notes = "";
+      child.stderr.on("data", (part) => {
+        notes += part;
+      });
+      await expect
+        .poll(() => notes, { timeout: patienceMs })
+        .toMatch(new RegExp(`your own SSH session .* waits until you log out\\n.* baton ${again}`));
+    }
+    await client.close("login");
+    expect(await Promise.all(ends)).toEqual([0, 0, 0]);
   });
 
   /** Removes the client's connections without informing the servers. */
