@@ -74,17 +74,17 @@ export function findPortRisks(
 
 function riskOf({ entry, port, program, isSafe, isDatabase }: Undecided, clients: string): Trouble {
   const found = `${program} ${clients} at ${port} of ${entry.address}`;
-  const init = `baton floating init ${entry.address} --peer ${entry.peers.join(",")}`;
+  const init = "repeat  baton floating init  on each host";
   if (isSafe)
     return {
       found: `${found}, which the configuration lacks: a drain keeps them only if the peers' agents agree`,
-      next: `run  ${init}  here, and what it prints at the peers`,
+      next: init,
     };
-  const leave = `run  ${init} --except ${[...listsOf(entry).except, port].join(",")}`;
+  const except = `--except ${[...listsOf(entry).except, port].join(",")}`;
   return {
     found: `${found}, and a drain would break their connections`,
     next: isDatabase
-      ? `a database's clients must reconnect after a move; to confirm that, ${leave}`
-      : `if both hosts may serve the port at once, run  ${init} --include ${port}  and what it prints for the peers; otherwise ${leave}`,
+      ? `${init}, with  ${except}  to confirm that a database's clients reconnect`
+      : `${init}, with  --include ${port}  if both hosts may serve the port at once, or else with  ${except}`,
   };
 }
