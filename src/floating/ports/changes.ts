@@ -26,7 +26,13 @@ export interface Choice {
 
 export const basisOf = ({ ports, except }: FloatingAddress): string => `${ports ?? ""} except ${except ?? ""}`;
 
-export const isChosenByBaton = ({ proposal }: Choice): boolean => typeof proposal === "object";
+/** A list without any of the proposed entries is the operator's. An edit of the file does not change the proposal. */
+function proposedOf({ entry: { ports = [] }, proposal }: Choice): readonly PortRange[] | undefined {
+  if (typeof proposal !== "object") return undefined;
+  return proposal.length === 0 || proposal.some((range) => ports.includes(range)) ? proposal : undefined;
+}
+
+export const isChosenByBaton = (choice: Choice): boolean => proposedOf(choice) !== undefined;
 
 /** A configuration can't have an empty list of ports. It leaves all ports out instead. */
 export function listsOf({ ports, except = [] }: FloatingAddress): Record<"ports" | "except", readonly PortRange[]> {
@@ -34,10 +40,11 @@ export function listsOf({ ports, except = [] }: FloatingAddress): Record<"ports"
   return { ports: [], except: except.filter((range) => range !== allPorts) };
 }
 
-function keptWith({ entry, proposal }: Choice, uses: readonly PortUse[]): PortRange[] {
-  if (typeof proposal !== "object") return keptPorts(entry);
-  const { ports, except } = listsOf(entry);
-  return withoutPorts(updatePortList({ ports, proposed: proposal }, uses).ports, except);
+function keptWith(choice: Choice, uses: readonly PortUse[]): PortRange[] {
+  const proposed = proposedOf(choice);
+  if (proposed === undefined) return keptPorts(choice.entry);
+  const { ports, except } = listsOf(choice.entry);
+  return withoutPorts(updatePortList({ ports, proposed }, uses).ports, except);
 }
 
 /** @param applied the entry with the changes that are in force */
@@ -65,10 +72,11 @@ export function mayKeep(choice: Choice, port: PortRange, uses: readonly PortUse[
 }
 
 /** The uses about whose ports the operator has not said that they are left out. */
-export function withoutDeclined({ entry, proposal }: Choice, uses: readonly PortUse[]): PortUse[] {
-  if (typeof proposal !== "object") return [];
-  const { ports, except } = listsOf(entry);
-  const declined = [...except, ...withoutPorts(proposal, ports)];
+export function withoutDeclined(choice: Choice, uses: readonly PortUse[]): PortUse[] {
+  const proposed = proposedOf(choice);
+  if (proposed === undefined) return [];
+  const { ports, except } = listsOf(choice.entry);
+  const declined = [...except, ...withoutPorts(proposed, ports)];
   return uses.filter(
     ({ port, isOutgoing, isHousekeeping }) => !isOutgoing && !isHousekeeping && !covers(declined, port),
   );

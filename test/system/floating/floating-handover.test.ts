@@ -81,12 +81,12 @@ it("hands the address over, stays drained through Ctrl-C and a firewall's restar
 it("stays drained when its reader or its terminal goes away after the move, as the peer shows (Z23)", async () => {
   await traffic.open("long", "lb1");
   if (hasVariants) {
-  const piped = `set -o pipefail; ${baton} drain --directory ${lan.directory("lb1")} | grep -q "has taken"`;
-  expect(await lan.run("lb1", "bash", "-c", piped)).toMatchObject(failure(141, /This host stays drained/));
-  expect(await lan.listed("lb2")).toMatchObject({ holdsHere: true, peers: [{ drained: true }] });
-  await resume(lan, "lb1");
-  await lan.untilHeldBy("lb1");
-}
+    const piped = `set -o pipefail; ${baton} drain --directory ${lan.directory("lb1")} | grep -q "has taken"`;
+    expect(await lan.run("lb1", "bash", "-c", piped)).toMatchObject(failure(141, /This host stays drained/));
+    expect(await lan.listed("lb2")).toMatchObject({ holdsHere: true, peers: [{ drained: true }] });
+    await resume(lan, "lb1");
+    await lan.untilHeldBy("lb1");
+  }
 
   const pidFile = `${lan.directory("lb1")}.drain`;
   const command = `echo $$ >${pidFile}; exec ${baton} drain --directory ${lan.directory("lb1")}`;

@@ -51,6 +51,7 @@ describe("a drain's ports (Z29)", () => {
       true,
     ],
     ["the operator has given the list", choiceOf({ ports: ["tcp/80"] }, "fixed"), "tcp/80", false],
+    ["the operator has replaced the list", choiceOf({ ports: ["80"] }, ["tcp/80"]), "tcp/80,udp/80", false],
     ["no proposal is known", choiceOf({ ports: ["tcp/80"] }, undefined), "tcp/80", false],
     ["the port is an exception", choiceOf({ ports: ["tcp/80"], except: ["443"] }, ["tcp/80"]), "tcp/80", false],
     ["the operator has removed the port", choiceOf({ ports: ["tcp/80"] }, ["tcp/80", "tcp/443"]), "tcp/80", false],
