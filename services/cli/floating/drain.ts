@@ -1,9 +1,7 @@
 /** Drains this host's floating addresses. */
 
 import type { IpAddress } from "../../../src/core/flow/address.ts";
-import type { SocketEnds } from "../../../src/core/flow/observe.ts";
 import { findDatabaseWarnings } from "../../../src/floating/databases.ts";
-import { entryOf } from "../../../src/floating/draining.ts";
 import { Handover } from "../../../src/floating/handover/handover.ts";
 import { findObstacles, findUnstartedAgent } from "../../../src/floating/handover/obstacles.ts";
 import type { Overrides } from "../../../src/floating/handover/settings.ts";
@@ -15,19 +13,19 @@ import { countNotKept, forecastDrain } from "../../../src/floating/ports/forecas
 import { watchLimitMs } from "../../../src/floating/quiet-clients/watch-time.ts";
 import { findScreeningWarnings } from "../../../src/floating/screening.ts";
 import { findTrackingShortage } from "../../../src/host/connections/tracking-room.ts";
-import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
-import { isFollowed } from "../../../src/host/dataplane/floating/ports.ts";
 import { CommandDeadline } from "../command-deadline.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
-import { type LoginFate, prepareForOwnLogin } from "../own-login.ts";
-import { failAtClosedPipe } from "../process-end.ts";
+import { prepareForOwnLogin } from "../own-login.ts";
+import { failAtClosedPipe, outliveTerminal } from "../process-end.ts";
 import type { Shell } from "../shell.ts";
 import type { Alongside } from "./alongside.ts";
-import { callerOf, resumeIfKilled } from "./drain-caller.ts";
+import { callerOf, expectReader, resumeIfKilled } from "./drain-caller.ts";
 import { checkDrainOptions, type DrainOptions, waitsPastDeadline } from "./drain-options.ts";
 import { previewJson, previewLines } from "./drain-preview.ts";
 import { followDrain } from "./follow-drain.ts";
-import { type FloatingOptions, requireConfig } from "./host-config.ts";
+import { findDrainPorts } from "./found-ports.ts";
+import type { FloatingOptions } from "./host-config.ts";
+import { fateOfLogin } from "./login-fate.ts";
 
 interface Options extends DrainOptions, Overrides, FloatingOptions {
   readonly dryRun?: true;
@@ -46,7 +44,7 @@ export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
   const beganMs = clock.monotonicMs();
   failAtClosedPipe();
   checkDrainOptions(options);
-  const config = await requireConfig(options);
+  const config = await findDrainPorts(shell, options);
   const served = config.served.filter(({ address }) => !options.leftOut?.includes(address));
   const settings = {
     ...config,
@@ -68,7 +66,7 @@ export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
   const held = handover.held();
   // At shutdown the addresses move first, because counting takes time on a busy host.
   if (!options.atShutdown) {
-    const forecasts = forecastDrain(kernelReader, served, held);
+    const forecasts = forecastDrain(kernelReader, config.foreseen, held);
     const notifyScripts = held.length > 0 ? backupScriptsOf(handover.mover.instances()) : [];
     if (options.json && options.dryRun)
       terminal.json({ dryRun: true, addresses: previewJson(forecasts), notifyScripts });
@@ -86,7 +84,7 @@ export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
   // At shutdown the time is short, and nobody can act on these warnings.
   if (!options.atShutdown)
     warn([...findDatabaseWarnings(kernelReader, config.served), ...findScreeningWarnings(kernelReader, served)]);
-  const endsOwnLogin = prepareForOwnLogin(shell, (login) => fateOfLogin(login, served, options));
+  const endsOwnLogin = prepareForOwnLogin(shell, (login) => fateOfLogin(login, config.foreseen, options));
   if (options.dryRun) {
     await expectReady(handover, caller);
     if (!options.json) caller.say("This dry run has changed nothing.");
@@ -94,10 +92,14 @@ export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
   }
   await drainHost(handover, {
     ...caller,
-    endsOwnLogin,
+    // sudo or systemd may kill this process when its login ends.
+    outlastsCommand: endsOwnLogin || settings.outlastsBoot,
     guard: () => resumeIfKilled(options),
     watchLimitMs: () => udpWatchLimitMs(options, clock.monotonicMs() - beganMs),
-    onReady: () => options.alongside?.move(),
+    onReady() {
+      outliveTerminal();
+      return options.alongside?.move();
+    },
     untilFree(watch) {
       limit[Symbol.dispose]();
       // The time for this count must not delay the deadline.
@@ -109,7 +111,10 @@ export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
         config,
         served,
         { ...options, ...rest, notKept, isSuperseded: () => handover.isSuperseded },
-        () => options.alongside?.check().then(watch) ?? watch(),
+        () => {
+          if (!endsOwnLogin) expectReader(options);
+          return options.alongside?.check().then(watch) ?? watch();
+        },
       );
     },
   });
@@ -134,15 +139,4 @@ function udpWatchLimitMs(options: Options, passedMs: number): number {
   const { deadline, atShutdown } = options;
   if (atShutdown) return 0;
   return watchLimitMs(deadline === undefined || waitsPastDeadline(options) ? undefined : deadline - passedMs);
-}
-
-function fateOfLogin(
-  { local, localPort }: SocketEnds,
-  served: readonly FloatingAddress[],
-  { onDeadline, closeIdle }: DrainOptions,
-): LoginFate | undefined {
-  const entry = entryOf(local, served);
-  if (entry === undefined) return undefined;
-  if (!isFollowed(entry, "tcp", localPort)) return "broken";
-  return onDeadline === "cut" || closeIdle !== undefined ? "cut" : "awaited";
 }

@@ -34,6 +34,7 @@ import {
   moveOf,
   observe,
   type ProgressFacts,
+  parallelOf,
   phaseOf,
   reasonNotToResume,
   replacedBy,
@@ -144,7 +145,8 @@ export class Evacuations {
       const running = this.#open().find((record) => record.source === source && hasWaitingMoves(record));
       if (running !== undefined && covers(running, order, plan.value)) return this.get(running.id);
       const { newId, clock } = this.#options;
-      const record = beginEvacuation(order, plan.value, newId().replace(/^r?/, "e"), clock.nowMs());
+      const parallel = parallelOf(order, plan.value, this.#facts);
+      const record = beginEvacuation({ ...order, parallel }, plan.value, newId().replace(/^r?/, "e"), clock.nowMs());
       if (record.moves.length > movesMax || this.#open().length >= openMax) return beyondLimits;
       const entry = { by, evacuation: record.id, instance: source, addresses: record.moves.length };
       const ofDrain = await this.#drains.begin(order, plan.value, notUndone(this.#recordsOf(source)));

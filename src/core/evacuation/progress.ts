@@ -3,6 +3,7 @@
  * leader that reads an outdated record starts no remap twice.
  */
 
+import { hasDriver } from "../api/edge.ts";
 import type { BatonError } from "../api/error.ts";
 import {
   type Evacuation,
@@ -14,6 +15,7 @@ import {
   type MoveState,
   movesIn,
   type PlannedMove,
+  parallelDefault,
 } from "../api/evacuation.ts";
 import { policyToJson } from "../api/policy.ts";
 import type { Remap, RemapPhase } from "../api/remap.ts";
@@ -87,6 +89,16 @@ export function beginEvacuation(
   const times = { startedAtMs: nowMs, storedAtMs: nowMs };
   const more = { ...times, ...(plan.undo && { undo: plan.undo }) };
   return { id, step: 0, source, phase: phaseOf(moves), requestedBy, idempotencyKey, parallel, policy, moves, ...more };
+}
+
+/** A provider limits the calls of its driver, so a drain starts fewer of those moves at once. */
+export function parallelOf(
+  { drain, parallel }: EvacuationOrder,
+  { moves }: EvacuationPlan,
+  facts: ProgressFacts,
+): number {
+  const isDriven = moves.some(({ address }) => hasDriver(facts.address(address)?.edge));
+  return drain !== undefined && isDriven ? Math.min(parallel, parallelDefault) : parallel;
 }
 
 export function evacuationOf(record: EvacuationRecord): Evacuation {

@@ -6,5 +6,7 @@ import { listTcpSockets, openSockDiag } from "../../../src/host/kernel/sockets/s
 const address = parseIpAddress(process.argv[2] ?? "");
 if (address === undefined) throw new Error("give an address");
 using diag = openSockDiag();
-const sockets = listTcpSockets(diag, { localAddress: address, states: ["ESTABLISHED"] }).filter(({ localPort }) => localPort === 80);
+const sockets = listTcpSockets(diag, { localAddress: address, states: ["ESTABLISHED"] }).filter(
+  ({ localPort }) => localPort === 80,
+);
 console.log(programAt(sockets.map((socket) => ({ via: "socket", socket }))));

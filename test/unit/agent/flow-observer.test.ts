@@ -114,9 +114,9 @@ class Rig {
     log: pino({ level: "silent" }),
   });
 
-  async walk(local: IpAddress, visitor: ListingVisitor): Promise<void> {
+  async walk(local: IpAddress | undefined, visitor: ListingVisitor): Promise<void> {
     this.walks++;
-    for (const shown of this.sockets) if (shown.local === local) visitor.socket(shown);
+    for (const shown of this.sockets) if (shown.local === (local ?? shown.local)) visitor.socket(shown);
     await nextTurn();
     await this.duringWalk();
   }
