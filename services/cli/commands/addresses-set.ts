@@ -1,13 +1,15 @@
-/** `baton addresses set`: changes the group, the standbys and the checks of an address. */
+/** `baton addresses set`: changes the group, the standbys and the checks of addresses. */
 import { type Command, InvalidArgumentError } from "commander";
 import type { AddressUpdate } from "../../../src/core/api/requests.ts";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
-import { action, addCommand, addressArgument, type Host } from "../command.ts";
-import { exitCodes } from "../exit-code.ts";
+import { callForEach } from "../address-calls.ts";
+import { addressListArgument } from "../address-list.ts";
+import { action, addCommand, type Host } from "../command.ts";
+import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import { checkOption, choice } from "../policy-options.ts";
 import { addressJson, addressTable } from "../render/inventory.ts";
-import { type CommonOptions, usableEndpoints, withCoordinators } from "../shell.ts";
+import { type CommonOptions, type Shell, usableEndpoints, withCoordinators } from "../shell.ts";
 
 /** False: the option with "no-" was given. */
 interface SetOptions extends CommonOptions {
@@ -21,19 +23,20 @@ export function addSet(group: Command, host: Host): void {
   const { shell } = host;
   addCommand(group, {
     usage: "set",
-    summary: "put an address into a group, or give it standbys to which it fails over",
+    summary: "put addresses into a group, or give them standbys to which they fail over",
     details:
       "A group is a set of addresses that always move together.\n\n" +
       "A standby is an instance that can take the address over. " +
       "The address moves to the first healthy standby if its present host dies, or fails one of the address's health checks. " +
-      "The address never moves back by itself.",
+      "The address never moves back by itself.\n\n" +
+      "One command takes up to 4,096 addresses. If some fail, it changes the others, names the failures, and exits with code 1.",
     examples: [
       { command: "baton addresses set 203.0.113.10 --group web", what: "move it with the other addresses of web" },
       { command: "baton addresses set 203.0.113.10 --standby vm-b,vm-c", what: "fail over when its host dies" },
       { command: "baton addresses set 203.0.113.10 --check tcp:443", what: "also when its server fails" },
     ],
   })
-    .argument("<address>", "public address", addressArgument)
+    .argument("<address...>", "public addresses, or ranges like 10.0.1.100-10.0.1.150", addressListArgument)
     .option("--group <name>", "addresses with the same group move together", groupArgument)
     .option("--no-group", "take the address out of its group")
     .option("--standby <instances>", "instances to fail over to, in order: vm-b,vm-c", namesArgument)
@@ -46,29 +49,36 @@ export function addSet(group: Command, host: Host): void {
         "cut",
       ]),
     )
-    .action(
-      action(host, (address: IpAddress, options: SetOptions) => {
-        const update = updateOf(options);
-        return withCoordinators(shell, options, async (coordinators) => {
-          const view = await coordinators.updateAddress(address, update);
-          if (update.onFailover === "cut" && view.onFailover !== "cut")
-            throw new CommandFailed(
-              exitCodes.failed,
-              "the coordinator's version has ignored --on-failover",
-              "upgrade all coordinators",
-            );
-          if (options.json) shell.terminal.json(addressJson(view));
-          else shell.terminal.lines(addressTable([view]));
-          for (const warning of view.warnings ?? []) shell.terminal.note(`warning: ${warning}`);
-          if (options.standby) {
-            const { gatherRisks } = await import("../status/failover-risks.ts");
-            const risks = await gatherRisks(shell, await usableEndpoints(shell, options), view);
-            for (const risk of risks) shell.terminal.note(`warning: ${risk}`);
-          }
-          return exitCodes.done;
-        });
-      }),
-    );
+    .action(action(host, (addresses: readonly IpAddress[], options: SetOptions) => set(shell, addresses, options)));
+}
+
+async function set(shell: Shell, addresses: readonly IpAddress[], options: SetOptions): Promise<ExitCode> {
+  const { terminal } = shell;
+  const update = updateOf(options);
+  return await withCoordinators(shell, options, (coordinators) =>
+    callForEach(shell, addresses, {
+      async call(address) {
+        const view = await coordinators.updateAddress(address, update);
+        if (update.onFailover === "cut" && view.onFailover !== "cut")
+          throw new CommandFailed(
+            exitCodes.failed,
+            "the coordinator's version has ignored --on-failover",
+            "upgrade all coordinators",
+          );
+        return view;
+      },
+      async show(views) {
+        if (options.json) for (const view of views) terminal.json(addressJson(view));
+        else terminal.lines(addressTable(views));
+        for (const warning of new Set(views.flatMap(({ warnings = [] }) => warnings)))
+          terminal.note(`warning: ${warning}`);
+        if (!options.standby || shell.signal.aborted) return;
+        const { gatherRisks } = await import("../status/failover-risks.ts");
+        for (const risk of await gatherRisks(shell, await usableEndpoints(shell, options), views))
+          terminal.note(`warning: ${risk}`);
+      },
+    }),
+  );
 }
 
 function groupArgument(text: string): string {

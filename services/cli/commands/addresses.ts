@@ -3,10 +3,13 @@
 import type { Command } from "commander";
 import type { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
+import { callForEach } from "../address-calls.ts";
+import { addressListArgument } from "../address-list.ts";
 import { catalogue } from "../catalogue.ts";
 import { action, addCommand, addGroup, addressArgument, type Host } from "../command.ts";
 import { printListing } from "../empty-listing.ts";
-import { exitCodes } from "../exit-code.ts";
+import { type ExitCode, exitCodes } from "../exit-code.ts";
+import { CommandFailed } from "../failure.ts";
 import { addressJson, addressTable, floatingJson, floatingTable } from "../render/inventory.ts";
 import { type CommonOptions, type Shell, withCoordinators } from "../shell.ts";
 import { addRemove } from "./addresses-rm.ts";
@@ -27,7 +30,6 @@ interface AddOptions extends CommonOptions {
 
 export function registerAddresses(program: Command, host: Host): void {
   const { shell } = host;
-  const { terminal } = shell;
   const group = addGroup(program, {
     usage: "addresses",
     summary: catalogue.addresses.summary,
@@ -64,15 +66,18 @@ export function registerAddresses(program: Command, host: Host): void {
 
   addCommand(group, {
     usage: "add",
-    summary: "map a new public address to an instance",
-    details: "Without --private, baton takes the first of the instance's private addresses that is free.",
+    summary: "map new public addresses to an instance",
+    details:
+      "Without --private, baton takes the first of the instance's private addresses that is free. " +
+      "One command takes up to 4,096 addresses. If some fail, it adds the others, names the failures, and exits with code 1.",
     examples: [
       { command: "baton addresses add 203.0.113.10 --instance vm-a", what: "use the first free private address" },
       { command: "baton addresses add 203.0.113.10 --instance vm-a --private 10.77.0.11", what: "use 10.77.0.11" },
       { command: "baton addresses add 10.0.1.100 --instance vm-a --edge lan", what: "announce it on the LAN of vm-a" },
+      { command: "baton addresses add 10.0.1.100-10.0.1.150 --instance vm-a --edge lan", what: "add 51 addresses" },
     ],
   })
-    .argument("<address>", "public address", addressArgument)
+    .argument("<address...>", "public addresses, or ranges like 10.0.1.100-10.0.1.150", addressListArgument)
     .requiredOption("--instance <name>", "instance to map the address to")
     .option("--private <address>", "private address of the instance to map the address to", addressArgument)
     .option(
@@ -80,23 +85,36 @@ export function registerAddresses(program: Command, host: Host): void {
       "what brings the packets: gateways (default), lan, routed, aws, hetzner, or another driver",
     )
     .option("--tunnel", "the network checks source addresses, as OpenStack does: use a tunnel for every remap")
-    .action(
-      action(host, (address: IpAddress, options: AddOptions) =>
-        withCoordinators(shell, options, async (coordinators) => {
-          const edge = { ...(options.edge && { edge: options.edge.toLowerCase() }), tunnel: options.tunnel === true };
-          const view = await coordinators.addAddress(address, options.instance, options.private, edge);
-          const through = view.edge === undefined ? "" : ` through edge ${view.edge.name}`;
-          if (options.json) terminal.json(addressJson(view));
-          else terminal.lines([[`${view.address} is mapped to ${view.instance} (${view.private})${through}`]]);
-          for (const warning of view.warnings ?? []) terminal.note(`warning: ${warning}`);
-          return exitCodes.done;
-        }),
-      ),
-    );
+    .action(action(host, (addresses: readonly IpAddress[], options: AddOptions) => add(shell, addresses, options)));
 
   addSet(group, host);
   addTake(group, host);
   addRemove(group, host);
+}
+
+async function add(shell: Shell, addresses: readonly IpAddress[], options: AddOptions): Promise<ExitCode> {
+  const { terminal } = shell;
+  if (options.private !== undefined && addresses.length > 1)
+    throw new CommandFailed(
+      exitCodes.wrongUsage,
+      "--private is for one public address",
+      "leave it out, or add each address with a command of its own",
+    );
+  const edge = { ...(options.edge && { edge: options.edge.toLowerCase() }), tunnel: options.tunnel === true };
+  return await withCoordinators(shell, options, (coordinators) =>
+    callForEach(shell, addresses, {
+      call: (address) => coordinators.addAddress(address, options.instance, options.private, edge),
+      show(views) {
+        for (const view of views) {
+          const through = view.edge === undefined ? "" : ` through edge ${view.edge.name}`;
+          if (options.json) terminal.json(addressJson(view));
+          else terminal.lines([[`${view.address} is mapped to ${view.instance} (${view.private})${through}`]]);
+        }
+        for (const warning of new Set(views.flatMap(({ warnings = [] }) => warnings)))
+          terminal.note(`warning: ${warning}`);
+      },
+    }),
+  );
 }
 
 /** Programs expect a mapping in each entry of the JSON, so it never mixes the two kinds. */

@@ -9,12 +9,10 @@ import { endNote } from "../../../src/core/api/report.ts";
 import { counted, formatCount } from "../../../src/core/api/units.ts";
 import type { Progress } from "../evacuation/follow.ts";
 import type { PlanFindings } from "../evacuation/preview.ts";
+import { namedMax, shortList } from "./many.ts";
 import { errorJson, labelled, phasePiece, refusalLines, warningLines } from "./remap.ts";
 import { table } from "./table.ts";
 import { type Line, paint } from "./text.ts";
-
-/** Addresses that are shown by name, so that a live view fits a terminal. */
-const shownMax = 10;
 
 export function planJson(
   { source, moves, underWay, emptied }: EvacuationPlan,
@@ -42,11 +40,16 @@ export function planLines(
       paint(source, "bold"),
       `  ${formatCount(moves.length)} ${moves.length === 1 ? "address" : "addresses"} to ${undo ? "bring back" : "move"}`,
     ],
-    ...[...byTarget].map(([target, addresses]) => labelled(`to ${target}`, listed(addresses))),
-    ...(underWay.length === 0 ? [] : [labelled("under way", listed(underWay.map(({ address }) => address)))]),
+    ...[...byTarget].map(([target, addresses]) => labelled(`to ${target}`, shortList(addresses))),
+    ...(underWay.length === 0 ? [] : [labelled("under way", shortList(underWay.map(({ address }) => address)))]),
     ...(emptied.length === 0 || moves.length === 0
       ? []
-      : [labelled("emptied", `${listed(emptied)}: used only if no other instance has room and servers, or with --to`)]),
+      : [
+          labelled(
+            "emptied",
+            `${shortList(emptied)}: used only if no other instance has room and servers, or with --to`,
+          ),
+        ]),
     ...(shards === undefined ? [] : [labelled("shards", shards)]),
     ...warningLines(findings.warnings),
     ...refusalLines(findings.refusals),
@@ -64,10 +67,10 @@ export function moveSentences(
       const verb = `${own.length === 1 ? "moves" : "move"}${undo ? " back" : ""}`;
       const open = own.reduce((sum, { address }) => sum + (connections?.get(address) ?? Number.NaN), 0);
       const kept = open > 0 ? ` ${counted(open, "open connection")} will finish at ${source}.` : "";
-      return `${listed(own.map(({ address }) => address))} ${verb} to ${target}.${kept}`;
+      return `${shortList(own.map(({ address }) => address))} ${verb} to ${target}.${kept}`;
     },
   );
-  const earlier = listed(underWay.map(({ address }) => address));
+  const earlier = shortList(underWay.map(({ address }) => address));
   if (earlier !== "") sentences.push(`${source} still serves connections from before the last move of ${earlier}.`);
   return sentences.length > 0
     ? sentences
@@ -77,11 +80,6 @@ export function moveSentences(
 /** Empty unless the remap drains. */
 export function connectionsLeftText({ phase, flows, flowsUnknown }: Remap): string {
   return phase !== "draining" || flowsUnknown ? "" : `${counted(flows.remaining, "connection")} left`;
-}
-
-function listed(addresses: readonly string[]): string {
-  const more = addresses.length > shownMax ? ` and ${addresses.length - shownMax} more` : "";
-  return `${addresses.slice(0, shownMax).join(" ")}${more}`;
 }
 
 /** One view of all addresses. */
@@ -103,18 +101,18 @@ export function progressLines(source: string, all: readonly Progress[]): Line[] 
   return [
     [paint(source, "bold"), `  ${text.join(", ")} of ${formatCount(all.length)}`],
     ...active
-      .slice(0, shownMax)
+      .slice(0, namedMax)
       .map(({ move, remap }) => labelled(move.address, [`→ ${move.target}  `, phasePiece(remap)])),
     ...remaps
       .filter((remap) => connectionsLeftText(remap) !== "")
-      .slice(0, shownMax)
+      .slice(0, namedMax)
       .map((remap) => labelled(remap.address, `→ ${remap.target}  ${connectionsLeftText(remap)}`)),
-    ...failed.slice(0, shownMax).map((one) => labelled(one.move.address, paint(whyFailed(one), "red"))),
+    ...failed.slice(0, namedMax).map((one) => labelled(one.move.address, paint(whyFailed(one), "red"))),
     ...remaps
       .filter((remap) => endNote(remap) !== "")
-      .slice(0, shownMax)
+      .slice(0, namedMax)
       .map((remap) => labelled(remap.address, [phasePiece(remap), endNote(remap)])),
-    ...warningLines([...new Set(remaps.flatMap(({ warnings = [] }) => warnings))].slice(0, shownMax)),
+    ...warningLines([...new Set(remaps.flatMap(({ warnings = [] }) => warnings))].slice(0, namedMax)),
   ];
 }
 

@@ -181,3 +181,30 @@ test("--wait completed warns if the instance's agent is offline", async () => {
   const ran = await run(cluster, "evacuate vm-b --wait completed");
   expect(ran).toMatchObject({ code: 0, err: expect.stringContaining("the agent of vm-b is offline") });
 });
+
+test("baton addresses add and set go on after an address that fails", async () => {
+  const cluster = await twoAddresses();
+  const added = await run(cluster, `addresses add ${publicB}-203.0.113.13 203.0.113.12 --instance vm-b --json`, always);
+  expect(added.out.match(/"address":"[^"]+"/g)).toEqual(['"address":"203.0.113.12"', '"address":"203.0.113.13"']);
+  expect(added).toMatchObject({
+    code: 1,
+    err: expect.stringMatching(/^baton: 203.0.113.11: refused \(ADDRESS_EXISTS\).*\n.*for 2 of 3 addresses\n$/),
+  });
+  const set = await run(cluster, "addresses set 203.0.113.12-203.0.113.14 --group web", always);
+  expect(set).toMatchObject({
+    code: 1,
+    out: expect.stringMatching(/^ADDRESS.*\n203.0.113.12 .*web.*\n203.0.113.13 .*web.*\n$/),
+    err: expect.stringContaining("baton: 203.0.113.14: refused (UNKNOWN_ADDRESS)"),
+  });
+  const refused = await run(cluster, "addresses add 203.0.113.20-203.0.113.59 --instance vm-x", always);
+  expect(refused).toMatchObject({
+    code: 3,
+    err: expect.stringMatching(/^baton: 203.0.113.20 .* and 30 more: refused \(UNKNOWN_INSTANCE\).*\n.*0 of 40 .*\n$/),
+  });
+  expect(
+    await run(cluster, "addresses add 203.0.113.20 203.0.113.21 --instance vm-b --private 10.77.0.12"),
+  ).toMatchObject({
+    code: 2,
+    err: expect.stringContaining("--private is for one public address"),
+  });
+});
