@@ -1,9 +1,9 @@
 /** Makes one call for each of several addresses, and reports those that fail after the others' results. */
 import { formatCount } from "../../src/core/api/units.ts";
 import type { IpAddress } from "../../src/core/flow/address.ts";
+import { shortList } from "../../src/core/maintenance/many-addresses.ts";
 import { type ExitCode, exitCodes } from "./exit-code.ts";
 import { explainFailure, type Failure } from "./failure.ts";
-import { shortList } from "./render/many.ts";
 import type { Shell } from "./shell.ts";
 
 /** On a LAN, each new address waits for the answers to a probe. */

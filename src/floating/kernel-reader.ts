@@ -8,6 +8,7 @@ import { openConntrack } from "../host/kernel/conntrack/conntrack.ts";
 import { listDevices, type NetworkDevice } from "../host/kernel/devices/device.ts";
 import { viewOf } from "../host/kernel/netlink/attributes.ts";
 import { streamSetElements } from "../host/kernel/nftables/set-elements.ts";
+import { SetReadings } from "../host/kernel/nftables/set-readings.ts";
 import { isLocal } from "../host/kernel/routing/route.ts";
 import { addressFromRaw, openRouteSocket } from "../host/kernel/routing/rtnetlink.ts";
 import { openSockDiag } from "../host/kernel/sockets/sock-diag.ts";
@@ -32,6 +33,8 @@ export class FloatingKernelReader implements Disposable {
   readonly routes = this.#resources.use(openRouteSocket());
   readonly netfilter = this.#resources.use(openConntrack());
   readonly diag = this.#resources.use(openSockDiag());
+  readonly #addressSets = new SetReadings<ReadonlySet<IpAddress> | undefined>();
+  readonly #paths = new SetReadings<boolean>();
 
   devices(): readonly NetworkDevice[] {
     return listDevices(this.routes);
@@ -53,6 +56,8 @@ export class FloatingKernelReader implements Disposable {
   *counting(addresses: readonly FloatingAddress[]): Generator<void, ReadonlyMap<IpAddress, Tally>> {
     const tallies = addresses.map((entry) => new Tally(entry));
     yield* walkConnections(this, tallies);
+    // Only a later reading shows that the rules have existed throughout the count.
+    this.#addressSets.forget();
     return new Map(tallies.map((tally) => [tally.entry.address, tally]));
   }
 
@@ -79,10 +84,12 @@ export class FloatingKernelReader implements Disposable {
     return streamUdpFlows(this.netfilter, family);
   }
 
-  /** The elements of a set of addresses; undefined if the kernel lacks the set. */
+  /** The elements of a set of addresses; undefined if the kernel lacks the set. A loop may ask for each address. */
   addressesIn(family: AddressFamily, set: string): ReadonlySet<IpAddress> | undefined {
-    const keys = this.keysIn(family, set);
-    return keys && new Set(keys.flatMap((key) => addressFromRaw(key) ?? []));
+    return this.#addressSets.get(`${family} ${set}`, () => {
+      const keys = this.keysIn(family, set);
+      return keys && new Set(keys.flatMap((key) => addressFromRaw(key) ?? []));
+    });
   }
 
   sharedDevices(family: AddressFamily): string[] {
@@ -93,7 +100,7 @@ export class FloatingKernelReader implements Disposable {
 
   /** Whether untracked packets reach the peer and come back. The rules of version 0.3.0 don't test that. */
   passesAnyPort(peer: IpAddress): boolean {
-    return this.keysIn(familyOf(peer), peerSet("any_port", peer))?.length !== 0;
+    return this.#paths.get(peer, () => this.keysIn(familyOf(peer), peerSet("any_port", peer))?.length !== 0);
   }
 
   ofPeer(kind: PeerSet, peer: IpAddress): ReadonlySet<IpAddress> | undefined {

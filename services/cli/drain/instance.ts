@@ -67,7 +67,7 @@ export function requestOf({ name, options }: Instance): DrainHostRequest {
 /** @param news for a drain */
 export function contextOf(instance: Instance, news?: DrainNews): HostContext {
   const { shell, options, coordinators, name, isInPair } = instance;
-  const view = new ProgressView(shell, { source: name, json: options.json, lineOf: connectionsLine });
+  const view = new ProgressView(shell, { source: name, json: options.json, lineOf: connectionsLine, sumsUp: true });
   return {
     calls: coordinators,
     clock: shell.clock,

@@ -1,10 +1,12 @@
 /** Shows an evacuation's remaps: as one live view on a terminal, and otherwise as a line or a JSON object for each change. */
+
 import type { PlannedMove } from "../../../src/core/api/evacuation.ts";
 import { hasEnded } from "../../../src/core/api/goal.ts";
 import type { Remap } from "../../../src/core/api/remap.ts";
 import { remapToJson } from "../../../src/core/api/remap-json.ts";
 import { endedTexts, endNote, phaseText, survivalText } from "../../../src/core/api/report.ts";
-import { connectionsLeftText, progressLines } from "../render/evacuation.ts";
+import { areMany, drainedTexts, namedMax, progressText } from "../../../src/core/maintenance/many-addresses.ts";
+import { connectionsLeftText, progressLines, sumOfProgress } from "../render/evacuation.ts";
 import { Screen } from "../screen.ts";
 import type { Shell } from "../shell.ts";
 import { warningPrinter } from "../watch.ts";
@@ -15,6 +17,8 @@ interface ViewOptions {
   readonly json?: boolean | undefined;
   /** Empty: this state gets no line. */
   lineOf(remap: Remap): string;
+  /** Many addresses get one line of progress, and only the exceptions get their own. */
+  readonly sumsUp?: true;
 }
 
 const redrawMs = 200;
@@ -39,6 +43,25 @@ export function connectionsLine(remap: Remap): string {
   return left && `${remap.address} → ${remap.target}: ${left} at ${remap.source}`;
 }
 
+function isException(progress: Progress): boolean {
+  if (progress.kind !== "moving") return progress.kind === "refused";
+  return progress.remap.phase === "aborted" || endNote(progress.remap) !== "";
+}
+
+/** The progress of many addresses, or their report when all have ended. */
+function sumTexts(all: readonly Progress[]): string[] {
+  const isOver = all.every((one) => (one.kind === "moving" ? hasEnded(one.remap) : one.kind !== "waiting"));
+  const plain = all.flatMap((one) => (one.kind === "moving" && !isException(one) ? one.remap : []));
+  if (!isOver || plain.length === 0) return [progressText(sumOfProgress(all))];
+  return drainedTexts(
+    plain.map(({ target, flows, flowsUnknown }) => ({
+      ...flows,
+      target,
+      survived: flowsUnknown ? undefined : flows.atSwitch,
+    })),
+  );
+}
+
 export class ProgressView {
   readonly #shell: Shell;
   readonly #options: ViewOptions;
@@ -50,6 +73,9 @@ export class ProgressView {
   /** The first line of the live view. */
   #warning: string | undefined;
   #screen: Screen | undefined;
+  /** The lines about many addresses that were printed last. */
+  #sums = "";
+  readonly #exceptions = new Set<string>();
 
   constructor(shell: Shell, options: ViewOptions) {
     this.#shell = shell;
@@ -76,12 +102,12 @@ export class ProgressView {
   open(): Disposable | undefined {
     this.#moves.clear();
     this.#warning = undefined;
-    if (!this.#isLive) return undefined;
+    if (!this.#isLive) return this.#printSums();
     const screen = new Screen(this.#shell.terminal);
     this.#screen = screen;
     const draw = (): void => {
       const warnings = this.#warning === undefined ? [] : [[`Warning: ${this.#warning}.`]];
-      screen.draw(this.#moves.size === 0 ? [] : [...warnings, ...progressLines(this.#options.source, this.moves)]);
+      screen.draw(this.#moves.size === 0 ? [] : [...warnings, ...progressLines(this.#options.source, this.moves, this.#sumsUp)]);
     };
     const timer = setInterval(draw, redrawMs);
     return {
@@ -100,6 +126,7 @@ export class ProgressView {
     const { terminal } = this.#shell;
     const { json, source } = this.#options;
     const { address, target } = progress.move;
+    if (this.#sumsUp && !this.#isNamed(progress)) return;
     if (progress.kind === "refused") {
       if (json) terminal.json({ address, target, refused: progress.message });
       else terminal.lines([[`${address} → ${target}: refused, ${progress.message}`]]);
@@ -117,6 +144,37 @@ export class ProgressView {
   warn(text: string): void {
     if (this.#isLive) this.#warning = text;
     else this.#warn([text]);
+  }
+
+  get #sumsUp(): boolean {
+    return this.#options.sumsUp === true && !this.#options.json && areMany({ length: this.#moves.size });
+  }
+
+  /** Whether an address among many gets a line: it is one of the first exceptions. */
+  #isNamed(progress: Progress): boolean {
+    if (progress.kind === "moving") this.#warn(progress.remap.warnings);
+    if (!isException(progress)) return false;
+    const { address } = progress.move;
+    const isFirst = !this.#exceptions.has(address);
+    this.#exceptions.add(address);
+    if (isFirst && this.#exceptions.size === namedMax + 1)
+      this.#shell.terminal.lines([["More addresses have failed or lost connections: see  baton remaps"]]);
+    return isFirst && this.#exceptions.size <= namedMax;
+  }
+
+  #printSums(): Disposable {
+    const print = (lines: readonly string[]): void => {
+      if (!this.#sumsUp || lines.join() === this.#sums) return;
+      this.#sums = lines.join();
+      this.#shell.terminal.lines(lines.map((line) => [line]));
+    };
+    const timer = this.#shell.clock.every(linePauseMs, () => print(sumTexts(this.moves)));
+    return {
+      [Symbol.dispose]: () => {
+        timer[Symbol.dispose]();
+        print(sumTexts(this.moves));
+      },
+    };
   }
 
   #print(remap: Remap): void {

@@ -1,8 +1,10 @@
 /** Says what a drain will do, and afterwards what it has not kept. */
+
 import { formatDuration } from "../../../src/core/api/duration.ts";
 import type { JsonObject } from "../../../src/core/api/json.ts";
 import { quietClientMs } from "../../../src/core/api/udp-policy.ts";
 import { counted, formatCount } from "../../../src/core/api/units.ts";
+import { areMany, shortList as shortAddresses, subjectOf } from "../../../src/core/maintenance/many-addresses.ts";
 import { type Forecast, type PortCounts, totalOf } from "../../../src/floating/ports/forecast.ts";
 import type { Line } from "../render/text.ts";
 import type { DrainOptions } from "./drain-options.ts";
@@ -20,7 +22,10 @@ export function previewLines(
     (script) =>
       `keepalived runs the notify script "${script}". If it stops or restarts a server, that server's connections break.`,
   );
-  return [...forecasts.flatMap(addressLines), ...scripts, ...endLines(options)];
+  const lines = areMany(forecasts)
+    ? summaryLines(forecasts)
+    : forecasts.flatMap((forecast) => addressLines(forecast, forecast.entry.address));
+  return [...lines, ...scripts, ...endLines(options)];
 }
 
 export function previewJson(forecasts: readonly Forecast[]): JsonObject[] {
@@ -43,7 +48,35 @@ export function notKeptLines(counts: PortCounts): Line[] {
   return [[`${counted(total, "connection")} not kept, at ports that are left out: ${portsText(counts)}.`]];
 }
 
-function addressLines({ entry, moves, kept, broken, udpToLearn, udpLeftOut }: Forecast): string[] {
+/** Sums up the addresses that go the same way, and names those whose connections break. */
+function summaryLines(forecasts: readonly Forecast[]): string[] {
+  const addressesOf = (some: readonly Forecast[]): string[] => some.map(({ entry }) => entry.address);
+  const ways = Map.groupBy(forecasts, ({ moves, entry }) => moves && entry.peers.join());
+  return [...ways.values()].flatMap((own) => {
+    const breaking = addressesOf(own.filter(({ broken }) => broken.size > 0));
+    return [
+      ...addressLines(own.reduce(together), subjectOf(addressesOf(own))),
+      ...(breaking.length > 0 ? [`  The connections that break are those of ${shortAddresses(breaking)}.`] : []),
+    ];
+  });
+}
+
+function together(one: Forecast, other: Forecast): Forecast {
+  const sum = (kind: "kept" | "broken"): PortCounts => {
+    const counts = new Map(one[kind]);
+    for (const [port, count] of other[kind]) counts.set(port, (counts.get(port) ?? 0) + count);
+    return counts;
+  };
+  return {
+    ...one,
+    kept: sum("kept"),
+    broken: sum("broken"),
+    udpToLearn: [...new Set([...one.udpToLearn, ...other.udpToLearn])],
+    udpLeftOut: [...new Set([...one.udpLeftOut, ...other.udpLeftOut])],
+  };
+}
+
+function addressLines({ entry, moves, kept, broken, udpToLearn, udpLeftOut }: Forecast, subject: string): string[] {
   const keeps = kept.size > 0 && `This host continues to serve ${countsText(kept)}.`;
   const details = [
     keeps,
@@ -54,8 +87,8 @@ function addressLines({ entry, moves, kept, broken, udpToLearn, udpLeftOut }: Fo
     udpLeftOut.length > 0 && `The clients of ${shortList(udpLeftOut)} change to the peer's server at once.`,
   ];
   const title = moves
-    ? `The drain hands ${entry.address} to ${entry.peers.join(" or ")}, if that host listens at the same ports. New connections then go there.`
-    : `This host does not hold ${entry.address}.`;
+    ? `The drain hands ${subject} to ${entry.peers.join(" or ")}, if that host listens at the same ports. New connections then go there.`
+    : `This host does not hold ${subject}.`;
   return [title, ...details.flatMap((text) => (text === false ? [] : `  ${text}`))];
 }
 

@@ -1,6 +1,8 @@
 /** Shows a host's drain: as a live view on a terminal, and otherwise as a line or a JSON object for each change. */
+
 import { timeText } from "../../../src/core/api/json.ts";
 import { counted } from "../../../src/core/api/units.ts";
+import { areMany, progressText, shortList } from "../../../src/core/maintenance/many-addresses.ts";
 import type { Busy, Progress } from "../../../src/floating/drain/progress.ts";
 import { busyRows } from "../render/drain.ts";
 import { progressBar, timeLeftLine } from "../render/live.ts";
@@ -17,8 +19,6 @@ export interface DrainView extends Disposable {
   clear(): void;
 }
 
-/** The live view shows at most this many addresses, so that it fits a terminal. */
-const addressesShownMax = 8;
 /** Pauses between lines, which may go to a journal or a slow console. */
 const everyMs = { counts: 2_000, details: 10_000 } as const;
 
@@ -31,10 +31,9 @@ function liveView({ terminal, clock }: Shell, { onDeadline = "fail" }: DrainOpti
   const screen = new Screen(terminal);
   return {
     show(progress, leftMs) {
-      const { busy, most, remaining } = progress;
+      const { most, remaining } = progress;
       screen.draw([
-        ...busy.slice(0, addressesShownMax).map((each) => [busyText(each)]),
-        ...(busy.length > addressesShownMax ? [[`and ${busy.length - addressesShownMax} more`]] : []),
+        ...busyTexts(progress).map((text) => [text]),
         ...progressBar({ atSwitch: most, remaining }),
         ...detailLines(progress, clock.nowMs()),
         ...(Number.isFinite(leftMs) ? timeLeftLine(leftMs, onDeadline) : []),
@@ -58,7 +57,7 @@ function linePrinter({ terminal, clock }: Shell): DrainView["show"] {
   const printCounts = printer(everyMs.counts);
   const printDetails = printer(everyMs.details);
   return (progress) => {
-    printCounts([[progress.busy.map(busyText).join("; ")]]);
+    printCounts([[busyTexts(progress).join("; ")]]);
     printDetails(detailLines(progress, clock.nowMs()));
   };
 }
@@ -89,6 +88,23 @@ function changes(): (value: unknown) => boolean {
 
 function detailLines({ groups, estimate }: Progress, nowMs: number): Line[] {
   return busyRows({ busy: groups, ...(estimate && { estimate }) }, nowMs).map((row) => labelled(...row));
+}
+
+/** Of many addresses, names only those that wait for more than their connections, or else the last few. */
+function busyTexts({ busy, draining }: Progress): string[] {
+  const held = busy.filter(({ holdsHere }) => holdsHere);
+  const all = draining.size + held.length;
+  if (!areMany({ length: all })) return busy.map(busyText);
+  const connections = busy.reduce((sum, { tcp, udp }) => sum + tcp + udp, 0);
+  const strays = busy.filter(({ stillAddressed }) => stillAddressed);
+  const naming = (words: string, some: readonly Busy[]): string[] =>
+    some.length === 0 ? [] : [`${words} ${shortList(some.map(({ address }) => address))}`];
+  return [
+    progressText({ all, moved: draining.size, drained: all - busy.length, connections }),
+    ...(areMany(busy)
+      ? [...naming("this host still holds", held), ...naming("a neighbour still sends to this host for", strays)]
+      : busy.map(busyText)),
+  ];
 }
 
 function busyText({ address, holdsHere, tcp, udp, stillAddressed }: Busy): string {

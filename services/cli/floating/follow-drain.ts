@@ -18,7 +18,7 @@ import { type PortCounts, totalOf } from "../../../src/floating/ports/forecast.t
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
-import { moveJson, moveReport } from "../render/moves.ts";
+import { moveJson, moveReports } from "../render/moves.ts";
 import type { Shell } from "../shell.ts";
 import type { Alongside } from "./alongside.ts";
 import { callerOf } from "./drain-caller.ts";
@@ -111,7 +111,7 @@ export async function followDrain(
   else
     terminal.lines([
       ...news.untold(notices).map((notice) => [notice]),
-      ...moves.map(moveReport),
+      ...moveReports(moves).map((text) => [text]),
       ...(notKept ? notKeptLines(notKept) : []),
       [`This host is free${ofCut}.`],
     ]);

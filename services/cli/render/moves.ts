@@ -1,8 +1,10 @@
 /** Renders the moves of floating addresses as a table, as a drain's report and as JSON. */
+
 import { formatDuration } from "../../../src/core/api/duration.ts";
 import { type Json, timeText } from "../../../src/core/api/json.ts";
 import { endedTexts, survivalText } from "../../../src/core/api/report.ts";
 import { counted, formatCount } from "../../../src/core/api/units.ts";
+import { areMany, drainedTexts, firstExceptions } from "../../../src/core/maintenance/many-addresses.ts";
 import { closedOf, keptOf, lostOf, type RecordedMove, survivedOf } from "../../../src/floating/history/moves.ts";
 import { table } from "./table.ts";
 import type { Line } from "./text.ts";
@@ -58,12 +60,20 @@ export function moveTable(moves: readonly RecordedMove[]): Line[] {
   return table(["TIME", "ADDRESS", "FROM", "TO", ...counts, "DRAIN"], rows, counts);
 }
 
-/** For a drain that has ended. */
-export function moveReport(move: RecordedMove): Line {
+/** For a drain that has ended. Of many addresses, names only those whose connections baton has ended. */
+export function moveReports(moves: readonly RecordedMove[]): string[] {
+  if (!areMany(moves)) return moves.map(moveReport);
+  const isPlain = ({ cut, letGo }: RecordedMove): boolean => cut + letGo === 0;
+  const plain = moves
+    .filter(isPlain)
+    .map((move) => ({ ...closedOf(move), target: move.peer, survived: survivedOf(move) }));
+  const exceptions = moves.filter((move) => !isPlain(move)).map(moveReport);
+  return [...drainedTexts(plain), ...firstExceptions(exceptions, "baton floating history")];
+}
+
+export function moveReport(move: RecordedMove): string {
   const { address, peer, cut, letGo } = move;
   const fates = [...endedTexts(closedOf(move)), ...(cut > 0 ? [`${formatCount(cut)} cut`] : [])];
   const givenUp = letGo > 0 ? ` baton gave up ${counted(letGo, "other connection")}.` : "";
-  return [
-    `${address} ${peer === undefined ? "left this host" : `moved to ${peer}`} and drained in ${took(move)}: ${survivalText(survivedOf(move), fates)}.${givenUp}`,
-  ];
+  return `${address} ${peer === undefined ? "left this host" : `moved to ${peer}`} and drained in ${took(move)}: ${survivalText(survivedOf(move), fates)}.${givenUp}`;
 }

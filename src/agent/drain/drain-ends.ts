@@ -33,7 +33,7 @@ export class DrainEnds implements Disposable {
    * @param isLast no TCP connection is left, or all are about to be cut
    */
   count(ownResets: number, isLast: boolean): void {
-    const counts = this.#isOver ? undefined : this.#watch.read(this.#own);
+    const counts = this.#isOver ? undefined : this.#watch.read(this.#own, isLast);
     if (counts === undefined) return;
     this.counts = withoutOwnResets(counts, ownResets);
     if (isLast) this[Symbol.dispose]();

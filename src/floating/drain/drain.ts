@@ -168,10 +168,11 @@ export class Drain implements Disposable {
 
   #noteCounts(counts: readonly Pick<Look, "address" | "remaining">[], time: Pick<Look, "atMs" | "uptimeMs">): void {
     const peers = holdingPeers(this.#kernelReader, this.#addresses);
+    const resting = new Set(
+      this.#addresses.flatMap((entry) => (this.#kernelReader.isResting(entry) ? entry.address : [])),
+    );
     const looks = counts.map(({ address, remaining }): Look => {
-      const isResting = this.#addresses.some(
-        (entry) => entry.address === address && this.#kernelReader.isResting(entry),
-      );
+      const isResting = resting.has(address);
       return { kind: "look", address, holds: false, isResting, peer: peers.get(address), remaining, ...time };
     });
     this.#history.note(looks);

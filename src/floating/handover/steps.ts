@@ -2,7 +2,9 @@
 
 import type { IgnorableCause } from "../../core/api/maintenance.ts";
 import type { HostFacts } from "../../core/maintenance/facts.ts";
+import { areMany, subjectOf } from "../../core/maintenance/many-addresses.ts";
 import { mayBeSwitchedOff, reasonTo } from "../../core/maintenance/verdict.ts";
+import type { FloatingAddress } from "../../host/dataplane/floating/layout.ts";
 import type { Trouble } from "../peer-paths.ts";
 import { thisHost } from "./client-facts.ts";
 import type { Handover } from "./handover.ts";
@@ -105,7 +107,7 @@ export async function drainHost(handover: Handover, caller: DrainCaller): Promis
     );
     if (later !== undefined) throw caller.errorOf("failed", later);
     expectPeers({ handover: await handover.giveUp(warn) });
-    for (const entry of held) caller.say(`${handover.holdersOf(entry).join(", ")} has taken ${entry.address} over.`);
+    for (const text of takeoverTexts(handover, held)) caller.say(text);
     expectServed({ handover: await handover.confirm(warn) });
     expectServed({ checks: await handover.checks.afterMove((address) => !handover.has(address), warn) });
     if (caller.outlastsCommand) guard?.[Symbol.dispose]();
@@ -124,6 +126,14 @@ export async function drainHost(handover: Handover, caller: DrainCaller): Promis
   }
 }
 
+function takeoverTexts(handover: Handover, held: readonly FloatingAddress[]): string[] {
+  const holders = (entry: FloatingAddress): string => handover.holdersOf(entry).join(", ");
+  const groups = areMany(held)
+    ? [...Map.groupBy(held, holders)]
+    : held.map((entry) => [holders(entry), [entry]] as const);
+  return groups.map(([peers, own]) => `${peers} has taken ${subjectOf(own.map(({ address }) => address))} over.`);
+}
+
 /** Like {@link takeBack}, but does not leave it to the mover whether the addresses return. */
 async function bringBack(handover: Handover): Promise<string> {
   const text = await takeBack(handover);
@@ -131,7 +141,7 @@ async function bringBack(handover: Handover): Promise<string> {
   const absent = await reclaim(handover);
   return absent.length === 0
     ? "baton has undone the drain: this host holds its addresses again."
-    : `${text} But it has not got ${absent.join(", ")} back yet.`;
+    : `${text} But it has not got ${areMany(absent) ? subjectOf(absent) : absent.join(", ")} back yet.`;
 }
 
 function drainedText({ mover }: Handover): string {

@@ -22,9 +22,9 @@ export class MoveEnds {
   /** Returns the new ends. The watch of an address ends with its last TCP connection, or when it returns. */
   collect(draining: Draining): Observation[] {
     return [...this.#noted].flatMap(([address, noted]): Observation[] => {
-      const counts = this.#watch.read(address) ?? noted;
-      const added = endCountsOf((kind) => counts[kind] - noted[kind]);
       const isWatched = (draining.get(address)?.tcp ?? 0) > 0;
+      const counts = this.#watch.read(address, !isWatched) ?? noted;
+      const added = endCountsOf((kind) => counts[kind] - noted[kind]);
       this.#noted.set(address, counts);
       if (!isWatched) {
         this.#noted.delete(address);

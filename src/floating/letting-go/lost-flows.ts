@@ -2,7 +2,7 @@
  * The flows that a holder's kernel has let go. The holder's agent finds out where their packets were lost, and names each flow
  * to the peer. The peer's agent then ends it, because nothing else would.
  */
-import { familyOf, type IpAddress } from "../../core/flow/address.ts";
+import { type AddressFamily, familyOf, type IpAddress } from "../../core/flow/address.ts";
 import type { FlowKey } from "../../core/flow/flow.ts";
 import { fnv1a32 } from "../../core/flow/shard.ts";
 import type { Peer } from "../../host/dataplane/floating/layout.ts";
@@ -85,8 +85,8 @@ export class LostFlows {
 }
 
 /** The hashes of the flows that a holder has named in its notices. */
-export function readNotices(kernelReader: FloatingKernelReader, address: IpAddress): number[] {
-  return kernelReader.keysIn(familyOf(address), "notices")?.map((key) => viewOf(key).getUint32(0)) ?? [];
+export function readNotices(kernelReader: FloatingKernelReader, family: AddressFamily): number[] {
+  return kernelReader.keysIn(family, "notices")?.map((key) => viewOf(key).getUint32(0)) ?? [];
 }
 
 export function noticeOf({ protocol, address, port, peer, peerPort }: FlowKey): number {

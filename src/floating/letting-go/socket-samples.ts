@@ -2,12 +2,14 @@
  * Samples the followed sockets of one address. If there are many, it reads a random part of a fixed size, and the sockets that a
  * count has found waiting. So a round costs the same for any number of connections.
  */
+
 import { changesOfSocket, type Signs, type SocketProgress, unreadDataOf } from "../../core/flow/signs.ts";
 import { clientPortMin } from "../../host/dataplane/agent/rule-scope.ts";
+import type { SharedListings } from "../../host/kernel/shared-listings.ts";
 import { listTcpListeners, openSockDiag, progressStates as states } from "../../host/kernel/sockets/sock-diag.ts";
 import type { TcpSocket } from "../../host/kernel/sockets/sock-diag-codec.ts";
 import type { SocketRow } from "../../host/kernel/sockets/socket-row.ts";
-import { lookUpTcpSockets, scanTcpSockets } from "../../host/kernel/sockets/socket-scan.ts";
+import { lookUpTcpSockets } from "../../host/kernel/sockets/socket-scan.ts";
 import type { Tally } from "../counting/tally.ts";
 
 export type SocketSigns = Signs & { readonly socket: TcpSocket & SocketProgress };
@@ -27,17 +29,24 @@ export interface SocketSample {
 
 const sizes = { completeMax: 1_000, random: 300, waitingMax: 768 } as const;
 
+/** Whether a sample reads all sockets of the address. Only then can a listing that it shares with others save time. */
+export const isSampledWhole = ({ sockets }: Tally): boolean => sockets > 0 && sockets <= sizes.completeMax;
+
+function listeningPorts(): ReadonlySet<number> {
+  using diag = openSockDiag();
+  return new Set(listTcpListeners(diag).map(({ localPort }) => localPort));
+}
+
 export class SocketSamples {
   #last: SocketSample = { isComplete: true, random: [], waiting: [], alive: [] };
   #tally: Tally | undefined;
   /** The ports that had a listener at the first sample, because a server may close its listener during a drain. */
   #listening: ReadonlySet<number> | undefined;
 
-  *take(tally: Tally): Generator<void, SocketSample> {
+  *take(tally: Tally, listings: SharedListings): Generator<void, SocketSample> {
     const isComplete = tally.sockets <= sizes.completeMax;
     if (tally.sockets === 0) return { isComplete, random: [], waiting: [], alive: [] };
-    using diag = openSockDiag();
-    this.#listening ??= new Set(listTcpListeners(diag).map(({ localPort }) => localPort));
+    this.#listening ??= listeningPorts();
     const before = new Map([...this.#last.random, ...this.#last.waiting].map(({ socket }) => [socket.cookie, socket]));
     const add = (signs: SocketSigns[], row: SocketRow): void => {
       const socket = row.toProgress();
@@ -48,12 +57,15 @@ export class SocketSamples {
     const addFollowed = (row: SocketRow): void => {
       if (hasRoom() && tally.ports.tcp.has(row.localPort)) add(random, row);
     };
-    for (const _ of scanTcpSockets({ localAddress: tally.entry.address, states, withInfo: true }, addFollowed)) {
+    for (const _ of listings.sockets({ localAddress: tally.entry.address, states, withInfo: true }, addFollowed)) {
       if (!hasRoom()) break;
       yield;
     }
     const waiting: SocketSigns[] = [];
-    if (!isComplete) lookUpTcpSockets(diag, this.#waitingBeside(random, tally), (row) => add(waiting, row));
+    if (!isComplete) {
+      using diag = openSockDiag();
+      lookUpTcpSockets(diag, this.#waitingBeside(random, tally), (row) => add(waiting, row));
+    }
     const wasAlive = new Set(this.#last.alive.map(({ id }) => id));
     this.#last = {
       isComplete,

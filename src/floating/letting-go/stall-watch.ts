@@ -1,11 +1,13 @@
 /** Samples the connections of the addresses that drain at this host, and lets go of those that make no progress. */
-import type { IpAddress } from "../../core/flow/address.ts";
+
+import { type AddressFamily, familyOf, type IpAddress } from "../../core/flow/address.ts";
 import { floatingLimits, HungServers } from "../../core/flow/hung-servers.ts";
 import type { ConntrackRecord } from "../../core/flow/observe.ts";
 import type { Signs } from "../../core/flow/signs.ts";
 import type { TcpConnections } from "../../host/connections/open-connections.ts";
-import type { FloatingAddress } from "../../host/dataplane/floating/layout.ts";
+import { type FloatingAddress, familiesOf } from "../../host/dataplane/floating/layout.ts";
 import { flowsMax } from "../../host/dataplane/nft/kernel-set.ts";
+import { SharedListings } from "../../host/kernel/shared-listings.ts";
 import { progressStates } from "../../host/kernel/sockets/sock-diag.ts";
 import type { TcpSocket } from "../../host/kernel/sockets/sock-diag-codec.ts";
 import { scanTcpSockets } from "../../host/kernel/sockets/socket-scan.ts";
@@ -22,7 +24,7 @@ import { Cuts, type CutsParts } from "./cuts.ts";
 import { noticeOf, readNotices } from "./lost-flows.ts";
 import { LostReplies } from "./lost-replies.ts";
 import { MoveTimes } from "./move-times.ts";
-import { SocketSamples } from "./socket-samples.ts";
+import { isSampledWhole, SocketSamples } from "./socket-samples.ts";
 import { TranslatedSamples } from "./translated-samples.ts";
 import { UdpServers } from "./udp-servers.ts";
 
@@ -59,6 +61,13 @@ interface Drain {
   readonly udp: UdpServers;
   judges: ReturnType<typeof newJudges>;
   suspectedMs?: number;
+}
+
+/** What the addresses of a round share. */
+interface Reading {
+  readonly listings: SharedListings;
+  readonly notices: ReadonlyMap<AddressFamily, readonly number[]>;
+  readonly steady: ReadonlySet<FloatingAddress>;
 }
 
 export class StallWatch implements Disposable {
@@ -112,7 +121,7 @@ export class StallWatch implements Disposable {
     if (draining.some(({ address }) => !this.#drains.has(address))) this.#containers = new Containers();
     using _cost = this.#samples.measure();
     try {
-      for (const entry of draining) await this.#watch(entry);
+      for (let next = 0; next < draining.length; ) next += await this.#watchSome(draining.slice(next));
       this.#fault = undefined;
     } catch (error) {
       if (!this.#closed.signal.aborted && String(error) !== this.#fault)
@@ -122,17 +131,40 @@ export class StallWatch implements Disposable {
     this.#dueMs = beganMs + intervalMs;
   }
 
-  async #watch(entry: FloatingAddress): Promise<void> {
+  /** Watches the first of these addresses with one reading of the kernel, while that is recent. Returns their number. */
+  async #watchSome(entries: readonly FloatingAddress[]): Promise<number> {
+    const { roles, clock } = this.#parts;
+    const endMs = clock.monotonicMs() + intervalMs;
+    const reading = this.#read(entries);
+    const tallies = entries.flatMap(({ address }) => roles.tally(address) ?? []);
+    using _shared = reading.listings.share(tallies.filter(isSampledWhole).map(({ entry }) => entry.address));
+    for (const [index, entry] of entries.entries()) {
+      await this.#watch(entry, reading);
+      if (clock.monotonicMs() >= endMs) return index + 1;
+    }
+    return entries.length;
+  }
+
+  #read(entries: readonly FloatingAddress[]): Reading {
+    const { kernelReader } = this.#parts;
+    return {
+      listings: new SharedListings(),
+      notices: new Map(familiesOf(entries).map((family) => [family, readNotices(kernelReader, family)])),
+      steady: new Set(entries.filter((entry) => this.#isSteady(entry))),
+    };
+  }
+
+  async #watch(entry: FloatingAddress, reading: Reading): Promise<void> {
     const { address } = entry;
     const { roles, clock } = this.#parts;
     const tally = roles.tally(address);
     if (tally === undefined) return;
     const drain = this.#drainOf(address);
     const { judges } = drain;
-    await this.#followNotices(entry, drain);
+    await this.#followNotices(entry, drain, reading);
     const udp = await drain.udp.find(tally.udpFlows, judges.udp);
     const { isComplete, random, waiting, alive } = await inSlices(
-      drain.sockets.take(tally),
+      drain.sockets.take(tally, reading.listings),
       clock,
       this.#closed.signal,
     );
@@ -147,7 +179,7 @@ export class StallWatch implements Disposable {
       this.#cuts.suspect(address, { udp: flows }, { cause: "server-hung", port });
     const movedMs = this.#moves.of(address) ?? Number.NEGATIVE_INFINITY;
     const hung = connectionsOf(judges.tcp.judge([...sample, ...waiting], nowMs, movedMs));
-    if (!this.#isSteady(entry)) judges.replies = new LostReplies();
+    if (!reading.steady.has(entry)) judges.replies = new LostReplies();
     const { isSuspect, lost: lostSigns } = judges.replies.judge([...sample, ...alive], nowMs, drain.suspectedMs);
     const lost = connectionsOf(lostSigns);
     if (!isComplete && hung.sockets.length > 0)
@@ -163,7 +195,7 @@ export class StallWatch implements Disposable {
     this.#parts.onSuspicion();
     // Only retransmissions from now on take the new way. A further sample tells them from the earlier ones.
     drain.suspectedMs = this.#parts.clock.monotonicMs();
-    await this.#watch(entry);
+    await this.#watch(entry, this.#read([entry]));
   }
 
   /**
@@ -180,9 +212,10 @@ export class StallWatch implements Disposable {
   }
 
   /** Ends the connections that the holder has let go. */
-  async #followNotices(entry: FloatingAddress, { notices }: Drain): Promise<void> {
+  async #followNotices(entry: FloatingAddress, { notices }: Drain, reading: Reading): Promise<void> {
     const { kernelReader, clock } = this.#parts;
-    for (const hash of readNotices(kernelReader, entry.address)) if (notices.size < flowsMax) notices.add(hash);
+    for (const hash of reading.notices.get(familyOf(entry.address)) ?? [])
+      if (notices.size < flowsMax) notices.add(hash);
     if (notices.size === 0 || this.#searches.waitMs() > 0) return;
     using _cost = this.#searches.measure();
     const named = await inSlices(

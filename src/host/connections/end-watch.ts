@@ -4,8 +4,8 @@
  */
 
 import { closerOfState, endCountsOf } from "../../core/api/end-counts.ts";
-import type { EndCounts, EndKind } from "../../core/api/remap.ts";
-import { familyOf, type IpAddress } from "../../core/flow/address.ts";
+import { type EndCounts, type EndKind, endKinds } from "../../core/api/remap.ts";
+import { type AddressFamily, familyOf, type IpAddress } from "../../core/flow/address.ts";
 import type { FlowKey } from "../../core/flow/flow.ts";
 import type { ConntrackRecord } from "../../core/flow/observe.ts";
 import type { Logger } from "../../runtime/log.ts";
@@ -28,10 +28,17 @@ interface Watched {
   readonly offsets: Record<EndKind, number>;
 }
 
+interface Reading {
+  readonly counters: ReadonlyMap<EndKind, ReadonlyMap<IpAddress | undefined, number | undefined>>;
+  /** The addresses that it has served. */
+  readonly served: Set<IpAddress>;
+}
+
 export class EndWatch implements Disposable {
   readonly #table: string;
   readonly #log: Pick<Logger, "warn">;
   readonly #watched = new Map<IpAddress, Watched>();
+  readonly #readings = new Map<AddressFamily, Reading>();
   #tables: OwnedTables | undefined;
   #hasTable = false;
   #hasWarned = false;
@@ -64,10 +71,15 @@ export class EndWatch implements Disposable {
     if (flows.length > 0 && this.#ensureTable() && this.#change("add", address, flows)) watched.keys.push(...flows);
   }
 
-  /** Includes the resets of baton's own cuts. Undefined if no connection of the address is watched. */
-  read(address: IpAddress): EndCounts | undefined {
+  /**
+   * Includes the resets of baton's own cuts. Undefined if no connection of the address is watched.
+   * @param isLast the counts must be those of now. Otherwise one reading of the kernel's counters serves each address once.
+   */
+  read(address: IpAddress, isLast = true): EndCounts | undefined {
     const watched = this.#watched.get(address);
-    return watched && endCountsOf((kind) => this.#counter(address, kind) + watched.offsets[kind]);
+    if (watched === undefined) return undefined;
+    const counts = this.#counts(address, isLast);
+    return endCountsOf((kind) => counts[kind] + watched.offsets[kind]);
   }
 
   forget(address: IpAddress): void {
@@ -83,7 +95,8 @@ export class EndWatch implements Disposable {
   }
 
   #begin(address: IpAddress): Watched {
-    const watched = { keys: [], offsets: { ...endCountsOf((kind) => 0 - this.#counter(address, kind)) } };
+    const counts = this.#counts(address, true);
+    const watched = { keys: [], offsets: { ...endCountsOf((kind) => 0 - counts[kind]) } };
     this.#watched.set(address, watched);
     return watched;
   }
@@ -99,9 +112,21 @@ export class EndWatch implements Disposable {
     return this.#succeeded(this.#tables?.changeSet(this.#table, change, flowKeys));
   }
 
-  #counter(address: IpAddress, kind: EndKind): number {
-    const elements = this.#hasTable ? this.#tables?.elementsOf(this.#table, endSet(kind, familyOf(address))) : [];
-    return elements?.find(({ key }) => addressFromRaw(key) === address)?.packets ?? 0;
+  #counts(address: IpAddress, mustBeFresh: boolean): EndCounts {
+    const family = familyOf(address);
+    const last = this.#readings.get(family);
+    const reading = last === undefined || mustBeFresh || last.served.has(address) ? this.#readCounters(family) : last;
+    this.#readings.set(family, reading);
+    reading.served.add(address);
+    return endCountsOf((kind) => reading.counters.get(kind)?.get(address) ?? 0);
+  }
+
+  #readCounters(family: AddressFamily): Reading {
+    const counters = endKinds.map((kind) => {
+      const elements = this.#hasTable ? this.#tables?.elementsOf(this.#table, endSet(kind, family)) : [];
+      return [kind, new Map(elements?.map(({ key, packets }) => [addressFromRaw(key), packets]))] as const;
+    });
+    return { counters: new Map(counters), served: new Set() };
   }
 
   #succeeded(refusal: string | undefined): boolean {

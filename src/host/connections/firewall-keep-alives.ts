@@ -5,7 +5,7 @@
  * A keep-alive packet makes the client send one. A client that has closed the connection meanwhile answers with a reset.
  */
 
-import type { IpAddress } from "../../core/flow/address.ts";
+import { familyOf, type IpAddress } from "../../core/flow/address.ts";
 import { hasTrackingEntry, isTranslatedByIpvs } from "../../core/flow/observe.ts";
 import { type Clock, nextTurn } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
@@ -13,7 +13,7 @@ import type { Account } from "../../runtime/processor-budget.ts";
 import { SharedListings, sharedFrom } from "../kernel/shared-listings.ts";
 import type { TcpSocket } from "../kernel/sockets/sock-diag-codec.ts";
 import type { SocketRow } from "../kernel/sockets/socket-row.ts";
-import { removeLeftKeepAlives, sendKeepAlives } from "./keep-alives.ts";
+import { type ProbedAddress, removeLeftKeepAlives, sendKeepAlivesOf } from "./keep-alives.ts";
 import { hasEnded, type TcpConnections } from "./open-connections.ts";
 
 export interface NewPath {
@@ -59,6 +59,7 @@ export class FirewallKeepAlives implements Disposable {
   readonly #parts: FirewallKeepAlivesParts;
   readonly #listings: SharedListings;
   readonly #paths = new Map<string, Progress>();
+  readonly #closed = new AbortController();
   /** One round runs at a time, so the limit of the rate holds for all addresses together. */
   #running: Promise<void> | undefined;
 
@@ -96,35 +97,57 @@ export class FirewallKeepAlives implements Disposable {
 
   [Symbol.dispose](): void {
     this.set([]);
+    this.#closed.abort(new Error("the agent is stopping"));
   }
 
   async #runDue(): Promise<void> {
-    const { clock, log, account } = this.#parts;
+    const { clock, account } = this.#parts;
     const startMs = clock.monotonicMs();
     const due = [...this.#paths.values()].filter(({ dueMs }) => dueMs <= startMs);
     if (due.length === 0) return;
     using _ = this.#listings.share(due.map(({ path }) => path.own));
     // The idle times of a shared listing are those of its start.
     const listedMs = (): number => (due.length >= sharedFrom ? startMs : clock.monotonicMs());
-    for (const progress of due) {
-      const { path, ended } = progress;
-      if (ended.signal.aborted) continue;
-      try {
-        const connections = {
-          sockets: this.#quietSockets(progress, listedMs),
-          translated: await translatedOf(progress),
-        };
-        await sendKeepAlives(path.own, connections, { clock, account, signal: ended.signal });
-      } catch (error) {
-        if (!ended.signal.aborted)
-          log.warn(
-            { error, address: path.own },
-            "could not send keep-alive packets, so a firewall may drop the end of idle connections",
-          );
+    for (const some of Map.groupBy(due, ({ path }) => familyOf(path.own)).values()) {
+      const [first, ...others] = new Set(some.map(({ path }) => path.own));
+      if (first === undefined) continue;
+      const context = { clock, account, signal: this.#closed.signal };
+      await sendKeepAlivesOf([first, ...others], this.#addresses(some, listedMs), context).catch((error: unknown) =>
+        this.#warn(error, some),
+      );
+      for (const progress of some) {
+        const laterMs = progress.path.isOneWay ? renewalMs : Number.POSITIVE_INFINITY;
+        progress.dueMs = clock.monotonicMs() + (pausesMs[++progress.rounds] ?? laterMs);
       }
-      const laterMs = path.isOneWay ? renewalMs : Number.POSITIVE_INFINITY;
-      progress.dueMs = clock.monotonicMs() + (pausesMs[++progress.rounds] ?? laterMs);
     }
+  }
+
+  /** An address whose listing fails does not hold back the others. */
+  async *#addresses(due: readonly Progress[], listedMs: () => number): AsyncGenerator<ProbedAddress> {
+    for (const progress of due) {
+      const { signal } = progress.ended;
+      if (signal.aborted) continue;
+      const translated = await translatedOf(progress).catch((error: unknown) => this.#warn(error, [progress]));
+      if (translated !== undefined)
+        yield { own: progress.path.own, sockets: this.#socketsOrNone(progress, listedMs), translated, signal };
+    }
+  }
+
+  async *#socketsOrNone(progress: Progress, listedMs: () => number): AsyncGenerator<TcpSocket> {
+    try {
+      yield* this.#quietSockets(progress, listedMs);
+    } catch (error) {
+      this.#warn(error, [progress]);
+    }
+  }
+
+  #warn(error: unknown, failed: readonly Progress[]): undefined {
+    const address = failed.find(({ ended }) => !ended.signal.aborted)?.path.own;
+    if (address !== undefined)
+      this.#parts.log.warn(
+        { error, address },
+        "could not send keep-alive packets, so a firewall may drop the end of idle connections",
+      );
   }
 
   /** Reads the kernel's table only as fast as the packets leave, so a long round keeps no list and skips clients that speak meanwhile. */

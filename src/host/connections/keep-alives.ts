@@ -5,6 +5,7 @@ import type { Clock } from "../../runtime/clock.ts";
 import type { Account } from "../../runtime/processor-budget.ts";
 import {
   awaitAnswers,
+  type KeepAliveRound,
   keepAliveTable,
   type ProbedEnd,
   probeFor,
@@ -27,17 +28,41 @@ export interface ProbedConnections extends Pick<TcpConnections, "translated"> {
   readonly sockets: Iterable<TcpSocket> | AsyncIterable<TcpSocket>;
 }
 
+export interface ProbedAddress extends ProbedConnections {
+  /** The address that the connections have at this host. */
+  readonly own: IpAddress;
+  /** After its abort, no further connection of this address gets a packet. */
+  readonly signal?: AbortSignal;
+}
+
+interface Context {
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+  readonly account?: Account | undefined;
+}
+
+type End = ProbedEnd & Pick<ProbedAddress, "signal">;
+
 /** @throws KernelError, or Error with nft's message */
-export async function sendKeepAlives(
-  own: IpAddress,
-  connections: ProbedConnections,
-  context: { readonly clock: Clock; readonly signal: AbortSignal; readonly account?: Account | undefined },
+export function sendKeepAlives(own: IpAddress, connections: ProbedConnections, context: Context): Promise<void> {
+  return sendKeepAlivesOf([own], [{ ...connections, own }], context);
+}
+
+/**
+ * Lets several addresses of one family share a table and its batches.
+ * @param addresses read one at a time
+ * @throws KernelError, or Error with nft's message
+ */
+export async function sendKeepAlivesOf(
+  owns: KeepAliveRound["owns"],
+  addresses: Iterable<ProbedAddress> | AsyncIterable<ProbedAddress>,
+  context: Context,
 ): Promise<void> {
   const { clock, account } = context;
   await using resources = new AsyncDisposableStack();
-  const batches = batchesOf(endsOf(own, connections));
+  const batches = batchesOf(endsOf(addresses));
   resources.defer(async () => void (await batches.return()));
-  const nextBatch = async (): Promise<ProbedEnd[] | undefined> => {
+  const nextBatch = async (): Promise<End[] | undefined> => {
     const waitMs = account?.waitMs() ?? 0;
     if (waitMs > 0) await clock.sleep(waitMs, context.signal);
     using _cost = account?.measure();
@@ -59,16 +84,18 @@ export async function sendKeepAlives(
     (error) => failed.abort(error),
     resources,
   );
-  const round = { own, group, tag: randomInt(2 ** 32) };
+  const round = { owns, group, tag: randomInt(2 ** 32) };
   const nftables = resources.use(new Nftables());
   const apply = (commands: string): void => void TableWatch.own(() => nftables.apply(commands));
   apply(keepAliveTable(round));
   resources.defer(() => void TableWatch.own(() => nftables.run(removeKeepAliveTable(round))));
   for (; some !== undefined; some = await nextBatch()) {
     signal.throwIfAborted();
+    const wanted = some.filter((end) => !end.signal?.aborted);
+    if (wanted.length === 0) continue;
     using _cost = account?.measure();
-    apply(awaitAnswers(round, some));
-    for (const probe of some.map((end) => probeFor(round, end))) raw.send(buildTcpPacket(probe), probe.destination);
+    apply(awaitAnswers(round, wanted));
+    for (const probe of wanted.map((end) => probeFor(round, end))) raw.send(buildTcpPacket(probe), probe.destination);
     await clock.sleep(batch.pauseMs, signal);
   }
   // After a pause of this process, the timer fires before the last answers are read.
@@ -83,18 +110,23 @@ export function removeLeftKeepAlives(): void {
   if (commands !== "") TableWatch.own(() => nftables.run(commands));
 }
 
-async function* endsOf(own: IpAddress, { sockets, translated }: ProbedConnections): AsyncGenerator<ProbedEnd, void> {
+async function* endsOf(addresses: Iterable<ProbedAddress> | AsyncIterable<ProbedAddress>): AsyncGenerator<End, void> {
   let sequence = randomInt(2 ** 32);
-  for await (const { local, localPort, remote, remotePort } of sockets) {
-    const tuple = { source: local, sourcePort: localPort, destination: remote, destinationPort: remotePort };
-    yield { tuple, isSocket: true, sequence: sequence++ >>> 0 };
+  for await (const { own, sockets, translated, signal } of addresses) {
+    const endOf = (tuple: End["tuple"], isSocket: boolean): End => ({
+      tuple,
+      isSocket,
+      sequence: sequence++ >>> 0,
+      ...(signal && { signal }),
+    });
+    for await (const { local, localPort, remote, remotePort } of sockets)
+      yield endOf({ source: local, sourcePort: localPort, destination: remote, destinationPort: remotePort }, true);
+    for (const { original, reply } of translated) yield endOf(original.destination === own ? reply : original, false);
   }
-  for (const { original, reply } of translated)
-    yield { tuple: original.destination === own ? reply : original, isSocket: false, sequence: sequence++ >>> 0 };
 }
 
-async function* batchesOf(ends: AsyncIterable<ProbedEnd>): AsyncGenerator<ProbedEnd[], void> {
-  const some: ProbedEnd[] = [];
+async function* batchesOf(ends: AsyncIterable<End>): AsyncGenerator<End[], void> {
+  const some: End[] = [];
   for await (const end of ends) {
     some.push(end);
     if (some.length === batch.connections) yield some.splice(0);

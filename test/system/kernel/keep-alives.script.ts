@@ -3,16 +3,18 @@ import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { connect, createServer } from "node:net";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
-import { sendKeepAlives } from "../../../src/host/connections/keep-alives.ts";
+import { sendKeepAlivesOf } from "../../../src/host/connections/keep-alives.ts";
 import { listTcpSockets, openSockDiag } from "../../../src/host/kernel/sockets/sock-diag.ts";
 import { type Clock, systemClock } from "../../../src/runtime/clock.ts";
 
-const [own, count] = ["10.0.0.1" as IpAddress, Number(process.argv[2])];
+const [count = 0, addresses = 1] = process.argv.slice(2).map(Number);
+const own = "10.0.0.1" as IpAddress;
+const owns = [own, ...Array.from({ length: addresses - 1 }, (_, index) => `10.0.0.${index + 3}` as IpAddress)] as const;
 const nft = (commands: string): string => execFileSync("nft", [commands], { encoding: "utf8" });
 execFileSync("ip", ["address", "add", `${own}/24`, "dev", "lo"]);
 await once(createServer().listen(7000), "listening");
 for (let made = 0; made < count; made++)
-  await once(connect({ host: own, port: 7000, localAddress: "10.0.0.2" }), "connect");
+  await once(connect({ host: owns[made % addresses] ?? own, port: 7000, localAddress: "10.0.0.2" }), "connect");
 nft(
   "table ip t { chain c { type filter hook output priority 0; ip daddr 127.0.0.1 counter; ip saddr 10.0.0.2 counter; tcp flags rst counter; }; }",
 );
@@ -27,12 +29,9 @@ const clock: Clock = {
     return systemClock.sleep(ms, signal);
   },
 };
-const open = listTcpSockets(openSockDiag(), { localAddress: own });
-const gone = open.slice(0, 1).map((socket) => ({ ...socket, remotePort: 9 }));
-await sendKeepAlives(
-  own,
-  { sockets: [...open, ...gone], translated: [] },
-  { clock, signal: new AbortController().signal },
-);
+const diag = openSockDiag();
+const open = owns.map((localAddress) => ({ own: localAddress, sockets: listTcpSockets(diag, { localAddress }), translated: [] }));
+const gone = open.slice(0, 1).map((one) => ({ ...one, sockets: one.sockets.slice(0, 1).map((socket) => ({ ...socket, remotePort: 9 })) }));
+await sendKeepAlivesOf(owns, [...open, ...gone], { clock, signal: new AbortController().signal });
 const [, answers, resets] = counted();
 process.stdout.write(JSON.stringify({ pauses, answers, resets, tables: nft("list tables") }), () => process.exit(0));

@@ -17,14 +17,14 @@ describe("the ports of a floating address", () => {
   });
 
   it("are all followed by default", () => {
-    expect(leftOut(entryWith({}), "dport")).toEqual([]);
+    expect(leftOut([entryWith({})], "ip daddr", "dport")).toEqual([]);
   });
 
   it("are followed if ports includes them and except does not", () => {
     const entry = entryWith({ ports: [53, "100-200/TCP", "tcp/150-300"], except: ["tcp/120", "290-400"] });
-    expect(leftOut(entry, "sport")).toEqual([
-      "tcp sport { 0-52, 54-99, 120, 290-65535 }",
-      "udp sport { 0-52, 54-65535 }",
+    expect(leftOut([entry], "ip saddr", "sport")).toEqual([
+      "ip saddr 10.0.1.100 tcp sport { 0-52, 54-99, 120, 290-65535 }",
+      "ip saddr 10.0.1.100 udp sport { 0-52, 54-65535 }",
     ]);
     const ports = [53, 99, 100, 120, 289, 290];
     expect(ports.filter((port) => isFollowed(entry, "tcp", port))).toEqual([53, 100, 289]);

@@ -28,11 +28,9 @@ import { sharedDevicesSet } from "./sets.ts";
 export function portRules(scope: Scope): FeatureRules {
   const { words, layout, addresses, sets } = scope;
   const { saddr, daddr } = words;
-  const matches = (end: string, field: "dport" | "sport"): string[] =>
-    addresses.flatMap((each) => leftOut(each, field).map((match) => `${end} ${each.address} ${match}`));
+  const inbound = leftOut(addresses, daddr, "dport");
   const unlessOutgoing = layout.isFollowing ? `${sets.outgoing.lacks} ` : "";
-  const each = (action: string): string[] =>
-    matches(daddr, "dport").map((match) => `${match} ${unlessOutgoing}${action}`);
+  const each = (action: string): string[] => inbound.map((match) => `${match} ${unlessOutgoing}${action}`);
   return {
     arriving: each(`${unmark(scope)} accept`),
     untranslated: [...each(`${sets.away.has} ${keepDestination(scope)}`), ...each("accept")],
@@ -40,7 +38,7 @@ export function portRules(scope: Scope): FeatureRules {
     input: each("accept"),
     search: each("accept"),
     asked: (peer) => each(`${words.ttl} >= ${hops.offered} ${refuse(peer)}`),
-    sent: matches(saddr, "sport").map((match) => `${match} accept`),
+    sent: leftOut(addresses, saddr, "sport").map((match) => `${match} accept`),
   };
 }
 

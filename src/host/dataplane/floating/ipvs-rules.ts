@@ -91,10 +91,15 @@ export function ipvsRules(common: Scope): FeatureRules {
   };
 }
 
+/** Addresses with the same ports share a match. */
 function forServices({ words, addresses, services }: IpvsScope, protocol: Protocol): string[] {
   const all = services.map(({ service }) => service);
-  return addresses.flatMap(({ address }) =>
-    serviceMatches(all, address, protocol).map((match) => `${words.daddr} ${address} ${match}`),
+  const matches = addresses.flatMap(({ address }) =>
+    serviceMatches(all, address, protocol).map((match) => ({ address, match })),
+  );
+  return Array.from(
+    Map.groupBy(matches, ({ match }) => match),
+    ([match, own]) => `${words.daddr} ${oneOf(own.map(({ address }) => address))} ${match}`,
   );
 }
 
@@ -105,9 +110,7 @@ function noteDatagrams(scope: IpvsScope): readonly Chain[] {
   const { words, layout, addresses } = scope;
   const note = `udp dport != ${dnsPort} update @${udpSet} { ${datagramKey(words)} timeout ${layout.udpIdleMs}ms }`;
   const notes = forServices(scope, "udp").map((match) => `${match} ${note}`);
-  const exempt = addresses.flatMap((each) =>
-    leftOut(each, "dport").map((match) => `${words.daddr} ${each.address} ${match} accept`),
-  );
+  const exempt = leftOut(addresses, words.daddr, "dport").map((match) => `${match} accept`);
   return when(notes.length > 0, { name: "ipvs_datagrams", hook: hooks.beforeInput, rules: [...exempt, ...notes] });
 }
 

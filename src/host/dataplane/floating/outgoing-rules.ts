@@ -19,11 +19,9 @@ export function outgoingRules(scope: Scope): FeatureRules {
   const { words, layout, addresses, peers, sets } = scope;
   const { saddr, daddr } = words;
   const { outgoing } = sets;
-  const leftOutAt = (end: string, field: "dport" | "sport", protocol: "tcp" | "udp"): string[] =>
-    addresses.flatMap((each) => leftOut(each, field, [protocol]).map((match) => `${end} ${each.address} ${match}`));
-  if (!layout.isFollowing || addresses.every((each) => leftOut(each, "dport").length === 0)) return {};
-  const ifLeftOut = (chain: string): string[] =>
-    leftOutAt(daddr, "dport", "tcp").map((match) => `${match} jump ${chain}`);
+  if (!layout.isFollowing || leftOut(addresses, daddr, "dport").length === 0) return {};
+  const segments = leftOut(addresses, daddr, "dport", ["tcp"]);
+  const ifLeftOut = (chain: string): string[] => segments.map((match) => `${match} jump ${chain}`);
   const renew = `${outgoing.has} ${outgoing.note} return`;
   const atHolder = [
     renew,
@@ -32,7 +30,7 @@ export function outgoingRules(scope: Scope): FeatureRules {
     ...peers.map((peer) => `${answersHandshake} ${daddr} ${peer.shared} ${peer.sets.idle.lacks} ${outgoing.note}`),
   ];
   // The program gets an error for each datagram. Without baton it gets one too, but only in IPv4.
-  const datagrams = when(words.family === 4, ...leftOutAt(saddr, "sport", "udp"));
+  const datagrams = when(words.family === 4, ...leftOut(addresses, saddr, "sport", ["udp"]));
   return {
     arriving: ifLeftOut("outgoing_of_peer"),
     asked: () => ifLeftOut("outgoing_of_host"),

@@ -1,6 +1,7 @@
 /** The ports of a floating address whose connections baton keeps. The others move with the address, as without baton. */
 import { type Protocol, protocols } from "../../../core/flow/flow.ts";
 import { complementOf, formatInterval, includesPort, intervalsOf } from "../../../core/flow/port-range.ts";
+import { oneOf } from "../nft/one-of.ts";
 import type { FloatingAddress } from "./layout.ts";
 
 export function isFollowed({ ports, except }: FloatingAddress, protocol: Protocol, port: number): boolean {
@@ -8,18 +9,37 @@ export function isFollowed({ ports, except }: FloatingAddress, protocol: Protoco
   return ports === undefined || includesPort(ports, protocol, port);
 }
 
-/** Matches of nftables without the address, at most one for each protocol. A packet is left out if one matches. */
+/** With more different lists of ports, one look-up of both address and port is faster than a rule for each list. */
+const listsMax = 4;
+
+/**
+ * Matches of nftables for the packets that are left out. No packet meets two, and their number does not grow with that of the
+ * addresses (invariant Z41).
+ * @param end the field with the floating address
+ */
 export function leftOut(
-  { ports, except = [] }: FloatingAddress,
+  addresses: readonly FloatingAddress[],
+  end: string,
   field: "dport" | "sport",
   wanted: readonly Protocol[] = protocols,
 ): string[] {
   return wanted.flatMap((protocol) => {
-    const unlisted = ports === undefined ? [] : complementOf(intervalsOf(ports, protocol));
-    const followed = complementOf([...unlisted, ...intervalsOf(except, protocol)]);
-    const elements = complementOf(followed).map(formatInterval);
-    return elements.length === 0 ? [] : [`${protocol} ${field} { ${elements.join(", ")} }`];
+    const entries = addresses
+      .map((entry) => ({ address: entry.address, intervals: leftOutIntervals(entry, protocol) }))
+      .filter(({ intervals }) => intervals.length > 0);
+    const lists = [...Map.groupBy(entries, ({ intervals }) => intervals.join(", "))];
+    const port = `${protocol} ${field}`;
+    if (lists.length <= listsMax)
+      return lists.map(([list, own]) => `${end} ${oneOf(own.map(({ address }) => address))} ${port} { ${list} }`);
+    const pairs = entries.flatMap(({ address, intervals }) => intervals.map((interval) => `${address} . ${interval}`));
+    return `${end} . ${port} { ${pairs.join(", ")} }`;
   });
+}
+
+function leftOutIntervals({ ports, except = [] }: FloatingAddress, protocol: Protocol): string[] {
+  const unlisted = ports === undefined ? [] : complementOf(intervalsOf(ports, protocol));
+  const followed = complementOf([...unlisted, ...intervalsOf(except, protocol)]);
+  return complementOf(followed).map(formatInterval);
 }
 
 /** Like {@link isFollowed}, for many connections. */

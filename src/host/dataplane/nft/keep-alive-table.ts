@@ -4,15 +4,17 @@
  * Only the server's end knows a connection's numbers. It tells them in its answer to a segment outside its window (resets.ts).
  * A probe for a socket of this host has loopback addresses until the last hook, so no other rule takes it for a client's packet.
  */
+
 import { type AddressFamily, familyOf, type IpAddress } from "../../../core/flow/address.ts";
 import { reversed, type Tuple } from "../../../core/flow/observe.ts";
 import { type TcpPacket, tcpFlags } from "../packets/packet.ts";
+import { when } from "./matches.ts";
 import { familyWords } from "./rule-family.ts";
 import { removeTable } from "./table-update.ts";
 
 export interface KeepAliveRound {
-  /** The address that the connections have at this host. */
-  readonly own: IpAddress;
+  /** The addresses that the connections have at this host. They are of one family. */
+  readonly owns: readonly [IpAddress, ...IpAddress[]];
   readonly group: number;
   /** 32 random bits: the acknowledgement number of every probe. */
   readonly tag: number;
@@ -29,7 +31,7 @@ export interface ProbedEnd {
 const loopbacks = { 4: "127.0.0.1", 6: "::1" } as Readonly<Record<AddressFamily, IpAddress>>;
 const lastPriority = 2_147_483_647;
 
-const tableOf = ({ own, group }: KeepAliveRound): string =>
+const tableOf = ({ owns: [own], group }: KeepAliveRound): string =>
   `${familyWords[familyOf(own)].ip} baton_keep_alive_${group}`;
 
 export function removeKeepAliveTable(round: KeepAliveRound): string {
@@ -43,8 +45,9 @@ export function removeKeepAliveTables(listing: string): string {
 
 /** The table has no owner, because the kernel would then refuse a saved firewall that contains it. */
 export function keepAliveTable(round: KeepAliveRound): string {
-  const { own, group, tag } = round;
-  const { family, saddr, daddr, addressType } = familyWords[familyOf(own)];
+  const { owns, group, tag } = round;
+  const own = owns.length === 1 ? owns[0] : "tcp sequence map @owns";
+  const { family, saddr, daddr, addressType } = familyWords[familyOf(owns[0])];
   const ends = `${saddr} . tcp sport . ${daddr} . tcp dport`;
   const answers = [
     // The connection has ended since the listing.
@@ -65,7 +68,7 @@ export function keepAliveTable(round: KeepAliveRound): string {
   return [
     `${removeKeepAliveTable(round)}add table ${table}`,
     `add set ${table} awaited { type ${addressType} . inet_service . ${addressType} . inet_service; flags dynamic; }`,
-    `add map ${table} peers { typeof tcp sequence : ${saddr}; }`,
+    ...mapsOf(round).map(([name]) => `add map ${table} ${name} { typeof tcp sequence : ${saddr}; }`),
     ...chains.flatMap(([hook, priority, rules]) => [
       `add chain ${table} ${hook} { type filter hook ${hook} priority ${priority}; }`,
       ...rules.map((rule) => `add rule ${table} ${hook} ${rule}`),
@@ -74,23 +77,30 @@ export function keepAliveTable(round: KeepAliveRound): string {
   ].join("\n");
 }
 
+type End = "source" | "destination";
+
+/** The maps that give a probe its addresses back, by its sequence number. */
+function mapsOf({ owns }: KeepAliveRound): readonly (readonly [name: string, end: End])[] {
+  return [["peers", "destination"], ...when(owns.length > 1, ["owns", "source"] as const)];
+}
+
 /** Replaces the last batch. */
 export function awaitAnswers(round: KeepAliveRound, batch: readonly ProbedEnd[]): string {
   const table = tableOf(round);
   const keys = batch.map(({ tuple }) =>
     [tuple.source, tuple.sourcePort, tuple.destination, tuple.destinationPort].join(" . "),
   );
-  const peers = batch.map(({ tuple, sequence }) => `${sequence} : ${tuple.destination}`);
+  const elementsOf = (end: End): string => batch.map(({ tuple, sequence }) => `${sequence} : ${tuple[end]}`).join(", ");
   return [
     `flush set ${table} awaited`,
-    `flush map ${table} peers`,
+    ...mapsOf(round).map(([name]) => `flush map ${table} ${name}`),
     `add element ${table} awaited { ${keys.join(", ")} }`,
-    `add element ${table} peers { ${peers.join(", ")} }`,
+    ...mapsOf(round).map(([name, end]) => `add element ${table} ${name} { ${elementsOf(end)} }`),
     "",
   ].join("\n");
 }
 
-export function probeFor({ own, tag }: KeepAliveRound, { tuple, isSocket, sequence }: ProbedEnd): TcpPacket {
+export function probeFor({ owns: [own], tag }: KeepAliveRound, { tuple, isSocket, sequence }: ProbedEnd): TcpPacket {
   const loopback = loopbacks[familyOf(own)];
   const ends = { ...reversed(tuple), ...(isSocket && { source: loopback, destination: loopback }) };
   return { ...ends, sequence, acknowledgement: tag, flags: tcpFlags.ack, payload: new Uint8Array() };

@@ -48,6 +48,8 @@ interface Library {
 let loaded: Library | undefined;
 
 export class Nftables implements Disposable {
+  /** How often this thread has run commands. */
+  static runs = 0;
   readonly #library: Library;
   #context: bigint | undefined;
 
@@ -120,6 +122,7 @@ export class Nftables implements Disposable {
   #call(flags: number, run: (context: bigint) => number): NftablesOutcome {
     const context = this.#context;
     if (context === undefined) throw new Error("nftables was used after it was disposed of");
+    Nftables.runs++;
     this.#library.setOutputFlags(context, flags);
     const result = run(context);
     const output = this.#library.output(context) ?? "";

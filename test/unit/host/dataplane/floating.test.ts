@@ -1,3 +1,4 @@
+import { layoutOfMany } from "../../../support/floating-layouts.ts";
 import { describe, expect, test } from "vitest";
 import { floatingConfigSchema } from "../../../../src/floating/config.ts";
 import { fastPathRules, fastTable } from "../../../../src/host/dataplane/floating/fast-path.ts";
@@ -49,6 +50,15 @@ describe.each([4, 6] as const)("the rules for floating IPv%i addresses", (family
 
   test("equal their golden file", async () => {
     await expect(render(layout)).toMatchFileSnapshot(`./golden/floating.ipv${family}.nft`);
+  });
+
+  test("are as many for 200 addresses as for two, and at most as many if each keeps other ports (Z41)", () => {
+    const count = (addresses: number, lists: number): number => {
+      const many = layoutOfMany(family, addresses, (index) => 80 + (index % lists));
+      return floatingRules(many, family).chains.flatMap(({ rules }) => rules).length;
+    };
+    expect(count(200, 1)).toBe(count(2, 1));
+    expect(count(200, 200)).toBeLessThanOrEqual(count(2, 1));
   });
 
   const tunnelled: FloatingLayout = {
