@@ -13,8 +13,13 @@ export interface Usage {
   isActive(address: IpAddress, peer: IpAddress): boolean;
 }
 
+/** Loops over one list look up each of its addresses in another. A list is replaced, and never changed. */
+const indexes = new WeakMap<Addresses, ReadonlyMap<IpAddress, FloatingAddress>>();
+
 export function entryOf(address: IpAddress, addresses: Addresses): FloatingAddress | undefined {
-  return addresses.find((each) => each.address === address);
+  const index = indexes.get(addresses) ?? new Map(addresses.map((each) => [each.address, each] as const).reverse());
+  indexes.set(addresses, index);
+  return index.get(address);
 }
 
 /** The wanted entries with their settings, and the addresses and peers that only `earlier` has. */

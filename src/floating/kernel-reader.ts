@@ -34,6 +34,7 @@ export class FloatingKernelReader implements Disposable {
   readonly netfilter = this.#resources.use(openConntrack());
   readonly diag = this.#resources.use(openSockDiag());
   readonly #addressSets = new SetReadings<ReadonlySet<IpAddress> | undefined>();
+  readonly #numbers = new SetReadings<readonly number[]>();
   readonly #paths = new SetReadings<boolean>();
 
   devices(): readonly NetworkDevice[] {
@@ -114,8 +115,11 @@ export class FloatingKernelReader implements Disposable {
   }
 
   /** The elements of a set of acknowledgement numbers. */
-  numbersOfPeer(kind: PeerSet, peer: IpAddress, withinMs?: number): number[] {
-    return this.keysIn(familyOf(peer), peerSet(kind, peer), withinMs)?.map((key) => viewOf(key).getUint32(0)) ?? [];
+  numbersOfPeer(kind: PeerSet, peer: IpAddress, withinMs?: number): readonly number[] {
+    return this.#numbers.get(
+      `${kind} ${peer} ${withinMs}`,
+      () => this.keysIn(familyOf(peer), peerSet(kind, peer), withinMs)?.map((key) => viewOf(key).getUint32(0)) ?? [],
+    );
   }
 
   /** For each such number, the time since it last arrived. */

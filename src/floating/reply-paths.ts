@@ -1,8 +1,10 @@
 /** Chooses the holder through which a draining host replies if it has no working route of its own. */
+
 import { familyOf, type IpAddress } from "../core/flow/address.ts";
 import type { FloatingLayout, Peer } from "../host/dataplane/floating/layout.ts";
 import { findDevice } from "../host/kernel/devices/device.ts";
 import { pathTowards } from "../host/kernel/routing/route.ts";
+import { entryOf } from "./draining.ts";
 import type { FloatingKernelReader } from "./kernel-reader.ts";
 import type { Roles } from "./roles.ts";
 import type { ReplyPath } from "./routing.ts";
@@ -34,8 +36,12 @@ export class ReplyPaths {
   /** @param doubted the addresses whose direct replies don't seem to reach the clients */
   choose({ addresses, peers }: FloatingLayout, roles: Roles, doubted: ReadonlySet<IpAddress>): readonly ReplyPath[] {
     const kernelReader = this.#kernelReader;
-    for (const known of this.#exits.keys())
-      if (!addresses.some(({ address }) => address === known)) this.#exits.delete(known);
+    for (const known of this.#exits.keys()) if (entryOf(known, addresses) === undefined) this.#exits.delete(known);
+    const devices = new Map<string, boolean>();
+    const isUp = ({ device }: Peer): boolean | undefined => {
+      if (!devices.has(device)) devices.set(device, findDevice(kernelReader.routes, device)?.up === true);
+      return devices.get(device);
+    };
     this.#chosen = addresses.flatMap(({ address, peers: named }): ReplyPath[] => {
       if (roles.of(address) === "idle") return [];
       const exit = pathTowards(kernelReader.routes, anyClient[familyOf(address)], address)?.device;
@@ -47,9 +53,7 @@ export class ReplyPaths {
         return [];
       }
       const last = this.#chosen.find((path) => path.address === address);
-      const reachable = peers.filter(
-        (peer) => named.includes(peer.address) && findDevice(kernelReader.routes, peer.device)?.up,
-      );
+      const reachable = peers.filter((peer) => named.includes(peer.address) && isUp(peer));
       const holder =
         reachable.find((peer) => kernelReader.ofPeer("holding", peer.address)?.has(address)) ??
         reachable.find((peer) => peer.address === last?.holder.address) ??

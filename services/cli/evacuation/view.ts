@@ -107,7 +107,9 @@ export class ProgressView {
     this.#screen = screen;
     const draw = (): void => {
       const warnings = this.#warning === undefined ? [] : [[`Warning: ${this.#warning}.`]];
-      screen.draw(this.#moves.size === 0 ? [] : [...warnings, ...progressLines(this.#options.source, this.moves, this.#sumsUp)]);
+      screen.draw(
+        this.#moves.size === 0 ? [] : [...warnings, ...progressLines(this.#options.source, this.moves, this.#sumsUp)],
+      );
     };
     const timer = setInterval(draw, redrawMs);
     return {

@@ -1,4 +1,5 @@
 /** Finds the ports of a drain. The host's servers may have changed since `baton floating init`. */
+import { areMany, subjectOf as manySubject, shortList } from "../../../src/core/maintenance/many-addresses.ts";
 import { entryOf } from "../../../src/floating/draining.ts";
 import { findUnstartedAgent } from "../../../src/floating/handover/obstacles.ts";
 import { mayHaveConnections } from "../../../src/floating/handover/services.ts";
@@ -50,9 +51,9 @@ export async function findDrainPorts(shell: Shell, options: Options): Promise<Dr
       `warning: a drain changes only ${offersMax} of ${all.length} ports\nnext: run  baton floating init  on each host`,
     );
   const outcomes = await agree(shell, kernelReader, before, all.slice(0, offersMax), options);
-  for (const outcome of outcomes)
-    if (outcome.isInForce) say(changeText(outcome));
-    else note(`warning: ${failureText(outcome)}\nnext: run  baton floating init  on each host`);
+  for (const [outcome, where] of summedUp(outcomes))
+    if (outcome.isInForce) say(changeText(outcome, where));
+    else note(`warning: ${failureText(outcome, where)}\nnext: run  baton floating init  on each host`);
   const config = await requireConfig(options);
   if (!options.dryRun) return { ...config, foreseen: config.served };
   const agreed = outcomes.filter(({ isInForce }) => isInForce);
@@ -109,19 +110,29 @@ async function agree(
   }
 }
 
-function subjectOf({ address, port, program, isOutgoing }: Found): string {
-  return `${port} of ${address} (${isOutgoing ? "outgoing connections" : program})`;
+/** Many addresses with the same outcome share a line. Returns each outcome with the words for its addresses. */
+function summedUp(outcomes: readonly Outcome[]): (readonly [Outcome, string])[] {
+  if (!areMany(outcomes)) return outcomes.map((outcome) => [outcome, outcome.address]);
+  const groups = Map.groupBy(outcomes, (outcome) => (outcome.isInForce ? changeText : failureText)(outcome, ""));
+  return [...groups.values()].flatMap((same) => {
+    const addresses = same.map(({ address }) => address);
+    return same.slice(0, 1).map((first) => [first, (first.isInForce ? manySubject : shortList)(addresses)] as const);
+  });
 }
 
-function changeText(change: Found): string {
+function subjectOf({ port, program, isOutgoing }: Found, where: string): string {
+  return `${port} of ${where} (${isOutgoing ? "outgoing connections" : program})`;
+}
+
+function changeText(change: Found, where: string): string {
   return change.keeps
-    ? `The drain also keeps ${subjectOf(change)}.`
-    : `The drain leaves out ${subjectOf(change)}: ${change.reason}.`;
+    ? `The drain also keeps ${subjectOf(change, where)}.`
+    : `The drain leaves out ${subjectOf(change, where)}: ${change.reason}.`;
 }
 
-function failureText(outcome: Outcome): string {
+function failureText(outcome: Outcome, where: string): string {
   const { keeps, declining, silent } = outcome;
-  const start = `the drain can't ${keeps ? "keep" : "leave out"} ${subjectOf(outcome)}`;
+  const start = `the drain can't ${keeps ? "keep" : "leave out"} ${subjectOf(outcome, where)}`;
   if (declining.length > 0)
     return `${start}: at ${declining.join(", ")}, the configuration leaves the port out, or its program is not known to be safe`;
   return `${start}: baton's agent ${silent.length > 0 ? `at ${silent.join(", ")}` : "on this host"} is older, or does not run`;

@@ -1,4 +1,5 @@
 /** Watches the clients of the addresses in a planned drain, and tells the peers and the commands what it finds. */
+
 import { isFailing, outcomeOf } from "../../core/clients/judgement.ts";
 import { pendingMaxMs } from "../../core/clients/source-visits.ts";
 import type { ServedVisit } from "../../core/clients/visits.ts";
@@ -23,6 +24,7 @@ import type { Roles } from "../roles.ts";
 import { AddressClients, type Conclusion } from "./address-clients.ts";
 import type { EvidenceEntry, EvidenceFile } from "./evidence-file.ts";
 import { lastRound, type Round, roundEnd, roundStart } from "./messages.ts";
+import { RoundPace } from "./round-pace.ts";
 
 interface Parts {
   readonly kernelReader: FloatingKernelReader;
@@ -44,6 +46,7 @@ const detailsMax = 256;
 
 export class ClientWatch implements Disposable {
   readonly #parts: Parts;
+  readonly #pace = new RoundPace();
   #clients: ReadonlyMap<IpAddress, AddressClients> = new Map();
   #rounds: ReadonlyMap<IpAddress, Round> = new Map();
   #listeners: readonly HostListener[] = [];
@@ -85,7 +88,11 @@ export class ClientWatch implements Disposable {
     if (entries.some(({ judgement }) => judgement && isFailing(outcomeOf(judgement).outcome))) this.#neededMs = nowMs;
     const briskMs = Math.max(pausesMs.brisk, pausePerWork * (clock.monotonicMs() - nowMs));
     if (nowMs - this.#changedMs < pendingMaxMs) this.#dueMs = nowMs + Math.min(briskMs, pausesMs.calm);
-    return layout.peers.flatMap((peer) => roundFor(peer, sharedWith(peer.address, planned), conclusions));
+    return layout.peers.flatMap((peer) => {
+      const round = roundFor(peer, sharedWith(peer.address, planned), conclusions);
+      const numbers = round.map(({ message }) => message.value);
+      return this.#pace.isDue(peer.address, numbers, nowMs) ? round : [];
+    });
   }
 
   [Symbol.dispose](): void {

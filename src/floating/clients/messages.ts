@@ -61,10 +61,12 @@ export function judgementIn(round: Round, address: IpAddress): Judgement | undef
   if (otherwise === undefined) return undefined;
   const findings = portOutcomes.flatMap((outcome) => {
     const hash = hashOf(address, outcome);
-    return [...round].flatMap((value): Finding[] => {
+    const found: Finding[] = [];
+    for (const value of round) {
       const port = portOfBits((value ^ hash) >>> 0);
-      return port !== undefined && round.has(hashOf(address, outcome, port)) ? [{ port, outcome }] : [];
-    });
+      if (port !== undefined && round.has(hashOf(address, outcome, port))) found.push({ port, outcome });
+    }
+    return found;
   });
   return { findings, otherwise };
 }

@@ -2,6 +2,7 @@
  * Decides which addresses are in a planned drain. One begins with a host's drain request. It lasts through the address's return, until no
  * host has followed connections. Outside it, an address with `keep: planned` *rests*: no rule applies to its clients.
  */
+
 import { uptime } from "node:os";
 import { join } from "node:path";
 import { z } from "zod";
@@ -13,6 +14,7 @@ import { removeBootFile, writeBootFile } from "../../runtime/boot-file.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import { addressField } from "../../runtime/config-fields.ts";
 import type { Logger } from "../../runtime/log.ts";
+import { entryOf } from "../draining.ts";
 import type { FloatingKernelReader } from "../kernel-reader.ts";
 import { type LastRest, lastRestSchema, RestWatch } from "../quiet-clients/last-rest.ts";
 import type { Roles } from "../roles.ts";
@@ -223,7 +225,8 @@ export class Plans {
    * way.
    */
   #hasNewKeep({ address, keep }: FloatingAddress): boolean {
-    return keep === "planned" && this.#addresses.some((each) => each.address === address && each.keep !== keep);
+    const before = entryOf(address, this.#addresses);
+    return keep === "planned" && before !== undefined && before.keep !== keep;
   }
 
   /** Clients send to several holders, as with ECMP. No host can tell then which of its connections come through a peer. */

@@ -96,10 +96,11 @@ export function peerMessagesOf(
           ),
         ),
     ].map(({ address, value }): PeerMessage => ({ peer, address, message: { kind: "answer", value } }));
+    const taken = new Set(offers.length > 0 ? shared.map(tagOf) : []);
     const questions = [
       ...services.map((each) => ({ address: each.address, value: questionOf(each) })),
       ...checks.map((each) => ({ address: each.address, value: checkQuestionOf(each) })),
-      ...offers.flatMap((each) => questionsOfOffer(each).map((value) => ({ address: each.address, value }))),
+      ...offers.flatMap((each) => questionsOfOffer(each, taken).map((value) => ({ address: each.address, value }))),
     ]
       .filter(({ address }) => shared.includes(address))
       .map(({ address, value }): PeerMessage => ({ peer, address, message: { kind: "question", value } }));

@@ -94,7 +94,7 @@ export class DrainPorts {
   }
 
   #accepts(choice: Choice, offer: Offer): boolean {
-    if (this.#changes.size >= offersMax && !this.#changes.has(keyOf(offer))) return false;
+    if (this.#changes.size >= 2 * offersMax && !this.#changes.has(keyOf(offer))) return false;
     const nowMs = this.#parts.clock.monotonicMs();
     if (this.#uses === undefined || this.#uses.untilMs <= nowMs)
       this.#uses = { of: this.#parts.facts.uses(), untilMs: nowMs + usesMs };

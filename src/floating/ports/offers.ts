@@ -16,20 +16,29 @@ export interface Offer extends PortChange {
   readonly isBinding: boolean;
 }
 
-/** The most changes of one drain, and the most offers that an agent takes from a peer. */
+/** The most changes of one drain, and half of the offers that an agent reads from a peer. */
 export const offersMax = 256;
 /** A peer repeats its answer twice a second. */
 const answerAgeMaxMs = 1_500;
 
 const verbOf = (isBinding: boolean): string => (isBinding ? "keep" : "would keep");
-const tagOfOffer = (address: IpAddress, isBinding: boolean, furtherPorts: number): number =>
-  tagOf(`${address} ${verbOf(isBinding)} ${furtherPorts}`);
 
-export function questionsOfOffer({ address, port, keeps, isBinding }: Offer): number[] {
+/**
+ * A question about a listener must never count as an offer. Among 200 addresses, such tags are likely to be equal.
+ * @param taken the tags of the addresses that both hosts share
+ */
+function tagOfOffer(address: IpAddress, isBinding: boolean, furtherPorts: number, taken: ReadonlySet<number>): number {
+  let text = `${address} ${verbOf(isBinding)} ${furtherPorts}`;
+  while (taken.has(tagOf(text))) text += "+";
+  return tagOf(text);
+}
+
+/** @param taken as for {@link tagOfOffer} */
+export function questionsOfOffer({ address, port, keeps, isBinding }: Offer, taken: ReadonlySet<number>): number[] {
   if (!keeps) return [];
   return protocols.flatMap((protocol) =>
     intervalsOf([port], protocol).map(({ from, to }) =>
-      packQuestion({ tag: tagOfOffer(address, isBinding, to - from), protocol, port: from }),
+      packQuestion({ tag: tagOfOffer(address, isBinding, to - from, taken), protocol, port: from }),
     ),
   );
 }
@@ -39,16 +48,16 @@ export function offersIn(asked: readonly number[], shared: readonly IpAddress[],
   const kinds = shared.flatMap((address) =>
     [true, false].flatMap((isBinding) => [0, outgoingSpan].map((span) => ({ address, isBinding, span }))),
   );
-  const tagged = Map.groupBy(kinds, ({ address, isBinding, span }) => tagOfOffer(address, isBinding, span));
-  // A question about a listener must never count as an offer.
-  for (const address of shared) tagged.delete(tagOf(address));
-  const offers = asked.map(unpackQuestion).flatMap(({ tag, protocol, port: from }) =>
+  const taken = new Set(shared.map(tagOf));
+  const tagged = Map.groupBy(kinds, ({ address, isBinding, span }) => tagOfOffer(address, isBinding, span, taken));
+  const offers = [...new Set(asked)].map(unpackQuestion).flatMap(({ tag, protocol, port: from }) =>
     (tagged.get(tag) ?? []).flatMap(({ address, isBinding, span }): Offer[] => {
       const port = parsePortRange(`${protocol}/${formatInterval({ from, to: from + span })}`);
       return port === undefined ? [] : [{ address, port, keeps: true, isBinding }];
     }),
   );
-  return offers.slice(0, offersMax);
+  // An equal tag adds offers that the peer has not made, and these must not displace the others.
+  return offers.slice(0, 2 * offersMax);
 }
 
 export const answerToOffer = ({ address, port, isBinding }: Offer, accepts: boolean): number =>

@@ -2,11 +2,14 @@
  * Finds the UDP clients that have been quiet since before a planned drain. A server's one socket does not show them, and baton's
  * rules note flows only during the drain. So the drain takes them from connection tracking, or waits until they have sent again.
  */
+
 import { uptime } from "node:os";
 import { defaultUdpPolicy } from "../../core/api/udp-policy.ts";
+import { familyOf } from "../../core/flow/address.ts";
 import type { Port } from "../../core/flow/port.ts";
 import { listListeners } from "../../host/connections/listeners.ts";
-import type { FloatingAddress } from "../../host/dataplane/floating/layout.ts";
+import { type FloatingAddress, familiesOf } from "../../host/dataplane/floating/layout.ts";
+import { SharedListings } from "../../host/kernel/shared-listings.ts";
 import type { FloatingKernelReader } from "../kernel-reader.ts";
 import { readLastRest } from "../planned/plans.ts";
 import { sessionServersOf } from "./session-servers.ts";
@@ -40,11 +43,16 @@ export function findQuietClients(
   const nowMs = uptime() * 1_000;
   // An agent of version 0.6.0 notes no rest.
   const rest = readLastRest(settings) ?? { endedUptimeMs: nowMs, datagramUptimeMs: nowMs };
-  const unknown = held.flatMap((entry) => {
-    const servers = sessionServersOf(entry, listeners);
-    if (servers.length === 0) return [];
-    adoptTrackedFlows(netfilter, entry.address, new Set(servers.map(({ port }) => port)), udpIdleMs);
-    const isTracked = tracksQuietClients(netfilter, entry.address);
+  const serving = held
+    .map((entry) => ({ entry, servers: sessionServersOf(entry, listeners) }))
+    .filter(({ servers }) => servers.length > 0);
+  const entries = serving.map(({ entry }) => entry);
+  const tracked = familiesOf(entries).filter((family) => tracksQuietClients(netfilter, family));
+  const listings = new SharedListings();
+  using _shared = listings.share(entries.map(({ address }) => address));
+  const unknown = serving.flatMap(({ entry: { address }, servers }) => {
+    adoptTrackedFlows(netfilter, address, new Set(servers.map(({ port }) => port)), udpIdleMs, listings);
+    const isTracked = tracked.includes(familyOf(address));
     return servers
       .filter(({ via }) => via === "ipvs" || !isTracked)
       .map((server) => ({ port: server.port, waitMs: knownFromMs(server, rest, udpIdleMs) - nowMs }))

@@ -1,23 +1,24 @@
 /** Takes UDP flows from the connection tracking that a firewall or NAT rule keeps on this host anyway. */
+
 import { quietClientMs } from "../../core/api/udp-policy.ts";
-import { familyOf, type IpAddress } from "../../core/flow/address.ts";
+import { type AddressFamily, familyOf, type IpAddress } from "../../core/flow/address.ts";
 import type { FlowKey } from "../../core/flow/flow.ts";
 import { flowStateOfConntrack } from "../../core/flow/observe.ts";
-import { conntrackUsage, streamConntrack } from "../../host/kernel/conntrack/conntrack.ts";
+import { conntrackUsage } from "../../host/kernel/conntrack/conntrack.ts";
 import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
 import { tracksEveryPacket } from "../../host/kernel/nftables/tracking-rules.ts";
+import type { SharedListings } from "../../host/kernel/shared-listings.ts";
 import { readSysctl } from "../../host/kernel/sysctl.ts";
 import { addUdpFlows } from "../counting/udp-flows.ts";
 
 /** The kernel rounds an entry's time down, and a client's timer may be late. */
 const marginSeconds = 2;
 
-/** Whether the kernel has an entry for each client of the address's sockets and NAT rules that sends often enough. */
-export function tracksQuietClients(netfilter: NetlinkSocket, address: IpAddress): boolean {
+/** Whether the kernel has an entry for each client of the family's sockets and NAT rules that sends often enough. */
+export function tracksQuietClients(netfilter: NetlinkSocket, family: AddressFamily): boolean {
   const lasts = (name: string): boolean => Number(readSysctl(`net/netfilter/${name}`)) * 1_000 >= quietClientMs;
   return (
-    ["nf_conntrack_udp_timeout", "nf_conntrack_udp_timeout_stream"].every(lasts) &&
-    tracksEveryPacket(netfilter, familyOf(address))
+    ["nf_conntrack_udp_timeout", "nf_conntrack_udp_timeout_stream"].every(lasts) && tracksEveryPacket(netfilter, family)
   );
 }
 
@@ -31,11 +32,12 @@ export function adoptTrackedFlows(
   address: IpAddress,
   ports: ReadonlySet<number>,
   idleMs: number,
+  listings: SharedListings,
 ): void {
   if (!conntrackUsage()?.count) return;
   const idleSeconds = Math.ceil(idleMs / 1_000);
   const found: { readonly key: FlowKey; readonly seconds: number }[] = [];
-  for (const records of streamConntrack(netfilter, { protocol: "udp", localAddress: address }))
+  for (const records of listings.entries(netfilter, { protocol: "udp", localAddress: address }))
     for (const record of records) {
       const inbound = record.original.destination === address ? record.original : record.reply;
       const { source: peer, sourcePort: peerPort, destination, destinationPort: port } = inbound;

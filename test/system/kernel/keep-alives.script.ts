@@ -30,8 +30,14 @@ const clock: Clock = {
   },
 };
 const diag = openSockDiag();
-const open = owns.map((localAddress) => ({ own: localAddress, sockets: listTcpSockets(diag, { localAddress }), translated: [] }));
-const gone = open.slice(0, 1).map((one) => ({ ...one, sockets: one.sockets.slice(0, 1).map((socket) => ({ ...socket, remotePort: 9 })) }));
+const open = owns.map((localAddress) => ({
+  own: localAddress,
+  sockets: listTcpSockets(diag, { localAddress }),
+  translated: [],
+}));
+const gone = open
+  .slice(0, 1)
+  .map((one) => ({ ...one, sockets: one.sockets.slice(0, 1).map((socket) => ({ ...socket, remotePort: 9 })) }));
 await sendKeepAlivesOf(owns, [...open, ...gone], { clock, signal: new AbortController().signal });
 const [, answers, resets] = counted();
 process.stdout.write(JSON.stringify({ pauses, answers, resets, tables: nft("list tables") }), () => process.exit(0));

@@ -57,7 +57,9 @@ test("a pair's progress is one short line, which names an address that has not m
     ...{ listed: [], remaining: 298, most: 398, groups, estimate: undefined, samples: [] },
   };
   openDrainView(shell, {}).show(progress, 1_000);
-  expect(printed).toEqual(["199 of 200 addresses moved, 50 drained: 300 connections left; this host still holds 10.0.9.1"]);
+  expect(printed).toEqual([
+    "199 of 200 addresses moved, 50 drained: 300 connections left; this host still holds 10.0.9.1",
+  ]);
 });
 
 test("a pair's report names only the address whose connections were cut (Z40)", () => {

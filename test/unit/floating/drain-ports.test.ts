@@ -26,6 +26,7 @@ import type { Proposal } from "../../../src/floating/ports/proposals.ts";
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
 
 const [address, peer, third] = ["10.0.1.100", "10.0.1.12", "10.0.1.13"] as [IpAddress, IpAddress, IpAddress];
+const taken = new Set([tagOf(address)]);
 const safe = (port: PortRange): PortUse => ({ port, program: "nginx", isSafe: true, reason: "" });
 const unsafe = (port: PortRange): PortUse => ({ port, program: "mosquitto", isSafe: false, reason: "" });
 const choiceOf = (lists: Partial<FloatingAddress>, proposal: Proposal | undefined): Choice => ({
@@ -79,9 +80,24 @@ describe("an offer", () => {
     "of $port reaches a peer",
     (offer) => {
       const listener = packQuestion({ tag: tagOf(address), protocol: "tcp", port: 22 });
-      expect(offersIn([listener, ...questionsOfOffer(offer)], [address], 60_999 - 32_768)).toEqual([offer]);
+      expect(offersIn([listener, ...questionsOfOffer(offer, taken)], [address], 60_999 - 32_768)).toEqual([offer]);
     },
   );
+
+  it("reaches the peer for each of 256 addresses, although tags have only 15 bits", () => {
+    for (let network = 0; network < 8; network++) {
+      const shared = Array.from({ length: 256 }, (_, host) => `10.0.${network}.${host}` as IpAddress);
+      const tags = new Set(shared.map(tagOf));
+      const offers = shared.map((each) => ({ ...offerOf("tcp/443"), address: each }));
+      const taken = offersIn(
+        offers.flatMap((offer) => questionsOfOffer(offer, tags)),
+        shared,
+        28_231,
+      );
+      const binding = taken.filter(({ isBinding, port }) => isBinding && port === "tcp/443");
+      expect(new Set(binding.map((offer) => offer.address))).toEqual(new Set(shared));
+    }
+  });
 
   it("needs the consent of each healthy peer", () => {
     const offer = offerOf("tcp/443");
@@ -136,7 +152,7 @@ describe("a peer's agent (Z29)", () => {
   ])("answers %j with %s, and keeps %s", (offer, accepts, kept) => {
     const host = new Host();
     const ports = host.start();
-    expect(ports.answer(questionsOfOffer(offer), [address])).toEqual([
+    expect(ports.answer(questionsOfOffer(offer, taken), [address])).toEqual([
       { address, value: answerToOffer(offer, accepts) },
     ]);
     ports.apply(() => false);
@@ -146,7 +162,7 @@ describe("a peer's agent (Z29)", () => {
   it.each(["the drain has ended", "the operator gives a list"])("keeps a port across a restart, until %s", (end) => {
     const host = new Host();
     const first = host.start();
-    first.answer(questionsOfOffer(offerOf("tcp/443")), [address]);
+    first.answer(questionsOfOffer(offerOf("tcp/443"), taken), [address]);
     first.apply(() => false);
     const second = host.start();
     host.nowMs += 3_600_000;

@@ -19,6 +19,8 @@ const sendBufferBytes = 16 * 1024 * 1024;
 interface MarkedSocket {
   readonly socket: KernelSocket;
   mark: number;
+  /** Many packets in a row go to one peer. */
+  last?: { readonly destination: IpAddress; readonly address: Uint8Array };
 }
 
 export class RawIpSocket implements Disposable {
@@ -37,7 +39,8 @@ export class RawIpSocket implements Disposable {
       marked.socket.setOption(optionLevel.socket, socketOption.mark, mark);
       marked.mark = mark;
     }
-    const errno = marked.socket.send(packet, socketAddress(destination));
+    if (marked.last?.destination !== destination) marked.last = { destination, address: socketAddress(destination) };
+    const errno = marked.socket.send(packet, marked.last.address);
     return errno === undefined ? { ok: true } : { ok: false, errno };
   }
 

@@ -1,4 +1,3 @@
-import { layoutOfMany } from "../../../support/floating-layouts.ts";
 import { describe, expect, test } from "vitest";
 import { floatingConfigSchema } from "../../../../src/floating/config.ts";
 import { fastPathRules, fastTable } from "../../../../src/host/dataplane/floating/fast-path.ts";
@@ -9,6 +8,7 @@ import { planTunnel } from "../../../../src/host/dataplane/floating/tunnel.ts";
 import { defaultMarks } from "../../../../src/host/dataplane/nft/mark.ts";
 import { noObjects, renderUpdate } from "../../../../src/host/dataplane/nft/table-update.ts";
 import type { IpvsService } from "../../../../src/host/dataplane/nft/virtual-services.ts";
+import { layoutOfMany } from "../../../support/floating-layouts.ts";
 import { ip } from "./agent-states.ts";
 
 const peer = (address: string, local: string, index: number) => ({
