@@ -98,7 +98,7 @@ export class Reconciler {
 
   /** Evaluates every open remap. The leader also calls this at intervals, so that deadlines are noticed. */
   observeAll(): void {
-    this.#steps.observe(this.#cluster.openRemaps().map(({ record }) => record.id));
+    this.#steps.review(this.#cluster.openRemaps());
     this.#dependencies.clock.defer(() => this.#steps.publishProgress());
   }
 
@@ -113,7 +113,7 @@ export class Reconciler {
       kind === "agent"
         ? this.#cluster.openRemapsAt(name)
         : this.#cluster.openRemaps().filter(({ live }) => live.waits.some(mayEnd));
-    this.#steps.observe(concerned.map(({ record }) => record.id));
+    this.#steps.review(concerned);
   }
 
   /** Stores an inventory entry and applies it. */

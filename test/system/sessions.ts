@@ -74,7 +74,6 @@ export async function listedAddress(fixture: LabFixture): Promise<unknown> {
 
 /** A holder remembers its UDP clients for two minutes, with or without a remap. */
 export async function forgetUdpClients(fixture: LabFixture, host = "vm-a"): Promise<void> {
-  const table = await fixture.nft(host, "list table inet baton");
-  for (const [, kind, name] of table.matchAll(/^\s*(set|map) (\w*(?:contacted|last_asked)\w*) /gm))
-    await fixture.nft(host, `flush ${kind} inet baton ${name}`);
+  for (const [name] of (await fixture.nft(host, "list sets inet")).matchAll(/\w*contacted\w*/g))
+    await fixture.nft(host, `flush set inet baton ${name}`);
 }

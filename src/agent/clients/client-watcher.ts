@@ -23,11 +23,15 @@ export interface ClientWatcherParts {
 interface Known {
   readonly judge: ClientJudge;
   readonly isLasting: boolean;
+  readonly readMs: number;
   readonly report: Omit<ClientReport, "servedAgoMs">;
 }
 
 /** The agent looks at each tick for this long after a new watch order. Later it looks as often as an idle agent does. */
 const attentiveMs = 60_000;
+
+/** Each watch has six sets. Of more watches, each look reads those that it has not read for the longest time. */
+const readAtOnce = 32;
 
 const keyOf = ({ address, generation }: ClientWatch): string => `${address} ${generation}`;
 
@@ -102,9 +106,17 @@ export class ClientWatcher implements AgentPart {
 
   #read(state: AgentState): void {
     const { notes, listening, clock } = this.#parts;
-    const watched = watchedAddresses(state, this.#written);
+    const wanted = watchedAddresses(state, this.#written);
+    const readMsOf = ({ watch }: { readonly watch: ClientWatch }): number =>
+      this.#known.get(keyOf(watch))?.readMs ?? -1;
+    const watched =
+      wanted.length <= readAtOnce ? wanted : wanted.toSorted((a, b) => readMsOf(a) - readMsOf(b)).slice(0, readAtOnce);
     const all = watched.length === 0 ? [] : notes.read(watched.map(({ watch }) => watch));
     const known = new Map(this.#recovered(state));
+    for (const { watch } of wanted) {
+      const before = this.#known.get(keyOf(watch));
+      if (before !== undefined) known.set(keyOf(watch), before);
+    }
     for (const [index, { watch, address }] of watched.entries()) {
       const noted = all[index];
       if (noted === undefined) continue;
@@ -113,6 +125,7 @@ export class ClientWatcher implements AgentPart {
       known.set(keyOf(watch), {
         judge,
         isLasting: this.#written.includes(watch),
+        readMs: clock.monotonicMs(),
         report: { address: watch.address, generation: watch.generation, ...verdict },
       });
     }

@@ -30,6 +30,10 @@ const sliceMs = 10;
 const manyRemaps = 8;
 /** Longest time for which such a state waits for further remaps. */
 const gatherMs = 100;
+/** Each further remap adds to the pause between two reviews of a drain. */
+const reviewedAlways = 16;
+const reviewMsEach = 5;
+const reviewPauseMaxMs = 1_000;
 
 /** Whether a record has only passed a stage since the published one. */
 function isProgress(published: RemapRecord | undefined, { phase, sourceRetiring }: RemapRecord): boolean {
@@ -55,6 +59,8 @@ export class RemapSteps {
   readonly #published = new Map<string, RemapRecord>();
   /** Agents whose states are gathering orders, and since when. */
   readonly #gathering = new Map<string, number>();
+  /** By the phase of each drain. */
+  readonly #reviewedMs = new WeakMap<object, number>();
   #isEvaluationScheduled = false;
   /** Grows when an evaluation has sent orders. */
   #commits = 0;
@@ -84,6 +90,19 @@ export class RemapSteps {
   observe(ids: Iterable<string>): void {
     for (const id of ids) if (!this.#admission.isWaiting(id)) this.#markDirty(id);
     this.#evaluateLater();
+  }
+
+  /** Like {@link observe}, for calls that come several times a second. Of many drains, it leaves out those just evaluated. */
+  review(remaps: readonly RemapState[]): void {
+    const nowMs = this.#dependencies.clock.monotonicMs();
+    const pauseMs = Math.min(reviewPauseMaxMs, (remaps.length - reviewedAlways) * reviewMsEach);
+    const due = remaps.filter(({ record }) => {
+      if (record.phase.kind !== "draining") return true;
+      if (nowMs - (this.#reviewedMs.get(record.phase) ?? Number.NEGATIVE_INFINITY) < pauseMs) return false;
+      this.#reviewedMs.set(record.phase, nowMs);
+      return true;
+    });
+    this.observe(due.map(({ record }) => record.id));
   }
 
   /** Publishes what has changed within phases. Most waits and stages last milliseconds, and are never published. */

@@ -82,6 +82,11 @@ interface SessionEnd {
 
 type Stream = ClientDuplexStream<NodeReport, NodeDirective>;
 
+/** The leader evaluates all remaps of a node for each status. So a node with many links pauses between two. */
+const pauseMsPerLink = 1;
+const pauseMinMs = 8;
+const pauseMaxMs = 250;
+
 export class NodeClient<K extends NodeKind> implements AsyncDisposable {
   readonly #options: NodeClientOptions<K>;
   readonly #choice: EndpointChoice;
@@ -92,6 +97,7 @@ export class NodeClient<K extends NodeKind> implements AsyncDisposable {
   /** The stream has no room. The newest status is sent when it has room again. */
   #congested = false;
   #flushing = false;
+  #flushedMs = Number.NEGATIVE_INFINITY;
   /** Receipts that the coordinator has asked for, and for which the stream had no room yet. */
   #showing: Iterator<Receipts> | undefined;
   #status: NodeStatus | undefined;
@@ -309,10 +315,14 @@ export class NodeClient<K extends NodeKind> implements AsyncDisposable {
   #scheduleFlush(): void {
     if (this.#flushing) return;
     this.#flushing = true;
-    queueMicrotask(() => {
+    const flush = (): void => {
       this.#flushing = false;
+      this.#flushedMs = performance.now();
       this.#flush();
-    });
+    };
+    const waitMs = this.#flushedMs + (this.#status?.links.length ?? 0) * pauseMsPerLink - performance.now();
+    if (waitMs < pauseMinMs) queueMicrotask(flush);
+    else setTimeout(flush, Math.min(waitMs, pauseMaxMs)).unref();
   }
 
   #flush(): void {

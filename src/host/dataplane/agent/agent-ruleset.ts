@@ -21,7 +21,7 @@ import { withIpv6Chains } from "../nft/rule-family.ts";
 import { objectsOf, renderUpdate, type TableObjects } from "../nft/table-update.ts";
 import { visitChains, visitSets } from "../nft/visit-rules.ts";
 import { type AddressObjects, addressObjects } from "./address-objects.ts";
-import { answerAsAsked, answerSets, forgettingChains, rememberAsked } from "./answer-rules.ts";
+import { answerAsAsked, answerChains, answerSets, rememberAsked } from "./answer-rules.ts";
 import { acceptBridged, bridgeChains } from "./bridge-rules.ts";
 import { dropStrayPackets } from "./channel-filter.ts";
 import { vxlanPort } from "./channel-ports.ts";
@@ -138,7 +138,7 @@ function allChains({ scope, addresses }: Part, links: readonly Link[], prefix: s
       name: `${prefix}${chain.name}`,
     })),
     ...addresses.flatMap(({ chains }) => chains),
-    ...forgettingChains(scope),
+    ...answerChains(scope),
   ];
 }
 

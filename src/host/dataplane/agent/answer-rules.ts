@@ -10,85 +10,98 @@ import type { Chain, RuleScope } from "./rule-scope.ts";
 /** How long a flow of a wildcard server may be silent. */
 const answerSeconds = 120;
 
+/** A map from the peer to the address would need no second set. But nft before 1.0.9 can't list its rules as JSON. */
 interface Answers {
   /** The private addresses to which the kernel may prefer others. */
   readonly addresses: readonly IpAddress[];
-  /** A map from the peer and both ports to the address. */
-  readonly lastAsked: string;
-  /** A set of the same, only with several addresses. A rule can't compare the value of a map with a packet. */
-  readonly contacted: string | undefined;
+  /** The set of each peer with both ports, and the address that it has asked last. */
+  readonly contacted: string;
+  /** The same without the address. */
+  readonly peers: string;
 }
 
 function answersOf(scope: RuleScope): Answers | undefined {
   const all = scope.state.addresses;
   const addresses = all.map((address) => address.private).filter((own) => scope.mayPreferOther(own));
   if (addresses.length === 0) return undefined;
-  const named = (name: string): string => scope.words.named(all[0]?.onHost === undefined ? name : `on_host_${name}`);
-  return {
-    addresses,
-    lastAsked: named("last_asked"),
-    contacted: addresses.length > 1 ? named("contacted") : undefined,
-  };
+  const contacted = scope.words.named(all[0]?.onHost === undefined ? "contacted" : "on_host_contacted");
+  return { addresses, contacted, peers: `${contacted}_by` };
 }
 
 export function answerSets(scope: RuleScope): [name: string, definition: string][] {
   const answers = answersOf(scope);
   if (answers === undefined) return [];
-  const { lastAsked, contacted } = answers;
   const { addressType } = scope.words;
-  const flow = `${addressType} . inet_service . inet_service`;
+  const flow = `type ${addressType} . inet_service . inet_service`;
   const options = `size ${followEntriesMax}; flags dynamic,timeout`;
-  const map: [string, string] = [lastAsked, `type ${flow} : ${addressType}; ${options}`];
-  return contacted === undefined ? [map] : [map, [contacted, `type ${flow} . ${addressType}; ${options}`]];
+  return [
+    [answers.contacted, `${flow} . ${addressType}; ${options}`],
+    [answers.peers, `${flow}; ${options}`],
+  ];
 }
 
-/** Input. An update does not change the value of an element, so a peer that asks another address is forgotten first. */
+/** Input. */
 export function rememberAsked(scope: RuleScope): string[] {
   const answers = answersOf(scope);
   if (answers === undefined) return [];
-  const { addresses, lastAsked, contacted } = answers;
+  const { addresses, contacted } = answers;
   const { saddr, daddr, inboundDatagram: flow } = scope.words;
-  const external = scope.outsideFabric(saddr);
-  const toOwn = `meta l4proto udp ${daddr} ${oneOf(addresses)} ${external}`;
-  const remember = [
-    ...(contacted === undefined ? [] : [`update @${contacted} { ${flow} . ${daddr} timeout ${answerSeconds}s }`]),
-    `update @${lastAsked} { ${flow} timeout ${answerSeconds}s : ${daddr} }`,
-  ].join(" ");
-  const forget =
-    contacted === undefined
-      ? `${daddr} != ${oneOf(addresses)} ${external} ${flow} @${lastAsked} delete @${lastAsked} { ${flow} : ${daddr} }`
-      : `${flow} . ${daddr} != @${contacted} ${external} ${flow} @${lastAsked} jump forget_${lastAsked}`;
+  const toOwn = `meta l4proto udp ${daddr} ${oneOf(addresses)} ${scope.outsideFabric(saddr)}`;
+  const forget = `${hasAskedAnother(answers, flow, daddr)} ${scope.outsideFabric(saddr)} jump forget_${contacted}`;
+  const remember = renew(answers, flow, daddr);
   if (scope.tracks !== "all") return [forget, `${toOwn} ${remember}`];
   return [
     forget,
     `${toOwn} ct direction original ${remember}`,
     // The server has sent first after connection tracking had lost the flow.
-    `${toOwn} ct direction reply ${flow} @${lastAsked} ${remember}`,
+    `${toOwn} ct direction reply ${flow} . ${daddr} @${contacted} ${remember}`,
   ];
-}
-
-/** Only a peer that asks a second address from the same port passes these rules. */
-export function forgettingChains(scope: RuleScope): Chain[] {
-  const answers = answersOf(scope);
-  if (answers?.contacted === undefined) return [];
-  const { addresses, lastAsked, contacted } = answers;
-  const { daddr, inboundDatagram: flow } = scope.words;
-  const rules = [
-    ...addresses.map((own) => `delete @${contacted} { ${flow} . ${own} }`),
-    `delete @${lastAsked} { ${flow} : ${daddr} }`,
-  ];
-  return [{ name: `forget_${lastAsked}`, rules }];
 }
 
 /** Runs before connection tracking, which then recognises the answer, and routes the packet again. */
 export function answerAsAsked(scope: RuleScope): string[] {
   const answers = answersOf(scope);
   if (answers === undefined) return [];
-  const { addresses, lastAsked } = answers;
   const { saddr, daddr, outboundDatagram: flow } = scope.words;
-  const correct = `${saddr} set ${flow} map @${lastAsked} update @${lastAsked} { ${flow} timeout ${answerSeconds}s : ${saddr} }`;
-  // The address may have left this host since. The next datagram keeps its source.
-  const ifGone = `${saddr} != ${oneOf(addresses)} delete @${lastAsked} { ${flow} : ${saddr} } drop`;
-  const mayDiffer = addresses.length === 1 ? `${saddr} != ${addresses[0]} ` : "";
-  return [`${mayDiffer}${scope.outsideFabric(daddr)} ${flow} @${lastAsked} socket wildcard 1 ${correct} ${ifGone}`];
+  const isWrong = `${hasAskedAnother(answers, flow, saddr)} ${scope.outsideFabric(daddr)} socket wildcard 1`;
+  return [`${isWrong} jump correct_${answers.contacted}`];
+}
+
+/** These chains have a rule for each address. Only a peer that asks a second address, and a wrong answer, lead there. */
+export function answerChains(scope: RuleScope): Chain[] {
+  const answers = answersOf(scope);
+  if (answers === undefined) return [];
+  const { addresses, contacted, peers } = answers;
+  const { saddr, inboundDatagram: inbound, outboundDatagram: outbound } = scope.words;
+  return [
+    {
+      name: `forget_${contacted}`,
+      rules: [
+        ...addresses.map((own) => `delete @${contacted} { ${inbound} . ${own} }`),
+        `delete @${peers} { ${inbound} }`,
+      ],
+    },
+    {
+      name: `correct_${contacted}`,
+      rules: [
+        // nft 1.0 can't look a constant up, so each address is tried in the packet.
+        ...addresses.map(
+          (own) => `${saddr} set ${own} ${outbound} . ${saddr} @${contacted} ${renew(answers, outbound, saddr)} return`,
+        ),
+        // The address has left this host. The next datagram keeps its source.
+        `delete @${peers} { ${outbound} } drop`,
+      ],
+    },
+  ];
+}
+
+/** Matches a packet whose peer has last asked another address than that in the field `own`. */
+function hasAskedAnother({ addresses, contacted, peers }: Answers, flow: string, own: string): string {
+  const differs = addresses.length === 1 ? `${own} != ${addresses[0]}` : `${flow} . ${own} != @${contacted}`;
+  return `${differs} ${flow} @${peers}`;
+}
+
+function renew({ contacted, peers }: Answers, flow: string, own: string): string {
+  const timeout = `timeout ${answerSeconds}s`;
+  return `update @${contacted} { ${flow} . ${own} ${timeout} } update @${peers} { ${flow} ${timeout} }`;
 }

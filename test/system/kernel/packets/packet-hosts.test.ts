@@ -134,12 +134,20 @@ describe.each(["ipv4", "ipv6"] as const)("over %s", (family) => {
   });
 
   describe("a server on all addresses, if the default route prefers the second one (U5)", () => {
-    const map = `inet baton last_asked${family === "ipv6" ? "_ipv6" : ""}`;
+    const set = `inet baton contacted${family === "ipv6" ? "_ipv6" : ""}`;
+    const remember = (flow: string, times: string) =>
+      nft(
+        `add element ${set} { ${flow} . ${network.plan.holder} ${times} }; add element ${set}_by { ${flow} ${times} }`,
+      );
     const key = () => `${network.plan.client} . ${clientPort} . ${port}`;
     /** As if the client had asked 100 s ago. */
-    const age = () =>
-      nft(`flush map ${map}; add element ${map} { ${key()} timeout 120s expires 20s : ${network.plan.holder} }`);
-    const expectRenewed = () => expect(nft(`list map ${map}`)).toMatch(/expires (1m|2m)/);
+    const age = () => {
+      nft(`flush set ${set}; flush set ${set}_by`);
+      remember(key(), "timeout 120s expires 20s");
+    };
+    const expectRenewed = () => {
+      for (const name of [set, `${set}_by`]) expect(nft(`list set ${name}`)).toMatch(/expires (1m|2m)/);
+    };
 
     beforeAll(async () => {
       const { plan, hosts } = network;
@@ -175,7 +183,7 @@ describe.each(["ipv4", "ipv6"] as const)("over %s", (family) => {
     it("differs from a socket that is bound to the second address, which keeps it", async () => {
       const other = network.plan.client;
       const bound = await holder.call("associate", [second, port + 1], [other, ++clientPort]);
-      nft(`add element ${map} { ${other} . ${clientPort} . ${port + 1} timeout 120s : ${network.plan.holder} }`);
+      remember(`${other} . ${clientPort} . ${port + 1}`, "timeout 120s");
       const match = `${network.plan.ip} saddr ${second} udp sport ${port + 1}`;
       nft(`table inet sent { chain c { type filter hook postrouting priority 0; ${match} counter; }; }`);
       await holder.call("send", bound, "hello");

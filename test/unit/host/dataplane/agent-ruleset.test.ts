@@ -35,7 +35,7 @@ describe("the agent's ruleset", () => {
   test("still corrects the answers of a wildcard server while the host has lost the address (U5, D39)", () => {
     const deviceOf = new Map([[ip("10.77.0.12"), absentDevice]]);
     const { text } = renderAgentRuleset(holder({}), { ...host, deviceOf }, noObjects);
-    expect(text).toContain("ip saddr set ip daddr . udp dport . udp sport map @last_asked ");
+    expect(text).toContain("correct_contacted ip saddr set 10.77.0.12 ");
   });
 
   test("writes everything if only the names in the kernel are known", () => {
