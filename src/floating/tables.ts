@@ -25,7 +25,6 @@ import {
 import { gateTableName, removeGate } from "../host/dataplane/nft/boot-gate.ts";
 import { kindOfSet, objectsOf, renderUpdate, type TableObjects } from "../host/dataplane/nft/table-update.ts";
 import type { NetlinkSocket } from "../host/kernel/netlink/netlink.ts";
-import { hasTable } from "../host/kernel/nftables/fence-table.ts";
 import { Guard } from "../host/kernel/nftables/guard.ts";
 import { listObjects } from "../host/kernel/nftables/nft-objects.ts";
 import { Nftables } from "../host/kernel/nftables/nftables.ts";
@@ -69,7 +68,7 @@ export class FloatingTables implements Disposable {
   check(): "damaged" | "disturbed" | "quiet" {
     if (this.#watch.hasChanged()) return "damaged";
     if (!this.#watch.wasDisturbed) return "quiet";
-    return this.#opensGate && hasTable(this.#nftables, gateTableName) ? "damaged" : "disturbed";
+    return this.#opensGate && this.#nftables.hasTable(gateTableName) ? "damaged" : "disturbed";
   }
 
   /**

@@ -23,7 +23,7 @@ import { tableName } from "../host/dataplane/nft/names.ts";
 import { familyWords } from "../host/dataplane/nft/rule-family.ts";
 import { padded } from "../host/dataplane/nft/saved-copies.ts";
 import { NetlinkSocket, netlinkFamily } from "../host/kernel/netlink/netlink.ts";
-import { hasTable, isSavedCopy, readFence, standsUnder } from "../host/kernel/nftables/fence-table.ts";
+import { isSavedCopy, readFence, standsUnder } from "../host/kernel/nftables/fence-table.ts";
 import { Guard } from "../host/kernel/nftables/guard.ts";
 import { listObjects, readCounters } from "../host/kernel/nftables/nft-objects.ts";
 import type { Nftables, NftablesObject } from "../host/kernel/nftables/nftables.ts";
@@ -55,7 +55,7 @@ export class KernelTable implements Disposable {
     this.#nftables = nftables;
     this.#watch = new TableWatch(nftables, [tableName], () => this.#hasTranslations());
     // A fence without the table does not count: another program has removed the rules.
-    this.#fence = hasTable(nftables, tableName) && !isSavedCopy(this.#netlink) ? readFence(nftables) : undefined;
+    this.#fence = nftables.hasTable(tableName) && !isSavedCopy(this.#netlink) ? readFence(nftables) : undefined;
   }
 
   /** Fence of the state in the kernel; undefined if there is none. */

@@ -28,6 +28,8 @@ const unheardMs = 5_000;
 const watchMaxMs = 60_000;
 /** Reading this many sockets takes about 3 ms. Hosts with more are not measured. */
 const socketsMax = 1_000;
+/** With more, the agent writes rules for so long that it can't take regular samples. */
+const addressesMax = 16;
 /** Largest share of the time that sampling may take. */
 const costShareMax = 0.4;
 /** The cost is not judged during the first samples. The number of sockets is checked at this interval. */
@@ -114,6 +116,7 @@ export class SilenceWatch implements Disposable {
     const counting = running().filter((watch) => ++watch.samples % firstSamples === 1);
     if (counting.length > 0 && (sockets() ?? socketsMax + 1) > socketsMax)
       this.#giveUp(running(), `more than ${socketsMax} sockets`);
+    if (running().length > addressesMax) this.#giveUp(running(), `more than ${addressesMax} addresses move at once`);
     const isCostly = ({ samples, costMs, startMs }: Watch): boolean =>
       samples > firstSamples && costMs > costShareMax * (beganMs - startMs);
     this.#giveUp(running().filter(isCostly), "sampling takes too long");

@@ -33,7 +33,7 @@ import type { NetworkDevice } from "../../host/kernel/devices/device.ts";
 import { keepTunnelFilter } from "../../host/kernel/devices/tunnel-filter.ts";
 import { Wireguard, type WireguardKeys } from "../../host/kernel/devices/wireguard.ts";
 import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
-import { hasTable, isSavedCopy, readFence, standsUnder } from "../../host/kernel/nftables/fence-table.ts";
+import { isSavedCopy, readFence, standsUnder } from "../../host/kernel/nftables/fence-table.ts";
 import { Guard } from "../../host/kernel/nftables/guard.ts";
 import { type Counter, listObjects, readCounters } from "../../host/kernel/nftables/nft-objects.ts";
 import { Nftables } from "../../host/kernel/nftables/nftables.ts";
@@ -152,7 +152,7 @@ export class KernelState implements Disposable {
     this.#copies.reread((table) => this.#listObjects(table));
     this.#isCopy = isSavedCopy(this.#netfilter);
     this.#inherited = new Set(this.#isCopy ? [] : this.#objects.sets);
-    this.#gated = hasTable(this.#nftables, gateTableName);
+    this.#gated = this.#nftables.hasTable(gateTableName);
     this.#written = this.fence;
   }
 
@@ -190,7 +190,7 @@ export class KernelState implements Disposable {
   }
 
   #hasFastTable(): boolean {
-    return !this.#fastPath.isPresent || hasTable(this.#nftables, fastTableName);
+    return !this.#fastPath.isPresent || this.#nftables.hasTable(fastTableName);
   }
 
   /** Why the packets of a link take the normal path; "" if they take the fast path, undefined if none are followed. */
@@ -303,7 +303,7 @@ export class KernelState implements Disposable {
   reread(): void {
     this.#isCopy = isSavedCopy(this.#netfilter);
     this.#emptied ||= this.#isCopy && this.#state !== undefined;
-    this.#gated = hasTable(this.#nftables, gateTableName);
+    this.#gated = this.#nftables.hasTable(gateTableName);
     this.#objects = this.#listObjects(tableName) ?? noObjects;
     this.#fastPath.reread(this.#listObjects(fastTableName));
     this.#copies.reread((table) => this.#listObjects(table));
@@ -532,6 +532,6 @@ export class KernelState implements Disposable {
 
   /** Undefined if there is no such table. */
   #listObjects(table: string): TableObjects | undefined {
-    return !this.#isCopy && hasTable(this.#nftables, table) ? listObjects(this.#netfilter, table) : undefined;
+    return !this.#isCopy && this.#nftables.hasTable(table) ? listObjects(this.#netfilter, table) : undefined;
   }
 }

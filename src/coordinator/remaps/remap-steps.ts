@@ -5,6 +5,7 @@
  * A remap whose record is being written is evaluated when the write is done. Reports that arrive together cause one
  * evaluation, and orders leave before the next remap is evaluated. Only the orders for a host with many remaps leave together.
  */
+
 import { isDeepStrictEqual } from "node:util";
 import { accept, type Result, reject } from "../../core/api/result.ts";
 import type { ShardPosition } from "../../core/node/state.ts";
@@ -20,16 +21,13 @@ import type { Audit, Dependencies } from "../dependencies.ts";
 import { type Leadership, noLongerLeader } from "../election/leadership.ts";
 import { arrivalMs } from "../nodes/node-pace.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
+import { GatheredOrders, manyRemaps } from "./gathered-orders.ts";
 import { RemapQueries } from "./remap-queries.ts";
 import { type CommandEffect, RemapWrites, type Request } from "./remap-writes.ts";
 import { RemapAdmission } from "./start-queue.ts";
 
 /** Time for which remaps are evaluated before other work gets its turn. */
 const sliceMs = 10;
-/** From this number of open remaps on, a host gets one state for all that advance together. */
-const manyRemaps = 8;
-/** Longest time for which such a state waits for further remaps. */
-const gatherMs = 100;
 /** Each further remap adds to the pause between two reviews of a drain. */
 const reviewedAlways = 16;
 const reviewMsEach = 5;
@@ -57,8 +55,7 @@ export class RemapSteps {
   readonly #progressed = new Set<string>();
   /** The last published record of each open remap. */
   readonly #published = new Map<string, RemapRecord>();
-  /** Agents whose states are gathering orders, and since when. */
-  readonly #gathering = new Map<string, number>();
+  readonly #gathered = new GatheredOrders();
   /** By the phase of each drain. */
   readonly #reviewedMs = new WeakMap<object, number>();
   #isEvaluationScheduled = false;
@@ -138,29 +135,21 @@ export class RemapSteps {
     const named = [...agents, later.holder, ...related, ...others];
     const due = named.filter((name) => !delayed.includes(name));
     const isOneOfMany = this.#cluster.openRemapsAt(record.target).length >= manyRemaps;
-    if (isOneOfMany) this.#gather(due);
-    else this.#commits++;
+    if (isOneOfMany) {
+      this.#gathered.add(state, due, this.#dependencies.clock.monotonicMs());
+      this.#evaluateLater();
+    } else this.#commits++;
     this.#cluster.project(isOneOfMany ? [] : due, true);
     for (const other of siblings) if (other.record.id !== record.id) this.#markDirty(other.record.id);
     if (isProgress(this.#published.get(record.id), record)) this.#progressed.add(record.id);
     else this.#publish(state);
   }
 
-  #gather(agents: readonly string[]): void {
-    const nowMs = this.#dependencies.clock.monotonicMs();
-    for (const name of agents) if (!this.#gathering.has(name)) this.#gathering.set(name, nowMs);
-    this.#evaluateLater();
-  }
-
-  /** Sends the gathered orders once no remap is about to add to them. */
   #sendGathered(isAtRest: boolean): void {
-    if (this.#gathering.size === 0 || this.#leadership.isOver()) return;
-    const [sinceMs = 0] = this.#gathering.values();
-    const isComplete = isAtRest && !this.#writes.isWritingAny;
-    if (!isComplete && this.#dependencies.clock.monotonicMs() - sinceMs < gatherMs) return;
-    const agents = [...this.#gathering.keys()];
-    this.#gathering.clear();
-    this.#cluster.project(agents, false);
+    if (this.#leadership.isOver()) return;
+    const remapsAt = (target: string) => this.#cluster.openRemapsAt(target);
+    const nowMs = this.#dependencies.clock.monotonicMs();
+    this.#cluster.project(this.#gathered.take(isAtRest && !this.#writes.isWritingAny, remapsAt, nowMs), false);
   }
 
   #publish(state: RemapState): void {

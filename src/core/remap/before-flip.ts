@@ -24,7 +24,7 @@ import { type RemapState, snapshotBarrierId, type Wait } from "./record.ts";
 import { judgeSegment, noteSegment } from "./segment-proof.ts";
 import { missingServerError, noteServing } from "./serving.ts";
 import { kernelOfSource } from "./source-loss.ts";
-import { noteTransfers, prolongedMs } from "./time-limit.ts";
+import { noteTransfers, prolongedMs, withChannels } from "./time-limit.ts";
 import {
   amend,
   awaiting,
@@ -137,7 +137,7 @@ function failureOf(state: RemapState, context: Context, boundMs: number): BatonE
     faultOf(state, context.view);
   if (fault !== undefined) return fault;
   const { waits } = state.live;
-  const limitMs = prolongedMs(state, boundMs);
+  const limitMs = prolongedMs(state, withChannels(state, context, boundMs));
   if (waits.length === 0 || waitedMs(state, context) < limitMs) return undefined;
   return timeoutError(waits, limitMs, [state.record.source, state.record.target]);
 }

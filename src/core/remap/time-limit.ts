@@ -17,6 +17,17 @@ export function noteTransfers(state: RemapState, { view, now }: Context): RemapS
   return amend(state, { transfers: { ...transfers, counts, ...(hasAdvanced && { advancedMs: now.monotonicMs }) } });
 }
 
+/** An agent needs this much longer for a phase with each channel that it has. */
+const channelMs = 100;
+
+/** The limit for hosts with many open remaps. Whole seconds, because the error names the limit. */
+export function withChannels({ record }: RemapState, { view }: Context, limitMs: number): number {
+  const channels = [record.source, record.target].map(
+    (name) => view.world.agents.get(name)?.applied?.links.length ?? 0,
+  );
+  return limitMs + 1_000 * Math.floor((Math.max(...channels) * channelMs) / 1_000);
+}
+
 /** How long the phase may last, from its beginning. */
 export function prolongedMs({ live: { enteredMs, transfers } }: RemapState, limitMs: number): number {
   if (enteredMs === undefined || transfers?.advancedMs === undefined) return limitMs;

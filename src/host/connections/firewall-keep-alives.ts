@@ -5,7 +5,7 @@
  * A keep-alive packet makes the client send one. A client that has closed the connection meanwhile answers with a reset.
  */
 
-import type { IpAddress } from "../../core/flow/address.ts";
+import { familyOf, type IpAddress } from "../../core/flow/address.ts";
 import { hasTrackingEntry, isTranslatedByIpvs } from "../../core/flow/observe.ts";
 import { type Clock, nextTurn } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
@@ -13,7 +13,7 @@ import type { Account } from "../../runtime/processor-budget.ts";
 import { SharedListings, sharedFrom } from "../kernel/shared-listings.ts";
 import type { TcpSocket } from "../kernel/sockets/sock-diag-codec.ts";
 import type { SocketRow } from "../kernel/sockets/socket-row.ts";
-import { removeLeftKeepAlives, sendKeepAlives } from "./keep-alives.ts";
+import { type ProbedConnections, removeLeftKeepAlives, sendKeepAlivesOf } from "./keep-alives.ts";
 import { hasEnded, type TcpConnections } from "./open-connections.ts";
 
 export interface NewPath {
@@ -98,33 +98,51 @@ export class FirewallKeepAlives implements Disposable {
     this.set([]);
   }
 
+  /** Many addresses have one round for each family. */
   async #runDue(): Promise<void> {
-    const { clock, log, account } = this.#parts;
+    const { clock } = this.#parts;
     const startMs = clock.monotonicMs();
     const due = [...this.#paths.values()].filter(({ dueMs }) => dueMs <= startMs);
-    if (due.length === 0) return;
+    if (due.length < sharedFrom) {
+      for (const progress of due) await this.#run([progress], () => clock.monotonicMs());
+      return;
+    }
     using _ = this.#listings.share(due.map(({ path }) => path.own));
     // The idle times of a shared listing are those of its start.
-    const listedMs = (): number => (due.length >= sharedFrom ? startMs : clock.monotonicMs());
+    for (const some of Map.groupBy(due, ({ path }) => familyOf(path.own)).values())
+      await this.#run(some, () => startMs);
+  }
+
+  /** A path that ends meanwhile ends the round. The others stay due. */
+  async #run(due: readonly Progress[], listedMs: () => number): Promise<void> {
+    const { clock, log, account } = this.#parts;
+    const signal = AbortSignal.any(due.map(({ ended }) => ended.signal));
+    const address = due[0]?.path.own;
+    if (address === undefined || signal.aborted) return;
+    try {
+      await sendKeepAlivesOf(familyOf(address), this.#connectionsOf(due, listedMs), { clock, account, signal });
+    } catch (error) {
+      if (signal.aborted) return;
+      log.warn(
+        { error, address },
+        "could not send keep-alive packets, so a firewall may drop the end of idle connections",
+      );
+    }
     for (const progress of due) {
-      const { path, ended } = progress;
-      if (ended.signal.aborted) continue;
-      try {
-        const connections = {
-          sockets: this.#quietSockets(progress, listedMs),
-          translated: await translatedOf(progress),
-        };
-        await sendKeepAlives(path.own, connections, { clock, account, signal: ended.signal });
-      } catch (error) {
-        if (!ended.signal.aborted)
-          log.warn(
-            { error, address: path.own },
-            "could not send keep-alive packets, so a firewall may drop the end of idle connections",
-          );
-      }
-      const laterMs = path.isOneWay ? renewalMs : Number.POSITIVE_INFINITY;
+      const laterMs = progress.path.isOneWay ? renewalMs : Number.POSITIVE_INFINITY;
       progress.dueMs = clock.monotonicMs() + (pausesMs[++progress.rounds] ?? laterMs);
     }
+  }
+
+  async *#connectionsOf(
+    due: readonly Progress[],
+    listedMs: () => number,
+  ): AsyncGenerator<[IpAddress, ProbedConnections]> {
+    for (const progress of due)
+      yield [
+        progress.path.own,
+        { sockets: this.#quietSockets(progress, listedMs), translated: await translatedOf(progress) },
+      ];
   }
 
   /** Reads the kernel's table only as fast as the packets leave, so a long round keeps no list and skips clients that speak meanwhile. */

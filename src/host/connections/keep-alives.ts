@@ -1,6 +1,6 @@
 /** Sends one keep-alive packet on each of this host's chosen TCP connections. Neither application notices it. */
 import { randomInt } from "node:crypto";
-import type { IpAddress } from "../../core/flow/address.ts";
+import { type AddressFamily, familyOf, type IpAddress } from "../../core/flow/address.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Account } from "../../runtime/processor-budget.ts";
 import {
@@ -27,15 +27,33 @@ export interface ProbedConnections extends Pick<TcpConnections, "translated"> {
   readonly sockets: Iterable<TcpSocket> | AsyncIterable<TcpSocket>;
 }
 
+interface KeepAliveContext {
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+  readonly account?: Account | undefined;
+}
+
+/** The connections of each private address. */
+type Probed = readonly [own: IpAddress, connections: ProbedConnections];
+
 /** @throws KernelError, or Error with nft's message */
-export async function sendKeepAlives(
+export function sendKeepAlives(
   own: IpAddress,
   connections: ProbedConnections,
-  context: { readonly clock: Clock; readonly signal: AbortSignal; readonly account?: Account | undefined },
+  context: KeepAliveContext,
+): Promise<void> {
+  return sendKeepAlivesOf(familyOf(own), [[own, connections]], context);
+}
+
+/** The addresses share one table, and their batches. @throws KernelError, or Error with nft's message */
+export async function sendKeepAlivesOf(
+  family: AddressFamily,
+  addresses: Iterable<Probed> | AsyncIterable<Probed>,
+  context: KeepAliveContext,
 ): Promise<void> {
   const { clock, account } = context;
   await using resources = new AsyncDisposableStack();
-  const batches = batchesOf(endsOf(own, connections));
+  const batches = batchesOf(endsOf(addresses));
   resources.defer(async () => void (await batches.return()));
   const nextBatch = async (): Promise<ProbedEnd[] | undefined> => {
     const waitMs = account?.waitMs() ?? 0;
@@ -59,7 +77,7 @@ export async function sendKeepAlives(
     (error) => failed.abort(error),
     resources,
   );
-  const round = { own, group, tag: randomInt(2 ** 32) };
+  const round = { family, group, tag: randomInt(2 ** 32) };
   const nftables = resources.use(new Nftables());
   const apply = (commands: string): void => void TableWatch.own(() => nftables.apply(commands));
   apply(keepAliveTable(round));
@@ -83,14 +101,16 @@ export function removeLeftKeepAlives(): void {
   if (commands !== "") TableWatch.own(() => nftables.run(commands));
 }
 
-async function* endsOf(own: IpAddress, { sockets, translated }: ProbedConnections): AsyncGenerator<ProbedEnd, void> {
+async function* endsOf(addresses: Iterable<Probed> | AsyncIterable<Probed>): AsyncGenerator<ProbedEnd, void> {
   let sequence = randomInt(2 ** 32);
-  for await (const { local, localPort, remote, remotePort } of sockets) {
-    const tuple = { source: local, sourcePort: localPort, destination: remote, destinationPort: remotePort };
-    yield { tuple, isSocket: true, sequence: sequence++ >>> 0 };
+  for await (const [own, { sockets, translated }] of addresses) {
+    for await (const { local, localPort, remote, remotePort } of sockets) {
+      const tuple = { source: local, sourcePort: localPort, destination: remote, destinationPort: remotePort };
+      yield { tuple, isSocket: true, sequence: sequence++ >>> 0 };
+    }
+    for (const { original, reply } of translated)
+      yield { tuple: original.destination === own ? reply : original, isSocket: false, sequence: sequence++ >>> 0 };
   }
-  for (const { original, reply } of translated)
-    yield { tuple: original.destination === own ? reply : original, isSocket: false, sequence: sequence++ >>> 0 };
 }
 
 async function* batchesOf(ends: AsyncIterable<ProbedEnd>): AsyncGenerator<ProbedEnd[], void> {

@@ -4,15 +4,14 @@
  * Only the server's end knows a connection's numbers. It tells them in its answer to a segment outside its window (resets.ts).
  * A probe for a socket of this host has loopback addresses until the last hook, so no other rule takes it for a client's packet.
  */
-import { type AddressFamily, familyOf, type IpAddress } from "../../../core/flow/address.ts";
+import type { AddressFamily, IpAddress } from "../../../core/flow/address.ts";
 import { reversed, type Tuple } from "../../../core/flow/observe.ts";
 import { type TcpPacket, tcpFlags } from "../packets/packet.ts";
 import { familyWords } from "./rule-family.ts";
 import { removeTable } from "./table-update.ts";
 
 export interface KeepAliveRound {
-  /** The address that the connections have at this host. */
-  readonly own: IpAddress;
+  readonly family: AddressFamily;
   readonly group: number;
   /** 32 random bits: the acknowledgement number of every probe. */
   readonly tag: number;
@@ -29,8 +28,10 @@ export interface ProbedEnd {
 const loopbacks = { 4: "127.0.0.1", 6: "::1" } as Readonly<Record<AddressFamily, IpAddress>>;
 const lastPriority = 2_147_483_647;
 
-const tableOf = ({ own, group }: KeepAliveRound): string =>
-  `${familyWords[familyOf(own)].ip} baton_keep_alive_${group}`;
+/** The maps that give a probe its addresses, each with the field of the probed end's tuple. */
+const restored = { peers: "destination", locals: "source" } as const;
+
+const tableOf = ({ family, group }: KeepAliveRound): string => `${familyWords[family].ip} baton_keep_alive_${group}`;
 
 export function removeKeepAliveTable(round: KeepAliveRound): string {
   return removeTable(tableOf(round));
@@ -43,8 +44,8 @@ export function removeKeepAliveTables(listing: string): string {
 
 /** The table has no owner, because the kernel would then refuse a saved firewall that contains it. */
 export function keepAliveTable(round: KeepAliveRound): string {
-  const { own, group, tag } = round;
-  const { family, saddr, daddr, addressType } = familyWords[familyOf(own)];
+  const { family, group, tag } = round;
+  const { saddr, daddr, addressType } = familyWords[family];
   const ends = `${saddr} . tcp sport . ${daddr} . tcp dport`;
   const answers = [
     // The connection has ended since the listing.
@@ -58,14 +59,16 @@ export function keepAliveTable(round: KeepAliveRound): string {
     [
       "input",
       lastPriority,
-      [`${daddr} ${loopbacks[family]} ${isProbe} ${saddr} set tcp sequence map @peers ${daddr} set ${own}`],
+      [
+        `${daddr} ${loopbacks[family]} ${isProbe} ${saddr} set tcp sequence map @peers ${daddr} set tcp sequence map @locals`,
+      ],
     ],
   ] as const;
   const table = tableOf(round);
   return [
     `${removeKeepAliveTable(round)}add table ${table}`,
     `add set ${table} awaited { type ${addressType} . inet_service . ${addressType} . inet_service; flags dynamic; }`,
-    `add map ${table} peers { typeof tcp sequence : ${saddr}; }`,
+    ...Object.keys(restored).map((map) => `add map ${table} ${map} { typeof tcp sequence : ${saddr}; }`),
     ...chains.flatMap(([hook, priority, rules]) => [
       `add chain ${table} ${hook} { type filter hook ${hook} priority ${priority}; }`,
       ...rules.map((rule) => `add rule ${table} ${hook} ${rule}`),
@@ -80,18 +83,19 @@ export function awaitAnswers(round: KeepAliveRound, batch: readonly ProbedEnd[])
   const keys = batch.map(({ tuple }) =>
     [tuple.source, tuple.sourcePort, tuple.destination, tuple.destinationPort].join(" . "),
   );
-  const peers = batch.map(({ tuple, sequence }) => `${sequence} : ${tuple.destination}`);
   return [
     `flush set ${table} awaited`,
-    `flush map ${table} peers`,
     `add element ${table} awaited { ${keys.join(", ")} }`,
-    `add element ${table} peers { ${peers.join(", ")} }`,
+    ...Object.entries(restored).flatMap(([map, field]) => [
+      `flush map ${table} ${map}`,
+      `add element ${table} ${map} { ${batch.map(({ tuple, sequence }) => `${sequence} : ${tuple[field]}`).join(", ")} }`,
+    ]),
     "",
   ].join("\n");
 }
 
-export function probeFor({ own, tag }: KeepAliveRound, { tuple, isSocket, sequence }: ProbedEnd): TcpPacket {
-  const loopback = loopbacks[familyOf(own)];
+export function probeFor({ family, tag }: KeepAliveRound, { tuple, isSocket, sequence }: ProbedEnd): TcpPacket {
+  const loopback = loopbacks[family];
   const ends = { ...reversed(tuple), ...(isSocket && { source: loopback, destination: loopback }) };
   return { ...ends, sequence, acknowledgement: tag, flags: tcpFlags.ack, payload: new Uint8Array() };
 }

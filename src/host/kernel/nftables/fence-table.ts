@@ -10,7 +10,7 @@ import type { Nftables } from "./nftables.ts";
 
 /** Undefined if the kernel has no fence, or one in a format that this version can't read. */
 export function readFence(nftables: Nftables): Fence | undefined {
-  if (!hasTable(nftables, fenceTableName)) return undefined;
+  if (!nftables.hasTable(fenceTableName)) return undefined;
   const listing = nftables.run(`list table ${fenceTableName}`);
   if (listing.ok) return parseFenceListing(listing.output);
   // Another program may flush the ruleset between the two commands.
@@ -23,15 +23,7 @@ export function readFence(nftables: Nftables): Fence | undefined {
  * ruleset, for example by reloading the host's own rules (invariant D15). Takes a fraction of a millisecond.
  */
 export function standsUnder(nftables: Nftables, fence: Fence | undefined): boolean {
-  return hasTable(nftables, tableName) && isSameFence(readFence(nftables), fence);
-}
-
-/** @param table family and name: "inet baton" */
-export function hasTable(nftables: Nftables, table: string): boolean {
-  // "list tables" reads all elements of all sets in libnftables 1.0.6; "list chains" does not, and names every table too.
-  const tables = nftables.run("list chains");
-  if (!tables.ok) throw new Error(`can't list the kernel's tables: ${tables.message}`);
-  return tables.output.split("\n").includes(`table ${table} {`);
+  return nftables.hasTable(tableName) && isSameFence(readFence(nftables), fence);
 }
 
 /** Whether a saved firewall has replaced baton's tables, or was added to them. Their content may be of any age then. */

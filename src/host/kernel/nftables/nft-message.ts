@@ -5,6 +5,7 @@ export const nftablesSubsystem = 10;
 
 export const nftMessage = {
   newTable: (nftablesSubsystem << 8) | 0,
+  getTable: (nftablesSubsystem << 8) | 1,
   deleteTable: (nftablesSubsystem << 8) | 2,
   newChain: (nftablesSubsystem << 8) | 3,
   getChain: (nftablesSubsystem << 8) | 4,

@@ -12,6 +12,7 @@ import { KernelError } from "../kernel-error.ts";
 import { openMemoryFile } from "../libc.ts";
 import { NetlinkSocket, netlinkFamily } from "../netlink/netlink.ts";
 import { isInUserNamespace, rewritingRefusal } from "../user-namespace.ts";
+import { aboutTable, nftMessage } from "./nft-message.ts";
 
 export type NftablesOutcome =
   | { readonly ok: true; readonly output: string }
@@ -49,14 +50,19 @@ let loaded: Library | undefined;
 
 export class Nftables implements Disposable {
   readonly #library: Library;
+  readonly #netlink: NetlinkSocket;
   #context: bigint | undefined;
 
   /** @throws KernelError if libnftables or the kernel's nftables support is missing */
   constructor() {
     this.#library = loadLibrary();
-    assertNetfilterSocket();
+    // The library would end the process if it could not open such a socket.
+    this.#netlink = new NetlinkSocket(netlinkFamily.netfilter);
     const context = this.#library.newContext(0);
-    if (context === null) throw new KernelError("open nftables", "ENOMEM");
+    if (context === null) {
+      this.#netlink[Symbol.dispose]();
+      throw new KernelError("open nftables", "ENOMEM");
+    }
     this.#context = context;
     if (this.#library.bufferOutput(context) !== 0 || this.#library.bufferErrors(context) !== 0) {
       this[Symbol.dispose]();
@@ -88,8 +94,19 @@ export class Nftables implements Disposable {
     return this.#run(command, outputFlag.stateless | outputFlag.terse);
   }
 
+  /**
+   * The library would read all chains of all tables for this.
+   * @param table family and name: "inet baton"
+   */
+  hasTable(table: string): boolean {
+    const outcome = this.#netlink.tryRequest(nftMessage.getTable, 0, aboutTable(table), "list the kernel's tables");
+    if (outcome.ok || outcome.error.errno === "ENOENT") return outcome.ok;
+    throw new Error(`can't list the kernel's tables: ${refusal(outcome.error.message)}`, { cause: outcome.error });
+  }
+
   [Symbol.dispose](): void {
     if (this.#context === undefined) return;
+    this.#netlink[Symbol.dispose]();
     this.#library.freeContext(this.#context);
     this.#context = undefined;
   }
@@ -130,7 +147,7 @@ export class Nftables implements Disposable {
 
 function refusal(errors: string): string {
   const message = errors.trim().slice(0, maxMessageCharacters) || "nftables refused the commands without a reason";
-  if (!/Operation not permitted/.test(message)) return message;
+  if (!/Operation not permitted|EPERM/.test(message)) return message;
   if (isInUserNamespace()) return `${rewritingRefusal.cause}; ${rewritingRefusal.next}\n${message}`;
   return `${message}\nrun as root, or with the capability CAP_NET_ADMIN`;
 }
@@ -160,9 +177,4 @@ function bindLibrary(library: LibraryHandle): Library {
     output: library.func("const char *nft_ctx_get_output_buffer(void *context)"),
     errors: library.func("const char *nft_ctx_get_error_buffer(void *context)"),
   };
-}
-
-/** Throws if this socket can't be opened, because the library would end the process then. */
-function assertNetfilterSocket(): void {
-  new NetlinkSocket(netlinkFamily.netfilter)[Symbol.dispose]();
 }

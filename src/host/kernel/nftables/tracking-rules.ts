@@ -1,9 +1,9 @@
 /** Finds out what the rules of other programs on this host do with connection tracking. */
 import type { AddressFamily } from "../../../core/flow/address.ts";
 import { readKernelText } from "../../../runtime/kernel-text.ts";
-import { decodeAttributes, textAttribute } from "../netlink/attributes.ts";
+import { concatBytes, decodeAttributes, textAttribute } from "../netlink/attributes.ts";
 import type { NetlinkSocket } from "../netlink/netlink.ts";
-import { nftHeaderBytes, nftMessage } from "./nft-message.ts";
+import { nftHeaderBytes, nftMessage, tableField } from "./nft-message.ts";
 import type { RulesetMemo } from "./ruleset-memo.ts";
 
 export interface ForeignTracking {
@@ -23,7 +23,7 @@ interface ForeignRule {
 const tableFamilies: Readonly<Record<AddressFamily, readonly number[]>> = { 4: [1, 2], 6: [1, 10] };
 /** All zero: rules of every family. */
 const header = new Uint8Array(nftHeaderBytes);
-const ruleField = { table: 1, expressions: 4 } as const;
+const expressionsField = 4;
 /** Expressions of nftables, and matches and targets of iptables, all have their name in this attribute. */
 const nameField = 1;
 const encoded = (names: readonly string[]): Buffer[] =>
@@ -62,11 +62,17 @@ function readRules(socket: NetlinkSocket): ForeignTracking {
   return { needs: hasAny(rules, needing), exempts: hasAny(rules, exempting) };
 }
 
+/** Asks for one table at a time, because baton's own may have tens of thousands of rules. */
 function listForeignRules(socket: NetlinkSocket): ForeignRule[] {
-  return socket.dump(nftMessage.getRule, header, "list the rules of nftables").flatMap(({ payload }) => {
-    const rule = decodeAttributes(payload.subarray(header.length));
-    if (rule === undefined || rule.text(ruleField.table)?.startsWith("baton")) return [];
-    return [{ family: payload[0] ?? 0, expressions: Buffer.from(rule.bytes(ruleField.expressions) ?? []) }];
+  return socket.dump(nftMessage.getTable, header, "list the tables of nftables").flatMap(({ payload }) => {
+    const family = payload[0] ?? 0;
+    const name = decodeAttributes(payload.subarray(header.length))?.text(tableField);
+    if (name === undefined || name.startsWith("baton")) return [];
+    const request = concatBytes([Uint8Array.of(family, 0, 0, 0), textAttribute(tableField, name)]);
+    return socket.dump(nftMessage.getRule, request, "list the rules of nftables").map((rule) => {
+      const expressions = decodeAttributes(rule.payload.subarray(header.length))?.bytes(expressionsField);
+      return { family, expressions: Buffer.from(expressions ?? []) };
+    });
   });
 }
 

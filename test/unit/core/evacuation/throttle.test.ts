@@ -10,11 +10,11 @@ import {
 const quick = { preparing: 0, arming: 3_900, switching: 7_800, draining: 60_000 };
 
 test.each([
-  { draining: 49, slow: 49, phase: "arming", pauses: false },
-  { draining: 50, slow: 4, phase: "arming", pauses: false },
+  { draining: 249, slow: 249, phase: "arming", pauses: false },
+  { draining: 250, slow: 4, phase: "arming", pauses: false },
   { draining: 900, slow: 0, phase: "arming", pauses: false },
-  { draining: 50, slow: 5, phase: "arming", pauses: true },
-  { draining: 50, slow: 5, phase: "switching", pauses: true },
+  { draining: 250, slow: 5, phase: "arming", pauses: true },
+  { draining: 250, slow: 5, phase: "switching", pauses: true },
 ] as const)("$draining remaps drain, and the newest $slow began $phase late: pauses $pauses (V11)", (row) => {
   const started = Array.from({ length: row.draining }, (_, index) => ({ state: "draining", remap: `${index}` }));
   const moves = [...started, { state: "waiting" }];
