@@ -30,14 +30,12 @@ const clock: Clock = {
   },
 };
 const diag = openSockDiag();
-const open = owns.map((localAddress) => ({
-  own: localAddress,
-  sockets: listTcpSockets(diag, { localAddress }),
-  translated: [],
-}));
-const gone = open
-  .slice(0, 1)
-  .map((one) => ({ ...one, sockets: one.sockets.slice(0, 1).map((socket) => ({ ...socket, remotePort: 9 })) }));
-await sendKeepAlivesOf(owns, [...open, ...gone], { clock, signal: new AbortController().signal });
+const open = owns.map((localAddress) => [localAddress, listTcpSockets(diag, { localAddress })] as const);
+const gone = listTcpSockets(diag, { localAddress: own }).slice(0, 1).map((socket) => ({ ...socket, remotePort: 9 }));
+await sendKeepAlivesOf(
+  4,
+  [...open, [own, gone] as const].map(([address, sockets]) => [address, { sockets, translated: [] }] as const),
+  { clock, signal: new AbortController().signal },
+);
 const [, answers, resets] = counted();
 process.stdout.write(JSON.stringify({ pauses, answers, resets, tables: nft("list tables") }), () => process.exit(0));
