@@ -3,7 +3,7 @@ import { expect, it } from "vitest";
 import { Namespace } from "./namespace.ts";
 
 it.each([1, 200])(
-  "every client of %i addresses answers its keep-alive packet, at a bounded rate, and an ended connection gets no reset (X10)",
+  "with %i addresses, every client answers its keep-alive packet, at a bounded rate, and an ended connection gets no reset (X10)",
   (addresses) => {
     using namespace = new Namespace("keep-alives");
     const output = namespace.exec(

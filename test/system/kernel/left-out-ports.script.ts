@@ -22,7 +22,9 @@ for (const family of addressFamilies) {
   nftables.apply(renderUpdate(floatingTable(family), floatingRules(layout, family), noObjects));
   nftables.apply("flush ruleset");
   const { ip, daddr } = familyWords[family];
-  const rules = leftOut(layout.addresses, daddr, "dport").map((match) => `${match} tcp flags syn counter name n;`);
+  const rules = leftOut(layout.addresses, daddr, "dport", ["tcp"]).map(
+    (match) => `${match} tcp flags syn counter name n;`,
+  );
   nftables.apply(`table ${ip} t { counter n {}; chain c { type filter hook output priority 0; ${rules.join(" ")} }; }`);
   const selected = async (offset: number): Promise<number> => {
     for (const [index, { address }] of layout.addresses.entries())
