@@ -6,8 +6,8 @@ import { type ExitCode, exitCodes } from "./exit-code.ts";
 import { explainFailure, type Failure } from "./failure.ts";
 import type { Shell } from "./shell.ts";
 
-/** On a LAN, each new address waits for the answers to a probe. */
-const callsAtOnceMax = 16;
+/** On a LAN, new addresses share the limited rate of probes. With 16 calls, some missed their deadline. */
+const callsAtOnceMax = 6;
 
 export interface AddressCalls<T> {
   call(address: IpAddress): Promise<T>;

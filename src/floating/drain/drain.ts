@@ -21,8 +21,8 @@ const cuttingShare = 0.25;
 /** A listing may miss a socket while others close, so a cut of all lists again. */
 const finalListingsMax = 4;
 
-/** An agent that runs counts about twice a second. */
-const notingMs = { limit: 1_500, poll: 50 } as const;
+/** An agent that runs counts about twice a second, and less often with many addresses. */
+const notingMs = { limit: 1_500, perAddress: 20, poll: 50 } as const;
 
 interface Listing {
   readonly endedMs: number;
@@ -78,7 +78,7 @@ export class Drain implements Disposable {
       const moves = this.#history.moves();
       return this.#addresses.some(({ address }) => moves.findLast((move) => move.address === address)?.isWatched);
     };
-    const endMs = clock.monotonicMs() + notingMs.limit;
+    const endMs = clock.monotonicMs() + notingMs.limit + notingMs.perAddress * this.#addresses.length;
     while (isWatched() && clock.monotonicMs() < endMs) await clock.sleep(notingMs.poll, signal);
   }
 

@@ -2,7 +2,7 @@
 
 import { endCountsOf, noEnds, sumOfEnds } from "../../core/api/end-counts.ts";
 import type { EndCounts } from "../../core/api/remap.ts";
-import type { IpAddress } from "../../core/flow/address.ts";
+import { type AddressFamily, familyOf, type IpAddress } from "../../core/flow/address.ts";
 import type { EndWatch } from "../../host/connections/end-watch.ts";
 import type { Tally } from "../counting/tally.ts";
 import type { Observation } from "./moves.ts";
@@ -21,17 +21,21 @@ export class MoveEnds {
 
   /** Returns the new ends. The watch of an address ends with its last TCP connection, or when it returns. */
   collect(draining: Draining): Observation[] {
-    return [...this.#noted].flatMap(([address, noted]): Observation[] => {
-      const isWatched = (draining.get(address)?.tcp ?? 0) > 0;
-      const counts = this.#watch.read(address, !isWatched) ?? noted;
+    const families = new Set<AddressFamily>();
+    const over: IpAddress[] = [];
+    const observations = [...this.#noted].flatMap(([address, noted]): Observation[] => {
+      // A family's first address reads the kernel for the others too.
+      const counts = this.#watch.read(address, !families.has(familyOf(address))) ?? noted;
+      families.add(familyOf(address));
       const added = endCountsOf((kind) => counts[kind] - noted[kind]);
+      const isWatched = (draining.get(address)?.tcp ?? 0) > 0;
       this.#noted.set(address, counts);
-      if (!isWatched) {
-        this.#noted.delete(address);
-        this.#watch.forget(address);
-      }
+      if (!isWatched) over.push(address);
       return isWatched && sumOfEnds(added) === 0 ? [] : [{ kind: "ended", address, added, isWatched }];
     });
+    for (const address of over) this.#noted.delete(address);
+    if (over.length > 0) this.#watch.forget(...over);
+    return observations;
   }
 
   /** Begins to watch the addresses that have just left. */

@@ -68,26 +68,29 @@ export class EndWatch implements Disposable {
       const { source: peer, sourcePort: peerPort, destinationPort: port } = inbound;
       flows.push({ address, protocol: "tcp", peer, peerPort, port });
     }
-    if (flows.length > 0 && this.#ensureTable() && this.#change("add", address, flows)) watched.keys.push(...flows);
+    if (flows.length > 0 && this.#ensureTable() && this.#change("add", familyOf(address), flows))
+      watched.keys.push(...flows);
   }
 
   /**
    * Includes the resets of baton's own cuts. Undefined if no connection of the address is watched.
-   * @param isLast the counts must be those of now. Otherwise one reading of the kernel's counters serves each address once.
+   * @param mustBeFresh the counts must be those of now. Otherwise one reading of the kernel's counters serves each address once.
    */
-  read(address: IpAddress, isLast = true): EndCounts | undefined {
+  read(address: IpAddress, mustBeFresh = true): EndCounts | undefined {
     const watched = this.#watched.get(address);
     if (watched === undefined) return undefined;
-    const counts = this.#counts(address, isLast);
+    const counts = this.#counts(address, mustBeFresh);
     return endCountsOf((kind) => counts[kind] + watched.offsets[kind]);
   }
 
-  forget(address: IpAddress): void {
-    const watched = this.#watched.get(address);
-    this.#watched.delete(address);
-    if (watched === undefined || !this.#hasTable) return;
-    if (this.#watched.size > 0) this.#change("remove", address, watched.keys);
-    else this.#hasTable = !this.#succeeded(this.#tables?.replace(""));
+  forget(...addresses: readonly IpAddress[]): void {
+    const keys = addresses.flatMap((address) => this.#watched.get(address)?.keys ?? []);
+    const known = addresses.filter((address) => this.#watched.delete(address));
+    if (known.length === 0 || !this.#hasTable) return;
+    if (this.#watched.size === 0) this.#hasTable = !this.#succeeded(this.#tables?.replace(""));
+    else
+      for (const [family, flows] of Map.groupBy(keys, ({ address }) => familyOf(address)))
+        this.#change("remove", family, flows);
   }
 
   [Symbol.dispose](): void {
@@ -107,8 +110,8 @@ export class EndWatch implements Disposable {
     return this.#hasTable;
   }
 
-  #change(action: "add" | "remove", address: IpAddress, flows: readonly FlowKey[]): boolean {
-    const change = { action, set: endSet("open", familyOf(address)), flows };
+  #change(action: "add" | "remove", family: AddressFamily, flows: readonly FlowKey[]): boolean {
+    const change = { action, set: endSet("open", family), flows };
     return this.#succeeded(this.#tables?.changeSet(this.#table, change, flowKeys));
   }
 
