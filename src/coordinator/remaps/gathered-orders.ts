@@ -1,5 +1,5 @@
 /**
- * Decides when the agents of a host with many remaps get their next states (SPEC V32). Pure.
+ * Decides when the agents of a host with many remaps get their next states (SPEC V40). Pure.
  *
  * Each state costs an agent time that grows with its remaps. So the orders of one remap wait a moment for those of the remaps
  * that are one step behind it, and the agent carries them all out in one transaction.

@@ -196,7 +196,7 @@ export function concluded(record: EvacuationRecord, facts: ProgressFacts): Evacu
   return { ...record, moves, phase: phaseOf(moves), ...(uses[0] && { inUse: useText(uses[0]) }) };
 }
 
-/** The waiting moves whose turn has come. They begin in batches, so that they take their steps together (SPEC V32). */
+/** The waiting moves whose turn has come. They begin in batches, so that they take their steps together (SPEC V40). */
 export function dueMoves(record: Evacuation, facts: ProgressFacts): readonly EvacuationMove[] {
   if (record.phase !== "moving" || isThrottled(record, facts)) return [];
   const waiting = movesIn("waiting", record);
