@@ -207,8 +207,9 @@ export class Pair implements AsyncDisposable {
       entries.push({ address: place.at("inner", "floating"), peer: place.at("inner", other(host)) });
     if (scenario.init) await baton.init(place, entries, entries.length > 1 || has(scenario, "routed"));
     else await baton.add(place, entries, scenario.keep);
-    // With the default, `floating wait` would take two minutes.
-    const udpIdle = scenario.events.includes("wait") ? "udpIdleMs: 5000\n" : "";
+    // With the default, `floating wait` would take two minutes, and a planned drain would watch the UDP clients for 30 s.
+    const udpIdleMs = scenario.events.includes("wait") ? 5_000 : scenario.keep && 10_000;
+    const udpIdle = udpIdleMs ? `udpIdleMs: ${udpIdleMs}\n` : "";
     appendFileSync(place.file("baton/agent.yaml"), `${udpIdle}${textOf(scenario, "agent", place)}\n`);
   }
 

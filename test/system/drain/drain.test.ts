@@ -3,6 +3,7 @@ import { describe, expect } from "vitest";
 import { hasVariants, inSoak } from "../../support/variants.ts";
 import { eventually } from "../dual-lab.ts";
 import { Lan } from "../floating/lan.ts";
+import { configOf } from "../floating/readiness.ts";
 import { Routed } from "../floating/routed.ts";
 import type { Site } from "../floating/site.ts";
 import { Actor } from "../kernel/actor.ts";
@@ -44,7 +45,7 @@ function floating(site: Site, move: () => Promise<void>): Drained {
     count: async () => (await site.listed("lb1")).connectionsHere,
     async cutPorts(ports) {
       await using actor = await Actor.start<CutCalls>({ name: source }, "../drain/cut-ports.script.ts");
-      await actor.call("cut", site.address, ports);
+      await actor.call("cut", configOf(site, "lb1").stateDirectory, site.address, ports);
       expect(site.sh("lb1", "nft list tables")).not.toContain("baton_cut");
     },
     async cutAll() {
