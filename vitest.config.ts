@@ -21,6 +21,7 @@ const waiting = [
   "test/system/connections/floating-events.test.ts",
   "test/system/floating/floating-{changes,fast-path,handover,history,init,link-changes,moves,sessions,verdict}.test.ts",
   "test/system/history/stream-room.test.ts",
+  "test/system/keep-alive/*.test.ts",
   "test/system/peers/peer-faults.test.ts",
 ];
 

@@ -2,7 +2,7 @@
 
 import { HostDrain } from "../../../src/cluster/rpc/client/maintenance/host-drain.ts";
 import { counted } from "../../../src/core/api/units.ts";
-import { DrainNews } from "../../../src/core/maintenance/drain-news.ts";
+import { DrainNews, hookNotice } from "../../../src/core/maintenance/drain-news.ts";
 import { previewMoves } from "../evacuation/preview.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
@@ -19,7 +19,8 @@ export async function planDrain(instance: Instance): Promise<Alongside> {
   const { plan, facts, verdict } = await drain.plan().catch(explainOlderLeader(name, "drain"));
   const findings = await previewMoves(coordinators, plan.moves, plan.policy);
   const { leaving = 0, staying = 0 } = facts.shards ?? {};
-  const meanwhile = verdict.notices;
+  // The wait reports the hook of an earlier command.
+  const meanwhile = verdict.notices.filter((notice) => !hookNotice(facts).includes(notice));
   if (options.json && options.dryRun)
     shell.terminal.json({ dryRun: true, ...planJson(plan, findings), shards: leaving + staying, meanwhile });
   else {
