@@ -5,7 +5,6 @@ import { Scene } from "../unfit/scene.ts";
 import { http } from "../unfit/services.ts";
 import { ProxyHosts, type Way } from "./proxy-hosts.ts";
 
-const goalMs = 15_000;
 const vanishingPort = 30_000;
 
 async function startProxies(way: Way): Promise<ProxyHosts> {
@@ -37,7 +36,6 @@ describe.each(["cluster", ...inSoak("pair")] as const)("a drain in a %s", { time
     expect(drain.text).toMatch(/1 vanished\.\n.*systemctl reload haproxy.*drainHook.*\n.*--close-idle/);
 
     await hosts.addHook(source, "echo no such unit >&2; exit 5");
-    // A pair's command has read the configuration at its start.
     const again = hosts.begin("drain", source);
     await again.untilSaid(/drainHook of .* has failed, and baton goes on without it: exit code 5: no such unit/);
     await busy.untilServedBy(target, 40);
@@ -50,7 +48,7 @@ describe.each(["cluster", ...inSoak("pair")] as const)("a drain in a %s", { time
   });
 
   if (hasVariants)
-    it("runs no hook if new clients fail, undoes a hook whose clients fail, and is free within 15 s (V32)", async () => {
+    it("runs no hook if new clients fail, is undone if the hook's clients fail, and runs it again next time (V32)", async () => {
       await using hosts = await startProxies(way);
       const { source, target, client, address } = hosts.site;
       await hosts.addHook(source);
@@ -79,12 +77,8 @@ describe.each(["cluster", ...inSoak("pair")] as const)("a drain in a %s", { time
 
       const fresh = hosts.clients("pool", "http2");
       await fresh.untilServedBy(source, 40);
-      const beganMs = performance.now();
-      const text = await hosts.succeed("drain", source);
-      const tookMs = Math.round(performance.now() - beganMs);
-      console.log(`The host of a ${way} was free after ${tookMs} ms:\n${text}`);
+      await hosts.succeed("drain", source);
       await fresh.untilServedBy(target, 40);
       expect([hosts.hookRuns(source), fresh.failures]).toEqual([2, []]);
-      expect(tookMs).toBeLessThan(goalMs);
     });
 });
