@@ -1,7 +1,9 @@
 /** Runs the suite of drains for a remap and for floating addresses. */
 import { describe, expect } from "vitest";
 import { hasVariants, inSoak } from "../../support/variants.ts";
+import { eventually } from "../dual-lab.ts";
 import { Lan } from "../floating/lan.ts";
+import { configOf } from "../floating/readiness.ts";
 import { Routed } from "../floating/routed.ts";
 import type { Site } from "../floating/site.ts";
 import { Actor } from "../kernel/actor.ts";
@@ -21,7 +23,7 @@ describe("the drain of a remap", () =>
         ({ id } = await fixture.remap("vm-b", "draining"));
       },
       count: async () => (await fixture.show(id)).flows.remaining,
-      interrupted: async () => (await fixture.show(id)).flows.interrupted,
+      ended: async () => (await fixture.show(id)).flows.ended,
       async cutPorts(ports) {
         const options = ports.flatMap((port) => ["--port", `tcp/${port}`]);
         expect(await fixture.baton("remaps", "cut", id, "--yes", ...options)).toMatchObject({ code: 0 });
@@ -43,7 +45,7 @@ function floating(site: Site, move: () => Promise<void>): Drained {
     count: async () => (await site.listed("lb1")).connectionsHere,
     async cutPorts(ports) {
       await using actor = await Actor.start<CutCalls>({ name: source }, "../drain/cut-ports.script.ts");
-      await actor.call("cut", site.address, ports);
+      await actor.call("cut", configOf(site, "lb1").stateDirectory, site.address, ports);
       expect(site.sh("lb1", "nft list tables")).not.toContain("baton_cut");
     },
     async cutAll() {
@@ -62,17 +64,20 @@ function floating(site: Site, move: () => Promise<void>): Drained {
   };
 }
 
-describe.each([...inSoak([4, "runs"]), [6, "has died"]] as const)(
+describe.each([[4, "runs"], ...inSoak([6, "runs"]), [6, "has died"]] as const)(
   "the drain of a floating IPv%i address whose agent %s",
   (family, agent) =>
     drainSuite(async (resources) => {
       const lan = resources.use(new Lan(family));
       lan.move("lb1");
       await lan.install();
-      return floating(lan, async () => {
+      const ended = async () => JSON.parse((await lan.floating("lb1", "history", "--json")).stdout).at(-1)?.ended;
+      const drained = floating(lan, async () => {
         lan.move("lb2");
         if (agent === "has died") await lan.kill("agent-lb1", "SIGKILL");
+        else await eventually(async () => (await ended()) !== undefined, true);
       });
+      return agent === "runs" ? { ...drained, ended } : drained;
     }),
 );
 
