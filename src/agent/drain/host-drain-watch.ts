@@ -1,6 +1,6 @@
 /** The agent's part in the drain of its whole host: it runs the hook, and reports who holds the connections that stay. */
 import { isDeepStrictEqual } from "node:util";
-import type { DrainStatus } from "../../core/api/drain-status.ts";
+import type { DrainStatus } from "../../core/api/drain.ts";
 import type { Side } from "../../core/maintenance/drain-hook.ts";
 import type { AgentState } from "../../core/node/state.ts";
 import type { DrainReport, FlowSummaryReport, NodeStatus } from "../../core/node/status.ts";
@@ -76,7 +76,7 @@ export class HostDrainWatch implements AgentPart, Disposable {
       ...served,
       remaining: open.get(served.address) ?? 0,
       ports: ports.get(served.address) ?? [],
-      mayAsk: true,
+      mayAsk: () => true,
     }));
   }
 }

@@ -7,7 +7,7 @@ import type { LastMove } from "../placement/assignment.ts";
 import type { HostingReadiness } from "../placement/candidate.ts";
 import type { ReplicaPhase } from "../placement/replica-phase.ts";
 import type { Cause, TroubleLists } from "./cause.ts";
-import type { DrainStatus } from "./drain-status.ts";
+import type { DrainStatus } from "./drain.ts";
 import type { AddressEdge } from "./edge.ts";
 import type { ClientEvidence } from "./maintenance.ts";
 import type { AddressUpdate } from "./requests.ts";

@@ -1,5 +1,5 @@
 /** Tells the busy clients of a draining host from the idle and the vanished ones, by successive samples of their connections. */
-import type { Activity } from "../api/drain-status.ts";
+import type { Activity } from "../api/drain.ts";
 import { type EntryTimeouts, isOverdue, type TranslatedEntry } from "../flow/progress.ts";
 import { type SocketProgress, unreadDataOf } from "../flow/signs.ts";
 

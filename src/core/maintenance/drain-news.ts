@@ -1,5 +1,5 @@
 /** What a drain tells the operator while it waits: how its hook has ended, who holds the connections, and what to do (SPEC V33). */
-import { activities, type DrainHookReport, type DrainStatus, type HeldConnections } from "../api/drain-status.ts";
+import { activities, type DrainHookReport, type DrainStatus, type HeldConnections } from "../api/drain.ts";
 import { counted, formatCount } from "../api/units.ts";
 import { partsOfPort } from "../flow/port.ts";
 import type { HostFacts } from "./facts.ts";

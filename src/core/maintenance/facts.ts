@@ -1,5 +1,5 @@
 /** What the verdicts know about a host of a pair or a cluster. An absent fact is no reason against the host. */
-import type { DrainStatus } from "../api/drain-status.ts";
+import type { DrainStatus } from "../api/drain.ts";
 import type { ClientEvidence } from "../api/maintenance.ts";
 import type { Use } from "../api/use.ts";
 

@@ -5,8 +5,7 @@
 
 import type { TroubleLists } from "../api/cause.ts";
 import type { CheckResult } from "../api/check.ts";
-import type { FlowGroups, SideCounts } from "../api/drain.ts";
-import type { DrainStatus } from "../api/drain-status.ts";
+import type { DrainStatus, FlowGroups, SideCounts } from "../api/drain.ts";
 import type { ErrorCode } from "../api/error.ts";
 import type { ChannelKind } from "../api/policy.ts";
 import type { Unreached } from "../api/reach.ts";

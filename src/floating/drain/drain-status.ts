@@ -1,5 +1,5 @@
 /** Orders the agent's hook during the drain of floating addresses, and finds out who holds the connections that stay. */
-import type { DrainStatus } from "../../core/api/drain-status.ts";
+import type { DrainStatus } from "../../core/api/drain.ts";
 import type { ClientEvidence } from "../../core/api/maintenance.ts";
 import { isHookDue } from "../../core/maintenance/drain-hook.ts";
 import { type DrainingAddress, HeldConnectionsWatch } from "../../host/connections/held-connections.ts";
@@ -62,7 +62,7 @@ export class DrainStatusWatch implements Disposable {
     const { address } = entry;
     const { tcp = 0, udp = 0, groups } = progress?.draining.get(address) ?? {};
     if (groups === undefined || tcp + udp === 0) return [];
-    const mayAsk = handingHolders(entry, this.#kernelReader).length > 0;
+    const mayAsk = (): boolean => handingHolders(entry, this.#kernelReader).length > 0;
     const isKept = followedPorts(entry, "tcp");
     return [{ address, private: address, generation: 0n, remaining: tcp + udp, ports: groups.ports, isKept, mayAsk }];
   }

@@ -1,6 +1,6 @@
 /** Finds out who holds the connections of a draining host when their number does not fall, in pairs and in clusters. */
 import type { DrainSample, FlowGroup } from "../../core/api/drain.ts";
-import { type Activity, type DrainStatus, heldPortsMax } from "../../core/api/drain-status.ts";
+import { type Activity, type DrainStatus, heldPortsMax } from "../../core/api/drain.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import { type Port, parsePort, partsOfPort } from "../../core/flow/port.ts";
 import { activityOfEntry, SocketActivity } from "../../core/maintenance/activity.ts";
@@ -22,7 +22,7 @@ export interface DrainingAddress extends ServedAddress {
   /** Whether the drain waits for connections at this TCP port. Default: at all. */
   readonly isKept?: (port: number) => boolean;
   /** False: the answer to a keep-alive packet might not come back, or might be reset. */
-  readonly mayAsk: boolean;
+  readonly mayAsk: () => boolean;
 }
 
 type Held = Pick<DrainStatus, "held" | "isSample">;
@@ -105,7 +105,7 @@ export class HeldConnectionsWatch implements Disposable {
     const from = [own, flowScopeOf(address), context.signal] as const;
     const sockets = (await sampleSockets(...from)).filter((socket) => !hasEnded(socket) && isKept(socket.localPort));
     const activity = this.#activities.get(address.address) ?? new SocketActivity();
-    const { judged, toAsk } = activity.note(sockets, mayAsk, this.#clock.monotonicMs());
+    const { judged, toAsk } = activity.note(sockets, mayAsk(), this.#clock.monotonicMs());
     if (toAsk.length > 0) questions.push(() => sendKeepAlives(own, { sockets: toAsk, translated: [] }, context));
     const datagrams = address.ports.flatMap(({ name, flows: count }): Finding[] => {
       const port = parsePort(name);

@@ -6,7 +6,7 @@
  */
 import { join } from "node:path";
 import { z } from "zod";
-import { type DrainHookReport, drainHookStates } from "../../core/api/drain-status.ts";
+import { type DrainHookReport, drainHookStates } from "../../core/api/drain.ts";
 import { ordersToFollow, type Side } from "../../core/maintenance/drain-hook.ts";
 import { readBootFile, writeBootFile } from "../../runtime/boot-file.ts";
 import type { Logger } from "../../runtime/log.ts";

@@ -1,5 +1,6 @@
 /** Converts the addresses, instances and gateways of InventoryService to and from protobuf messages. */
 
+import { type DrainStatus, drainHookStates, heldPortsMax } from "../../../core/api/drain.ts";
 import type { AddressEdge } from "../../../core/api/edge.ts";
 import { clientOutcomes } from "../../../core/api/maintenance.ts";
 import { type AddressUpdate, standbysMax } from "../../../core/api/requests.ts";
@@ -9,6 +10,7 @@ import { portsPerAddressMax } from "../../../core/flow/port.ts";
 import type {
   AddressEdge as AddressEdgeMessage,
   Address as AddressMessage,
+  DrainStatus as DrainStatusMessage,
   FloatingAddress as FloatingAddressMessage,
   Gateway as GatewayMessage,
   Instance as InstanceMessage,
@@ -17,7 +19,6 @@ import type {
 import { addressesMax, addressesPerDeviceMax, nodesMax } from "../limits.ts";
 import { heldBackToProto, readHeldBack, readTroubles, troublesToProto } from "./cause-codec.ts";
 import { checksToProto, checkTextsOf, readChecks } from "./check-codec.ts";
-import { drainStatusToProto, readDrainStatus } from "./drain-status-codec.ts";
 import { decode, readAddress, readCount, readId, readList, readName, readText } from "./fields.ts";
 import { readServicePort } from "./port-codec.ts";
 import { readRemarks } from "./remap-codec.ts";
@@ -199,4 +200,23 @@ export function gatewayFromProto(message: GatewayMessage): Result<GatewayView, s
 
 function readLastSeen(ms: bigint): { readonly lastSeenMs?: number } {
   return ms === 0n ? {} : { lastSeenMs: readCount("last_seen_ms", ms) };
+}
+
+export function drainStatusToProto({ hook, held, isSample }: DrainStatus): DrainStatusMessage {
+  return { hook: hook.state, hookMessage: hook.message, held: [...held], isSample };
+}
+
+export function readDrainStatus({ hook, hookMessage, held, isSample }: DrainStatusMessage): DrainStatus {
+  return {
+    hook: {
+      state: drainHookStates.find((known) => known === hook) ?? "waiting",
+      message: readText("drain_status.hook_message", hookMessage),
+    },
+    held: readList("drain_status.held", held, heldPortsMax, ({ port, program, busy, idle, vanished }, field) => ({
+      port: readServicePort(port, `${field}.port`),
+      program: readText(`${field}.program`, program),
+      ...{ busy, idle, vanished },
+    })),
+    isSample,
+  };
 }

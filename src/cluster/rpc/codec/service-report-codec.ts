@@ -7,8 +7,8 @@ import { addressesMax, nodesMax, requestsMax } from "../limits.ts";
 import { readCheckResult } from "./check-codec.ts";
 import { claimReportToProto, readClaimReport } from "./claim-codec.ts";
 import { groupsToProto, readGroups, readSide, sideToProto } from "./drain-codec.ts";
-import { drainStatusToProto, readDrainStatus } from "./drain-status-codec.ts";
 import { readAddress, readList, readPresent, readText } from "./fields.ts";
+import { drainStatusToProto, readDrainStatus } from "./inventory-codec.ts";
 import { readServicePort } from "./port-codec.ts";
 import { readUnreached } from "./reach-codec.ts";
 

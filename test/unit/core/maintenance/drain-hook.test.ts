@@ -1,6 +1,6 @@
 /** When a draining host runs its hook, and what the drain says about the connections that stay. */
 import { describe, expect, it } from "vitest";
-import type { DrainStatus } from "../../../../src/core/api/drain-status.ts";
+import type { DrainStatus } from "../../../../src/core/api/drain.ts";
 import { activityOfEntry, SocketActivity } from "../../../../src/core/maintenance/activity.ts";
 import { isHookDue, ordersToFollow, type Side } from "../../../../src/core/maintenance/drain-hook.ts";
 import { DrainNews } from "../../../../src/core/maintenance/drain-news.ts";

@@ -1,5 +1,5 @@
 /** The steps that a drain and a resume share. They wait and act; src/core/maintenance decides. */
-import type { DrainStatus } from "../../../../core/api/drain-status.ts";
+import type { DrainStatus } from "../../../../core/api/drain.ts";
 import type { ErrorCode } from "../../../../core/api/error.ts";
 import {
   type DrainRequest,
