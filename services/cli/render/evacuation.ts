@@ -7,14 +7,19 @@ import { withOptionNames } from "../../../src/core/api/option-names.ts";
 import type { Remap, RemapPhase } from "../../../src/core/api/remap.ts";
 import { endNote } from "../../../src/core/api/report.ts";
 import { counted, formatCount } from "../../../src/core/api/units.ts";
+import {
+  areMany,
+  type ManyProgress,
+  namedMax,
+  progressText,
+  shortList,
+  subjectOf,
+} from "../../../src/core/maintenance/many-addresses.ts";
 import type { Progress } from "../evacuation/follow.ts";
 import type { PlanFindings } from "../evacuation/preview.ts";
 import { errorJson, labelled, phasePiece, refusalLines, warningLines } from "./remap.ts";
 import { table } from "./table.ts";
 import { type Line, paint } from "./text.ts";
-
-/** Addresses that are shown by name, so that a live view fits a terminal. */
-const shownMax = 10;
 
 export function planJson(
   { source, moves, underWay, emptied }: EvacuationPlan,
@@ -42,11 +47,16 @@ export function planLines(
       paint(source, "bold"),
       `  ${formatCount(moves.length)} ${moves.length === 1 ? "address" : "addresses"} to ${undo ? "bring back" : "move"}`,
     ],
-    ...[...byTarget].map(([target, addresses]) => labelled(`to ${target}`, listed(addresses))),
-    ...(underWay.length === 0 ? [] : [labelled("under way", listed(underWay.map(({ address }) => address)))]),
+    ...[...byTarget].map(([target, addresses]) => labelled(`to ${target}`, shortList(addresses))),
+    ...(underWay.length === 0 ? [] : [labelled("under way", shortList(underWay.map(({ address }) => address)))]),
     ...(emptied.length === 0 || moves.length === 0
       ? []
-      : [labelled("emptied", `${listed(emptied)}: used only if no other instance has room and servers, or with --to`)]),
+      : [
+          labelled(
+            "emptied",
+            `${shortList(emptied)}: used only if no other instance has room and servers, or with --to`,
+          ),
+        ]),
     ...(shards === undefined ? [] : [labelled("shards", shards)]),
     ...warningLines(findings.warnings),
     ...refusalLines(findings.refusals),
@@ -64,10 +74,10 @@ export function moveSentences(
       const verb = `${own.length === 1 ? "moves" : "move"}${undo ? " back" : ""}`;
       const open = own.reduce((sum, { address }) => sum + (connections?.get(address) ?? Number.NaN), 0);
       const kept = open > 0 ? ` ${counted(open, "open connection")} will finish at ${source}.` : "";
-      return `${listed(own.map(({ address }) => address))} ${verb} to ${target}.${kept}`;
+      return `${subjectOf(own.map(({ address }) => address))} ${verb} to ${target}.${kept}`;
     },
   );
-  const earlier = listed(underWay.map(({ address }) => address));
+  const earlier = shortList(underWay.map(({ address }) => address));
   if (earlier !== "") sentences.push(`${source} still serves connections from before the last move of ${earlier}.`);
   return sentences.length > 0
     ? sentences
@@ -79,13 +89,24 @@ export function connectionsLeftText({ phase, flows, flowsUnknown }: Remap): stri
   return phase !== "draining" || flowsUnknown ? "" : `${counted(flows.remaining, "connection")} left`;
 }
 
-function listed(addresses: readonly string[]): string {
-  const more = addresses.length > shownMax ? ` and ${addresses.length - shownMax} more` : "";
-  return `${addresses.slice(0, shownMax).join(" ")}${more}`;
+export function sumOfProgress(all: readonly Progress[]): ManyProgress {
+  const remaps = all.flatMap((one) => (one.kind === "moving" ? one.remap : []));
+  const gone = all.filter(({ kind }) => kind === "gone").length;
+  const moved = remaps.filter(
+    ({ phase, returned }) => !beforeDrain.has(phase) && !isAborted(phase) && returned === undefined,
+  );
+  const failed = remaps.filter(({ phase, returned }) => isAborted(phase) || returned !== undefined);
+  return {
+    all: all.length,
+    moved: moved.length + gone,
+    drained: moved.filter(({ phase }) => phase === "completed").length + gone,
+    failed: failed.length + all.filter(({ kind }) => kind === "refused").length,
+    connections: moved.reduce((sum, { phase, flows }) => sum + (phase === "draining" ? flows.remaining : 0), 0),
+  };
 }
 
-/** One view of all addresses. */
-export function progressLines(source: string, all: readonly Progress[]): Line[] {
+/** One view of all addresses. With `sumsUp`, it names only the exceptions and the last few. */
+export function progressLines(source: string, all: readonly Progress[], sumsUp = false): Line[] {
   const remaps = all.flatMap((one) => (one.kind === "moving" ? one.remap : []));
   const count = (holds: (phase: RemapPhase) => boolean): number =>
     remaps.filter(({ phase, returned }) => holds(phase) && returned === undefined).length;
@@ -100,21 +121,23 @@ export function progressLines(source: string, all: readonly Progress[]): Line[] 
   ] as const;
   const text = figures.filter(([number]) => number > 0).map(([number, what]) => `${formatCount(number)} ${what}`);
   const active = all.flatMap((one) => (one.kind === "moving" && beforeDrain.has(one.remap.phase) ? [one] : []));
+  const draining = remaps.filter((remap) => connectionsLeftText(remap) !== "");
+  const namesAll = !sumsUp || !areMany({ length: all.length - sumOfProgress(all).drained });
+  const sum = sumsUp ? progressText(sumOfProgress(all)) : `${text.join(", ")} of ${formatCount(all.length)}`;
   return [
-    [paint(source, "bold"), `  ${text.join(", ")} of ${formatCount(all.length)}`],
-    ...active
-      .slice(0, shownMax)
-      .map(({ move, remap }) => labelled(move.address, [`→ ${move.target}  `, phasePiece(remap)])),
-    ...remaps
-      .filter((remap) => connectionsLeftText(remap) !== "")
-      .slice(0, shownMax)
-      .map((remap) => labelled(remap.address, `→ ${remap.target}  ${connectionsLeftText(remap)}`)),
-    ...failed.slice(0, shownMax).map((one) => labelled(one.move.address, paint(whyFailed(one), "red"))),
+    [paint(source, "bold"), `  ${sum}`],
+    ...(namesAll ? active.slice(0, namedMax) : []).map(({ move, remap }) =>
+      labelled(move.address, [`→ ${move.target}  `, phasePiece(remap)]),
+    ),
+    ...(namesAll ? draining.slice(0, namedMax) : []).map((remap) =>
+      labelled(remap.address, `→ ${remap.target}  ${connectionsLeftText(remap)}`),
+    ),
+    ...failed.slice(0, namedMax).map((one) => labelled(one.move.address, paint(whyFailed(one), "red"))),
     ...remaps
       .filter((remap) => endNote(remap) !== "")
-      .slice(0, shownMax)
+      .slice(0, namedMax)
       .map((remap) => labelled(remap.address, [phasePiece(remap), endNote(remap)])),
-    ...warningLines([...new Set(remaps.flatMap(({ warnings = [] }) => warnings))].slice(0, shownMax)),
+    ...warningLines([...new Set(remaps.flatMap(({ warnings = [] }) => warnings))].slice(0, namedMax)),
   ];
 }
 
