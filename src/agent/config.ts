@@ -1,7 +1,9 @@
 /** Configuration of an agent. */
+
 import { join } from "node:path";
 import { z } from "zod";
 import { defaultBufferedMax } from "../cluster/bus/flow-publisher.ts";
+import { addressesPerDeviceMax } from "../cluster/rpc/limits.ts";
 import { quietClientMs } from "../core/api/udp-policy.ts";
 import { defaultProbesPerSecond } from "../core/failover/packet-budget.ts";
 import { defaultFlushLimits } from "../core/flow/flush-window.ts";
@@ -26,7 +28,7 @@ const settings = z.strictObject({
   /** Name of the instance, unique in the cluster. */
   name: nameField,
   coordinators: z.array(endpointField).min(1).max(16),
-  trackers: z.array(endpointField).min(1).max(64),
+  trackers: z.array(endpointField).min(1).max(addressesPerDeviceMax),
   nats: natsField,
   /** Addresses of this host to which public addresses may be mapped, in order of preference. */
   privateAddresses: z.array(addressField).min(1).max(64),

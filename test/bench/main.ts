@@ -1,6 +1,7 @@
 /** `npm run bench -- NAME [--json]`: benchmarks on this machine. */
 
 import { parseArgs } from "node:util";
+import { addressesDefaults, addressesTable, benchAddresses } from "./addresses.ts";
 import { alternativesDefaults, alternativesTable, benchAlternatives } from "./alternatives.ts";
 import { armDefaults, armTable, benchArm } from "./arm.ts";
 import { atRestDefaults, atRestTable, benchAtRest } from "./at-rest.ts";
@@ -87,6 +88,8 @@ const usage = `usage: npm run bench -- NAME [--json] [OPTIONS]
              --rounds ${switchDefaults.rounds}
   lan-remap  time of a remap between healthy hosts on a LAN, beside another checkout
              --rounds ${lanRemapDefaults.rounds}  --peer FOLDER
+  addresses  a host gives many addresses to another: keepalived alone, a pair and a cluster
+             --count ${addressesDefaults.counts.join("|")} (one size)  --only ${addressesDefaults.ways.join("|")}
   drain    time of baton drain between healthy hosts of a pair and of a cluster, beside another checkout
              --rounds ${drainDefaults.rounds}  --peer FOLDER
   owners   time of a fresh look-up of an owner; remaps and processor time during a flood of them
@@ -356,6 +359,18 @@ const measurements: Readonly<
       };
     },
   },
+  addresses: {
+    options: ["count", "only"],
+    of: ({ count, only }) => {
+      const counts = count === undefined ? addressesDefaults.counts : [Math.trunc(within(count, 1, 1_000))];
+      const ways = addressesDefaults.ways.filter((way) => way === (only ?? way));
+      if (ways.length === 0) throw new RangeError(`${only} is no way to move addresses`);
+      return async (surroundings) => {
+        const result = await benchAddresses({ counts, ways, ...surroundings });
+        return { result, table: addressesTable(result) };
+      };
+    },
+  },
   drain: {
     options: ["rounds", "peer"],
     of: ({ peer, ...values }) => {
@@ -405,6 +420,7 @@ function readArguments(): { json: boolean; measure: Measurement } | undefined {
         mappings: option,
         agents: option,
         addresses: option,
+        count: option,
         coordinators: option,
         nats: option,
         finished: option,

@@ -31,7 +31,9 @@ const clock: Clock = {
 };
 const diag = openSockDiag();
 const open = owns.map((localAddress) => [localAddress, listTcpSockets(diag, { localAddress })] as const);
-const gone = listTcpSockets(diag, { localAddress: own }).slice(0, 1).map((socket) => ({ ...socket, remotePort: 9 }));
+const gone = listTcpSockets(diag, { localAddress: own })
+  .slice(0, 1)
+  .map((socket) => ({ ...socket, remotePort: 9 }));
 await sendKeepAlivesOf(
   4,
   [...open, [own, gone] as const].map(([address, sockets]) => [address, { sockets, translated: [] }] as const),

@@ -2,14 +2,15 @@
  * Counts the chains and rules that common packets pass in a lab, because their number decides what baton costs. `vitest run
  * --update` writes the golden file. Before you accept a higher count, measure it with `npm run bench -- follow`.
  */
+
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import type { RemapJson } from "../../../services/lab/demo/baton.ts";
 import { serviceOf } from "../../../services/lab/lab.ts";
 import { startService, stopService } from "../../../services/lab/services.ts";
-import { defaultPort } from "../../bench/cost/loads.ts";
 import { addressesOf, LabFixture, until } from "../lab-fixture.ts";
-import { tracerTable, type Visit } from "../rule-counts/trace.ts";
+import type { Visit } from "../rule-counts/trace.ts";
 import type { Exchange, TracerCalls } from "../rule-counts/tracer.script.ts";
+import { tracerTables } from "../rule-counts/tracer-tables.ts";
 import { Actor } from "./actor.ts";
 
 const families = ["ipv4", "ipv6"] as const;
@@ -73,18 +74,6 @@ describe("the chains and rules that a packet passes", () => {
     await expect(sections.join("\n")).toMatchFileSnapshot("../rule-counts/counts.txt");
   });
 });
-
-/** Traces the test's segments with data or SYN, and its datagrams, from before all other chains. */
-function tracerTables(devices: readonly string[]): string {
-  const ports = `{ ${defaultPort}, ${defaultPort + 1} }`;
-  const rules = ["sport", "dport"]
-    .flatMap((port) => [`tcp ${port} ${ports} tcp flags & (syn | psh) != 0`, `udp ${port} ${ports}`])
-    .map((match) => `${match} meta nftrace set 1;`);
-  const chain = (name: string, hook: string): string =>
-    `chain ${name} { type filter hook ${hook} priority -10000; ${rules.join(" ")} };`;
-  const arriving = devices.map((device) => chain(`from_${device}`, `ingress device ${device}`));
-  return `table netdev ${tracerTable} { ${arriving.join(" ")} }; table inet ${tracerTable} { ${chain("sent", "output")} }`;
-}
 
 async function open(server: Server): Promise<void> {
   for (const family of families)

@@ -53,18 +53,13 @@ describe.each(Object.entries(hosts))("on a host %s", (_, traits) => {
 
 describe("a change of one address (D47)", () => {
   const draining = multiplied(states.targetDraining, 60, true);
-  const armed = multiplied(states.targetArmed, 60, true).state;
-  const changed = {
-    ...draining.state,
-    addresses: draining.state.addresses.with(7, armed.addresses[7] ?? expect.fail()),
-  };
+  const resetting = multiplied(optionStates.targetThatResets, 60, true).state.addresses[7] ?? expect.fail();
+  const changed = { ...draining.state, addresses: draining.state.addresses.with(7, resetting) };
 
   test("rewrites only chains of that address, and no hook", () => {
     const { objects } = renderAgentRuleset(draining.state, draining.host, noObjects);
     const { text } = renderAgentRuleset(changed, draining.host, objects);
-    const flushed = text.match(/(?<=^flush chain inet baton ).*/gm);
-    expect(flushed).toContain("udp_unknown_203_0_7_10");
-    expect(flushed?.filter((name) => !name.endsWith("203_0_7_10"))).toEqual([]);
+    expect(text.match(/(?<=^flush chain inet baton ).*/gm)).toEqual(["unknown_203_0_7_10"]);
   });
 
   test("renders only that address again, and gives the same rules as a fresh rendering", () => {

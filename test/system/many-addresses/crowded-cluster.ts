@@ -1,0 +1,95 @@
+/** A cluster whose instance vm-a has many addresses, on a LAN or behind a gateway. */
+import { readFileSync, writeFileSync } from "node:fs";
+import { parse, stringify } from "yaml";
+import type { Client } from "../../../services/lab/traffic/driver.ts";
+import { until } from "../../support/until.ts";
+import { OperatedLab, withinMs } from "../operated-lab.ts";
+
+/** The lab's own subnet is too small. */
+const subnet = "10.78.0.0/22";
+/** Each call on a LAN waits a second for another host that has the address. */
+const addedAtOnce = 50;
+const instances = ["vm-a", "vm-b"] as const;
+
+export const numbered = (index: number, from = 0): string =>
+  `10.78.${from + Math.floor(index / 250)}.${1 + (index % 250)}`;
+
+export interface CrowdedCluster extends AsyncDisposable {
+  readonly lab: OperatedLab;
+  /** The first is the lab's own. */
+  readonly addresses: readonly string[];
+}
+
+export async function startCrowdedCluster(
+  edge: "lan" | "gateways",
+  count: number,
+  environment = {},
+): Promise<CrowdedCluster> {
+  await using resources = new AsyncDisposableStack();
+  const lab = resources.use(await OperatedLab.start("manyaddr", { edge }, environment));
+  const indexes = Array.from({ length: count - 1 }, (_, index) => index);
+  const added =
+    edge === "lan" ? indexes.map((index) => numbered(index)) : indexes.map((index) => `203.0.113.${20 + index}`);
+  if (edge === "lan") await widenLan(lab);
+  else await addPrivateAddresses(lab, indexes);
+  const add = (address: string) => lab.calls.addAddress(address, "vm-a", undefined, edge === "lan" ? { edge } : {});
+  for (let at = 0; at < added.length; at += addedAtOnce) await Promise.all(added.slice(at, at + addedAtOnce).map(add));
+  const addresses = [lab.address, ...added];
+  await untilServedBy("vm-a", lab.fixture.client(), addresses.slice(-1));
+  const owned = resources.move();
+  return { lab, addresses, [Symbol.asyncDispose]: () => owned.disposeAsync() };
+}
+
+async function widenLan(lab: OperatedLab): Promise<void> {
+  // With the default budget, adding 1,000 addresses would take over six minutes.
+  await lab.configure("vm-a", "probesPerSecond: 250");
+  await lab.fixture.exec("router1", "ip", "route", "add", subnet, "dev", "eth1");
+}
+
+async function addPrivateAddresses(lab: OperatedLab, indexes: readonly number[]): Promise<void> {
+  const extend = async (service: string, host: string, setting: string, values: readonly string[]): Promise<void> => {
+    const file = lab.fixture.lab.directory.config(service);
+    const config = parse(readFileSync(file, "utf8"));
+    writeFileSync(file, stringify({ ...config, [setting]: [...config[setting], ...values] }));
+    await lab.restart(host);
+  };
+  await lab.fixture.exec("gw1", "ip", "route", "add", subnet, "dev", "eth1");
+  for (const { name, host, kind } of lab.fixture.lab.plan.services)
+    if (kind === "coordinator") await extend(name, host, "fabric", [subnet]);
+  for (const [at, host] of instances.entries()) {
+    const own = indexes.map((index) => numbered(index, 2 * at));
+    await lab.fixture.exec(host, "sh", "-ec", own.map((address) => `ip address add ${address}/22 dev eth0`).join("\n"));
+    await extend(`agent-${host}`, host, "privateAddresses", own);
+    await lab.connected(host);
+  }
+}
+
+let groups = 0;
+
+/** Waits until a new connection to each address reaches this server. */
+export async function untilServedBy(server: string, client: Client, addresses: readonly string[]): Promise<void> {
+  for (const to of addresses)
+    await until(`${server} to serve ${to}`, withinMs, async () => {
+      const group = `probe ${++groups}`;
+      const [summary] = await client.open({ group, kind: "echo", to, count: 1 });
+      await client.close(group);
+      await client.forget(group);
+      return summary?.servers[server] === 1;
+    });
+}
+
+/** Opens one connection to each address. Returns a function that lists the addresses whose connection this server has lost. */
+export async function holdConnections(
+  client: Client,
+  addresses: readonly string[],
+): Promise<(server: string) => Promise<string[]>> {
+  const name = `held ${++groups}`;
+  for (const to of addresses)
+    await client.open({ group: `${name} ${to}`, kind: "echo", to, count: 1, intervalMs: 2_000 });
+  return async (server) => {
+    const summaries = await Promise.all(addresses.map((to) => client.ping(`${name} ${to}`)));
+    return addresses.filter(
+      (_, at) => summaries[at]?.[0]?.states.open !== 1 || summaries[at]?.[0]?.servers[server] !== 1,
+    );
+  };
+}

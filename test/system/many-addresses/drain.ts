@@ -1,0 +1,94 @@
+/** A drain and a resume of many addresses whose connections all stay open, with the rules that packets pass meanwhile. */
+import { expect } from "vitest";
+import { type Evacuation, movesIn } from "../../../src/core/api/evacuation.ts";
+import type { PortRange } from "../../../src/core/flow/port-range.ts";
+import { defaultPort } from "../../bench/cost/loads.ts";
+import { until } from "../../support/until.ts";
+import { Actor } from "../kernel/actor.ts";
+import { type OperatedLab, withinMs } from "../operated-lab.ts";
+import type { Exchange, TracerCalls } from "../rule-counts/tracer.script.ts";
+import { tracerTables } from "../rule-counts/tracer-tables.ts";
+import { holdConnections, startCrowdedCluster, untilServedBy } from "./crowded-cluster.ts";
+
+const lasting: readonly Exchange[] = ["TCP", "UDP"];
+const all: readonly Exchange[] = [...lasting, "new TCP", "new UDP"];
+/** The tracer's servers listen at the target only after the move. */
+const ignorePorts = ["tcp", "udp"].map((protocol) => `${protocol}/${defaultPort}-${defaultPort + 1}` as PortRange);
+
+/** Returns the number of rules for each kind of packet. */
+export async function drainMany(
+  edge: "lan" | "gateways",
+  count: number,
+  resumes: boolean,
+): Promise<Record<string, number>> {
+  await using cluster = await startCrowdedCluster(edge, count, { BATON_FAST_PATH: "true", BATON_TRACKING: "always" });
+  const { lab, addresses } = cluster;
+  const { fixture, calls } = lab;
+  const client = fixture.client();
+  await using tracer = await Actor.start<TracerCalls>(
+    { name: fixture.namespace("client1") },
+    "../rule-counts/tracer.script.ts",
+  );
+  for (const host of ["vm-a", "vm-b"]) await fixture.nft(host, tracerTables(["eth0"]));
+  const traced = addresses.at(-1) ?? "";
+  const counts: Record<string, number> = {};
+  const openAt = async (server: string): Promise<void> => {
+    const own = (await calls.listAddresses()).find(({ address }) => address === traced);
+    const path = {
+      name: server,
+      client: fixture.namespace("client1"),
+      server: fixture.namespace(server),
+      address: traced,
+    };
+    await tracer.call("open", { ...path, ...(edge === "gateways" && own && { private: own.private }) });
+  };
+  const trace = async (title: string, host: string, server: string, exchanges: readonly Exchange[]): Promise<void> => {
+    for (const exchange of exchanges) {
+      const [inward = [], outward = []] = await tracer.call("trace", server, exchange, fixture.namespace(host));
+      for (const [way, visits] of Object.entries({ in: inward, out: outward }))
+        counts[`${title}: ${exchange} ${way}`] = visits
+          .filter(({ table }) => !table.startsWith("baton_keep_alive"))
+          .reduce((sum, { rules }) => sum + rules, 0);
+    }
+  };
+
+  await openAt("vm-a");
+  await trace("at rest", "vm-a", "vm-a", all);
+  const lostAtSource = await holdConnections(client, addresses);
+  await untilMoved(lab, await calls.drain({ source: "vm-a", ignorePorts }), count);
+  await untilServedBy("vm-b", client, addresses);
+  expect(await lostAtSource("vm-a")).toEqual([]);
+  await untilSteady(lab);
+  await openAt("vm-b");
+  await trace("source", "vm-a", "vm-a", lasting);
+  await trace("target, followed flows", "vm-b", "vm-a", lasting);
+  await trace("target, own flows", "vm-b", "vm-b", all);
+
+  if (resumes) {
+    const lostAtTarget = await holdConnections(client, addresses);
+    await untilMoved(lab, await calls.drain({ source: "vm-a", resume: true, ignorePorts }), count);
+    await untilServedBy("vm-a", client, addresses);
+    expect([await lostAtSource("vm-a"), await lostAtTarget("vm-b")]).toEqual([[], []]);
+  }
+  expect(fixture.logs()).not.toContain("another program removed");
+  return counts;
+}
+
+/** No remap fails, and the evacuation never pauses. */
+async function untilMoved({ calls }: OperatedLab, { id }: Evacuation, count: number): Promise<void> {
+  for await (const evacuation of calls.watchEvacuation(id, { signal: AbortSignal.timeout(withinMs + 1_500 * count) })) {
+    expect([movesIn("failed", evacuation), evacuation.warnings ?? []]).toEqual([[], []]);
+    if (movesIn("draining", evacuation).length === count) return;
+  }
+  throw new Error(`the evacuation ${id} has ended although its connections are open`);
+}
+
+/** The rules that judge the first clients have gone, and the target takes new UDP flows. */
+function untilSteady({ fixture }: OperatedLab): Promise<void> {
+  return until("the end of the first clients' watch", withinMs, async () => {
+    const sets = await Promise.all(
+      ["vm-a", "vm-b"].map((host) => fixture.exec(host, "sh", "-c", "nft list chains | grep -c visits_ || true")),
+    );
+    return sets.every((lines) => Number(lines) === 0);
+  });
+}
