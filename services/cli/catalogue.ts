@@ -26,7 +26,7 @@ export const catalogue = {
   floating: { summary: "keep the connections of an address that keepalived or other software moves" },
   "drain-at-shutdown": { summary: "let this host move its addresses away before each shutdown" },
   flows: { summary: "list open connections and the instances that own them, or follow their events" },
-  subscriptions: { summary: "list and remove durable subscriptions to events" },
+  subscriptions: { summary: "manage durable subscriptions to events, and their failed events" },
   cluster: { summary: "show cluster members and manage the shards of the flow table" },
   init: { summary: "make this host the first of a secure cluster, with a coordinator, a tracker and NATS" },
   join: { summary: "add this host to a secure cluster" },

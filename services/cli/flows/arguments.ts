@@ -30,7 +30,7 @@ export function groupingArgument(text: string): Grouping {
   return text.trim().toLowerCase() === "client" ? "peer" : oneOf(groupings, text);
 }
 
-function oneOf<T extends string>(choices: readonly T[], text: string): T {
+export function oneOf<T extends string>(choices: readonly T[], text: string): T {
   const found = choices.find((choice) => choice === text.trim().toLowerCase());
   if (found === undefined) throw new InvalidArgumentError(`Allowed choices are ${choices.join(", ")}.`);
   return found;

@@ -41,6 +41,11 @@ export function isDurableName(text: string): boolean {
   return new RegExp(`^${durableNamePattern}$`).test(text);
 }
 
+/** NATS accepts it for a consumer. */
+export function isConsumerName(text: string): boolean {
+  return /^[^\s.*>/\\]{1,255}$/.test(text);
+}
+
 /** A subject has no empty part between dots, and nats-server refuses a configuration with one. No name contains "~". */
 export function nameInSubject(name: string): string {
   return name.replace(/\.(?=\.|$)/g, "~");

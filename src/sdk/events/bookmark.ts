@@ -3,9 +3,9 @@
  *
  * Acknowledgements can't serve: the server moves them past expired messages, so the subscriber could not tell what it has missed.
  */
-import { AckPolicy, type ConsumerInfo, DeliverPolicy } from "nats";
+import type { ConsumerInfo } from "nats";
 import { z } from "zod";
-import { consumerOf, type Durable, findConsumer, removeConsumer, silentSubject, unlessAbsent } from "./durable.ts";
+import { consumerOf, type Durable, describeConsumer, findConsumer, removeConsumer, silentSubject } from "./durable.ts";
 import type { Position } from "./position.ts";
 
 /** After a crash, a subscriber gets again what it has handled in this time. */
@@ -17,20 +17,37 @@ const storedPosition = z.object({
   handled: z.int().optional(),
   /** Version 0.5.0 has it only in the consumer's filter. */
   subject: z.string().optional(),
+  /** If no write follows, so many runs in a row have ended without storing their position. */
+  crashes: z.int().optional(),
+  /** The subscriber has got the event after the position. */
+  trying: z.boolean().optional(),
 });
-const idle = { deliver_policy: DeliverPolicy.New, ack_policy: AckPolicy.Explicit } as const;
+
+type Caution = Pick<z.infer<typeof storedPosition>, "crashes" | "trying">;
+
+export interface LastRun {
+  readonly crashes: number;
+  /** The position before the event at which it has ended, if that is known. */
+  readonly trying?: Position | undefined;
+}
 
 interface Stored {
   readonly subject: string;
   readonly position: Position;
+  readonly lastRun: LastRun;
 }
 
 /** Undefined if the consumer is no bookmark. */
 export function parseBookmark(consumer: ConsumerInfo | undefined): Stored | undefined {
   const { description = "", filter_subject = "" } = consumer?.config ?? {};
   try {
-    const { subject = filter_subject, ...position } = storedPosition.parse(JSON.parse(description));
-    return { subject, position };
+    const {
+      subject = filter_subject,
+      crashes = 0,
+      trying,
+      ...position
+    } = storedPosition.parse(JSON.parse(description));
+    return { subject, position, lastRun: { crashes, trying: trying ? position : undefined } };
   } catch {
     return undefined;
   }
@@ -45,22 +62,23 @@ async function unownedBookmark(durable: Durable): Promise<Stored | undefined> {
 
 /** Returns false if the user has no position of this name in the stream. */
 export async function removeBookmark(durable: Durable): Promise<boolean> {
-  const { manager, stream } = durable;
   const hasUnowned = (await unownedBookmark(durable)) !== undefined;
-  if (hasUnowned) {
-    const durable_name = consumerOf(durable, "forgotten");
-    await manager.consumers.add(stream, { ...idle, durable_name, filter_subject: silentSubject(stream) });
-  }
+  const forgotten = { name: consumerOf(durable, "forgotten"), subject: silentSubject(durable.stream) };
+  if (hasUnowned) await describeConsumer(durable, forgotten, "");
   await removeConsumer(durable, "shared");
   return (await removeConsumer(durable, "position")) || hasUnowned;
 }
 
 export class Bookmark {
   readonly durable: Durable;
+  /** As of the last `read`. */
+  lastRun: LastRun = { crashes: 0 };
   readonly #subject: string;
   readonly #consumer: string;
   readonly #onNotice: (text: string) => void;
   #unsaved: Position | undefined;
+  /** The last write, if it says that a run is under way. */
+  #ofRun: { readonly position: Position; readonly description: string } | undefined;
   #timer: NodeJS.Timeout | undefined;
   #saving: Promise<void> = Promise.resolve();
 
@@ -76,6 +94,7 @@ export class Bookmark {
     const consumer = await findConsumer(this.durable, "position");
     if (consumer === undefined) return await this.#copyUnowned();
     const stored = parseBookmark(consumer);
+    this.lastRun = stored?.lastRun ?? { crashes: 0 };
     if (stored?.subject === this.#subject) return stored.position;
     const fault = stored === undefined ? "has no valid position" : `reads ${stored.subject}, not ${this.#subject}`;
     throw new Error(
@@ -94,25 +113,19 @@ export class Bookmark {
     return stored.position;
   }
 
-  async write(position: Position): Promise<void> {
-    const { manager, stream, user } = this.durable;
-    const description = JSON.stringify({ ...position, subject: this.#subject });
-    const update = (): Promise<unknown> =>
-      unlessAbsent(manager.consumers.update(stream, this.#consumer, { description }));
-    if (await update()) return;
+  async write(position: Position, caution: Caution = {}): Promise<void> {
+    const { stream, user } = this.durable;
+    const description = JSON.stringify({ ...position, subject: this.#subject, ...caution });
     // Version 0.5.0 needs the real subject, although NATS then counts pending messages that nobody waits for.
-    const filter_subject = user === undefined ? this.#subject : silentSubject(stream);
-    try {
-      await manager.consumers.add(stream, { ...idle, durable_name: this.#consumer, description, filter_subject });
-    } catch (error) {
-      // Another replica may have been faster.
-      if (!(await update())) throw error;
-    }
+    const subject = user === undefined ? this.#subject : silentSubject(stream);
+    await describeConsumer(this.durable, { name: this.#consumer, subject }, description);
+    this.#ofRun = caution.crashes === undefined ? undefined : { position, description };
   }
 
   /** Drops the position that is not written yet. */
   discard(): void {
     this.#unsaved = undefined;
+    this.#ofRun = undefined;
   }
 
   /** Writes the position soon. */
@@ -121,18 +134,45 @@ export class Bookmark {
     this.#timer ??= setTimeout(() => void this.flush(), saveIntervalMs).unref();
   }
 
-  /** Never rejects: a position that NATS has not stored only causes repeats, and the next one replaces it. */
-  flush(): Promise<void> {
-    this.#saving = this.#saving.then(async () => {
-      const position = this.#unsaved;
-      clearTimeout(this.#timer);
-      this.#timer = undefined;
-      this.#unsaved = undefined;
-      if (position === undefined) return;
-      await this.write(position).catch(() => {
-        this.#unsaved ??= position;
-      });
+  /** Writes the position before an event, and what the next run shall conclude if no write follows. */
+  writeAhead(position: Position, crashes: number, trying: boolean): Promise<void> {
+    return this.#inTurn(() => {
+      this.#unsaved = position;
+      return this.#save({ crashes, ...(trying && { trying }) });
     });
+  }
+
+  flush(): Promise<void> {
+    return this.#inTurn(() => this.#save({ crashes: 1 }));
+  }
+
+  /** Writes the position, and that the run has not crashed. */
+  finish(): Promise<void> {
+    return this.#inTurn(async () => {
+      const last = this.#ofRun;
+      if (last !== undefined && this.#unsaved === undefined) {
+        // Another loop may have read on, or the user may have removed the subscription.
+        const stored = await findConsumer(this.durable, "position").catch(() => undefined);
+        if (stored?.config.description === last.description) this.#unsaved ??= last.position;
+      }
+      await this.#save({});
+    });
+  }
+
+  #inTurn(save: () => Promise<void>): Promise<void> {
+    this.#saving = this.#saving.then(save);
     return this.#saving;
+  }
+
+  /** Never rejects: a position that NATS has not stored only causes repeats, and the next one replaces it. */
+  async #save(caution: Caution): Promise<void> {
+    const position = this.#unsaved;
+    clearTimeout(this.#timer);
+    this.#timer = undefined;
+    this.#unsaved = undefined;
+    if (position === undefined) return;
+    await this.write(position, caution).catch(() => {
+      this.#unsaved ??= position;
+    });
   }
 }

@@ -1,5 +1,5 @@
 /** A durable subscription, and the consumers that it has in NATS: `PART-NAME@USER`, or `PART-NAME` without a user. */
-import type { ConsumerInfo, JetStreamManager } from "nats";
+import { AckPolicy, type ConsumerInfo, DeliverPolicy, type JetStreamManager } from "nats";
 import { isNodeRole, type Subject } from "../../cluster/authority/role.ts";
 import { apiCode, apiCodes } from "../../cluster/bus/nats-fault.ts";
 import { durableNameForms, durableNamePattern, isDurableName, nameFault } from "../../core/api/name.ts";
@@ -31,12 +31,16 @@ export function userOf({ role, name }: Subject): string {
   return isNodeRole(role) ? rootUser : name;
 }
 
+export function consumerOf(durable: Pick<Durable, "name" | "user">, part: Part): string {
+  return `${part}-${suffixOf(durable)}`;
+}
+
 /** A consumer's name has no ".", and a user's name has no "~". */
-export function consumerOf({ name, user }: Pick<Durable, "name" | "user">, part: Part): string {
+export function suffixOf({ name, user }: Pick<Durable, "name" | "user">): string {
   if (!isDurableName(name)) throw new Error(`${JSON.stringify(name)} is not a durable name: use ${durableNameForms}`);
   const expected = user === undefined || user === rootUser ? undefined : nameFault(user, "existing");
   if (expected !== undefined) throw new Error(`${JSON.stringify(user)} is not a user: expected ${expected}`);
-  return user === undefined ? `${part}-${name}` : `${part}-${name}@${user.replaceAll(".", "~")}`;
+  return user === undefined ? name : `${name}@${user.replaceAll(".", "~")}`;
 }
 
 /** Undefined for the consumer of another program. */
@@ -48,6 +52,29 @@ export function parseConsumer(consumer: string): (Pick<Durable, "name" | "user">
 /** A subject of the stream on which nobody publishes, for consumers that must deliver nothing. */
 export function silentSubject(stream: string): string {
   return `${stream.toLowerCase().replace("_", ".")}._none`;
+}
+
+/**
+ * Stores a text as the description of a consumer that nobody reads. Returns false if the consumer is absent, and `mayAdd`
+ * says no.
+ */
+export async function describeConsumer(
+  { manager, stream }: Durable,
+  { name, subject }: { readonly name: string; readonly subject: string },
+  description: string,
+  mayAdd?: () => Promise<boolean>,
+): Promise<boolean> {
+  const update = (): Promise<unknown> => unlessAbsent(manager.consumers.update(stream, name, { description }));
+  if (await update()) return true;
+  if (mayAdd && !(await mayAdd())) return false;
+  const idle = { deliver_policy: DeliverPolicy.New, ack_policy: AckPolicy.Explicit };
+  try {
+    await manager.consumers.add(stream, { ...idle, durable_name: name, description, filter_subject: subject });
+  } catch (error) {
+    // Another replica may have been faster.
+    if (!(await update())) throw error;
+  }
+  return true;
 }
 
 export function findConsumer(durable: Durable, part: Part): Promise<ConsumerInfo | undefined> {

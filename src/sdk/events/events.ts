@@ -4,7 +4,7 @@
 export { auditMessage, clusterMessage } from "../../cluster/bus/messages.ts";
 export { connectionBatch, connectionEvent } from "../../core/api/connection-events.ts";
 export { remapMessage } from "../../core/api/remap-json.ts";
-export type { Received } from "./delivery.ts";
+export type { CollectorConsumer, ConsumerOptions } from "./collector-consumer.ts";
 export type {
   AuditMessage,
   ClusterMessage,
@@ -15,7 +15,10 @@ export type {
   MemberMessage,
   RemapMessage,
 } from "./event-types.ts";
+export type { FailedEvent } from "./failed-events.ts";
 export type { DurableSubscription } from "./listing.ts";
-export type { ConnectionsOptions, EventsOptions, SubscribeOptions, Subscription } from "./subscription.ts";
+export type { ConnectionsOptions, SubscribeOptions } from "./options.ts";
+export type { Delivered, Received } from "./received.ts";
+export type { EventsOptions, Subscription } from "./subscription.ts";
 export { BatonEvents } from "./subscription.ts";
 export type { FlowMessage } from "./topics.ts";

@@ -1,7 +1,10 @@
 /** Lists the durable subscriptions of a stream, and how far behind each is. */
 import type { ConsumerInfo, JetStreamManager, StreamInfo } from "nats";
 import { parseBookmark } from "./bookmark.ts";
-import { consumerOf, parseConsumer } from "./durable.ts";
+import { ownerOf } from "./collector-consumer.ts";
+import { consumerOf, parseConsumer, suffixOf } from "./durable.ts";
+import { type FailedEvent, failedEventsOf } from "./failed-events.ts";
+import { parseMarkName } from "./marks.ts";
 import { hasExpired, nextSequence, type Position } from "./position.ts";
 import { holderOf } from "./reader-lock.ts";
 import { acknowledgedSequence } from "./shared-reader.ts";
@@ -9,11 +12,11 @@ import { firstMessageFrom, locate } from "./subject-reads.ts";
 
 export interface DurableSubscription {
   readonly name: string;
-  /** Absent without an identity, for a position of version 0.5.0, and for the kind `nats`. */
+  /** Absent without an identity, for a position of version 0.5.0, and for a consumer that another NATS client has created. */
   readonly user?: string;
   readonly stream: string;
   readonly subject: string;
-  /** `nats`: a durable consumer of another NATS client. */
+  /** `nats`: a durable consumer for another NATS client. */
   readonly kind: "single" | "shared" | "nats";
   /** A process reads it now. Processes of version 0.5.0 don't show that. */
   readonly active: boolean;
@@ -25,12 +28,15 @@ export interface DurableSubscription {
   readonly oldestPendingAtMs?: number;
   /** NATS has removed messages after its position, so it will get a gap. */
   readonly expired: boolean;
+  /** The events that have failed, take long, or are set aside. Absent if there are none. */
+  readonly failedEvents?: readonly FailedEvent[];
 }
 
 interface Found extends Pick<DurableSubscription, "name" | "kind" | "subject"> {
   readonly user?: string | undefined;
   readonly reader?: string | undefined;
   readonly position: Position;
+  readonly failedEvents?: readonly FailedEvent[];
   /** The consumer that has its acknowledgements. */
   readonly acknowledging: ConsumerInfo | undefined;
 }
@@ -61,16 +67,28 @@ function subscriptionOf(consumer: ConsumerInfo, all: ReadonlyMap<string, Consume
     if (durable.part !== "position") return undefined;
     const acknowledging = all.get(consumerOf(durable, "shared"));
     const reader = holderOf(all.get(consumerOf(durable, "lock")));
-    return { ...durable, ...stored, kind: acknowledging ? "shared" : "single", reader, acknowledging };
+    const sequence = Math.max(
+      nextSequence(stored.position) - 1,
+      acknowledging ? acknowledgedSequence(acknowledging) : 0,
+    );
+    const failedEvents = failedEventsOf(all.values(), suffixOf(durable), { sequence });
+    return { ...durable, ...stored, kind: acknowledging ? "shared" : "single", reader, acknowledging, failedEvents };
   }
-  if (durable?.part === "lock" || durable?.part === "forgotten") return undefined;
+  if (durable?.part === "lock" || durable?.part === "forgotten" || parseMarkName(consumer.name)) return undefined;
   const { name, config } = consumer;
   const position = { sequence: acknowledgedSequence(consumer) };
-  return { name, kind: "nats", subject: config.filter_subject || ">", position, acknowledging: consumer };
+  return {
+    name,
+    user: ownerOf(consumer),
+    kind: "nats",
+    subject: config.filter_subject || ">",
+    position,
+    acknowledging: consumer,
+  };
 }
 
 async function measure(found: Found, info: StreamInfo, manager: JetStreamManager): Promise<DurableSubscription> {
-  const { name, user, kind, subject, reader, position, acknowledging } = found;
+  const { name, user, kind, subject, reader, position, acknowledging, failedEvents = [] } = found;
   const stream = info.config.name;
   const selected = { manager, stream, subject };
   const pendingMessages = acknowledging
@@ -84,6 +102,7 @@ async function measure(found: Found, info: StreamInfo, manager: JetStreamManager
     pendingMessages,
     ...(oldest && { oldestPendingAtMs: oldest.time.getTime() }),
     expired: kind !== "nats" && hasExpired(position, info, Date.now()),
+    ...(failedEvents.length > 0 && { failedEvents }),
   };
 }
 

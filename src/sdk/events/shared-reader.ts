@@ -4,50 +4,63 @@
  * NATS moves the acknowledgements past expired messages. So the replicas copy the acknowledged position to the bookmark while
  * the stream still has the messages after the bookmark, and report a gap otherwise.
  */
-import { AckPolicy, type ConsumerInfo, type JsMsg, nanos, type StreamInfo } from "nats";
+import { AckPolicy, type ConsumerInfo, nanos, type StreamInfo } from "nats";
 import { firstSequence } from "../../cluster/bus/stream-reach.ts";
 import { abortable } from "../../runtime/abortable.ts";
+import { sleep } from "../../runtime/retry.ts";
+import type { Attempts } from "./attempts.ts";
 import { type Bookmark, saveIntervalMs } from "./bookmark.ts";
 import { consumerOf, findConsumer, removeConsumer } from "./durable.ts";
-import { fetchGroups } from "./fetch-groups.ts";
-import { findExpiry, findRollback, type Loss, positionAt } from "./missing.ts";
+import { HeldMessages } from "./held-messages.ts";
+import { marksMax } from "./marks.ts";
+import { findExpiry, findRollback, type Loss, type Missing, positionAt } from "./missing.ts";
 import { Patience } from "./patience.ts";
 import { type Cursor, deliveryFrom, isPosition, nextSequence, type Position } from "./position.ts";
-import type { Reading, Step } from "./stream-reader.ts";
+import { type Delivered, gapOffer, offersOf } from "./received.ts";
+import { type Replica, SharedBatch } from "./shared-batch.ts";
+import type { Reading } from "./stream-reader.ts";
 import { firstMessageFrom, locate } from "./subject-reads.ts";
+import type { Topic } from "./topics.ts";
 
-export interface SharedReading extends Reading {
+export interface SharedReading<T> extends Reading {
+  readonly topic: Topic<T>;
   readonly bookmark: Bookmark;
-  /** If false, the subscriber learns of a gap only with the next message. */
-  readonly hasGapEvents: boolean;
+  readonly attempts: Attempts<T>;
+  readonly onNotice: (text: string) => void;
 }
 
 /** NATS gives a message to another replica if its holder is silent for so long. */
 const ackWaitMs = 10_000;
-const progressMs = 2_000;
 const unacknowledgedMax = 10_000;
-const fetchMs = 1_000;
 const fetchMessagesMax = 64;
 /** A replica fetches as many messages as it handles in this time, and leaves the others to other replicas. */
 const fetchedWorkMs = 100;
+/** While failures get no marks, a replica pauses after each, and says so now and then. */
+const unmarkedPauseMs = 1_000;
+const unmarkedNoticeMs = 60_000;
 
-export class SharedReader {
-  readonly #reading: SharedReading;
-  /** Received, and not yet acknowledged. */
-  readonly #held = new Set<JsMsg>();
+export class SharedReader<T> {
+  readonly #reading: SharedReading<T>;
   /** The bookmark as last seen. NATS loses it with the stream. */
   #cursor: Cursor;
+  /** In a stream without gap events, the subscriber learns of a gap only with the next message. */
   #untold: Loss<Position> | undefined;
+  #isAfterLoss = false;
+  /** The subscriber has failed at a gap event. The bookmark stays before it, while the replicas handle later events. */
+  #owesGap = false;
   #fetchMessages = 1;
+  #carefulAtMs = Number.NEGATIVE_INFINITY;
+  #noticedAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor(reading: SharedReading) {
+  constructor(reading: SharedReading<T>) {
     this.#reading = reading;
     this.#cursor = reading.from;
   }
 
-  async *steps(): AsyncGenerator<Step, void> {
+  async *events(): AsyncGenerator<Delivered<T>, void> {
     const { before, until, signal } = this.#reading;
-    if (before !== undefined) yield { missing: before };
+    await this.#refreshMarks();
+    if (before !== undefined) yield* this.#tell(before);
     const patience = new Patience({ ...this.#reading, follow: until === undefined });
     for (;;) {
       try {
@@ -65,28 +78,43 @@ export class SharedReader {
   }
 
   /** Returns the position up to which the replicas have handled everything, and reports what is missing after it. */
-  async *#position(): AsyncGenerator<Step, Position> {
-    const { manager, stream, bookmark, hasGapEvents, signal } = this.#reading;
+  async *#position(): AsyncGenerator<Delivered<T>, Position> {
+    const { manager, stream, bookmark, topic, attempts, signal } = this.#reading;
     const stored = await abortable(bookmark.read(), signal);
     const info = await abortable(manager.streams.info(stream), signal);
     let cursor = stored ?? this.#cursor;
     const rollback = await abortable(findRollback(cursor, info, manager), signal);
     if (rollback !== undefined) {
-      yield { missing: rollback.missing };
+      yield* this.#tell(rollback.missing);
       await abortable(removeConsumer(bookmark.durable, "shared"), signal);
       cursor = rollback.next;
     }
     const expiry = findExpiry(cursor, info);
-    this.#untold = hasGapEvents ? undefined : expiry;
+    const gap = expiry && gapOffer(topic, expiry.missing);
+    this.#owesGap = false;
+    this.#untold = gap === undefined ? expiry : undefined;
     if (expiry !== undefined) {
-      if (!hasGapEvents) return expiry.next;
-      yield { missing: expiry.missing };
+      if (gap === undefined) return expiry.next;
+      const standing = await attempts.standing(gap);
+      this.#owesGap =
+        standing !== undefined && (standing.waitMs > 0 || !(yield* attempts.once(gap, standing.attempts)));
+      if (this.#owesGap) return expiry.next;
       cursor = expiry.next;
     }
     const position = isPosition(cursor) ? cursor : await abortable(this.#locate(cursor, info), signal);
     this.#cursor = position;
     if (position !== stored) await abortable(bookmark.write(position), signal);
     return position;
+  }
+
+  async *#tell(missing: Missing): AsyncGenerator<Delivered<T>, void> {
+    const gap = gapOffer(this.#reading.topic, missing);
+    if (gap === undefined) this.#isAfterLoss = true;
+    else yield* this.#reading.attempts.untilDone(gap);
+  }
+
+  #refreshMarks(): Promise<void> {
+    return this.#reading.attempts.refresh(isPosition(this.#cursor) ? this.#cursor : undefined);
   }
 
   async #locate(cursor: Cursor, info: StreamInfo): Promise<Position> {
@@ -113,6 +141,7 @@ export class SharedReader {
   async #advance(from: Position, acknowledged: number): Promise<number> {
     const { manager, stream, bookmark } = this.#reading;
     const handled = nextSequence(from) - 1;
+    if (this.#owesGap) return -1;
     const sequence = await this.#passOtherSubjects(Math.max(handled, acknowledged));
     if (sequence > handled && this.#untold === undefined) {
       const info = await manager.streams.info(stream);
@@ -133,41 +162,61 @@ export class SharedReader {
   }
 
   /** Returns the number of messages. */
-  async *#fetch(info: ConsumerInfo): AsyncGenerator<Step, number> {
-    const { manager, bookmark, signal } = this.#reading;
+  async *#fetch(info: ConsumerInfo): AsyncGenerator<Delivered<T>, number> {
+    const { manager, bookmark, topic, attempts, signal } = this.#reading;
     const consumer = manager.jetstream().consumers.getPullConsumerFor(info);
-    const request = { max_messages: this.#fetchMessages, expires: fetchMs };
-    const progress = setInterval(() => signal.aborted || this.#answerHeld("working"), progressMs).unref();
+    using held = new HeldMessages(signal);
+    const replica: Replica<T> = {
+      ...{ attempts, signal, releaseOthers: held.release },
+      isCareful: (untraced) => this.#isCareful(untraced),
+      isAfterGap: () => this.#isAfterLoss || this.#untold !== undefined,
+      noteGapTold: () => {
+        this.#isAfterLoss = false;
+        this.#untold = undefined;
+      },
+    };
     let [count, workMs] = [0, 0];
-    try {
-      for await (const group of fetchGroups(consumer, request, signal, (message) => this.#held.add(message))) {
-        for (const message of group) {
-          const [untold, startMs] = [this.#untold, performance.now()];
-          yield { message, ...(untold && { missing: untold.missing }) };
-          message.ack();
-          this.#held.delete(message);
-          count++;
-          workMs += performance.now() - startMs;
-          this.#untold = undefined;
-          if (untold !== undefined) await abortable(bookmark.write(untold.next), signal);
-        }
+    for await (const message of held.fetch(consumer, this.#fetchMessages)) {
+      const [untold, startMs] = [this.#untold, performance.now()];
+      const batch = new SharedBatch(message, offersOf(topic, message), replica);
+      try {
+        yield* batch.events();
+      } finally {
+        if (batch.hasUnmarkedFailure) this.#noticeUnmarked();
       }
-    } finally {
-      clearInterval(progress);
-      this.#answerHeld("nak");
-      this.#held.clear();
+      if (untold !== undefined && this.#untold === undefined) await abortable(bookmark.write(untold.next), signal);
+      if (batch.hasUnmarkedFailure) {
+        held.release();
+        await this.#refreshMarks();
+        await sleep(unmarkedPauseMs, signal);
+      }
+      count++;
+      workMs += performance.now() - startMs;
     }
     const fitting = Math.floor((fetchedWorkMs * count) / Math.max(1, workMs));
     this.#fetchMessages = Math.max(1, Math.min(fitting, 2 * count, fetchMessagesMax));
     return count;
   }
 
-  #answerHeld(answer: "working" | "nak"): void {
-    try {
-      for (const message of this.#held) message[answer]();
-    } catch {
-      // The connection is closed, so NATS will deliver the messages again.
-    }
+  /**
+   * A replica that crashes leaves many batches, and NATS delivers first the one at which it was. So a second delivery is
+   * suspect only now and then, and each later one always.
+   */
+  #isCareful(untraced: number): boolean {
+    if (untraced !== 1) return untraced > 1;
+    if (performance.now() - this.#carefulAtMs < ackWaitMs / 2) return false;
+    this.#carefulAtMs = performance.now();
+    return true;
+  }
+
+  #noticeUnmarked(): void {
+    if (performance.now() - this.#noticedAtMs < unmarkedNoticeMs) return;
+    this.#noticedAtMs = performance.now();
+    const { bookmark, onNotice } = this.#reading;
+    onNotice(
+      `the subscription ${bookmark.durable.name} can't record a further failed event: it has ${marksMax}, or NATS refuses; ` +
+        "the rest of that event's batch waits with it",
+    );
   }
 }
 

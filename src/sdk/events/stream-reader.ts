@@ -36,6 +36,8 @@ export interface Reading extends Selected {
   readonly before: Missing | undefined;
   /** The last sequence to read. Without it, the reader waits for further messages. */
   readonly until: number | undefined;
+  /** The last sequence of the stream when the reading began. */
+  readonly storedEnd: number;
   /** Operators can delete the stream, so the reader does not wait for it for ever. */
   readonly isOptional: boolean;
   /** Present in a search. The reader may pass a message for which it is false. */

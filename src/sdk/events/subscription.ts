@@ -17,17 +17,28 @@ import { ServerPool } from "../../cluster/bus/server-pool.ts";
 import { ServerWatch } from "../../cluster/bus/server-watch.ts";
 import { foundNats } from "../../cluster/rpc/found-cluster.ts";
 import { knownEndpoints } from "../../cluster/rpc/known-endpoints.ts";
+import { isDurableName } from "../../core/api/name.ts";
 import { abortable } from "../../runtime/abortable.ts";
 import { isServerList, type ServerList } from "../../runtime/discovery.ts";
 import { Bookmark, removeBookmark } from "./bookmark.ts";
+import {
+  addCollectorConsumer,
+  type CollectorConsumer,
+  type ConsumerOptions,
+  removeCollectorConsumer,
+} from "./collector-consumer.ts";
 import { connectionTopic } from "./connection-topic.ts";
-import { deliver, type Received, streamNames } from "./delivery.ts";
-import { userOf } from "./durable.ts";
+import { deliver, streamNames } from "./delivery.ts";
+import { type Durable, userOf } from "./durable.ts";
 import type { AuditMessage, ClusterMessage, ConnectionEvent, RemapMessage } from "./event-types.ts";
+import { discard, setAside } from "./failed-events.ts";
 import { type DurableSubscription, listDurables } from "./listing.ts";
+import { Marks } from "./marks.ts";
+import { type ConnectionsOptions, checkOptions, checkSwitches, type SubscribeOptions } from "./options.ts";
 import type { Cursor, Start } from "./position.ts";
 import { presentEnd } from "./present-end.ts";
 import { ReaderLock } from "./reader-lock.ts";
+import type { Delivered } from "./received.ts";
 import { despiteReload } from "./reload.ts";
 import { auditTopic, clusterTopic, type FlowMessage, flowTopic, remapTopic, type Topic } from "./topics.ts";
 
@@ -36,43 +47,14 @@ export interface EventsOptions extends Omit<ConnectionOptions, "servers"> {
   readonly identity?: string | undefined;
 }
 
-export interface SubscribeOptions {
-  /**
-   * The first message: the next one (`new`, the default), the newest of every remap, action, event or shard (`latest`), or
-   * the oldest one that NATS still has (`all`). To continue after an interruption, pass the sequence of the last message
-   * that was handled as `after`. `last` begins that many messages before the end of the stream.
-   */
-  readonly from?: Start;
-  /**
-   * NATS keeps the position under this name, and the next subscription with it continues there. `from` applies only to
-   * the first, and its default is `all`. A message counts as handled when the loop asks for the next one. Each user has
-   * their own names. While one process reads, a second one with the same name waits.
-   */
-  readonly durable?: string | undefined;
-  /** With `durable`: all processes with this name share the messages. They handle them in no fixed order. */
-  readonly shared?: boolean | undefined;
-  /** Gets notices for a log, such as that the subscription waits for another process. Default: standard error. */
-  readonly onNotice?: ((text: string) => void) | undefined;
-  /** `false` ends the subscription after the messages that are stored already. */
-  readonly follow?: boolean;
-  /** Ends the subscription. The iterator then throws the signal's reason. */
-  readonly signal?: AbortSignal;
-}
-
-export interface Subscription<T> extends AsyncGenerator<Received<T>, void> {
+export interface Subscription<T> extends AsyncGenerator<Delivered<T>, void> {
   /** Resolves when the start of a subscription to new messages is fixed, one round trip after the call. Never rejects. */
   readonly ready: Promise<void>;
 }
 
-export interface ConnectionsOptions extends SubscribeOptions {
-  /** Only the events of this public or floating address. */
-  readonly address?: string | undefined;
-  /**
-   * Speeds up a search: the subscription may skip an event unless its JSON contains one of these texts, such as
-   * `"peer":"198.51.100.7"`. It skips no gap. Check the events that you get, because there may be others.
-   * A durable subscription skips nothing.
-   */
-  readonly containing?: readonly string[] | undefined;
+interface OfUser {
+  /** Administrators can name another user, or `null` for a subscription without one. */
+  readonly user?: string | null | undefined;
 }
 
 /** A server that has lost the others still sends heartbeats, so a subscription alone would not notice that it gets no events. */
@@ -149,7 +131,7 @@ export class BatonEvents implements AsyncDisposable {
   }
 
   async close(): Promise<void> {
-    await Promise.all([...this.#bookmarks].map((bookmark) => bookmark.flush()));
+    await Promise.all([...this.#bookmarks].map((bookmark) => bookmark.finish()));
     await this.#connection.close();
   }
 
@@ -186,6 +168,7 @@ export class BatonEvents implements AsyncDisposable {
 
   /** The user's durable subscriptions, and how far behind each is. `all`: those of everybody, for administrators. */
   async subscriptions({ all = false }: { readonly all?: boolean | undefined } = {}): Promise<DurableSubscription[]> {
+    checkSwitches({ all });
     if (all) this.#requireAdministrator("list");
     const manager = await this.#manager();
     const list = (stream: string): Promise<readonly DurableSubscription[]> =>
@@ -202,15 +185,57 @@ export class BatonEvents implements AsyncDisposable {
   }
 
   /**
-   * Removes the user's positions of this durable name in all streams. Returns false if there was none. Administrators can
-   * name another `user`, or `null` for a position without one.
+   * Removes the user's durable subscription or consumer of this name in all streams, with the events that it has set aside.
+   * Returns false if there was none. A consumer that another NATS client has created belongs to no user.
    */
-  async forget(durable: string, options: { readonly user?: string | null | undefined } = {}): Promise<boolean> {
-    const user = options.user === null ? undefined : (options.user ?? this.#user);
-    if (user !== this.#user) this.#requireAdministrator("remove");
+  forget(durable: string, options: OfUser = {}): Promise<boolean> {
+    return this.#inAnyStream(durable, options, "remove", async (one) => {
+      const hadConsumer = await removeCollectorConsumer(one);
+      if (!isDurableName(durable)) return hadConsumer;
+      const marks = new Marks(one, this.#connection);
+      for (const name of await marks.list()) await marks.remove(name);
+      return (await removeBookmark(one)) || hadConsumer;
+    });
+  }
+
+  /** Lets a subscription pass one of its `failedEvents`. Returns false if it has none with this key. */
+  setAside(
+    durable: string,
+    key: string,
+    options: OfUser & { readonly reason?: string | undefined } = {},
+  ): Promise<boolean> {
+    const change = (one: Durable): Promise<boolean> => setAside(new Marks(one, this.#connection), key, options.reason);
+    return this.#inAnyStream(durable, options, "change", change);
+  }
+
+  /** Removes an event that is set aside from the subscription's `failedEvents`. Returns false if there is none with this key. */
+  discard(durable: string, key: string, options: OfUser = {}): Promise<boolean> {
+    return this.#inAnyStream(durable, options, "change", (one) => discard(new Marks(one, this.#connection), key));
+  }
+
+  /** Creates a durable consumer for a program that reads from NATS itself. Leaves an equal one as it is. */
+  async addConsumer(name: string, options: ConsumerOptions & OfUser = {}): Promise<CollectorConsumer> {
+    const user = this.#userIn(options, "add");
     const manager = await this.#manager();
-    const remove = (stream: string): Promise<boolean> => removeBookmark({ manager, stream, name: durable, user });
-    return (await Promise.all((await this.#streams(manager)).map(remove))).includes(true);
+    return await addCollectorConsumer({ manager, name, user }, await this.#streams(manager), options);
+  }
+
+  async #inAnyStream(
+    name: string,
+    options: OfUser,
+    verb: string,
+    change: (durable: Durable) => Promise<boolean>,
+  ): Promise<boolean> {
+    const user = this.#userIn(options, verb);
+    const manager = await this.#manager();
+    const streams = await this.#streams(manager);
+    return (await Promise.all(streams.map((stream) => change({ manager, stream, name, user })))).includes(true);
+  }
+
+  #userIn(options: OfUser, verb: string): string | undefined {
+    const user = options.user === null ? undefined : (options.user ?? this.#user);
+    if (user !== this.#user) this.#requireAdministrator(verb);
+    return user;
   }
 
   /** Prevents accidents only: NATS lets every user change all consumers of a stream. */
@@ -226,10 +251,8 @@ export class BatonEvents implements AsyncDisposable {
   }
 
   #subscribe<T>(topic: Topic<T>, options: SubscribeOptions): Subscription<T> {
-    const { durable, shared, from = durable === undefined ? "new" : "all" } = options;
-    if (shared && durable === undefined) throw new Error("a shared subscription needs a name: add the option durable");
-    if (shared && from === "latest")
-      throw new Error('a shared subscription has no order, so it can\'t begin at "latest"');
+    checkOptions(options);
+    const { from = options.durable === undefined ? "new" : "all" } = options;
     const start = from === "new" ? presentEnd(this.#connection, topic.stream) : Promise.resolve(from);
     return Object.assign(this.#read(topic, start, options), { ready: start.then(() => undefined) });
   }
@@ -238,7 +261,7 @@ export class BatonEvents implements AsyncDisposable {
     topic: Topic<T>,
     start: Promise<Start | Cursor>,
     options: SubscribeOptions,
-  ): AsyncGenerator<Received<T>, void> {
+  ): AsyncGenerator<Delivered<T>, void> {
     const { durable: name, shared = false, follow = true, onNotice = printNotice } = options;
     options.signal?.throwIfAborted();
     if (this.#connection.isClosed()) throw new Error("the connection to NATS is closed");
@@ -248,9 +271,10 @@ export class BatonEvents implements AsyncDisposable {
     const bookmark = durable && new Bookmark(durable, topic.subject, onNotice);
     const locking = { connection: this.#connection, inbox: this.#lockInbox, onNotice };
     const lock = durable && !shared ? new ReaderLock({ ...locking, durable }) : undefined;
+    const parts = durable && bookmark && { bookmark, marks: new Marks(durable, this.#connection), lock, onNotice };
     if (bookmark) this.#bookmarks.add(bookmark);
     try {
-      yield* deliver(topic, { manager, bookmark, lock, from: await abortable(start, signal), follow, signal });
+      yield* deliver(topic, { manager, durable: parts, from: await abortable(start, signal), follow, signal });
     } catch (error) {
       options.signal?.throwIfAborted();
       const failure = this.#connection.isClosed() ? await this.#connection.closed() : error;

@@ -8,6 +8,7 @@ import {
   clusterMessage,
   isKnownClusterEvent,
 } from "../../cluster/bus/messages.ts";
+import { withJsonForm, withOwnJsonForm } from "../../cluster/rpc/client/json-form.ts";
 import { decodeFlowEventBatch } from "../../cluster/rpc/codec/flow-event-codec.ts";
 import { type RemapMessage, remapMessage } from "../../core/api/remap-json.ts";
 import { type FlowEventBatch, flowStreamName, flowSubject, flowSubjects } from "../../core/flow/events.ts";
@@ -29,7 +30,7 @@ export interface Topic<T> {
   readonly mayHaveEvents?: ((message: JsMsg) => boolean) | undefined;
 }
 
-/** Rows can be iterated once more: they are decoded on each pass. */
+/** Rows can be iterated once more: they are decoded on each pass. As JSON they are a list, and each `bigint` is a string. */
 export type FlowMessage = FlowEventBatch<Iterable<FlowRow>>;
 
 export function remapTopic(id = "*"): Topic<RemapMessage> {
@@ -58,9 +59,17 @@ export function flowTopic(shard?: number): Topic<FlowMessage> {
     eventsOf: ({ data }) => {
       const batch = decodeFlowEventBatch(data);
       if (!batch.ok) throw new Error(batch.error);
-      return [batch.value];
+      return [withRowsAsJson(batch.value)];
     },
   };
+}
+
+function withRowsAsJson(batch: FlowMessage): FlowMessage {
+  const rows = "rows" in batch.body ? batch.body.rows : undefined;
+  // The rows stay packed until the subscriber wants them.
+  if (rows) Object.defineProperty(rows, "toJSON", { value: () => withJsonForm([...rows]) });
+  for (const part of [batch, batch.body]) withOwnJsonForm(part);
+  return batch;
 }
 
 function json<T>(schema: z.ZodType<T>, message: JsMsg): readonly T[] {

@@ -204,7 +204,7 @@ describe.each(servers)("a subscriber at %s nats-server", (_name, program) => {
     using _info = vi.spyOn(manager.streams, "info").mockRejectedValueOnce(absent);
     using _add = vi.spyOn(manager.consumers, "add").mockRejectedValueOnce(absent);
     const { signal } = new AbortController();
-    const received = deliver(connectionTopic(), { manager, bookmark: undefined, from: "all", follow: false, signal });
+    const received = deliver(connectionTopic(), { manager, from: "all", follow: false, signal });
     expect(await Array.fromAsync(received, wordOf)).toEqual(["a"]);
   });
 

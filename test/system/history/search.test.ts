@@ -132,7 +132,7 @@ describe("a question that reaches further than the history gets a gap (T12)", ()
   it("if the stream is younger than the cluster, and not if they began together", async () => {
     await manager.streams.add({ name: "BATON_AUDIT" });
     const first = async (): Promise<unknown> => {
-      const delivery = { manager, bookmark: undefined, follow: false, signal: AbortSignal.timeout(minuteMs) };
+      const delivery = { manager, follow: false, signal: AbortSignal.timeout(minuteMs) };
       const [received] = await Array.fromAsync(
         deliver(connectionTopic(), { ...delivery, from: { since: new Date(0) } }),
       );

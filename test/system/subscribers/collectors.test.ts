@@ -41,6 +41,68 @@ describe.each(servers)("a collector at %s nats-server", (_name, program) => {
     expect((await firstOf(plain)).subject).toBe("baton.connections.203-0-113-10.vm-a");
   });
 
+  it("gets a consumer from one command, continues in it after a stop, and loses it by another", async () => {
+    await using source = await startEventSource(program);
+    await using collector = await addCollector(source, "logs");
+    const admin = (...args: string[]) => baton(["subscriptions", ...args], source.env("administer"));
+    const jetstream = collector.jetstream();
+    const ways = {
+      vector: async () => await (await jetstream.consumers.get(stream, "vector")).next(),
+      // As Telegraf does, it names only the subject and the queue group.
+      telegraf: async () => {
+        const options = consumerOpts().durable("telegraf").queue("telegraf").deliverTo(createInbox()).manualAck();
+        const subscription = await jetstream.subscribe("baton.connections.>", options);
+        const message = await firstOf(subscription);
+        await subscription.drain();
+        return message;
+      },
+    };
+    for (const [id, answer] of [
+      ["a", "Created"],
+      ["b", "keeps its position"],
+    ] as const) {
+      await source.publish(id);
+      expect((await admin("add", "vector", "--user", "logs")).out).toContain(answer);
+      expect((await admin("add", "telegraf", "--user", "logs", "--push")).out).toContain(answer);
+      for (const read of Object.values(ways)) {
+        const message = await read();
+        expect([message?.string(), await message?.ackAck()]).toEqual([expect.stringContaining(`"id":"${id}"`), true]);
+      }
+    }
+    expect((await admin("add", "vector", "--user", "logs", "--push")).err).toContain("is a pull consumer");
+    expect((await admin("add", "vector")).err).toContain("belongs to logs");
+    expect((await admin("add", "position-audit")).err).toContain("choose another");
+    await (await collector.jetstreamManager()).consumers.add(stream, {
+      durable_name: "own:1",
+      ack_policy: AckPolicy.Explicit,
+    });
+    await stored(await source.as("view"), { durable: "audit" });
+    expect((await admin("--all")).out).toMatch(/^vector +logs +baton\.connections\.> +nats +0 /m);
+    const removals = [
+      "vector --unowned",
+      "position-audit@the-view --unowned",
+      "own:1",
+      "vector --user logs",
+      "telegraf --user logs",
+      "own:1 --unowned",
+    ];
+    const codes: (number | null)[] = [];
+    for (const args of removals) codes.push((await admin("remove", ...args.split(" "))).code);
+    expect(codes).toEqual([3, 3, 3, 0, 0, 0]);
+    expect(JSON.parse((await admin("--all", "--json")).out)).toMatchObject([{ name: "audit" }]);
+  });
+
+  it("adds, lists and removes a consumer of its own for one address", async () => {
+    await using source = await startEventSource(program);
+    const own = (...args: string[]) => baton(["subscriptions", ...args], source.env("collect"));
+    await source.publish("a", "203.0.113.11");
+    await source.publish("b");
+    expect((await own("add", "logs", "--address", "203.0.113.10", "--since", "1h")).code).toBe(0);
+    expect((await own()).out).toMatch(/^logs +the-collect +baton\.connections\.203-0-113-10\.\S+ +nats +1 /m);
+    expect((await own("add", "more", "--events", "audit")).err).toContain("no stream BATON_AUDIT");
+    expect([(await own("remove", "logs")).code, (await own("remove", "logs")).code]).toEqual([0, 3]);
+  });
+
   it("sees no answer to anybody else, and no backup (A7)", async () => {
     await using source = await startEventSource(program);
     await using collector = await addCollector(source, "logs");

@@ -1,5 +1,7 @@
 /** A secure NATS server with connection events that an agent's identity publishes, and processes that read them. */
-import { type ChildProcess, spawn } from "node:child_process";
+import { type ChildProcess, execFileSync, spawn } from "node:child_process";
+import { mkdtempSync, rmSync, symlinkSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import type { Role } from "../../../src/cluster/authority/role.ts";
@@ -10,6 +12,8 @@ import {
   type ConnectionsOptions,
   type Received,
 } from "../../../src/sdk/events/events.ts";
+import { repositoryRoot } from "../../check/files.ts";
+import { type Checkout, type Release, releases } from "../../support/checkout.ts";
 import { killed } from "../../support/killed.ts";
 import { newNatsServer } from "../../support/nats-server.ts";
 import { startSecureNats } from "../../support/secure-nats.ts";
@@ -34,6 +38,16 @@ export const opened = (id: string, address = "203.0.113.10"): object => ({
 /** The ids of the stored events, and the causes of gaps. */
 export async function stored(events: BatonEvents, options: ConnectionsOptions): Promise<string> {
   return (await Array.fromAsync(events.connections({ ...options, follow: false }), wordOf)).join(" ");
+}
+
+/** The source of an earlier version, with the present npm packages. `readerScript` runs its library. */
+export function unpackLibrary(release: Release): Checkout {
+  const root = mkdtempSync(join(tmpdir(), "baton-released-"));
+  execFileSync("sh", ["-c", 'git archive "$1" src package.json | tar -xC "$0"', root, releases[release]], {
+    cwd: repositoryRoot,
+  });
+  symlinkSync(join(repositoryRoot, "node_modules"), join(root, "node_modules"));
+  return { root, [Symbol.dispose]: () => rmSync(root, { recursive: true }) };
 }
 
 export interface Reader extends AsyncDisposable {

@@ -75,12 +75,12 @@ describe.concurrent.each(servers)("at %s nats-server", (_name, program) => {
     expect(() => events.connections({ shared: true })).toThrow("needs a name");
   });
 
-  it("replicas get an unfinished batch again, and a gap for what has expired or is lost (T7)", async ({ expect }) => {
+  it("replicas get an unfinished event again, and a gap for what has expired or is lost (T7)", async ({ expect }) => {
     await using source = await startEventSource(program);
     const events = await source.as("view");
     await source.publish("ab");
     for await (const { message } of events.connections(shared)) if (message.id === "b") break;
-    expect(await stored(events, shared)).toBe("a b");
+    expect(await stored(events, shared)).toBe("b");
     await source.manager.streams.update(stream, { max_msgs: 1 });
     for (const id of "cd") await source.publish(id);
     expect(await events.subscriptions()).toMatchObject([{ kind: "shared", expired: true }]);

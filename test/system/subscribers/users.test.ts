@@ -1,23 +1,18 @@
 /** Whose a durable position is, how it is listed, and where a subscription begins. */
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, rmSync, symlinkSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { AckPolicy } from "nats";
 import { beforeAll, describe, expect, it } from "vitest";
-import { repositoryRoot } from "../../check/files.ts";
 import { baton } from "../../unit/cli/baton.ts";
-import { readerScript, servers, startEventSource, stored, stream } from "./event-source.ts";
+import { readerScript, servers, startEventSource, stored, stream, unpackLibrary } from "./event-source.ts";
 
 const audit = { durable: "audit", onNotice: () => undefined };
 /** The source of version 0.5.0. */
 let released: string;
 
 beforeAll(() => {
-  released = mkdtempSync(join(tmpdir(), "baton-released-"));
-  execFileSync("sh", ["-c", 'git archive 09e86b60 src package.json | tar -xC "$0"', released], { cwd: repositoryRoot });
-  symlinkSync(join(repositoryRoot, "node_modules"), join(released, "node_modules"));
-  return () => rmSync(released, { recursive: true });
+  const library = unpackLibrary("0.5.0");
+  released = library.root;
+  return () => library[Symbol.dispose]();
 });
 
 describe.each(servers)("at %s nats-server", (_name, program) => {

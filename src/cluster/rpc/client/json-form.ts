@@ -13,6 +13,11 @@ export function withJsonForm<T>(value: T): T {
   return hasBigint ? Object.defineProperty(value, "toJSON", method) : value;
 }
 
+/** As {@link withJsonForm}, but does not look into the fields. */
+export function withOwnJsonForm(value: object): void {
+  Object.defineProperty(value, "toJSON", method);
+}
+
 function toJSON(this: object): object {
   // The program has chosen its own form.
   if ("toJSON" in BigInt.prototype) return this;

@@ -1,0 +1,96 @@
+/** What the subcommands of `baton subscriptions` do. */
+import type { Json } from "../../../src/core/api/json.ts";
+import type { ConsumerOptions } from "../../../src/sdk/events/collector-consumer.ts";
+import type { FailedEvent } from "../../../src/sdk/events/failed-events.ts";
+import type { BatonEvents } from "../../../src/sdk/events/subscription.ts";
+import type { NatsOptions } from "../event-access.ts";
+import { exitCodes } from "../exit-code.ts";
+import { CommandFailed } from "../failure.ts";
+import { consumerLines, failedEventLines, subscriptionLines } from "../render/subscriptions.ts";
+import type { Line } from "../render/text.ts";
+
+export interface SubscriptionsOptions extends NatsOptions, Omit<ConsumerOptions, "from"> {
+  readonly all?: true;
+  readonly user?: string;
+  readonly unowned?: true;
+  readonly since?: Date;
+  readonly reason?: string;
+}
+
+export interface Request {
+  readonly events: BatonEvents;
+  readonly options: SubscriptionsOptions;
+  readonly name: string;
+  readonly keys: readonly string[];
+  readonly nowMs: number;
+}
+
+export interface Result {
+  readonly json: Json;
+  readonly lines: readonly Line[];
+}
+
+function userIn({ unowned, user }: SubscriptionsOptions): string | null | undefined {
+  return unowned ? null : user;
+}
+
+function unknownName({ name, options }: Request): CommandFailed {
+  const whose = options.unowned ? "without a user" : `of ${options.user ?? "yours"}`;
+  const next =
+    "see the names and users with  baton subscriptions; administrators add --all, and --user or --unowned here";
+  return new CommandFailed(exitCodes.refused, `there is no durable subscription ${name} ${whose}`, next);
+}
+
+function unknownKey(name: string, key: string, what: string): CommandFailed {
+  const next = `see its events with  baton subscriptions show ${name}`;
+  return new CommandFailed(exitCodes.refused, `the subscription ${name} has no event ${key} that ${what}`, next);
+}
+
+async function failedEventsOf(request: Request): Promise<readonly FailedEvent[]> {
+  const { events, name, options } = request;
+  const user = userIn(options);
+  const found = (await events.subscriptions({ all: user !== undefined })).filter(
+    (one) => one.name === name && (user === undefined || (one.user ?? null) === user),
+  );
+  if (found.length === 0) throw unknownName(request);
+  return found.flatMap(({ failedEvents = [] }) => failedEvents);
+}
+
+export async function list({ events, options, nowMs }: Request): Promise<Result> {
+  const found = await events.subscriptions(options);
+  return { json: found as unknown as Json, lines: subscriptionLines(found, options.all ?? false, nowMs) };
+}
+
+export async function show(request: Request): Promise<Result> {
+  const failed = await failedEventsOf(request);
+  return { json: failed as unknown as Json, lines: failedEventLines(request.name, failed, request.nowMs) };
+}
+
+export async function setAside({ events, name, keys: [key = ""], options }: Request): Promise<Result> {
+  if (!(await events.setAside(name, key, { user: userIn(options), reason: options.reason })))
+    throw unknownKey(name, key, "has failed");
+  return { json: { setAside: key }, lines: [[`The subscription ${name} will pass the event ${key}.`]] };
+}
+
+export async function discard(request: Request): Promise<Result> {
+  const { events, name, options } = request;
+  const aside = (await failedEventsOf(request)).filter(({ state }) => state === "set-aside").map(({ key }) => key);
+  const keys = options.all ? aside : [...new Set(request.keys)];
+  const unknown = keys.find((key) => !aside.includes(key));
+  if (unknown !== undefined) throw unknownKey(name, unknown, "is set aside");
+  for (const key of keys) await events.discard(name, key, { user: userIn(options) });
+  const count = `${keys.length} ${keys.length === 1 ? "event" : "events"}`;
+  return { json: { discarded: keys }, lines: [[`Discarded ${count} of the subscription ${name}.`]] };
+}
+
+export async function add({ events, name, options }: Request): Promise<Result> {
+  const { since } = options;
+  const consumer = await events.addConsumer(name, { ...options, user: userIn(options), from: since && { since } });
+  return { json: { ...consumer }, lines: consumerLines(consumer) };
+}
+
+export async function remove(request: Request): Promise<Result> {
+  const { events, name, options } = request;
+  if (!(await events.forget(name, { user: userIn(options) }))) throw unknownName(request);
+  return { json: { removed: name }, lines: [[`Removed the subscription ${name}.`]] };
+}

@@ -1,0 +1,136 @@
+/** One pass of the subscriber's loop over one event of a durable subscription, and the marks that record its result. */
+import { backoffBoundMs } from "../../runtime/retry.ts";
+import { type Mark, type Marks, marksMax } from "./marks.ts";
+import { type Answers, type Delivered, delivered, type Offer } from "./received.ts";
+
+/** The delay after so many failures. */
+export function retryDelayMs(failures: number): number {
+  return backoffBoundMs(Math.max(1, failures), 1_000, 60_000);
+}
+
+/** A process that has not renewed its mark `running` for so long counts as dead. */
+export const runningMaxMs = 10_000;
+
+/** A description has at most 4,096 bytes. JSON needs up to 6 for a character. */
+const reasonCharactersMax = 200;
+const copyBytesMax = 2_500;
+
+export function reasonText(reason: unknown): string | undefined {
+  if (reason === undefined) return undefined;
+  // Lists print it, so it is one line without control characters.
+  return String(reason)
+    .replace(/[\s\p{Cc}]+/gu, " ")
+    .slice(0, reasonCharactersMax);
+}
+
+export function eventMarkOf<T>({ content }: Offer<T>, attempts: number, reason?: string): Omit<Mark<"aside">, "atMs"> {
+  const mark = { changedAtMs: Date.now(), attempts };
+  if ("invalid" in content) return { ...mark, reason: reasonText(content.invalid.message) };
+  const fits = Buffer.byteLength(JSON.stringify(content.message)) <= copyBytesMax;
+  return { ...mark, reason, ...(fits && { message: content.message }) };
+}
+
+export function tooManyAside(name: string): Error {
+  return new Error(
+    `the subscription ${name} has ${marksMax} events set aside, which is the limit: ` +
+      `make room with  baton subscriptions discard ${name}`,
+  );
+}
+
+/**
+ * - `done`: the subscriber has handled the event, or set it aside.
+ * - `failed`: a mark counts the failure.
+ * - `unmarked`: it has failed, and NATS has stored no mark.
+ * - `stopped`: the subscription was ended meanwhile, which is not the event's fault.
+ */
+export type Outcome = "done" | "failed" | "unmarked" | "stopped";
+
+export class Attempt<T> implements Answers {
+  readonly offer: Offer<T>;
+  readonly number: number;
+  /** The loop has asked for the next event. */
+  isFinished = false;
+  /** Another replica may hold the event's batch now. It learns the result from the mark. */
+  isLent = false;
+  readonly #marks: Marks;
+  #answer: { readonly kind: "retry" | "aside"; readonly reason: string | undefined } | undefined;
+  #isMarked: boolean;
+  #hasEnded = false;
+  #writing: Promise<unknown> | undefined;
+
+  /** `earlier`: the attempts that the event's mark counts. */
+  constructor(offer: Offer<T>, earlier: number, marks: Marks) {
+    this.offer = offer;
+    this.number = earlier + 1;
+    this.#isMarked = earlier > 0;
+    this.#marks = marks;
+  }
+
+  /** The usual case, in which nothing has to be written. */
+  get isPlainSuccess(): boolean {
+    return this.isFinished && !this.#isMarked && this.#writing === undefined && this.#answer === undefined;
+  }
+
+  event(): Delivered<T> {
+    return delivered(this.offer, this.number, this);
+  }
+
+  retry(reason?: unknown): void {
+    this.#requireRunning("retry");
+    if (this.#answer?.kind !== "aside") this.#answer = { kind: "retry", reason: reasonText(reason) };
+  }
+
+  async setAside(reason?: unknown): Promise<void> {
+    this.#requireRunning("setAside");
+    const text = reasonText(reason);
+    this.retry(reason);
+    await this.#inTurn(async () => {
+      if (!(await this.#marks.write("aside", this.offer.place, eventMarkOf(this.offer, this.number, text))))
+        throw this.#marks.isRefused
+          ? new Error(
+              "NATS refuses to list what is set aside: upgrade the coordinators, which permit it after version 0.5.0",
+            )
+          : tooManyAside(this.#marks.durable.name);
+      this.#answer = { kind: "aside", reason: text };
+    });
+  }
+
+  /** Lets the attempt count although the process crashes. Returns false if NATS has not stored that. */
+  markRunning(): Promise<boolean> {
+    return this.#inTurn(async () => !this.#hasEnded && (await this.#mark("running")));
+  }
+
+  /** Never rejects: without a mark, the event only comes again. */
+  end(isStopped: boolean): Promise<Outcome> {
+    this.#hasEnded = true;
+    return this.#inTurn(async () => {
+      const answer = this.#answer;
+      if (answer === undefined ? this.isFinished : answer.kind === "aside") {
+        if (this.isLent) await this.#mark("handled");
+        else if (this.#isMarked) await this.#marks.remove({ ...this.offer.place, kind: "failed" }).catch(() => false);
+        return "done";
+      }
+      if (isStopped && answer === undefined && !this.#isMarked) return "stopped";
+      const reason = answer === undefined ? "the loop ended at this event" : answer.reason;
+      return (await this.#mark("failed", reason)) ? "failed" : "unmarked";
+    });
+  }
+
+  async #mark(state: Mark<"failed">["state"], reason?: string): Promise<boolean> {
+    const mark = { ...eventMarkOf(this.offer, this.number, reason), state };
+    const isStored = await this.#marks.write("failed", this.offer.place, mark).catch(() => false);
+    this.#isMarked ||= isStored;
+    return isStored;
+  }
+
+  #inTurn<Result>(write: () => Promise<Result>): Promise<Result> {
+    const result = (this.#writing ?? Promise.resolve()).then(write);
+    this.#writing = result.catch(() => undefined);
+    return result;
+  }
+
+  #requireRunning(what: string): void {
+    if (this.isFinished || this.#hasEnded)
+      throw new Error(`${what}() came too late: call it before the loop asks for the next event`);
+  }
+}

@@ -1,0 +1,152 @@
+/**
+ * Stores facts about single events of a durable subscription. A subscriber may write nothing in NATS but consumers, so each
+ * mark is the description of a consumer that delivers nothing: `KIND_SEQUENCE_INDEX-NAME@USER`.
+ *
+ * NATS can't compare and swap a description. So each fact that another process may write meanwhile has a mark of its own.
+ */
+import { type ApiError, type ConsumerInfo, ErrorCode, type NatsConnection, NatsError } from "nats";
+import { z } from "zod";
+import { type Durable, describeConsumer, silentSubject, suffixOf, unlessAbsent } from "./durable.ts";
+
+export interface Place {
+  /** The event's message, or 0 for a gap that the reader has found. */
+  readonly sequence: number;
+  /** Among the events of that message. */
+  readonly index: number;
+  /** When NATS stored the message. It tells the message from a later one with the same sequence. */
+  readonly atMs: number;
+}
+
+const eventMark = z.object({
+  atMs: z.number(),
+  changedAtMs: z.number(),
+  /** How often the subscriber has got the event. */
+  attempts: z.int(),
+  reason: z.string().optional(),
+  /** A copy, because the stream will remove the event. Absent if it is too large. */
+  message: z.unknown().optional(),
+});
+
+const schemas = {
+  /**
+   * Written by the process that tries the event.
+   * - `running`: it still does, if the mark is recent.
+   * - `handled`: it has succeeded, after it gave the batch to other replicas.
+   */
+  failed: eventMark.extend({ state: z.enum(["running", "failed", "crashed", "handled"]) }),
+  /** Written by a subscriber or an operator. */
+  aside: eventMark,
+  /** Written by the replica that holds the batch. */
+  batch: z.object({
+    atMs: z.number(),
+    /** The events before this index are done, except those in `open`. */
+    next: z.int(),
+    open: z.array(z.int()),
+    /** NATS's count of the batch's deliveries. */
+    delivery: z.int(),
+    /** `trying`: the subscriber has got the event `next`. `blocked`: that event has failed, and got no mark. */
+    state: z.enum(["trying", "blocked"]).optional(),
+  }),
+};
+
+export type MarkKind = keyof typeof schemas;
+export type Mark<Kind extends MarkKind> = z.infer<(typeof schemas)[Kind]>;
+
+export interface MarkName extends Omit<Place, "atMs"> {
+  readonly kind: MarkKind;
+}
+
+/** Of each kind, for one subscription. In a cluster of NATS servers, each consumer has a consensus group. */
+export const marksMax = 100;
+
+const nameForm = new RegExp(`^(${Object.keys(schemas).join("|")})_(\\d+)_(\\d+)-(.+)$`);
+
+/** `suffix` names the subscription. Undefined if the consumer is no mark. */
+export function parseMarkName(consumer: string): (MarkName & { readonly suffix: string }) | undefined {
+  const [, kind, sequence, index, suffix] = nameForm.exec(consumer) ?? [];
+  if (suffix === undefined) return undefined;
+  return { kind: kind as MarkKind, sequence: Number(sequence), index: Number(index), suffix };
+}
+
+export function parseMark<Kind extends MarkKind>(
+  kind: Kind,
+  consumer: ConsumerInfo | undefined,
+): Mark<Kind> | undefined {
+  try {
+    return schemas[kind].parse(JSON.parse(consumer?.config.description ?? "")) as Mark<Kind>;
+  } catch {
+    return undefined;
+  }
+}
+
+export class Marks {
+  readonly durable: Durable;
+  readonly #connection: NatsConnection;
+  readonly #suffix: string;
+  #isRefused = false;
+
+  constructor(durable: Durable, connection: NatsConnection) {
+    this.durable = durable;
+    this.#connection = connection;
+    this.#suffix = suffixOf(durable);
+  }
+
+  /** A cluster of version 0.5.0 does not permit the list, so nobody could find or count marks. */
+  get isRefused(): boolean {
+    return this.#isRefused;
+  }
+
+  async list(): Promise<readonly MarkName[]> {
+    try {
+      const names = this.#isRefused ? [] : await consumerNames(this.#connection, this.durable.stream);
+      return names.flatMap((name) => parseMarkName(name) ?? []).filter(({ suffix }) => suffix === this.#suffix);
+    } catch (error) {
+      if (!(error instanceof NatsError) || error.code !== ErrorCode.PermissionsViolation) throw error;
+      this.#isRefused = true;
+      return [];
+    }
+  }
+
+  async read<Kind extends MarkKind>(
+    kind: Kind,
+    place: Omit<Place, "atMs"> & Partial<Place>,
+  ): Promise<Mark<Kind> | undefined> {
+    const { manager, stream } = this.durable;
+    const mark = parseMark(kind, await unlessAbsent(manager.consumers.info(stream, this.#nameOf({ ...place, kind }))));
+    return place.atMs === undefined || mark?.atMs === place.atMs ? mark : undefined;
+  }
+
+  /** Returns false if there is no room for a further mark. */
+  async write<Kind extends MarkKind>(kind: Kind, place: Place, mark: Omit<Mark<Kind>, "atMs">): Promise<boolean> {
+    const { stream } = this.durable;
+    const consumer = { name: this.#nameOf({ ...place, kind }), subject: silentSubject(stream) };
+    return await describeConsumer(this.durable, consumer, JSON.stringify({ ...mark, atMs: place.atMs }), async () => {
+      const others = (await this.list()).filter((name) => name.kind === kind);
+      return others.length < marksMax && !this.#isRefused;
+    });
+  }
+
+  /** Returns false if there was none. */
+  async remove(name: MarkName): Promise<boolean> {
+    const { manager, stream } = this.durable;
+    return (await unlessAbsent(manager.consumers.delete(stream, this.#nameOf(name)))) ?? false;
+  }
+
+  #nameOf({ kind, sequence, index }: MarkName): string {
+    return `${kind}_${sequence}_${index}-${this.#suffix}`;
+  }
+}
+
+const namesTimeoutMs = 5_000;
+
+/** The client has only the full list, which waits for servers that are down, and then leaves their consumers out. */
+async function consumerNames(connection: NatsConnection, stream: string): Promise<readonly string[]> {
+  for (const names: string[] = []; ; ) {
+    const request = JSON.stringify({ offset: names.length });
+    const answer = await connection.request(`$JS.API.CONSUMER.NAMES.${stream}`, request, { timeout: namesTimeoutMs });
+    const { consumers, total = 0, error } = answer.json<{ consumers?: string[]; total?: number; error?: ApiError }>();
+    if (error) throw Object.assign(new NatsError(error.description, String(error.code)), { api_error: error });
+    names.push(...(consumers ?? []));
+    if (!consumers?.length || names.length >= total) return names;
+  }
+}
