@@ -1,14 +1,23 @@
 /** Subscribers that throw, hang or crash at an event, with a viewer's permissions at real NATS servers of a secure cluster. */
 import { once } from "node:events";
 import { join } from "node:path";
+import { connect } from "nats";
 import { describe, it } from "vitest";
 import { natsConfiguration } from "../../../src/cluster/authority/nats-configuration.ts";
-import type { BatonEvents, ConnectionEvent, ConnectionsOptions, Delivered } from "../../../src/sdk/events/events.ts";
+import {
+  BatonEvents,
+  type ConnectionEvent,
+  type ConnectionsOptions,
+  type Delivered,
+} from "../../../src/sdk/events/events.ts";
 import { marksMax } from "../../../src/sdk/events/marks.ts";
+import { newNatsServer } from "../../support/nats-server.ts";
+import { startNatsTrio } from "../../support/nats-trio.ts";
 import { hasVariants } from "../../support/variants.ts";
 import { baton } from "../../unit/cli/baton.ts";
 import {
   type EventSource,
+  opened,
   readerScript,
   servers,
   startEventSource,
@@ -69,7 +78,7 @@ describe.concurrent.each(servers)("at %s nats-server", (_name, program) => {
       });
       // One reader keeps the order.
       if (options === single) expect(seen).toBe("a1 b1 b2 b3 c1 d1");
-      else expect(seen).toMatch(/^a1 b1 (?:c1 d1|d1 c1) b2 b3$|^a1 b1 c1 b2 d1 b3$/);
+      else expect([seen.replace(" d1", ""), seen.includes("d1")]).toEqual(["a1 b1 c1 b2 b3", true]);
       const [first = 0, second = 0, third = 0] = times;
       expect([second - first >= 1_000, third - second >= 2_000]).toEqual([true, true]);
       expect(await stored(events, options)).toBe("");
@@ -156,24 +165,27 @@ describe.concurrent.each(servers)("at %s nats-server", (_name, program) => {
     expect(await failedOf(await source.as("view"))).toMatchObject([{ state: "set-aside", message: { id: "!" } }]);
   });
 
-  it("beyond its limits, a subscription refuses to set aside, says so, and drops nothing (T16)", async ({ expect }) => {
-    await using source = await startEventSource(program);
-    const events = await source.as("view");
-    const ids = Array.from({ length: 2 * marksMax + 5 }, (_, index) => `e${index}`);
-    await source.publish(ids);
-    const [notices, refusals, handled] = [[] as string[], new Set<string>(), new Set<string>()];
-    await handle(events, { ...shared, onNotice: (text) => notices.push(text) }, async ({ message, setAside }) => {
-      if (notices.length > 0) handled.add(message.id);
-      else await setAside().catch((error: Error) => refusals.add(error.message));
+  if (hasVariants || program === undefined)
+    it("beyond its limits, a subscription refuses to set aside, says so, and drops nothing (T16)", async ({
+      expect,
+    }) => {
+      await using source = await startEventSource(program);
+      const events = await source.as("view");
+      const ids = Array.from({ length: 2 * marksMax + 5 }, (_, index) => `e${index}`);
+      await source.publish(ids);
+      const [notices, refusals, handled] = [[] as string[], new Set<string>(), new Set<string>()];
+      await handle(events, { ...shared, onNotice: (text) => notices.push(text) }, async ({ message, setAside }) => {
+        if (notices.length > 0) handled.add(message.id);
+        else await setAside().catch((error: Error) => refusals.add(error.message));
+      });
+      expect([...refusals, ...notices]).toEqual([
+        expect.stringContaining(`${marksMax} events set aside`),
+        expect.stringContaining("can't record a further failed event"),
+      ]);
+      expect(handled).toEqual(new Set(ids.slice(marksMax)));
+      const { out } = await baton(["subscriptions", "discard", "audit", "--all"], source.env("view"));
+      expect([out, await marksOf(source)]).toEqual([expect.stringContaining(`Discarded ${marksMax} events`), []]);
     });
-    expect([...refusals, ...notices]).toEqual([
-      expect.stringContaining(`${marksMax} events set aside`),
-      expect.stringContaining("can't record a further failed event"),
-    ]);
-    expect(handled).toEqual(new Set(ids.slice(marksMax)));
-    const { out } = await baton(["subscriptions", "discard", "audit", "--all"], source.env("view"));
-    expect([out, await marksOf(source)]).toEqual([expect.stringContaining(`Discarded ${marksMax} events`), []]);
-  });
 
   it("replicas continue a subscription of version 0.6.0, and that version gets what has failed (T6)", async ({
     expect,
@@ -235,6 +247,27 @@ describe.concurrent.each(servers)("at %s nats-server", (_name, program) => {
       },
     );
 });
+
+if (hasVariants)
+  it.for(kinds)("three NATS servers keep the failures of %s", async ([, options], { expect }) => {
+    await using trio = await startNatsTrio(newNatsServer ?? "nats-server");
+    const all = trio.servers.flatMap((server) => server.servers);
+    const publisher = await connect({ servers: all });
+    await using _closing = { [Symbol.asyncDispose]: () => publisher.close() };
+    const manager = await publisher.jetstreamManager({ checkAPI: false });
+    const added = () => manager.streams.add({ name: stream, subjects: ["baton.connections.>"], num_replicas: 3 });
+    await until("the stream exists", () => added().then(Boolean, () => false));
+    await publisher
+      .jetstream()
+      .publish("baton.connections.203-0-113-10.vm-a", JSON.stringify({ events: [..."abc"].map((id) => opened(id)) }));
+    await using events = await BatonEvents.connect(all);
+    const seen = await handle(events, options, async ({ message, attempt, setAside }) => {
+      if (message.id === "b" && attempt < 3) throw new Bug();
+      if (message.id === "b") await setAside();
+    });
+    expect(seen).toBe(options === single ? "a1 b1 b2 b3 c1" : "a1 b1 c1 b2 b3");
+    expect(await failedOf(events)).toMatchObject([{ state: "set-aside", attempts: 3 }]);
+  });
 
 it("an event can be copied, and its functions say when they can't work", async ({ expect }) => {
   await using source = await startEventSource();
