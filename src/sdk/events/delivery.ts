@@ -1,7 +1,7 @@
 /** Finds where a subscription begins, and starts the reader that suits its kind. */
 import type { JetStreamManager, StreamInfo } from "nats";
 import { apiCode, apiCodes } from "../../cluster/bus/nats-fault.ts";
-import { beganAtMs, completeSinceMs } from "../../cluster/bus/stream-reach.ts";
+import { beganAtMs, completeSinceMs, firstSequence } from "../../cluster/bus/stream-reach.ts";
 import { abortable } from "../../runtime/abortable.ts";
 import { Attempts } from "./attempts.ts";
 import type { Bookmark } from "./bookmark.ts";
@@ -9,7 +9,7 @@ import { removeConsumer } from "./durable.ts";
 import type { Marks } from "./marks.ts";
 import type { Missing } from "./missing.ts";
 import { durableEvents, unnamedEvents } from "./ordered-events.ts";
-import { type Cursor, cursorAt, endOf, isPosition, type Start } from "./position.ts";
+import { type Cursor, cursorAt, endOf, hasExpired, isPosition, type Start } from "./position.ts";
 import type { ReaderLock } from "./reader-lock.ts";
 import type { Delivered } from "./received.ts";
 import { despiteReload } from "./reload.ts";
@@ -103,14 +103,22 @@ async function readingOf<T>(
   const info = await manager.streams.info(stream);
   const stored = await bookmark?.read();
   const from = stored ?? cursorAt(delivery.from, info);
-  if (stored === undefined && isPosition(from)) await bookmark?.write(from);
-  // The subscription is listed before its first message, and an expiry of that message is a gap.
-  if (from === "all" && info.state.messages === 0) await bookmark?.write(endOf(info));
+  if (stored === undefined && delivery.durable) await beginDurable(delivery.durable, from, info);
   const storedEnd = info.state.last_seq;
   const until = follow ? undefined : storedEnd;
   const before =
     elder !== undefined && names.includes(elder) ? await missingBefore(info, from, manager, elder) : undefined;
   return { manager, stream, subject, from, before, until, storedEnd, isOptional, mayHaveEvents, signal };
+}
+
+/** The subscription is listed before its first message or gap, and an expiry of that message is a gap. */
+async function beginDurable({ bookmark, marks }: DurableParts, from: Cursor, info: StreamInfo): Promise<void> {
+  // Version 0.6.0 leaves the marks when it removes a subscription.
+  for (const name of await marks.list()) if (name.sequence > 0) await marks.remove(name);
+  if (isPosition(from)) await bookmark.write(from);
+  else if (from === "all" && info.state.messages === 0) await bookmark.write(endOf(info));
+  else if (typeof from === "object" && firstSequence(info) > 1 && hasExpired(from, info, Date.now()))
+    await bookmark.write({ sequence: 0, atMs: from.since.getTime() });
 }
 
 /** The time in which the cluster existed and the stream did not: it was turned on later, deleted, or not restored. */

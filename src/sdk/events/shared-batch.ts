@@ -28,6 +28,8 @@ export interface Replica<T> {
 export class SharedBatch<T> {
   /** An event has failed, and NATS has not stored that. */
   hasUnmarkedFailure = false;
+  /** It stores its progress before each event. */
+  isCareful = false;
   readonly #message: JsMsg;
   readonly #offers: readonly Offer<T>[];
   readonly #replica: Replica<T>;
@@ -36,7 +38,6 @@ export class SharedBatch<T> {
   /** The events before `#next` that are not done, and when each is due by `performance.now()`. */
   readonly #open = new Map<number, number>();
   #stored: Omit<Mark<"batch">, "atMs"> | undefined;
-  #isCareful = false;
   #isBlocked = false;
   #isAnswered = false;
   #running: Attempt<T> | undefined;
@@ -56,7 +57,7 @@ export class SharedBatch<T> {
       // A failed event may end the loop again, so the others come first. Not if they wait for room for a mark.
       if (this.#stored?.state === "blocked") yield* this.#retries();
       for (let offer = this.#untried(); offer !== undefined; offer = this.#untried()) {
-        if (this.#isCareful) await abortable(this.#save("trying"), this.#replica.signal);
+        if (this.isCareful) await abortable(this.#save("trying"), this.#replica.signal);
         const attempt = this.#begin(offer, 0);
         this.#next++;
         try {
@@ -85,11 +86,11 @@ export class SharedBatch<T> {
     const suspect = this.#offers[this.#next];
     if (suspect === undefined) return;
     const untraced = this.#message.info.deliveryCount - (stored?.delivery ?? 0) - 1;
-    if (stored?.state !== "trying") this.#isCareful = this.#replica.isCareful(untraced);
+    if (stored?.state !== "trying") this.isCareful = this.#replica.isCareful(untraced);
     else {
       if (!attempts.isMarked(suspect)) await attempts.noteCrash(suspect);
       this.#open.set(this.#next++, 0);
-      this.#isCareful = true;
+      this.isCareful = true;
     }
   }
 
@@ -196,7 +197,7 @@ export class SharedBatch<T> {
     if (stored !== undefined && stored.next >= this.#offers.length && String(stored.open) === String(open)) return true;
     const isStored = await this.#replica.attempts.marks.write("batch", this.#place, mark).catch(() => false);
     if (isStored) this.#stored = mark;
-    else this.#isCareful = false;
+    else this.isCareful = false;
     return isStored;
   }
 

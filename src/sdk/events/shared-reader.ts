@@ -35,6 +35,9 @@ const unacknowledgedMax = 10_000;
 const fetchMessagesMax = 64;
 /** A replica fetches as many messages as it handles in this time, and leaves the others to other replicas. */
 const fetchedWorkMs = 100;
+/** A batch is always suspected of a crash after so many deliveries without a trace. After fewer, only one in each pause is. */
+const untracedMax = 3;
+const carefulPauseMs = 5_000;
 /** While failures get no marks, a replica pauses after each, and says so now and then. */
 const unmarkedPauseMs = 1_000;
 const unmarkedNoticeMs = 60_000;
@@ -182,6 +185,7 @@ export class SharedReader<T> {
       try {
         yield* batch.events();
       } finally {
+        if (batch.isCareful) this.#carefulAtMs = performance.now();
         if (batch.hasUnmarkedFailure) this.#noticeUnmarked();
       }
       if (untold !== undefined && this.#untold === undefined) await abortable(bookmark.write(untold.next), signal);
@@ -199,14 +203,11 @@ export class SharedReader<T> {
   }
 
   /**
-   * A replica that crashes leaves many batches, and NATS delivers first the one at which it was. So a second delivery is
-   * suspect only now and then, and each later one always.
+   * A write before each event is slow, and most batches come again only because a replica has given them back. After a crash,
+   * NATS delivers first the batch at which the replica was.
    */
   #isCareful(untraced: number): boolean {
-    if (untraced !== 1) return untraced > 1;
-    if (performance.now() - this.#carefulAtMs < ackWaitMs / 2) return false;
-    this.#carefulAtMs = performance.now();
-    return true;
+    return untraced >= untracedMax || (untraced > 0 && performance.now() - this.#carefulAtMs >= carefulPauseMs);
   }
 
   #noticeUnmarked(): void {

@@ -8,6 +8,7 @@ import { saveStream } from "../../../src/cluster/bus/stream-snapshot.ts";
 import { repositoryRoot } from "../../check/files.ts";
 import { killed } from "../../support/killed.ts";
 import { baton } from "../../unit/cli/baton.ts";
+import { expectShown } from "../../walkthrough/output.ts";
 import { type EventSource, servers, startEventSource, startReader, stored, stream, until } from "./event-source.ts";
 
 /** Adds a collector to the running server, and connects as it. */
@@ -57,50 +58,49 @@ describe.each(servers)("a collector at %s nats-server", (_name, program) => {
         return message;
       },
     };
-    for (const [id, answer] of [
-      ["a", "Created"],
-      ["b", "keeps its position"],
-    ] as const) {
+    const { out } = await admin("add", "vector", "--user", "logs");
+    expectShown({ page: "docs/logs.md", command: "baton subscriptions add vector --user logs" }, out);
+    expect((await admin("add", "telegraf", "--user", "logs", "--push")).out).toMatch(/^queue group +telegraf/m);
+    const events = await source.as("administer");
+    for (const id of "ab") {
       await source.publish(id);
-      expect((await admin("add", "vector", "--user", "logs")).out).toContain(answer);
-      expect((await admin("add", "telegraf", "--user", "logs", "--push")).out).toContain(answer);
+      expect(await events.addConsumer("vector", { user: "logs" })).toMatchObject({ created: false });
       for (const read of Object.values(ways)) {
         const message = await read();
         expect([message?.string(), await message?.ackAck()]).toEqual([expect.stringContaining(`"id":"${id}"`), true]);
       }
     }
-    expect((await admin("add", "vector", "--user", "logs", "--push")).err).toContain("is a pull consumer");
-    expect((await admin("add", "vector")).err).toContain("belongs to logs");
-    expect((await admin("add", "position-audit")).err).toContain("choose another");
+    await expect(events.addConsumer("vector", { user: "logs", push: true })).rejects.toThrow("is a pull consumer");
+    await expect(events.addConsumer("vector")).rejects.toThrow("belongs to logs");
+    await expect(events.addConsumer("position-audit")).rejects.toThrow("choose another");
+    await expect(events.addConsumer("a", { events: "flows" as "audit" })).rejects.toThrow(
+      'use "connections", "remaps"',
+    );
     await (await collector.jetstreamManager()).consumers.add(stream, {
       durable_name: "own:1",
       ack_policy: AckPolicy.Explicit,
     });
     await stored(await source.as("view"), { durable: "audit" });
-    expect((await admin("--all")).out).toMatch(/^vector +logs +baton\.connections\.> +nats +0 /m);
-    const removals = [
-      "vector --unowned",
-      "position-audit@the-view --unowned",
-      "own:1",
-      "vector --user logs",
-      "telegraf --user logs",
-      "own:1 --unowned",
-    ];
-    const codes: (number | null)[] = [];
-    for (const args of removals) codes.push((await admin("remove", ...args.split(" "))).code);
-    expect(codes).toEqual([3, 3, 3, 0, 0, 0]);
-    expect(JSON.parse((await admin("--all", "--json")).out)).toMatchObject([{ name: "audit" }]);
+    for (const name of ["vector", "position-audit@the-view"])
+      expect(await events.forget(name, { user: null })).toBe(false);
+    expect([await events.forget("own:1"), await events.forget("telegraf", { user: "logs" })]).toEqual([false, true]);
+    for (const args of ["vector --user logs", "own:1 --unowned"])
+      expect((await admin("remove", ...args.split(" "))).code).toBe(0);
+    expect(await events.subscriptions({ all: true })).toMatchObject([{ name: "audit" }]);
   });
 
   it("adds, lists and removes a consumer of its own for one address", async () => {
     await using source = await startEventSource(program);
-    const own = (...args: string[]) => baton(["subscriptions", ...args], source.env("collect"));
+    const events = await source.as("collect");
     await source.publish("a", "203.0.113.11");
     await source.publish("b");
-    expect((await own("add", "logs", "--address", "203.0.113.10", "--since", "1h")).code).toBe(0);
-    expect((await own()).out).toMatch(/^logs +the-collect +baton\.connections\.203-0-113-10\.\S+ +nats +1 /m);
-    expect((await own("add", "more", "--events", "audit")).err).toContain("no stream BATON_AUDIT");
-    expect([(await own("remove", "logs")).code, (await own("remove", "logs")).code]).toEqual([0, 3]);
+    const args = ["subscriptions", "add", "logs", "--address", "203.0.113.10", "--since", "1h"];
+    expect((await baton(args, source.env("collect"))).code).toBe(0);
+    expect(await events.subscriptions()).toMatchObject([
+      { name: "logs", user: "the-collect", kind: "nats", pendingMessages: 1 },
+    ]);
+    await expect(events.addConsumer("more", { events: "audit" })).rejects.toThrow("no stream BATON_AUDIT");
+    expect([await events.forget("logs"), await events.forget("logs")]).toEqual([true, false]);
   });
 
   it("sees no answer to anybody else, and no backup (A7)", async () => {

@@ -15,6 +15,7 @@ import { newNatsServer } from "../../support/nats-server.ts";
 import { startNatsTrio } from "../../support/nats-trio.ts";
 import { hasVariants } from "../../support/variants.ts";
 import { baton } from "../../unit/cli/baton.ts";
+import { expectShown } from "../../walkthrough/output.ts";
 import {
   type EventSource,
   opened,
@@ -82,15 +83,15 @@ describe.concurrent.each(servers)("at %s nats-server", (_name, program) => {
       const [first = 0, second = 0, third = 0] = times;
       expect([second - first >= 1_000, third - second >= 2_000]).toEqual([true, true]);
       expect(await stored(events, options)).toBe("");
-      const env = source.env("view");
-      expect((await baton(["subscriptions"], env)).out).toMatch(
-        /^audit .* 0 .*\n\nEvents of audit: 1 set aside\..*\n.*\nconnections-1-1 +set-aside +3 .* Error: no way$/m,
-      );
       await source.manager.streams.purge(stream);
-      expect((await baton(["subscriptions", "show", "audit"], env)).out).toMatch(/^connections-1-1 +\{.*"id":"b"/m);
-      expect((await baton(["subscriptions", "discard", "audit", "connections-1-2"], env)).code).toBe(3);
+      expect(await failedOf(events)).toMatchObject([
+        { key: "connections-1-1", state: "set-aside", attempts: 3, reason: "Error: no way", message: { id: "b" } },
+      ]);
       expect(await marksOf(source)).toEqual(["aside_1_1"]);
-      expect((await baton(["subscriptions", "discard", "audit", " Connections-1-1"], env)).code).toBe(0);
+      expect([
+        await events.discard("audit", "connections-1-2"),
+        await events.discard("audit", "connections-1-1"),
+      ]).toEqual([false, true]);
       expect(await marksOf(source)).toEqual([]);
     },
   );
@@ -98,12 +99,10 @@ describe.concurrent.each(servers)("at %s nats-server", (_name, program) => {
   it.for(kinds)("an operator lets %s pass a failing event and a failing gap (T16)", async ([, options], { expect }) => {
     await using source = await startEventSource(program);
     const events = await source.as("view");
-    await source.publish("a");
-    await stored(events, options);
-    await source.manager.streams.update(stream, { max_msgs: 1 });
-    for (const ids of ["b", "cd"]) await source.publish(ids);
+    await source.manager.streams.update(stream, { max_msgs: 1, max_age: 3600e9 });
+    for (const ids of ["a", "b", "cd"]) await source.publish(ids);
     const handled: string[] = [];
-    const seen = handle(events, options, ({ message }) => {
+    const seen = handle(events, { ...options, from: { since: new Date(1_000) } }, ({ message }) => {
       if (message.event === "gap" || message.id === "c") throw new Bug();
       handled.push(message.id);
     });
@@ -111,9 +110,11 @@ describe.concurrent.each(servers)("at %s nats-server", (_name, program) => {
     for (const form of [/^connections-0-\d+$/, /^connections-3-0$/]) {
       const failing = async () => (await failedOf(events)).find(({ key, attempts }) => form.test(key) && attempts > 1);
       await until("it has failed twice", async () => (await failing()) !== undefined);
-      const args = ["subscriptions", "set-aside", "audit", (await failing())?.key ?? "", "--user", "the-view"];
-      expect((await baton(args, source.env("operate"))).err).toContain("only administrators");
-      expect((await baton(args, source.env("administer"))).code).toBe(0);
+      const key = (await failing())?.key ?? "";
+      const by = async (role: "operate" | "administer") =>
+        (await source.as(role)).setAside("audit", key, { user: "the-view" });
+      await expect(by("operate")).rejects.toThrow("only administrators");
+      expect(await by("administer")).toBe(true);
     }
     expect(await seen).toMatch(/^expired1 .*expired2 /);
     expect(handled).toEqual(["d"]);
@@ -268,6 +269,27 @@ if (hasVariants)
     expect(seen).toBe(options === single ? "a1 b1 b2 b3 c1" : "a1 b1 c1 b2 b3");
     expect(await failedOf(events)).toMatchObject([{ state: "set-aside", attempts: 3 }]);
   });
+
+it("the commands for a failed event print what the manual shows", async ({ expect }) => {
+  await using source = await startEventSource();
+  const [events, env] = [await source.as("view"), source.env("view")];
+  await source.publish(["41.o", "42.o"]);
+  for await (const { message, attempt, retry } of events.connections(shared)) {
+    if (message.id === "42.o") retry(new Error("no such customer"));
+    if (attempt === 2) break;
+  }
+  const { out } = await baton(["subscriptions", "show", "audit"], env);
+  expectShown({ page: "docs/subscribers.md", command: "baton subscriptions show audit" }, out);
+  expect((await baton(["subscriptions", "discard", "audit", "Connections-1-1"], env)).err).toContain(
+    "no event connections-1-1 that is set aside",
+  );
+  expect((await baton(["subscriptions", "set-aside", "audit", "connections-1-1"], env)).code).toBe(0);
+  expect((await baton(["subscriptions"], env)).out).toMatch(
+    /^audit .*\n\nEvents of audit: 1 set aside\..*\n.*\nconnections-1-1 +set-aside +2 /m,
+  );
+  expect((await baton(["subscriptions", "discard", "audit", "--all"], env)).out).toContain("Discarded 1 event of");
+  expect(await stored(events, shared)).toBe("");
+});
 
 it("an event can be copied, and its functions say when they can't work", async ({ expect }) => {
   await using source = await startEventSource();

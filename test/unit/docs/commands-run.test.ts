@@ -28,6 +28,8 @@ const [twoMachines, drivers] = [
   "test/soak/networks/alone/edge-drivers.test.ts",
 ];
 
+const collectors = "test/system/subscribers/collectors.test.ts";
+const failedEvents = "test/system/subscribers/failed-events.test.ts";
 const autoscaling = "test/system/cluster/autoscaling.test.ts";
 
 /** Commands outside the walkthroughs: the file that runs each, and the code that does so. */
@@ -64,6 +66,12 @@ const elsewhere: readonly (readonly [command: string, file: string, code: string
     "test/system/subscribers/collectors.test.ts",
     '"--follow", "--json", "--durable", "logs"',
   ],
+  ["baton subscriptions add vector --user logs", collectors, '"add", "vector", "--user", "logs"'],
+  ["baton subscriptions add telegraf --user logs --push", collectors, '"add", "telegraf", "--user", "logs", "--push"'],
+  ["baton subscriptions remove vector --user logs", collectors, '"vector --user logs"'],
+  ["baton subscriptions show audit", failedEvents, '"show", "audit"'],
+  ["baton subscriptions set-aside audit connections-1-1", failedEvents, '"set-aside", "audit", "connections-1-1"'],
+  ["baton subscriptions discard audit --all", failedEvents, '"discard", "audit", "--all"'],
   ["baton users export keys", "test/system/basic/standard-clients.test.ts", '"users", "export"'],
   ["baton nodes rotate-authority", "test/soak/security/rotate-authority.test.ts", '"nodes", "rotate-authority"'],
   ["ss -tn src 10.0.1.100", "test/system/basic/floating-commands.test.ts", '"ss -tn src 10.0.1.100"'],
@@ -146,6 +154,8 @@ const exceptions = [...elsewhere.map(([command]) => command), ...notRun];
 /** Output that a test outside the walkthroughs passes to `expectShown`: the page, the start of the command, and the file. */
 const comparedElsewhere: readonly (readonly [page: string, command: string, file: string])[] = [
   ["docs/drivers.md", "baton edges test", "test/unit/cli/edges-command.test.ts"],
+  ["docs/logs.md", "baton subscriptions add", collectors],
+  ["docs/subscribers.md", "baton subscriptions show", failedEvents],
   ["docs/runbook.md", "baton status", "test/soak/store/no-backup.test.ts"],
   ["docs/kubernetes.md", "kubectl events", "test/system/kubernetes/chart.test.ts"],
   ["docs/autoscaling.md", "baton nodes", autoscaling],
