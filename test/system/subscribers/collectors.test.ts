@@ -8,6 +8,7 @@ import { saveStream } from "../../../src/cluster/bus/stream-snapshot.ts";
 import { repositoryRoot } from "../../check/files.ts";
 import { killed } from "../../support/killed.ts";
 import { baton } from "../../unit/cli/baton.ts";
+import { expectShown } from "../../walkthrough/output.ts";
 import { type EventSource, servers, startEventSource, startReader, stored, stream, until } from "./event-source.ts";
 
 /** Adds a collector to the running server, and connects as it. */
@@ -39,6 +40,67 @@ describe.each(servers)("a collector at %s nats-server", (_name, program) => {
     for (const message of [await (await jetstream.consumers.get(stream, "pull")).next(), await firstOf(pushed)])
       expect([message?.string(), await message?.ackAck()]).toEqual([expect.stringContaining('"id":"a"'), true]);
     expect((await firstOf(plain)).subject).toBe("baton.connections.203-0-113-10.vm-a");
+  });
+
+  it("gets a consumer from one command, continues in it after a stop, and loses it by another", async () => {
+    await using source = await startEventSource(program);
+    await using collector = await addCollector(source, "logs");
+    const admin = (...args: string[]) => baton(["subscriptions", ...args], source.env("administer"));
+    const jetstream = collector.jetstream();
+    const ways = {
+      vector: async () => await (await jetstream.consumers.get(stream, "vector")).next(),
+      // As Telegraf does, it names only the subject and the queue group.
+      telegraf: async () => {
+        const options = consumerOpts().durable("telegraf").queue("telegraf").deliverTo(createInbox()).manualAck();
+        const subscription = await jetstream.subscribe("baton.connections.>", options);
+        const message = await firstOf(subscription);
+        await subscription.drain();
+        return message;
+      },
+    };
+    const { out } = await admin("add", "vector", "--user", "logs");
+    expectShown({ page: "docs/logs.md", command: "baton subscriptions add vector --user logs" }, out);
+    expect((await admin("add", "telegraf", "--user", "logs", "--push")).out).toMatch(/^queue group +telegraf/m);
+    const events = await source.as("administer");
+    for (const id of "ab") {
+      await source.publish(id);
+      expect(await events.addConsumer("vector", { user: "logs" })).toMatchObject({ created: false });
+      for (const read of Object.values(ways)) {
+        const message = await read();
+        expect([message?.string(), await message?.ackAck()]).toEqual([expect.stringContaining(`"id":"${id}"`), true]);
+      }
+    }
+    await expect(events.addConsumer("vector", { user: "logs", push: true })).rejects.toThrow("is a pull consumer");
+    await expect(events.addConsumer("vector")).rejects.toThrow("belongs to logs");
+    await expect(events.addConsumer("position-audit")).rejects.toThrow("choose another");
+    await expect(events.addConsumer("a", { events: "flows" as "audit" })).rejects.toThrow(
+      'use "connections", "remaps"',
+    );
+    await (await collector.jetstreamManager()).consumers.add(stream, {
+      durable_name: "own:1",
+      ack_policy: AckPolicy.Explicit,
+    });
+    await stored(await source.as("view"), { durable: "audit" });
+    for (const name of ["vector", "position-audit@the-view"])
+      expect(await events.forget(name, { user: null })).toBe(false);
+    expect([await events.forget("own:1"), await events.forget("telegraf", { user: "logs" })]).toEqual([false, true]);
+    for (const args of ["vector --user logs", "own:1 --unowned"])
+      expect((await admin("remove", ...args.split(" "))).code).toBe(0);
+    expect(await events.subscriptions({ all: true })).toMatchObject([{ name: "audit" }]);
+  });
+
+  it("adds, lists and removes a consumer of its own for one address", async () => {
+    await using source = await startEventSource(program);
+    const events = await source.as("collect");
+    await source.publish("a", "203.0.113.11");
+    await source.publish("b");
+    const args = ["subscriptions", "add", "logs", "--address", "203.0.113.10", "--since", "1h"];
+    expect((await baton(args, source.env("collect"))).code).toBe(0);
+    expect(await events.subscriptions()).toMatchObject([
+      { name: "logs", user: "the-collect", kind: "nats", pendingMessages: 1 },
+    ]);
+    await expect(events.addConsumer("more", { events: "audit" })).rejects.toThrow("no stream BATON_AUDIT");
+    expect([await events.forget("logs"), await events.forget("logs")]).toEqual([true, false]);
   });
 
   it("sees no answer to anybody else, and no backup (A7)", async () => {
