@@ -1,12 +1,13 @@
 /**
- * `npm run check`: types, style, layers, the wire contract, and whether generated code is up to date. The exit code is
- * 1 if a step fails. To run a single step: `npm run check -- layers`.
+ * `npm run check`: types, style, layers, the wire contract, the exported types, and whether generated code is up to
+ * date. The exit code is 1 if a step fails. To run a single step: `npm run check -- layers`.
  */
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { breakingChanges } from "./check/breaking.ts";
+import { exportFaults } from "./check/exports/baseline.ts";
 import { repositoryRoot, sourceFiles } from "./check/files.ts";
 import { reportInvariants } from "./check/invariants.ts";
 import { findViolations } from "./check/layers.ts";
@@ -27,6 +28,7 @@ const steps: readonly Step[] = [
   { name: "layers", about: "which folders import which", run: checkLayers },
   { name: "proto", about: "buf lint", run: () => tool("buf", ["lint"]) },
   { name: "breaking", about: "proto/ is compatible with the last promised version", run: checkBreaking },
+  { name: "exports", about: "the libraries' types are compatible with the last promised ones", run: checkExports },
   { name: "generated", about: "src/cluster/gen and the descriptors match proto/", run: checkGenerated },
   {
     name: "invariants",
@@ -57,6 +59,11 @@ function checkLayers(): string {
 function checkBreaking(): string {
   const broken = breakingChanges(repositoryRoot);
   return broken === "" ? "" : `${broken}\nsee "The wire contract" in CONTRIBUTING.md`;
+}
+
+function checkExports(): string {
+  const faults = exportFaults();
+  return faults.length === 0 ? "" : `${faults.join("\n")}\nsee "The exported types" in CONTRIBUTING.md`;
 }
 
 function checkGenerated(): string {
