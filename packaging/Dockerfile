@@ -12,8 +12,11 @@ RUN chmod -R u=rwX,go=rX /manifests
 FROM node:24-bookworm-slim AS dependencies
 WORKDIR /build
 COPY --from=manifests /manifests .
-# No package needs its install script, because all ship prebuilt binaries.
-RUN npm ci --omit=dev --workspaces=false --ignore-scripts --no-audit --no-fund \
+# Without a network, `npm ci` repeats each download for minutes, and prints nothing. So one short request comes first, which fails
+# with the cause. No package needs its install script, because all ship prebuilt binaries.
+ENV CHECK_REGISTRY="npm view --fetch-retries=1 --fetch-retry-mintimeout=2000 --fetch-timeout=20000 --no-update-notifier hashring name" \
+  INSTALL="npm ci --workspaces=false --ignore-scripts --no-audit --no-fund --loglevel=http"
+RUN $CHECK_REGISTRY && $INSTALL --omit=dev \
   && rm -rf /root/.npm node_modules/node-linux-* node_modules/baton-node node_modules/.bin/node \
   && mv node_modules /dependencies
 
@@ -36,7 +39,7 @@ ENTRYPOINT ["baton-entrypoint"]
 # Only a checkout has tsconfig.json. The npm package is compiled already.
 FROM dependencies AS build
 COPY package.json tsconfig.jso[n] ./
-RUN if [ -e tsconfig.json ]; then npm ci --workspaces=false --ignore-scripts --no-audit --no-fund; fi \
+RUN if [ -e tsconfig.json ]; then $CHECK_REGISTRY && $INSTALL; fi \
   && rm -rf /root/.npm node_modules/node-linux-*
 COPY . .
 RUN if [ -e tsconfig.json ]; then sh packaging/build; fi \

@@ -14,6 +14,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { dirname } from "node:path";
+import { systemCodeOf } from "./service-error.ts";
 
 /** For a file that people maintain. It keeps its owner and mode, and a symbolic link keeps its target. */
 export function replaceDurableFile(path: string, content: string): void {
@@ -23,7 +24,7 @@ export function replaceDurableFile(path: string, content: string): void {
     writeDurableFile(target, content, stats ?? { mode: 0o644, uid: -1, gid: -1 });
   } catch (error) {
     // A file that is mounted into a container can't be replaced.
-    if (!(error instanceof Error && "code" in error && error.code === "EBUSY")) throw error;
+    if (systemCodeOf(error) !== "EBUSY") throw error;
     rmSync(`${target}.new`);
     writeFileSync(target, content);
   }
@@ -65,7 +66,7 @@ export function readDurableFile(path: string): string | undefined {
   try {
     return readFileSync(path, "utf8");
   } catch (error) {
-    if (error instanceof Error && "code" in error && error.code === "ENOENT") return undefined;
+    if (systemCodeOf(error) === "ENOENT") return undefined;
     throw error;
   }
 }

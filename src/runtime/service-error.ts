@@ -12,3 +12,8 @@ export class ServiceError extends Error {
     this.exitCode = exitCode;
   }
 }
+
+/** The code of an error of Node.js, such as `ENOENT`. Under Jest, such an error is no instance of the global `Error`. */
+export function systemCodeOf(error: unknown): string | undefined {
+  return typeof error === "object" && error !== null && "code" in error ? String(error.code) : undefined;
+}

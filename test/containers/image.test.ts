@@ -1,7 +1,8 @@
 /** The image that packaging/Dockerfile builds. */
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { version } from "../../src/runtime/version.ts";
-import { docker, image } from "./docker.ts";
+import { BatonCluster } from "../../src/sdk/testing/testing.ts";
+import { docker, image, leftovers, load } from "./docker.ts";
 
 const inImage = (script: string): Promise<string> =>
   docker("run", "--rm", "--network", "none", "--entrypoint", "sh", image, "-ec", script);
@@ -10,6 +11,19 @@ describe("the image", () => {
   it("has one Node.js, baton on the PATH, and no tools for development", async () => {
     const found = "find / -xdev -type f '(' -name node -o -name tsc -o -name 'vitest*' ')'";
     expect(await inImage(`${found}; baton --version`)).toBe(`/usr/local/bin/node\n${version}`);
+  });
+
+  it("is not built without a network: the build shows its steps, and fails soon with the cause", {
+    timeout: 120_000,
+  }, async () => {
+    // The engine has the base images, but no layer with a checkout's tools for development.
+    await load("downloads.tar");
+    using written = vi.spyOn(process.stderr, "write").mockReturnValue(true);
+    await expect(BatonCluster.buildImage()).rejects.toThrow(
+      /^baton's image could not be built: .*request to \S+ failed, reason: \w.*To build it with other options: docker build /s,
+    );
+    expect(written.mock.calls.join("")).toMatch(/^baton\/testing: step \d+ of \d+: RUN .*\$INSTALL/m);
+    expect(await leftovers()).toEqual([]);
   });
 
   it("runs a tracker without root, unless its data belongs to root", async () => {

@@ -9,7 +9,7 @@ import { dirname } from "node:path";
 import { createSecureContext, type SecureContext } from "node:tls";
 import { z } from "zod";
 import { writeDurableFile } from "../../runtime/durable-file.ts";
-import { ServiceError } from "../../runtime/service-error.ts";
+import { ServiceError, systemCodeOf } from "../../runtime/service-error.ts";
 import { nodeRoles, type Subject, userRoles } from "./role.ts";
 import { issuerIn, parseAuthorities } from "./trusted-authorities.ts";
 import { type Validity, validityOf } from "./validity.ts";
@@ -207,7 +207,7 @@ export function readSecretFile(file: string, what: string): string {
   try {
     handle = openSync(file, "r");
   } catch (error) {
-    const cause = error instanceof Error && "code" in error ? String(error.code) : "unknown error";
+    const cause = systemCodeOf(error) ?? "unknown error";
     const origin =
       what === "identity"
         ? "`baton users add` creates it for a user, and `baton join` for a host"

@@ -1,8 +1,9 @@
 /** How far a caller waits for a remap. */
 import type { Remap } from "./remap.ts";
 
+export const remapGoals = ["draining", "completed"] as const;
 /** `draining`: new connections go to the target, and the source has counted the old ones. `completed`: the remap has ended. */
-export type RemapGoal = "draining" | "completed";
+export type RemapGoal = (typeof remapGoals)[number];
 
 export function hasEnded({ phase }: Remap): boolean {
   return phase === "completed" || phase === "aborted";

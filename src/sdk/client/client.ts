@@ -6,6 +6,7 @@ export { BatonClient } from "../../cluster/rpc/client/baton-client.ts";
 export type { TlsOptions } from "../../cluster/rpc/client/client.ts";
 export { type ConnectionEnds, flowKey } from "../../cluster/rpc/client/connection-ends.ts";
 export { CallFailed } from "../../cluster/rpc/client/failover.ts";
+export { isInDoubt } from "../../cluster/rpc/client/in-doubt.ts";
 export type { CallOptions, ListOptions } from "../../cluster/rpc/client/leader-calls.ts";
 export type { OwnerOptions } from "../../cluster/rpc/client/owner-client.ts";
 export type { Cause } from "../../core/api/cause.ts";

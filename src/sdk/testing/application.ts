@@ -1,4 +1,5 @@
 /** Runs a container of the user in the network of an instance. */
+import { isIP } from "node:net";
 import { type BoundPorts, type GenericContainer, Wait, type WaitStrategy } from "testcontainers";
 import { abortable } from "../../runtime/abortable.ts";
 import { waitFor } from "../../runtime/retry.ts";
@@ -30,11 +31,32 @@ export async function startApplication<Started>(application: Application<Started
   container["createOpts"].ExposedPorts = {};
   container["createOpts"].Hostname = "";
   container["hostConfig"].PortBindings = {};
+  await addHostNames(instance, container["hostConfig"].ExtraHosts ?? []);
+  container["hostConfig"].ExtraHosts = [];
   container
     .withNetworkMode(instance.getNetworkMode())
     .withLabels(engine.labels)
     .withWaitStrategy(new OnInstance(place, exposed, container["waitStrategy"]));
   return await application.start();
+}
+
+/**
+ * A container in the network of an instance has that instance's /etc/hosts. `entries`: such as "db:10.0.0.5". They replace earlier
+ * ones with the same names.
+ */
+async function addHostNames(instance: HostContainer, entries: readonly string[]): Promise<void> {
+  if (entries.length === 0) return;
+  const added = entries.map((entry) => {
+    const [, name, address = ""] = /^([^\s:#]+):(.*)$/.exec(entry) ?? [];
+    if (name !== undefined && isIP(address) !== 0) return { name, line: `${address}\t${name}\n` };
+    const expected = "a name and an IP address, such as that of a container in the network getFabricName()";
+    throw new RangeError(`withExtraHosts needs ${expected}, not ${entry}`);
+  });
+  const present = (await instance.run("cat /etc/hosts")).split(/(?<=\n)/);
+  const kept = present.filter((line) => !added.some(({ name }) => line.endsWith(`\t${name}\n`)));
+  const content = [...kept, ...added.map(({ line }) => line)].join("");
+  const { exitCode, output } = await instance.exec(["sh", "-c", 'printf %s "$0" >/etc/hosts', content]);
+  if (exitCode !== 0) throw new Error(`${instance.name}: the names of withExtraHosts can't be added: ${output}`);
 }
 
 /** Forwards the exposed ports in place of Docker, and then waits for the container. */

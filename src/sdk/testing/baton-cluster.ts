@@ -1,7 +1,5 @@
 /** Describes a cluster in containers, and starts it. */
-import { provideOwnImage } from "./image.ts";
 import { checkedSpec } from "./plan.ts";
-import { startCluster } from "./start-cluster.ts";
 import type { StartedBatonCluster } from "./types.ts";
 
 const defaultStartupTimeoutMs = 120_000;
@@ -24,6 +22,8 @@ export class BatonCluster {
 
   /** Builds baton's image from this package, unless Docker has it already. Returns its name. */
   static async buildImage({ signal }: { readonly signal?: AbortSignal } = {}): Promise<string> {
+    await loadTestcontainers();
+    const { provideOwnImage } = await import("./image.ts");
     return await provideOwnImage(signal ?? new AbortController().signal);
   }
 
@@ -81,11 +81,23 @@ export class BatonCluster {
       instances: this.#instances,
       addresses: this.#addresses,
     });
+    await loadTestcontainers();
+    const { startCluster } = await import("./start-cluster.ts");
     return await startCluster(spec, {
-      image: this.#image ?? (await provideOwnImage(signal)),
+      image: this.#image ?? (await BatonCluster.buildImage({ signal })),
       hasDemoApplication: this.#hasDemoApplication,
       startupTimeoutMs: this.#startupTimeoutMs,
       signal,
     });
+  }
+}
+
+/** The module loads without that package, so that a suite can skip its tests of a cluster where the package can't run. */
+async function loadTestcontainers(): Promise<void> {
+  try {
+    await import("testcontainers");
+  } catch (cause) {
+    const needs = `install its version 12, which needs Node.js 22.22 or newer. This is Node.js ${process.versions.node}`;
+    throw new Error(`baton/testing can't load the package testcontainers: ${needs} (${cause})`, { cause });
   }
 }

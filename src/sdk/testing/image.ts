@@ -2,15 +2,16 @@
 import { createHash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { createInterface } from "node:readline";
 import { type ContainerRuntimeClient, getContainerRuntimeClient, ImageName } from "testcontainers";
+import { abortable } from "../../runtime/abortable.ts";
+import { systemClock } from "../../runtime/clock.ts";
 import { installationDirectory } from "../../runtime/installation.ts";
 import { version } from "../../runtime/version.ts";
+import { BuildProgress } from "./build-progress.ts";
 
 const dockerfile = "packaging/Dockerfile";
 const packageInputs = ["bin/baton", "dist", "package.json", "packaging", "proto", "schemas"];
 const digestLength = 12;
-const charactersInError = 3_000;
 
 const pathOf = (file: string): string => join(installationDirectory, file);
 
@@ -23,7 +24,7 @@ export async function provideOwnImage(signal: AbortSignal): Promise<string> {
   const name = `localhost/baton:${version}-${hash.digest("hex").slice(0, digestLength)}`;
   const client = await getContainerRuntimeClient();
   if (await client.image.exists(ImageName.fromString(name))) return name;
-  process.stderr.write(`baton/testing: building the image ${name}, which may take some minutes\n`);
+  tell(`building the image ${name}, which may take some minutes`);
   try {
     await build(client, name, files, signal);
     return name;
@@ -51,18 +52,20 @@ function filesAt(path: string): readonly string[] {
 
 /** The builder of testcontainers can't be aborted, and does not say why a build has failed. */
 async function build(client: ContainerRuntimeClient, name: string, src: string[], signal: AbortSignal): Promise<void> {
+  using progress = new BuildProgress(systemClock, tell);
+  const either = AbortSignal.any([signal, progress.signal]);
   // testcontainers pulls with the user's credentials.
   for (const base of new Set(readFileSync(pathOf(dockerfile), "utf8").match(/(?<=^FROM )\S+:\S+/gm))) {
-    signal.throwIfAborted();
-    await client.image.pull(ImageName.fromString(base));
+    progress.begin(`pulling ${base}`);
+    await abortable(client.image.pull(ImageName.fromString(base)), either);
   }
-  const options = { t: name, dockerfile, forcerm: true, abortSignal: signal };
-  const input = await client.container.dockerode.buildImage({ context: installationDirectory, src }, options);
-  let output = "";
-  for await (const line of createInterface({ input })) {
-    const { stream = "", error } = JSON.parse(line || "{}") as { stream?: string; error?: string };
-    output = `${output}${stream}`.slice(-charactersInError);
-    if (error !== undefined) throw new Error(`${error}\n${output}`);
-  }
-  signal.throwIfAborted();
+  progress.begin("sending the files to Docker");
+  const options = { t: name, dockerfile, forcerm: true, abortSignal: either };
+  const started = client.container.dockerode.buildImage({ context: installationDirectory, src }, options);
+  await abortable(progress.follow(await abortable(started, either)), either);
+  either.throwIfAborted();
+}
+
+function tell(text: string): void {
+  process.stderr.write(`baton/testing: ${text}\n`);
 }

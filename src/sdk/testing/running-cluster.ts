@@ -1,7 +1,10 @@
 /** A started cluster. types.ts documents its methods. */
 
 import { BatonClient } from "../../cluster/rpc/client/baton-client.ts";
+import { afterChange } from "../../cluster/rpc/client/in-doubt.ts";
 import type { CallOptions } from "../../cluster/rpc/client/leader-calls.ts";
+import { checkWords, type RequestKind } from "../../cluster/rpc/client/option-words.ts";
+import { decode } from "../../cluster/rpc/codec/fields.ts";
 import type { Remap } from "../../core/api/remap.ts";
 import { BatonEvents } from "../events/subscription.ts";
 import { startApplication } from "./application.ts";
@@ -90,8 +93,8 @@ export class RunningCluster implements StartedBatonCluster {
   }
 
   async forwardPort(address: string, port: number, { protocol = "tcp" }: ForwardOptions = {}): Promise<ForwardedPort> {
+    refuseUnknownWords("port", { protocol });
     checkPublicPort(this.#parts.plan, address, port);
-    if (protocol !== "tcp" && protocol !== "udp") throw new RangeError(`the protocol is tcp or udp, not ${protocol}`);
     return await this.#forwarder.forward(this.#parts.outsideHost, { protocol, address, port });
   }
 
@@ -119,12 +122,14 @@ export class RunningCluster implements StartedBatonCluster {
 
   async remap(address: string, target: string, options: RemapOptions = {}): Promise<Remap> {
     const { policy = {}, wait = "draining", ...call } = options;
+    refuseUnknownWords("wait", { wait });
     await this.#forwarder.untilOpened(call.signal);
     const { id } = await this.#client.createRemap({ address, target, policy }, call);
-    const remap = await this.#client.waitForRemap(id, wait, call);
-    if (remap.phase !== "aborted") return remap;
-    throw new Error(`the remap of ${address} to ${target} aborted: ${remap.error?.message ?? remap.outcome}`, {
-      cause: remap,
+    return await afterChange(async () => {
+      const remap = await this.#client.waitForRemap(id, wait, call);
+      if (remap.phase !== "aborted") return remap;
+      const reason = remap.error?.message ?? remap.outcome;
+      throw new Error(`the remap of ${address} to ${target} aborted: ${reason}`, { cause: remap });
     });
   }
 
@@ -165,6 +170,12 @@ export class RunningCluster implements StartedBatonCluster {
   #published(kind: "nats" | "coordinator"): readonly string[] {
     return this.#running(kind).map((machine) => machine.publishedEndpoint());
   }
+}
+
+/** This module refuses its own arguments with a RangeError. */
+function refuseUnknownWords(kind: RequestKind, options: object): void {
+  const checked = decode(() => checkWords(kind, options));
+  if (!checked.ok) throw new RangeError(checked.error);
 }
 
 function named(name: string, what: string, machines: readonly MachineContainers[]): MachineContainers {

@@ -88,7 +88,8 @@ describe("a cluster in containers", () => {
 
   it("runs an application on each instance, which the test reaches directly and at the public address", async () => {
     const started = await cluster.runOnInstances(({ name }) =>
-      nodeWith(`http.createServer((_, response) => response.end("${name}")).listen(81)`)
+      nodeWith(`http.createServer((_, response) => response.end("${name}")).listen(81, "anywhere")`)
+        .withExtraHosts([{ host: "anywhere", ipAddress: "0.0.0.0" }])
         .withExposedPorts(81)
         .withWaitStrategy(Wait.forHttp("/", 81)),
     );
@@ -105,6 +106,9 @@ describe("a cluster in containers", () => {
     );
     const shared = failing();
     await expect(cluster.runOnInstances(() => shared)).rejects.toThrow("a new container each time");
+    const withGateway = () => failing().withExtraHosts([{ host: "db", ipAddress: "host-gateway" }]);
+    await expect(cluster.runOnInstances(withGateway)).rejects.toThrow("withExtraHosts needs a name and an IP address");
+    await expect(cluster.forwardPort(address, 80, { protocol: "TCP" as "tcp" })).rejects.toThrow("one of tcp, udp");
     await expect(cluster.forwardPort("vm-a", 80)).rejects.toThrow("vm-a is no public address");
     await expect(cluster.forwardPort(address, 0)).rejects.toThrow("a port is a number");
   });
@@ -126,6 +130,9 @@ describe("a cluster in containers", () => {
 
   it("refuses a remap that is not possible, and names that it does not have", async () => {
     await expect(cluster.remap(address, "vm-c")).rejects.toMatchObject({ code: "UNKNOWN_INSTANCE" });
+    await expect(cluster.remap(address, "vm-a", { wait: "drained" as "draining" })).rejects.toThrow(
+      new RangeError('wait: expected one of draining, completed, found "drained"'),
+    );
     expect(() => cluster.getInstance("tracker-1")).toThrow("the cluster has no instance tracker-1, but vm-a, vm-b");
     await expect(cluster.partition(["vm-a"], ["vm-a"])).rejects.toThrow("no host in common");
   });

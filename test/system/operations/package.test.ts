@@ -34,7 +34,12 @@ describe("the npm package", () => {
   const lab = (verb: string, ...args: string[]): Promise<string> => baton("lab", verb, "--name", name, ...args);
 
   beforeAll(async () => {
-    installed = await PackedPackage.create(["@types/node", "@nats-io/transport-node", "@nats-io/jetstream"]);
+    installed = await PackedPackage.create([
+      "@types/node",
+      "@nats-io/transport-node",
+      "@nats-io/jetstream",
+      "testcontainers",
+    ]);
     await lab("up", "--instances", "2", "--trackers", "1", "--secure");
     labEnv = await lab("env");
   }, patientMs);
@@ -104,6 +109,44 @@ describe("the npm package", () => {
     await using _following = { [Symbol.asyncDispose]: () => killed(following) };
     const { value: followed } = await createInterface(following.stdout)[Symbol.asyncIterator]().next();
     expect(followed).toMatch(/^\d+ \S+ 203\.0\.113\.10 completed$/);
+  });
+
+  /** Copies a file of the folder `package` into the project. */
+  async function copied(file: string): Promise<string> {
+    await installed.run("cp", [join(import.meta.dirname, "package", file), file]);
+    return file;
+  }
+
+  it.each([
+    ["the host's Node.js", systemNode],
+    ["the checkout's Node.js", process.execPath],
+  ])("works in Jest with its default settings, on %s", { timeout: patientMs }, async (_, node) => {
+    const suite = await copied("libraries.test.cjs");
+    const jest = [node, join(repositoryRoot, "node_modules/jest/bin/jest.js"), "--no-cache", suite];
+    const { code, stderr } = await installed.run("sh", ["-c", `${labEnv} exec "$@"`, "sh", ...jest], {
+      FORCE_COLOR: "0",
+    });
+    expect(code, stderr).toBe(0);
+    expect(stderr).toContain("4 passed, 4 total");
+  });
+
+  it("recognises the errors of imported and of required libraries in one program", async () => {
+    const program = await copied("both-ways.mjs");
+    const outputWith = async (...options: string[]): Promise<unknown> => {
+      const { stdout, stderr } = await installed.run(systemNode, [...options, program]);
+      return JSON.parse(stdout || JSON.stringify(stderr));
+    };
+    expect(await outputWith()).toEqual({ copies: 1, recognised: [true, true] });
+    expect(await outputWith("--no-experimental-require-module")).toEqual({ copies: 2, recognised: [true, true] });
+  });
+
+  it("has types for a CommonJS module", async () => {
+    const program =
+      'import { BatonClient } from "baton/client"; export const id: Promise<string> = new BatonClient().getRemap("r1");';
+    const tsc = [join(repositoryRoot, "node_modules/.bin/tsc"), "--ignoreConfig", "--noEmit", "--module", "node16"];
+    const script = 'echo "$0" >required.cts && "$@" --types node required.cts';
+    const { stdout } = await installed.run("sh", ["-c", script, program, ...tsc]);
+    expect(stdout.match(/error TS.*/g)).toEqual([expect.stringContaining("'Promise<Remap>' is not assignable")]);
   });
 
   it("watches the cluster for a program that uses baton/client", { timeout: patientMs }, async () => {

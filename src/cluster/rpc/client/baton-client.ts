@@ -51,9 +51,8 @@ import { EvacuationServiceClient } from "../../gen/baton/v1/evacuation.ts";
 import { InventoryServiceClient } from "../../gen/baton/v1/inventory.ts";
 import { RemapServiceClient } from "../../gen/baton/v1/remap.ts";
 import { TrackerServiceClient } from "../../gen/baton/v1/tracker.ts";
-import { addressShardsFromProto, memberFromProto, shardFromProto } from "../codec/cluster-codec.ts";
 import { drainToProto, evacuationFromProto, planFromProto, queryToProto } from "../codec/evacuation-codec.ts";
-import { decode, readList, readName, readPresent, writeDuration } from "../codec/fields.ts";
+import { decode, readId, readList, readName, readPresent, writeDuration } from "../codec/fields.ts";
 import { readFlow } from "../codec/flow-codec.ts";
 import {
   addressFromProto,
@@ -62,7 +61,6 @@ import {
   instanceFromProto,
   updateToProto,
 } from "../codec/inventory-codec.ts";
-import { readLayout } from "../codec/layout-codec.ts";
 import { policyRequestToProto } from "../codec/policy-codec.ts";
 import { previewFromProto, remapFromProto } from "../codec/remap-codec.ts";
 import { foundCoordinators } from "../found-cluster.ts";
@@ -71,10 +69,12 @@ import { nodesMax, remapsPerPageMax } from "../limits.ts";
 import type { TlsOptions } from "./client.ts";
 import type { ConnectionEnds } from "./connection-ends.ts";
 import { CallFailed, Failover } from "./failover.ts";
+import { afterChange } from "./in-doubt.ts";
 import {
   type CallOptions,
   checked,
   expectKnownOptions,
+  expectWords,
   isRefusedRepeat,
   isUnknownCall,
   LeaderCalls,
@@ -201,6 +201,7 @@ export class BatonClient implements Disposable {
 
   /** Newest first: the newest 1,000, or as many as `limit` says. */
   async listRemaps(filter: RemapFilter = {}, options?: CallOptions): Promise<Remap[]> {
+    expectWords("list", filter);
     const { address = "", openOnly = false, limit = remapsPerPageMax } = filter;
     const found: Remap[] = [];
     for (let pageToken = ""; ; ) {
@@ -229,12 +230,14 @@ export class BatonClient implements Disposable {
    * (`completed`). An aborted remap resolves too: check `phase`, `outcome` and `returned`.
    */
   async waitForRemap(id: string, goal: RemapGoal = "completed", options?: CallOptions): Promise<Remap> {
+    expectWords("wait", { goal });
     for await (const remap of this.watchRemap(id, options)) if (hasReached(remap, goal)) return remap;
     throw new Error(`the coordinator ended the watch of remap ${id} before the remap had ended; get it again`);
   }
 
   /** `cut`: the remap back to the source resets the target's connections instead of following them. */
   async abortRemap(id: string, { cut, ...options }: CallOptions & { readonly cut?: boolean } = {}): Promise<Remap> {
+    expectWords("abort", { cut });
     return await this.#order("abort", id, options, cut === true ? "abortAndCutRemap" : "abortRemap");
   }
 
@@ -274,6 +277,7 @@ export class BatonClient implements Disposable {
 
   /** Returns which instance would get which address, and changes nothing. */
   async planEvacuation(request: EvacuationRequest, options?: CallOptions): Promise<EvacuationPlan> {
+    expectWords("evacuation", request);
     const query = checked(() => queryToProto(request));
     const answer = await this.#calls.ask(EvacuationServiceClient, "planEvacuation", query, options);
     const plan = valid(planFromProto(answer));
@@ -284,6 +288,7 @@ export class BatonClient implements Disposable {
 
   /** Resolves once the evacuation is stored. The coordinators then start its remaps, with or without this client. */
   async evacuate(request: EvacuateRequest, options?: CallOptions): Promise<Evacuation> {
+    expectWords("evacuation", request);
     if (request.undo === true || optionsToConfirm(request.policy ?? {}).length > 0)
       await this.planEvacuation(request, options);
     const { parallel = 0, confirmed = [] } = request;
@@ -309,12 +314,14 @@ export class BatonClient implements Disposable {
 
   /** Does what `baton drain` does. Resolves when the instance's host may be switched off. */
   async drainHost(request: DrainHostRequest, options?: CallOptions): Promise<HostReport> {
+    expectWords("host", request);
     const { drainHost } = await import("./maintenance/host-drain.ts");
     return await drainHost({ calls: this, clock: systemClock, signal: this.#calls.bounded(options) }, request);
   }
 
   /** Does what `baton resume` does. Resolves when the instance is in service. */
   async resumeHost(request: ResumeHostRequest, options?: CallOptions): Promise<HostReport> {
+    expectWords("host", request);
     const { resumeHost } = await import("./maintenance/host-resume.ts");
     return await resumeHost({ calls: this, clock: systemClock, signal: this.#calls.bounded(options) }, request);
   }
@@ -326,12 +333,14 @@ export class BatonClient implements Disposable {
 
   /** Returns the moves of {@link drain}, or throws its refusal, and changes nothing. */
   async planDrain(request: DrainRequest, options?: CallOptions): Promise<EvacuationPlan> {
+    expectWords("drain", request);
     const query = checked(() => drainToProto(request));
     return valid(planFromProto(await this.#calls.ask(EvacuationServiceClient, "planDrain", query, options)));
   }
 
   /** Cordons and evacuates the instance, unless a target lacks a server. Resolves once the evacuation is stored. */
   async drain(request: DrainRequest, options?: CallOptions): Promise<Evacuation> {
+    expectWords("drain", request);
     const message = { ...checked(() => drainToProto(request)), ...this.#originOf(request) };
     return valid(evacuationFromProto(await this.#calls.change(EvacuationServiceClient, "drain", message, options)));
   }
@@ -342,6 +351,7 @@ export class BatonClient implements Disposable {
 
   /** Newest first. */
   async listEvacuations({ openOnly = false }: EvacuationFilter = {}, options?: CallOptions): Promise<Evacuation[]> {
+    expectWords("list", { openOnly });
     const { evacuations } = await this.#calls.ask(EvacuationServiceClient, "listEvacuations", { openOnly }, options);
     return evacuations.map((evacuation) => valid(evacuationFromProto(evacuation)));
   }
@@ -390,6 +400,7 @@ export class BatonClient implements Disposable {
     privateAddress?: string,
     { edge = gatewaysEdge, tunnel = false, ...options }: CallOptions & EdgeOptions = {},
   ): Promise<AddressView> {
+    expectWords("address", { tunnel });
     const place = { instance, privateAddress: privateAddress ?? "" };
     const request = { address, ...place, edge, tunnel, requestedBy: this.#requestedBy };
     try {
@@ -398,7 +409,7 @@ export class BatonClient implements Disposable {
       );
       if (edge === gatewaysEdge || added.edge !== undefined) return added;
       // A coordinator of an earlier version has ignored the edge.
-      await this.removeAddress(address, options);
+      await afterChange(() => this.removeAddress(address, options));
       throw lackOfOption("edge");
     } catch (error) {
       if (!isRefusedRepeat(error, "ADDRESS_EXISTS")) throw error;
@@ -411,6 +422,7 @@ export class BatonClient implements Disposable {
 
   /** Changes the group, the standbys or the checks. An absent field stays as it is, and an empty one is removed. */
   async updateAddress(address: string, update: AddressUpdate, options?: CallOptions): Promise<AddressView> {
+    expectWords("address", update);
     const request = { address, ...updateToProto(update), requestedBy: this.#requestedBy };
     return valid(addressFromProto(await this.#calls.change(InventoryServiceClient, "updateAddress", request, options)));
   }
@@ -460,6 +472,7 @@ export class BatonClient implements Disposable {
 
   /** Keeps evacuations and failovers from choosing the instance. With `cordoned` false they may choose it again. */
   async cordonInstance(name: string, cordoned = true, options?: CallOptions): Promise<InstanceView> {
+    expectWords("cordon", { cordoned });
     const request = { name, cordoned, requestedBy: this.#requestedBy };
     return valid(
       instanceFromProto(await this.#calls.change(InventoryServiceClient, "cordonInstance", request, options)),
@@ -531,6 +544,7 @@ export class BatonClient implements Disposable {
 
   async listMembers(options?: CallOptions): Promise<MemberView[]> {
     const { members } = await this.#calls.ask(ClusterServiceClient, "listMembers", {}, options);
+    const { memberFromProto } = await clusterCodec();
     return members.map((member) => valid(memberFromProto(member)));
   }
 
@@ -541,6 +555,7 @@ export class BatonClient implements Disposable {
   /** All shards, and the addresses whose flows lie in several of them. */
   async shards(options?: CallOptions): Promise<ShardsView> {
     const { shards, addresses } = await this.#calls.ask(ClusterServiceClient, "listShards", {}, options);
+    const { addressShardsFromProto, shardFromProto } = await clusterCodec();
     return {
       shards: shards.map((shard) => valid(shardFromProto(shard))),
       addresses: addresses.map((address) => valid(addressShardsFromProto(address))),
@@ -549,6 +564,7 @@ export class BatonClient implements Disposable {
 
   /** Returns the epoch in which the address has this number of buckets, and its layout. */
   async setBuckets(address: string, buckets: number, options?: CallOptions): Promise<BucketsSet> {
+    const { readLayout } = await import("../codec/layout-codec.ts");
     const request = { address, buckets, requestedBy: this.#requestedBy };
     const { epoch, layout } = await this.#calls.once(ClusterServiceClient, "setBuckets", request, options);
     return valid(decode(() => ({ epoch, layout: readLayout("layout", readPresent("layout", layout)) })));
@@ -591,12 +607,22 @@ export class BatonClient implements Disposable {
   }
 
   #originOf({ idempotencyKey = randomUUID() }: { readonly idempotencyKey?: string }) {
-    return { idempotencyKey, requestedBy: this.#requestedBy };
+    // A coordinator would take an empty key for none, and execute this client's repetition too.
+    return {
+      idempotencyKey: checked(() => readId("idempotencyKey", String(idempotencyKey ?? ""))),
+      requestedBy: this.#requestedBy,
+    };
   }
 
   #messageOf({ address, target, policy }: RemapRequest) {
+    expectWords("remap", { policy });
     return { address, target, policy: checked(() => policyRequestToProto(policy ?? {})) };
   }
+}
+
+/** Most commands read neither members nor shards, and start sooner without this code. */
+function clusterCodec(): Promise<typeof import("../codec/cluster-codec.ts")> {
+  return import("../codec/cluster-codec.ts");
 }
 
 export function defaultRequester(): string {

@@ -30,6 +30,7 @@ import {
   unary,
 } from "./client.ts";
 import { ConnectionRace } from "./connection-race.ts";
+import { markInDoubt } from "./in-doubt.ts";
 import { Route, type TryOutcome } from "./route.ts";
 
 /** A call was refused, or no coordinator answered it. */
@@ -38,7 +39,7 @@ export class CallFailed extends Error {
   readonly received: ReceivedError;
   /** No coordinator that could execute the call was reached. */
   readonly unreachable: boolean;
-  /** An attempt got no clear answer, so the call may have been executed in spite of this error. */
+  /** The call may have changed something in spite of this error. */
   readonly inDoubt: boolean;
 
   constructor(received: ReceivedError, unreachable = false, inDoubt = false) {
@@ -53,6 +54,16 @@ export class CallFailed extends Error {
     return isUnreachable(this.received) ? "UNREACHABLE" : this.received.code;
   }
 }
+
+// A program may have two copies of this class: the ES module's and the CommonJS one's. `instanceof` accepts the errors of both.
+const callFailedMark = Symbol.for("baton.CallFailed");
+Object.defineProperty(CallFailed.prototype, callFailedMark, { value: true });
+Object.defineProperty(CallFailed, Symbol.hasInstance, {
+  value(this: unknown, error: unknown): boolean {
+    if (this === CallFailed) return callFailedMark in Object(error);
+    return Function.prototype[Symbol.hasInstance].call(this, error);
+  },
+});
 
 export function hasCause(error: unknown, cause: Cause): boolean {
   return error instanceof CallFailed && error.received.cause === cause;
@@ -92,9 +103,22 @@ interface CallTerms {
   readonly repeatable: boolean;
   /** A repeatable call that was sent and not answered is also repeated at the same coordinator, which may only be busy. */
   readonly persistent?: boolean;
+  /** The call changes something, so each error says whether it may have been executed. */
+  readonly changes?: boolean;
   /** A coordinator counts as unreachable if it does not offer the call, or refuses the certificate for its dates. */
   readonly skipsUnsupported?: boolean;
 }
+
+/** What the attempts of one call may have done. */
+interface Attempts {
+  /** One has begun, and no answer has ended it. */
+  isOpen: boolean;
+  /** One got no clear answer. */
+  inDoubt: boolean;
+}
+
+/** With these codes, a change may have been made. A follower also sends the first two if it loses the leader during a call. */
+const unclearCodes: readonly ErrorCode[] = ["INTERNAL", "NODE_TIMEOUT", "NODE_FAILED"];
 
 export interface StreamKind {
   /** The stream begins with the current state, so it can be opened again after a lost connection. */
@@ -140,9 +164,15 @@ export class Failover implements Disposable {
     terms: CallTerms,
   ): Promise<UnaryTypes<C[Name]>[1]> {
     const { signal } = terms;
-    return await this.#routed(Constructor, terms, (endpoint) =>
-      unary(this.#client(Constructor, endpoint), method, request, { signal, deadlineMs: this.#timeoutMs }),
-    );
+    const attempts: Attempts = { isOpen: false, inDoubt: false };
+    const attempt = (endpoint: string) =>
+      unary(this.#client(Constructor, endpoint), method, request, { signal, deadlineMs: this.#timeoutMs });
+    try {
+      return await this.#routed(Constructor, terms, attempt, attempts);
+    } catch (error) {
+      const isUnclear = error instanceof CallFailed && error !== signal.reason && unclearCodes.includes(error.code);
+      throw terms.changes && (attempts.isOpen || attempts.inDoubt || isUnclear) ? markInDoubt(error) : error;
+    }
   }
 
   async *stream<C extends Client, Name extends StreamMethodName<C>>(
@@ -186,6 +216,7 @@ export class Failover implements Disposable {
     Constructor: ClientConstructor<Client>,
     { signal, repeatable, persistent, skipsUnsupported }: CallTerms,
     attempt: (endpoint: string) => Promise<T>,
+    attempts: Attempts = { isOpen: false, inDoubt: false },
   ): Promise<T> {
     this.#onCall?.();
     const startMs = performance.now();
@@ -194,24 +225,27 @@ export class Failover implements Disposable {
     const channelOf = (one: string) => this.#client(Constructor, one).getChannel();
     let told = false;
     let unconfirmed = 0;
-    let inDoubt = false;
     let cause: Cause | undefined;
     let endpoint = route.first();
     for (;;) {
       try {
         if (endpoints.length > 1)
           await this.#race.connect({ endpoint, endpoints, channelOf, timeoutMs: this.#timeoutMs, signal });
+        signal.throwIfAborted();
+        attempts.isOpen = true;
         const answer = await attempt(endpoint);
         this.#preferred = endpoint;
         return answer;
       } catch (error) {
         signal.throwIfAborted();
+        attempts.isOpen = false;
         const received = fromServiceError(error);
         const isUnconfirmed = received.stated && received.code === "STORE_UNAVAILABLE";
         const isLost = isUnreachable(received) && !wasNeverSent(received);
         // A wrong clock explains why no leader answers, also if only one coordinator has shown it.
         if (cause !== "clock") cause = received.cause;
-        inDoubt ||= isUnconfirmed || isLost;
+        attempts.inDoubt ||= isUnconfirmed || isLost;
+        const { inDoubt } = attempts;
         const repeats =
           repeatable && (isUnconfirmed || (persistent === true && isLost)) && ++unconfirmed < unconfirmedMax;
         const outcome = repeats

@@ -9,14 +9,17 @@ import { fromServiceError, toServiceError } from "../codec/errors.ts";
 import { decode } from "../codec/fields.ts";
 import type { ClientConstructor, StreamMethodName, StreamTypes, UnaryMethodName, UnaryTypes } from "./client.ts";
 import { CallFailed, type Failover, type StreamKind, withUnknownOutcome } from "./failover.ts";
+import { markInDoubt } from "./in-doubt.ts";
 import { withJsonForm } from "./json-form.ts";
+import { checkWords, type RequestKind } from "./option-words.ts";
 
 export interface CallOptions {
-  /** Aborts this call or watch. The method then throws the signal's reason. */
+  /** Aborts this call or watch. The method then throws the signal's reason. `isInDoubt` says whether it may have changed something. */
   readonly signal?: AbortSignal;
   /**
-   * Time limit for the whole call, redirects and retries included. The method then throws a `TimeoutError`. Default: none,
-   * but a client gives up when no coordinator can be reached, and after 45 s without a leader.
+   * Time limit for the whole call, redirects and retries included. The method then throws a `TimeoutError`, with `inDoubt` if it
+   * may have changed something. Default: none, but a client gives up when no coordinator can be reached, and after 45 s
+   * without a leader.
    */
   readonly timeoutMs?: number;
 }
@@ -73,12 +76,12 @@ export class LeaderCalls implements Disposable {
     request: UnaryTypes<C[Name]>[0],
     options: CallOptions | undefined,
   ): Promise<UnaryTypes<C[Name]>[1]> {
-    const terms = { signal: this.bounded(options), repeatable: true, persistent: true };
+    const terms = { signal: this.bounded(options), repeatable: true, persistent: true, changes: true };
     return await this.#failover.call(Constructor, method, request, terms).catch(throwFailedChange);
   }
 
   /**
-   * For calls that are not repeated after a lost connection: if the first call succeeded, the second would be refused.
+   * For changes that are not repeated after a lost connection: if the first call succeeded, the second would be refused.
    */
   once<C extends Client, Name extends UnaryMethodName<C>>(
     Constructor: ClientConstructor<C>,
@@ -86,7 +89,8 @@ export class LeaderCalls implements Disposable {
     request: UnaryTypes<C[Name]>[0],
     options: CallOptions | undefined,
   ): Promise<UnaryTypes<C[Name]>[1]> {
-    return this.#failover.call(Constructor, method, request, { signal: this.bounded(options), repeatable: false });
+    const terms = { signal: this.bounded(options), repeatable: false, changes: true };
+    return this.#failover.call(Constructor, method, request, terms);
   }
 }
 
@@ -101,7 +105,7 @@ export function throwFailedChange(error: unknown): never {
 export function throwInDoubt(error: unknown): never {
   throw error instanceof CallFailed
     ? new CallFailed(withUnknownOutcome(error.received), error.unreachable, true)
-    : error;
+    : markInDoubt(error);
 }
 
 /** Whether the call was refused with this code after an attempt that may have been executed. */
@@ -123,11 +127,14 @@ export function isUnknownCall(error: unknown): boolean {
   return error instanceof CallFailed && error.code === "UNSUPPORTED" && !error.received.stated;
 }
 
-/** Returns the answer for the caller. An invalid one is a bug of the coordinator, or comes from another version. */
+/**
+ * Returns the answer for the caller. An invalid one is a bug of the coordinator, or comes from another version. The call was
+ * executed all the same.
+ */
 export function valid<T>(decoded: Result<T, string>): T {
   if (decoded.ok) return withJsonForm(decoded.value);
-  throw new Error(
-    `the coordinator's answer is not valid: ${decoded.error}; check that both sides run the same version`,
+  throw markInDoubt(
+    new Error(`the coordinator's answer is not valid: ${decoded.error}; check that both sides run the same version`),
   );
 }
 
@@ -141,6 +148,11 @@ export function checked<T>(write: () => T): T {
   const written = decode(write);
   if (written.ok) return written.value;
   throw refused("INVALID_ARGUMENT", written.error);
+}
+
+/** Refuses an unknown word in the options, before anything is sent. */
+export function expectWords(kind: RequestKind, options: object): void {
+  checked(() => checkWords(kind, options));
 }
 
 /** `understood`: the policy in the coordinator's answer. */

@@ -8,7 +8,7 @@ import { OwnerServiceClient } from "../../gen/baton/v1/owner.ts";
 import { decode } from "../codec/fields.ts";
 import { type OwnerQuery, ownerQueryToProto, readOwners } from "../codec/owner-codec.ts";
 import { type ConnectionEnds, flowKey } from "./connection-ends.ts";
-import { type CallOptions, isUnknownCall, type LeaderCalls, refused, valid } from "./leader-calls.ts";
+import { type CallOptions, expectWords, isUnknownCall, type LeaderCalls, refused, valid } from "./leader-calls.ts";
 
 export interface OwnerOptions extends CallOptions {
   /** `false` asks the trackers, which may not know the newest connections yet. Default: the agents read their kernels. */
@@ -31,6 +31,7 @@ export class OwnerClient {
   }
 
   async lookUp(ends: ConnectionEnds, { fresh = true, ...options }: OwnerOptions = {}): Promise<Ownership> {
+    expectWords("lookup", { fresh });
     const key = flowKey(ends);
     const batches = fresh ? this.#fresh : this.#tracked;
     if (batches.waiting >= waitingMax)

@@ -7,6 +7,7 @@ import { connect as connectSocket, type Socket } from "node:net";
 import { connect as connectTls, type PeerCertificate } from "node:tls";
 import { type CallCredentials, ChannelCredentials, credentials } from "@grpc/grpc-js";
 import { connected } from "../../../runtime/retry.ts";
+import { systemCodeOf } from "../../../runtime/service-error.ts";
 import { withResolvers } from "../../../runtime/with-resolvers.ts";
 import { mayServe, needsTls } from "../../authority/call-access.ts";
 import type { Identity, Trust } from "../../authority/identity.ts";
@@ -136,7 +137,7 @@ function serverFault(certificate: PeerCertificate, identity: Identity, service: 
 }
 
 function explained(error: unknown, cause: string): string {
-  const code = error instanceof Error && "code" in error ? String(error.code) : "";
+  const code = systemCodeOf(error) ?? "";
   // The caller finds the cause by the code in the text.
   if (isDateCode(code)) return `the server's certificate is not valid now (${code}): check the clocks of both hosts`;
   if (code.includes("SELF_SIGNED") || code.includes("VERIFY") || code.includes("ISSUER"))

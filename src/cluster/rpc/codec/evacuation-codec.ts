@@ -96,7 +96,7 @@ export function readOwnEvacuation(request: proto.EvacuateSelfRequest): Evacuatio
     policy: { ...defaultPolicy, ...cut, onDeadline: "cut", lingerMs: ownEvacuation.lingerMs },
     parallel: parallelMax,
     confirmed: [],
-    idempotencyKey: ownKeyPrefix(source) + readIdempotencyKey(request.idempotencyKey),
+    idempotencyKey: ownKeyPrefix(source) + readId("idempotency_key", request.idempotencyKey),
     requestedBy: readText("requested_by", request.requestedBy),
   };
 }

@@ -1,5 +1,6 @@
 /** Converts remaps, policies and previews to and from protobuf messages. */
 
+import { randomUUID } from "node:crypto";
 import { knownCause } from "../../../core/api/cause.ts";
 import type { DetailedError } from "../../../core/api/error.ts";
 import { receivedCause } from "../../../core/api/released-phrases.ts";
@@ -35,7 +36,6 @@ import {
 } from "./enums.ts";
 import {
   decode,
-  FieldFault,
   readAddress,
   readCount,
   readDecimal,
@@ -282,8 +282,7 @@ function readFlows(message: NonNullable<RemapMessage["flows"]>): RemapFlows {
   };
 }
 
-/** The key is required, because all requests with an empty key would count as the same one. */
+/** A request without a key gets a random one, so that it counts as the repetition of no other. */
 export function readIdempotencyKey(text: string): string {
-  if (text === "") throw new FieldFault("idempotency_key", "1 to 128 printable characters", "nothing");
-  return readId("idempotency_key", text);
+  return text === "" ? randomUUID() : readId("idempotency_key", text);
 }

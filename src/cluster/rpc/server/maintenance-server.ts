@@ -1,5 +1,4 @@
 /** MaintenanceService: runs the library's drain and resume inside the leader, for callers that have only gRPC. */
-import { randomUUID } from "node:crypto";
 import { type DrainHostRequest, type HostReport, ignorableCauses } from "../../../core/api/maintenance.ts";
 import { accept, type Result, reject } from "../../../core/api/result.ts";
 import type { ControlStatus } from "../../../core/api/status.ts";
@@ -69,7 +68,7 @@ export function localCalls({ api, status }: MaintenanceParts, requestedBy: strin
   return {
     planDrain: (request) => answerOf(evacuations.plan(checked(() => readDrainQuery(drainToProto(request), false)))),
     drain: (request) => {
-      const message = { ...drainToProto(request), idempotencyKey: randomUUID(), requestedBy };
+      const message = { ...drainToProto(request), requestedBy };
       return answerOf(evacuations.start(checked(() => readDrainOrder(message, false))));
     },
     watchEvacuation: (id, { signal }) => evacuations.watch(id, signal),

@@ -2,10 +2,12 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { MaintenanceRequest, MaintenanceServiceClient } from "../../../../src/cluster/gen/baton/v1/maintenance.ts";
 import { dial, unary } from "../../../../src/cluster/rpc/client/client.ts";
+import { drainHost } from "../../../../src/cluster/rpc/client/maintenance/host-drain.ts";
+import { resumeHost } from "../../../../src/cluster/rpc/client/maintenance/host-resume.ts";
 import { fromServiceError } from "../../../../src/cluster/rpc/codec/errors.ts";
 import { policyRequestToProto } from "../../../../src/cluster/rpc/codec/policy-codec.ts";
 import type { CoordinatorApi } from "../../../../src/cluster/rpc/server/coordinator-server.ts";
-import { maintenanceService } from "../../../../src/cluster/rpc/server/maintenance-server.ts";
+import { localCalls, maintenanceService } from "../../../../src/cluster/rpc/server/maintenance-server.ts";
 import { serveGrpc } from "../../../../src/cluster/rpc/server/server.ts";
 import { accept } from "../../../../src/core/api/result.ts";
 import type { ControlStatus } from "../../../../src/core/api/status.ts";
@@ -58,7 +60,17 @@ async function setUp() {
       });
     return await vi.waitUntil(() => cluster.clock.advance(250).then(() => answer), { timeout: 120_000, interval: 1 });
   }
-  return { cluster, world, listen, call };
+
+  /** Runs the library's steps with a deadline of 0, and returns their error. */
+  async function failureOf(run: typeof drainHost, own = signal): Promise<unknown> {
+    const { clock } = cluster;
+    const context = { calls: localCalls({ api, status, clock }, "ops"), clock, signal: own };
+    const failed = vi.fn();
+    void run(context, { instance: "vm-a", ...(own === signal && { deadlineMs: 0 }) }).catch(failed);
+    await vi.waitUntil(() => clock.advance(250).then(() => failed.mock.lastCall), { timeout: 120_000, interval: 1 });
+    return failed.mock.lastCall?.[0];
+  }
+  return { cluster, world, listen, call, failureOf };
 }
 
 const within = (deadlineMs: number) => ({ policy: policyRequestToProto({ deadlineMs }) });
@@ -74,6 +86,27 @@ test("a drain ends only without connections and shards, and its deadline ends bo
   expect(await call("drainHost", { ignore: ["shards"] })).toBe("done");
   world.hosting = "vm-b";
   expect(await call("drainHost")).toBe("done");
+});
+
+test("the error of a drain or a resume is in doubt once it has moved addresses, and not before (B11)", async () => {
+  const { cluster, world, listen, failureOf } = await setUp();
+  world.floating = [{ address: "10.0.1.200", hosts: [{ instance: "vm-a", holds: true }] }];
+  expect(await failureOf(drainHost)).toMatchObject({ code: "INSTANCE_DOWN", inDoubt: false });
+  world.floating = [];
+  cluster.node("vm-a").open(publicA, 1);
+  expect(await failureOf(drainHost)).toMatchObject({ code: "NODE_TIMEOUT", inDoubt: true });
+  const timeout = await failureOf(drainHost, cluster.clock.timeout(5_000));
+  expect(timeout).toMatchObject({ name: "TimeoutError", inDoubt: true });
+  listen("vm-a");
+  await cluster.clock.advance(100);
+  expect(await failureOf(resumeHost)).toMatchObject({ received: { cause: "no-server" }, inDoubt: false });
+  listen("vm-a", "tcp/443");
+  await cluster.clock.advance(100);
+  world.refusing = "vm-a";
+  expect(await failureOf(resumeHost, cluster.clock.timeout(60_000))).toMatchObject({
+    code: "NODE_FAILED",
+    inDoubt: true,
+  });
 });
 
 test("a drain and its dry run refuse a host with a floating address, and an unknown word (V14)", async () => {

@@ -118,7 +118,10 @@ export interface EvacuateRequest {
    * ADDRESS_BUSY if the instance has got another address since. Empty: the coordinator chooses the targets.
    */
   confirmed: PlannedMove[];
-  /** 1 to 128 printable characters. A repeated key returns the evacuation of the earlier request. */
+  /**
+   * Up to 128 printable characters. A repeated key returns the evacuation of the earlier request. Empty: the request
+   * is a new one.
+   */
   idempotencyKey: string;
   requestedBy: string;
   /** As in PlanEvacuationRequest. */
@@ -129,7 +132,7 @@ export interface EvacuateSelfRequest {
   source: string;
   /** The remaps cut their last connections gradually before this time has passed. At most an hour. */
   withinMs: number;
-  /** As in EvacuateRequest, but each instance has its own keys. */
+  /** As in EvacuateRequest, but it is required, and each instance has its own keys. */
   idempotencyKey: string;
   requestedBy: string;
 }

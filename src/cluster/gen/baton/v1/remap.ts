@@ -432,7 +432,7 @@ export interface CreateRemapRequest {
   policy:
     | RemapPolicyRequest
     | undefined;
-  /** 1 to 128 printable characters, unique to this request. */
+  /** Up to 128 printable characters, unique to this request. Empty: the request is a new one. */
   idempotencyKey: string;
   /** Name of the requester, for the audit. */
   requestedBy: string;

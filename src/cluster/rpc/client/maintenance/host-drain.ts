@@ -1,15 +1,8 @@
 /** The drain of a cluster's instance, until its host may be switched off (SPEC V14). The command, the library and gRPC run it. */
 import type { Cause } from "../../../../core/api/cause.ts";
 import { type Evacuation, movesIn } from "../../../../core/api/evacuation.ts";
-import {
-  type DrainHostRequest,
-  deadlineActions,
-  type HostReport,
-  type Verdict,
-} from "../../../../core/api/maintenance.ts";
-import { readOneOf } from "../../codec/fields.ts";
+import type { DrainHostRequest, HostReport, Verdict } from "../../../../core/api/maintenance.ts";
 import { type CallFailed, hasCause } from "../failover.ts";
-import { checked } from "../leader-calls.ts";
 import type { Bounds } from "./calls.ts";
 import { failureIn, failureOf, type HostContext, type HostPlan, HostSteps, moveMinMs } from "./host-steps.ts";
 
@@ -24,8 +17,10 @@ export async function drainHost(context: HostContext, request: DrainHostRequest)
   const drain = new HostDrain(context, request);
   const { plan, verdict } = await drain.plan();
   if (request.dryRun) return { moves: plan.moves, notices: verdict.notices };
-  const moves = (await drain.move()).moves.map(({ address, target }) => ({ address, target }));
-  return { moves, notices: (await drain.untilFree()).notices };
+  return await drain.steps.changing(async () => {
+    const moves = (await drain.move()).moves.map(({ address, target }) => ({ address, target }));
+    return { moves, notices: (await drain.untilFree()).notices };
+  });
 }
 
 /** Each step throws CallFailed. */
@@ -39,7 +34,6 @@ export class HostDrain {
 
   constructor(context: HostContext, request: DrainHostRequest) {
     const { to = [], deadlineMs, onDeadline = "fail", cutOverMs, closeIdleMs } = request;
-    checked(() => readOneOf("onDeadline", deadlineActions, onDeadline));
     const policy = {
       ...(deadlineMs !== undefined && onDeadline !== "fail" && { deadlineMs, onDeadline }),
       ...(cutOverMs !== undefined && { cutOverMs }),

@@ -20,7 +20,8 @@ const patienceMs = 15_000;
 export async function resumeHost(context: HostContext, request: ResumeHostRequest): Promise<HostReport> {
   const resume = new HostResume(context, request);
   const { plan, verdict } = await resume.plan();
-  return { moves: plan.moves, notices: (request.dryRun ? verdict : await resume.untilInService()).notices };
+  const { notices } = request.dryRun ? verdict : await resume.steps.changing(() => resume.untilInService());
+  return { moves: plan.moves, notices };
 }
 
 /** Each step throws CallFailed. */

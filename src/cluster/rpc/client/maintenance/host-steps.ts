@@ -8,19 +8,15 @@ import {
   movesIn,
 } from "../../../../core/api/evacuation.ts";
 import type { RemapGoal } from "../../../../core/api/goal.ts";
-import {
-  ignorableCauses,
-  type Reason,
-  type ResumeHostRequest,
-  type Verdict,
-} from "../../../../core/api/maintenance.ts";
+import type { Reason, ResumeHostRequest, Verdict } from "../../../../core/api/maintenance.ts";
 import type { InstanceView } from "../../../../core/api/views.ts";
 import type { HostFacts } from "../../../../core/maintenance/facts.ts";
 import { isInService, mayBeSwitchedOff, reasonTo } from "../../../../core/maintenance/verdict.ts";
 import { factsOfInstance } from "../../../../core/status/instance-facts.ts";
 import type { Clock } from "../../../../runtime/clock.ts";
-import { readOneOf, writeDuration } from "../../codec/fields.ts";
+import { writeDuration } from "../../codec/fields.ts";
 import { CallFailed } from "../failover.ts";
+import { markInDoubt } from "../in-doubt.ts";
 import { checked } from "../leader-calls.ts";
 import { type Bounds, callFailed, type HostCalls, readLists } from "./calls.ts";
 
@@ -62,12 +58,13 @@ export class HostSteps {
   /** A user had cordoned the instance before its drain. */
   #wasCordoned = false;
   #evacuation: Evacuation | undefined;
+  /** The leader has accepted an evacuation. It may have been undone since. */
+  #hasChanged = false;
   #shown = "";
 
   /** `moves`: what the request of the evacuation has besides the options of both steps. */
   constructor(context: HostContext, request: ResumeHostRequest, moves: Omit<DrainRequest, "source">) {
-    const { instance, ignore = [], ignorePorts = [], deadlineMs = 0, checks, skipChecks, skipSegmentProof } = request;
-    checked(() => ignore.map((word) => readOneOf("ignore", ignorableCauses, word)));
+    const { instance, ignorePorts = [], deadlineMs = 0, checks, skipChecks, skipSegmentProof } = request;
     checked(() => writeDuration("deadlineMs", deadlineMs));
     const skips = { ...(skipChecks && { skipChecks }), ...(skipSegmentProof && { skipSegmentProof }) };
     this.#moves = {
@@ -130,7 +127,17 @@ export class HostSteps {
   async start(bounds: Bounds, idempotencyKey?: string): Promise<Evacuation> {
     const request = { ...this.#moves, ...(idempotencyKey && { idempotencyKey }) };
     this.#evacuation = await this.#context.calls.drain(request, bounds);
+    this.#hasChanged = true;
     return this.#evacuation;
+  }
+
+  /** Runs steps that call {@link start}. Once the leader has accepted that, each of their errors is in doubt. */
+  async changing<T>(steps: () => Promise<T>): Promise<T> {
+    try {
+      return await steps();
+    } catch (error) {
+      throw this.#hasChanged ? markInDoubt(error) : error;
+    }
   }
 
   /** Returns when each remap has reached the goal or has failed. Undoes the moves and throws if clients fail meanwhile. */
