@@ -2,7 +2,7 @@
 import { describe, expect, it, vi } from "vitest";
 import { version } from "../../src/runtime/version.ts";
 import { BatonCluster } from "../../src/sdk/testing/testing.ts";
-import { docker, image, leftovers, load } from "./docker.ts";
+import { docker, image, leftovers, loadDownloads } from "./docker.ts";
 
 const inImage = (script: string): Promise<string> =>
   docker("run", "--rm", "--network", "none", "--entrypoint", "sh", image, "-ec", script);
@@ -16,8 +16,8 @@ describe("the image", () => {
   it("is not built without a network: the build shows its steps, and fails soon with the cause", {
     timeout: 120_000,
   }, async () => {
-    // The engine has the base images, but no layer with a checkout's tools for development.
-    await load("downloads.tar");
+    // These layers lack the tools for development, which the build of a checkout installs.
+    await loadDownloads();
     using written = vi.spyOn(process.stderr, "write").mockReturnValue(true);
     await expect(BatonCluster.buildImage()).rejects.toThrow(
       /^baton's image could not be built: .*request to \S+ failed, reason: \w.*To build it with other options: docker build /s,

@@ -38,7 +38,7 @@ export async function provideOwnImage(signal: AbortSignal): Promise<string> {
   }
 }
 
-/** A checkout lists its inputs as the exceptions of .dockerignore. */
+/** A checkout lists its inputs as the exceptions of .dockerignore. Docker's library sends no other file, not even the Dockerfile. */
 function inputs(): readonly string[] {
   const list = pathOf(".dockerignore");
   return existsSync(list) ? (readFileSync(list, "utf8").match(/(?<=^!).+/gm) ?? []) : packageInputs;
