@@ -21,6 +21,7 @@ const fromCheckout = [
   ...["bin/baton", "bin/get-nats-server", "bin/start-nats-server", "dist", "proto", "schemas", "package.json"],
   ...[
     "docs",
+    "examples",
     "README.md",
     "ARCHITECTURE.md",
     "CHANGELOG.md",

@@ -1,19 +1,11 @@
 /** The npm package as users get it: packed, and unpacked into an empty project. Its dependencies come from this checkout. */
 import { execFile } from "node:child_process";
-import {
-  copyFileSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from "node:fs";
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
 import { repositoryRoot } from "../check/files.ts";
+import { exampleCommands } from "../walkthrough/quotes.ts";
 
 const run = promisify(execFile);
 
@@ -64,11 +56,14 @@ export class PackedPackage implements Disposable {
     return join(this.#project, "node_modules/baton/bin/baton");
   }
 
-  /** Copies an example of the package into the project, and returns its path. */
-  copyExample(name: string): string {
-    const copy = join(this.#project, name);
-    copyFileSync(join(this.#project, "node_modules/baton/docs/examples", name), copy);
-    return copy;
+  /** The project's directory. */
+  get directory(): string {
+    return this.#project;
+  }
+
+  /** Copies the package's examples into the project, as their README says. */
+  async copyExamples(): Promise<void> {
+    await run("sh", ["-ec", exampleCommands(".", "cp -r")], { cwd: this.#project });
   }
 
   /** Saves a program of the documents in the project, and returns its path. */
@@ -84,6 +79,11 @@ export class PackedPackage implements Disposable {
   /** Compiles a program of the documents as a project with strict types would. Returns its path as JavaScript. */
   async compile(name: string, path?: string): Promise<string> {
     this.copyProgram(name, path);
+    return await this.compileFile(name);
+  }
+
+  /** The same for a file of the project. */
+  async compileFile(name: string): Promise<string> {
     const compilerOptions = {
       strict: true,
       module: "nodenext",

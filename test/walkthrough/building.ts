@@ -1,6 +1,6 @@
 /** Walkthroughs that build and install software. They start from a clone of the last commit, in an overlay. */
-import { blockWith } from "./quotes.ts";
-import { run, type Step, write } from "./step.ts";
+import { exampleCommands } from "./quotes.ts";
+import { run, type Step } from "./step.ts";
 
 const clone = run("git clone --quiet /srv/baton.git /srv/checkout && cd /srv/checkout");
 const project = (name: string): Step => run(`mkdir /srv/${name} && cd /srv/${name} && echo {} >package.json`);
@@ -46,15 +46,13 @@ export const building: Readonly<Record<string, readonly Step[]>> = {
     clone,
     run("apt-get update"),
     run("apt-get install python3-grpcio protobuf-compiler protobuf-compiler-grpc"),
-    run(
-      "protoc -I proto --python_out=. --grpc_out=. --plugin=protoc-gen-grpc=/usr/bin/grpc_python_plugin baton/v1/remap.proto baton/v1/refusal.proto",
-    ),
+    run(exampleCommands("grpc-python", "--python_out")),
     run("apt-get install protobuf-compiler protoc-gen-go-1-5 protoc-gen-go-grpc"),
     run("protoc -I proto --go_out=. --go-grpc_out=. baton/v1/remap.proto"),
     run("cat baton/v1/*.go", /func NewRemapServiceClient/),
     run('npm run lab -- up --instances 2 --trackers 1 && eval "$(bin/baton lab env)"'),
     run("bin/baton remap 203.0.113.10 --to vm-b --linger 200ms --wait completed --json >remap.json"),
-    write("remap_phase.py", blockWith("docs/reference/grpc.md", "import grpc\n")),
-    run(`/usr/bin/python3 remap_phase.py $(grep -m 1 -oP '"id":"\\K[^"]+' remap.json)`, /COMPLETED/),
+    run(`id=$(grep -m 1 -oP '"id":"\\K[^"]+' remap.json)`),
+    run(`PATH=/usr/bin ${exampleCommands("grpc-python", "remap_phase.py")}`, /COMPLETED/),
   ],
 };

@@ -102,7 +102,7 @@ export const operating: Readonly<Record<string, readonly Step[]>> = {
   "read connection events, and run the examples": [
     ...up("--instances 2 --trackers 1"),
     start("baton flows 203.0.113.10 --follow"),
-    start("node docs/examples/subscriber.mjs 203.0.113.10"),
+    start("node examples/nats/subscriber.mjs 203.0.113.10"),
     ...listen("vm-a"),
     ...connect,
     retry("baton flows 203.0.113.10 --since 1h --peer 198.51.100.2", /opened +tcp +198\.51\.100\.2:/),
@@ -111,7 +111,7 @@ export const operating: Readonly<Record<string, readonly Step[]>> = {
     run("baton subscriptions list", /^audit /m),
     run("baton subscriptions --all", /^audit /m),
     run("baton subscriptions remove audit --unowned", /Removed/),
-    run("node docs/examples/remap-and-owner.mjs 203.0.113.10 vm-b", /is owned by vm-a/),
+    run("node examples/grpc-node/remap-and-owner.mjs 203.0.113.10 vm-b", /is owned by vm-a/),
     run("kill $(ip netns pids baton-client1)"),
     retry("cat /run/output", /ended at vm-a/),
     retry("cat /run/output", /closed +tcp .* kept by remap/),

@@ -1,4 +1,4 @@
-/** `baton/testing` as users get it: the program of docs/testing.md, the example suites, and starts that fail. */
+/** `baton/testing` as users get it: its types, the example suites, and starts that fail. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -13,26 +13,24 @@ describe("baton/testing", () => {
   beforeAll(async () => {
     await loadDownloads();
     installed = await PackedPackage.create();
+    await installed.copyExamples();
     const build = 'await (await import("baton/testing")).BatonCluster.buildImage()';
     expect(await installed.run(process.execPath, ["--input-type=module", "-e", build])).toMatchObject({ code: 0 });
   });
   afterAll(() => installed?.[Symbol.dispose]());
 
   async function runExample(change: (text: string) => string): Promise<Outcome> {
-    const file = installed.copyExample("remap.spec.mjs");
-    writeFileSync(file, change(readFileSync(file, "utf8")));
+    const file = join(installed.directory, "changed.spec.mjs");
+    writeFileSync(
+      file,
+      change(readFileSync(join(installed.directory, "examples/testcontainers/remap.spec.mjs"), "utf8")),
+    );
     const vitest = join(repositoryRoot, "node_modules/vitest/vitest.mjs");
     return await installed.run(process.execPath, [vitest, "run", file], { NO_COLOR: "1" });
   }
 
-  it("moves an address for a program that has only the published package, and builds no second image", async () => {
-    const program = await installed.compile("first-remap.ts", "docs/testing.md");
-    expect(await installed.run(process.execPath, [program])).toEqual({
-      code: 0,
-      stdout: "{ first: 'vm-a', new: 'vm-b' }\n",
-      stderr: "",
-    });
-    expect(await leftovers()).toEqual([]);
+  it("has types with which the example compiles", async () => {
+    await expect(installed.compileFile("examples/testcontainers/first-remap.ts")).resolves.toMatch(/\.js$/);
   });
 
   it("fails the example suite if the remap breaks the connection", async () => {

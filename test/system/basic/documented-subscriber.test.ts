@@ -4,9 +4,11 @@ import { connectBus } from "../../../src/cluster/bus/nats.ts";
 import { remapStreamName, remapSubject } from "../../../src/coordinator/events/remap-feed.ts";
 import { remapToText } from "../../../src/core/api/remap-json.ts";
 import { waitFor } from "../../../src/runtime/retry.ts";
-import { DocumentedProgram } from "../../support/documented-program.ts";
+import { repositoryRoot } from "../../check/files.ts";
 import { startNatsServer } from "../../support/nats-server.ts";
+import { RunningProgram } from "../../support/running-program.ts";
 import { freshRemap } from "../../unit/cluster/rpc/remap-samples.ts";
+import { blockWith } from "../../walkthrough/quotes.ts";
 
 const waitMs = 30_000;
 
@@ -22,8 +24,10 @@ it("prints the newest state of each remap, then its changes", async () => {
   };
   await publish("preparing");
   await publish("arming");
-  using program = new DocumentedProgram("docs/reference/nats.md", "follow-remaps.mjs", [], {
-    BATON_NATS_SERVERS: server.servers.join(","),
+  const text = blockWith("docs/reference/nats.md", "BATON_REMAPS");
+  await using program = new RunningProgram([process.execPath, "--input-type=module", "-e", text], {
+    cwd: repositoryRoot,
+    env: { BATON_NATS_SERVERS: server.servers.join(",") },
   });
   const lines = (count: number): Promise<unknown> =>
     waitFor(() => program.output.split("\n").length > count, { signal, timeoutMs: waitMs, what: `${count} lines` });

@@ -3,7 +3,7 @@ import { readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { parseDocument } from "yaml";
-import { Person, pythonProgram } from "../secure/standard-clients.ts";
+import { Person } from "../secure/standard-clients.ts";
 import { TypedCluster, waitMs } from "../secure/typed-cluster.ts";
 import { addWorkingCollector } from "../subscribers/added-collector.ts";
 
@@ -40,12 +40,6 @@ describe("standard clients of a secure cluster", { timeout: 3 * waitMs }, () => 
   it("read events as a collector that one command adds, with the default inbox", async () => {
     const env = { BATON_IDENTITY: await addWorkingCollector(cluster, "logs") };
     expect((await cluster.run("gw1", ["addresses"], { env })).stderr).toContain("logs has the role collect");
-  });
-
-  it("call a coordinator with the documented program in Python", async () => {
-    const program = await pythonProgram(join(cluster.directory, "python"));
-    const { stderr } = await alice.run([...program, "r1"], { BATON_ENDPOINT: `${c1}:7400` });
-    expect(stderr).toContain("StatusCode.NOT_FOUND");
   });
 
   it("accept coordinator, tracker and NATS under their names, and under no other", async () => {

@@ -1,4 +1,4 @@
-/** The npm package runs a secure cluster, and programs that use its types control and follow that cluster. */
+/** The npm package runs a secure cluster, and the examples and the manual's programs control and follow that cluster. */
 import { spawn } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -10,6 +10,9 @@ import { repositoryRoot } from "../../check/files.ts";
 import { launchBrowser } from "../../support/browser.ts";
 import { killed } from "../../support/killed.ts";
 import { PackedPackage } from "../../support/packed-package.ts";
+import { RunningProgram } from "../../support/running-program.ts";
+import { exampleCommands } from "../../walkthrough/quotes.ts";
+import { deadProxy } from "../secure/standard-clients.ts";
 
 const name = "baton-t-package";
 const patientMs = 180_000;
@@ -55,6 +58,7 @@ describe("the npm package", () => {
         "dist/src/sdk/client/client.d.ts",
         "dist/src/sdk/testing/testing.d.ts",
         "dist/services/lab/traffic/client.js",
+        "examples/grpc-python/remap_phase.py",
         "proto/baton/v1/remap.proto",
         "schemas/remap.schema.json",
         "packaging/systemd/agent-gate.nft",
@@ -70,7 +74,7 @@ describe("the npm package", () => {
   });
 
   it("contains every document that its README and the manual's index link to", () => {
-    const linked = [".", "docs"].flatMap((folder) => {
+    const linked = [".", "docs", "examples"].flatMap((folder) => {
       const readme = readFileSync(join(repositoryRoot, folder, "README.md"), "utf8");
       return [...readme.matchAll(/\]\((?!https?:|src\/)([^)#]+)/g)].map(([, path = ""]) => join(folder, path));
     });
@@ -160,54 +164,140 @@ describe("the npm package", () => {
     return { env, coordinator: String(JSON.parse(identity).coordinators[0]) };
   }
 
-  it("runs the examples with TLS, and the README's program twice", { timeout: patientMs }, async () => {
-    const readme = installed.copyProgram("move-and-follow.mjs", "README.md");
-    const { env, coordinator } = await addOperator(dirname(readme));
-    const besideLab = ["sh", "-c", `${labEnv} exec "$@"`, "sh", systemNode];
-    const inLab = ["no_grpc_proxy=*", ...inside("tracker1"), systemNode];
-    await using resources = new AsyncDisposableStack();
-    const outputOf = (...words: string[]): (() => string) => {
-      let output = "";
-      const child = spawn("env", words, { env: { ...process.env, ...env }, stdio: ["ignore", "pipe", "inherit"] });
-      resources.adopt(child, killed).stdout.on("data", (text) => {
-        output += text;
-      });
-      return () => output;
-    };
+  describe("with an operator's certificate", { timeout: patientMs }, () => {
     const patient = { timeout: 60_000, interval: 200 };
-    resources.use(await startServer(inside("vm-b"), "vm-b"));
-    const client = resources.use(new Client(inside("client1")));
+    const resources = new AsyncDisposableStack();
+    const servers = new Map<string, AsyncDisposable>();
+    let env: NodeJS.ProcessEnv;
+    let coordinator: string;
+    let calls: BatonClient;
+    let client: Client;
 
-    const first = outputOf(...besideLab, readme);
-    const plain = outputOf(...besideLab, installed.copyExample("subscriber.mjs"), address);
-    const log = outputOf(...besideLab, installed.copyExample("remap-log.mjs"));
-    using calls = new BatonClient(/BATON_ENDPOINT=(\S+)/.exec(labEnv)?.[1] ?? "");
-    await expect.poll(() => calls.listRemaps({}), patient).toMatchObject(Array(3).fill({ phase: "completed" }));
-    expect(first()).toMatch(/^moving 203\.0\.113\.10 to vm-b\n/);
-    await client.open({ group: "old", kind: "echo", to: address, count: 1 });
+    const besideLab = (): string[] => ["sh", "-c", `${labEnv} exec "$@"`, "sh"];
+    const inLab = (...variables: string[]): string[] => [
+      ...inside("tracker1"),
+      "env",
+      ...Object.entries(deadProxy).map((pair) => pair.join("=")),
+      ...variables,
+    ];
+    const typed = (folder: string, part: string): string[] => ["sh", "-c", `exec ${exampleCommands(folder, part)}`];
+    const start = (...words: string[]): RunningProgram =>
+      resources.use(new RunningProgram(words, { cwd: installed.directory, env: { ...process.env, ...env } }));
+    const outcomeOf = async (program: RunningProgram) => ({ code: await program.ended, output: program.output });
     const flows = async () => (await Array.fromAsync(calls.listFlows({ address }))).flat();
-    await expect.poll(flows, patient).toHaveLength(1);
 
-    const mover = [`BATON_ENDPOINT=${coordinator}`, ...inLab, installed.copyExample("remap-and-owner.mjs")];
-    expect(await installed.run("env", [...mover, address, "vm-a"], env)).toMatchObject({
-      code: 0,
-      stdout: expect.stringMatching(/^new connections go to vm-a\n198\.51\.100\.2 port \d+ is owned by vm-b\n$/),
-    });
-    await expect.poll(log, patient).toContain(`${address} from vm-b to vm-a: draining\n`);
-    const ends = (await flows()).flatMap(({ key }) => [key.address, key.port, key.peer, key.peerPort].map(String));
-    expect(await installed.run("env", [...inLab, await installed.compile("who-owns.ts"), ...ends], env)).toEqual({
-      code: 0,
-      stdout: "{ kind: 'owned', owner: 'vm-b', state: 'open' }\n",
-      stderr: "",
-    });
-    const answers = [calls.listRemaps(), calls.listAddresses(), calls.listInstances(), calls.shards(), flows()];
-    expect(JSON.stringify(await Promise.all(answers))).toMatch(/"generation":"\d+"/);
+    async function restartServer(instance: string): Promise<void> {
+      await servers.get(instance)?.[Symbol.asyncDispose]();
+      servers.set(instance, resources.use(await startServer(inside(instance), instance)));
+    }
 
-    const second = outputOf(...inLab, readme);
-    await expect.poll(second, patient).toMatch(/^moving 203\.0\.113\.10 to vm-b\n/);
-    await client.close("old");
-    await expect.poll(plain, patient).toMatch(/port (\d+) opened at vm-b\n.* port \1 ended at vm-b: closed\n$/);
-    await expect.poll(first, patient).toMatch(/'opened'.*'closed'/s);
-    await expect.poll(second, patient).toMatch(/'closed'/);
+    beforeAll(async () => {
+      await installed.copyExamples();
+      const operator = await addOperator(installed.directory);
+      const path = [installed.directory, dirname(systemNode), "/usr/bin", process.env["PATH"]];
+      env = { ...operator.env, PATH: path.join(":") };
+      coordinator = operator.coordinator;
+      calls = resources.use(new BatonClient(/BATON_ENDPOINT=(\S+)/.exec(labEnv)?.[1] ?? ""));
+      client = resources.use(new Client(inside("client1")));
+      await Promise.all(["vm-a", "vm-b"].map(restartServer));
+    }, patientMs);
+    afterAll(() => resources.disposeAsync());
+
+    it("runs the examples for NATS and for owners, and the README's program twice", async () => {
+      const readme = installed.copyProgram("move-and-follow.mjs", "README.md");
+      await using first = start(...besideLab(), systemNode, readme);
+      await using plain = start(...besideLab(), ...typed("nats", "subscriber.mjs"));
+      await using log = start(...besideLab(), ...typed("nats", "remap-log.mjs"));
+      await expect.poll(() => calls.listRemaps({}), patient).toMatchObject(Array(3).fill({ phase: "completed" }));
+      expect(first.output).toMatch(/^moving 203\.0\.113\.10 to vm-b\n/);
+      await client.open({ group: "old", kind: "echo", to: address, count: 1 });
+      await expect.poll(flows, patient).toHaveLength(1);
+
+      const back = typed("grpc-node", "remap-and-owner.mjs").map((word) => word.replace("vm-b", "vm-a"));
+      expect(await outcomeOf(start(...inLab(`BATON_ENDPOINT=${coordinator}`), ...back))).toEqual({
+        code: 0,
+        output: expect.stringMatching(/^new connections go to vm-a\n198\.51\.100\.2 port \d+ is owned by vm-b\n$/),
+      });
+      await expect.poll(() => log.output, patient).toContain(`${address} from vm-b to vm-a: draining\n`);
+      const ends = (await flows()).flatMap(({ key }) => [key.address, key.port, key.peer, key.peerPort].map(String));
+      expect(await outcomeOf(start(...inLab(), systemNode, await installed.compile("who-owns.ts"), ...ends))).toEqual({
+        code: 0,
+        output: "{ kind: 'owned', owner: 'vm-b', state: 'open' }\n",
+      });
+      const answers = [calls.listRemaps(), calls.listAddresses(), calls.listInstances(), calls.shards(), flows()];
+      expect(JSON.stringify(await Promise.all(answers))).toMatch(/"generation":"\d+"/);
+
+      await using second = start(...inLab(), systemNode, readme);
+      await expect.poll(() => second.output, patient).toMatch(/^moving 203\.0\.113\.10 to vm-b\n/m);
+      await client.close("old");
+      await expect
+        .poll(() => plain.output, patient)
+        .toMatch(/port (\d+) opened at vm-b\n.* port \1 ended at vm-b: closed\n$/);
+      await expect.poll(() => first.output, patient).toMatch(/'opened'.*'closed'/s);
+      await expect.poll(() => second.output, patient).toMatch(/'closed'/);
+    });
+
+    it("runs the gRPC clients in Python and Node.js, which pass over a dead proxy and coordinators that don't answer", async () => {
+      const stubs = await installed.run("sh", ["-ec", exampleCommands("grpc-python", "protoc -I")]);
+      expect(stubs).toMatchObject({ code: 0 });
+      const listen = 'net.createServer((s) => s.on("error", () => {})).listen(7998, () => console.log("listening"))';
+      await using silent = start(...inLab(), systemNode, "-e", listen);
+      await expect.poll(() => silent.output, patient).toBe("listening\n");
+      const id = (await calls.listRemaps()).find(({ phase }) => phase === "completed")?.id;
+      const all = inLab(`BATON_ENDPOINT=127.0.0.1:7997,127.0.0.1:7998,${coordinator}`, `id=${id}`);
+      const python = typed("grpc-python", "remap_phase.py");
+      const programs = [
+        start(...all, ...python),
+        start(...all, ...typed("grpc-node", "remap-phase.mjs")),
+        start(...inLab(`BATON_ENDPOINT=${coordinator}`, "id=r1"), ...python),
+      ];
+      expect(await Promise.all(programs.map(outcomeOf))).toEqual([
+        { code: 0, output: "REMAP_PHASE_COMPLETED\n" },
+        { code: 0, output: "REMAP_PHASE_COMPLETED\n" },
+        { code: 1, output: expect.stringMatching(/^UNKNOWN_REMAP: .*r1/) },
+      ]);
+    });
+
+    it("runs the rolling upgrade, which stops at a failed command, and keeps a connection in its next run", async () => {
+      // This stands in for ssh. The test does the upgrade, and then types the exit code.
+      const ssh = '#!/bin/sh\necho "$1 runs $2"\nread -r code\nexit "$code"\n';
+      writeFileSync(join(installed.directory, "ssh"), ssh, { mode: 0o755 });
+      const upgrade = (): RunningProgram => start(...inLab(), ...typed("rolling-upgrade", "upgrade.mjs"));
+      const drained = async () => (await calls.listInstances()).filter((one) => one.drained).map((one) => one.name);
+      await expect.poll(async () => (await calls.listRemaps()).every(({ outcome }) => outcome), patient).toBe(true);
+      const before = (await calls.listAddresses()).map(({ instance }) => instance);
+
+      const failing = upgrade();
+      failing.child.stdin.write("7\n");
+      expect(await outcomeOf(failing)).toEqual({
+        code: 1,
+        output: expect.stringMatching(/vm-a: .* exit code 7\nvm-a may still be drained\. .* left: vm-a vm-b\n/),
+      });
+      expect(await drained()).toEqual(["vm-a"]);
+
+      await client.open({ group: "kept", kind: "echo", to: address, count: 1 });
+      const program = upgrade();
+      const untilPrinted = (text: string) => expect.poll(() => program.output, patient).toContain(text);
+      await untilPrinted("vm-a runs /usr/local/sbin/upgrade\n");
+      await restartServer("vm-a");
+      program.child.stdin.write("0\n");
+      await expect
+        .poll(() => calls.listRemaps(), patient)
+        .toContainEqual(expect.objectContaining({ address, source: "vm-b", phase: "draining" }));
+      expect(await client.ping("kept")).toMatchObject([{ states: { open: 1 }, servers: { "vm-b": 1 } }]);
+      expect(await client.open({ group: "new", kind: "echo", to: address, count: 1 })).toMatchObject([
+        { servers: { "vm-a": 1 } },
+      ]);
+      expect(program.output).not.toContain("vm-b: upgrading");
+      await client.close("kept");
+      await untilPrinted("vm-b runs /usr/local/sbin/upgrade\n");
+      await restartServer("vm-b");
+      program.child.stdin.write("0\n");
+
+      expect(await outcomeOf(program)).toEqual({ code: 0, output: expect.stringMatching(/vm-b: in service\n$/) });
+      expect(await client.ping("new")).toMatchObject([{ states: { open: 1 }, servers: { "vm-a": 1 } }]);
+      expect((await calls.listAddresses()).map(({ instance }) => instance)).toEqual(before);
+      expect(await drained()).toEqual([]);
+    });
   });
 });

@@ -1,35 +1,38 @@
-/** Clients that know nothing of baton, with their default checks: the programs of docs/reference/grpc.md, and OpenSSL. */
-import { mkdirSync, writeFileSync } from "node:fs";
+/** Clients that know nothing of baton, with their default checks: the examples in Python and Go, and OpenSSL. */
+import { cpSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type CommandResult, runCommand, tryCommand } from "../../../services/lab/command.ts";
 import { repositoryRoot } from "../../check/files.ts";
-import { blockWith } from "../../walkthrough/quotes.ts";
+import { exampleCommands } from "../../walkthrough/quotes.ts";
 import { type TypedCluster, waitMs } from "./typed-cluster.ts";
 
 /** Another interpreter with grpcio and protobuf can be named here. */
 const python = process.env["BATON_TEST_PYTHON"] ?? "/usr/bin/python3";
-const page = "docs/reference/grpc.md";
 
-/** Types the page's block that contains the text, without the installation of packages. */
-async function generate(directory: string, text: string): Promise<void> {
-  mkdirSync(directory, { recursive: true });
-  const lines = blockWith(page, text).split("\n");
-  const script = lines.filter((line) => !line.startsWith("apt-get")).join("\n");
-  await runCommand("sh", ["-ec", `cd "$0"; ln -sfn "$1" proto\n${script}`, directory, join(repositoryRoot, "proto")]);
+/** The variables of a host whose proxy is down. Only for programs in a lab's namespace, where nothing listens at that port. */
+export const deadProxy: Readonly<Record<string, string>> = {
+  ...Object.fromEntries(["grpc_proxy", "https_proxy", "HTTPS_PROXY"].map((name) => [name, "http://127.0.0.1:9"])),
+  ...Object.fromEntries(["no_grpc_proxy", "no_proxy", "NO_PROXY"].map((name) => [name, ""])),
+};
+
+/** Copies the examples and the proto files into the directory, and generates the stubs of one example. */
+async function generate(directory: string, folder: string): Promise<void> {
+  for (const name of ["examples", "proto"])
+    cpSync(join(repositoryRoot, name), join(directory, name), { recursive: true });
+  await runCommand("sh", ["-ec", `cd "$0"\n${exampleCommands(folder, "protoc -I")}`, directory]);
 }
 
-/** Returns the words that run the page's program. */
+/** Returns the words that run the example. */
 export async function pythonProgram(directory: string): Promise<readonly string[]> {
-  await generate(directory, "--python_out");
-  writeFileSync(join(directory, "remap_phase.py"), blockWith(page, "import grpc\n"));
-  return [python, join(directory, "remap_phase.py")];
+  await generate(directory, "grpc-python");
+  return [python, join(directory, "examples/grpc-python/remap_phase.py")];
 }
 
-/** Builds the page's program with Debian's libraries, and returns the words that run it. */
+/** Builds the example with Debian's libraries, and returns the words that run it. */
 export async function goProgram(directory: string): Promise<readonly string[]> {
   const module = join(directory, "src/example.com/app");
-  await generate(module, "--go_out");
-  writeFileSync(join(module, "main.go"), blockWith(page, "package main"));
+  await generate(module, "grpc-go");
+  cpSync(join(module, "examples/grpc-go/main.go"), join(module, "main.go"));
   const env = ["GO111MODULE=off", "GOFLAGS=", "CGO_ENABLED=0", `GOPATH=${directory}:/usr/share/gocode`];
   const build = [
     `GOCACHE=${join(repositoryRoot, "node_modules/.cache/go-build")}`,
@@ -39,7 +42,7 @@ export async function goProgram(directory: string): Promise<readonly string[]> {
     join(directory, "app"),
   ];
   const built = await tryCommand("env", [...env, ...build, "example.com/app"], { timeoutMs: 5 * waitMs });
-  if (built.code !== 0) throw new Error(`the program of ${page} does not build: ${built.stderr}`);
+  if (built.code !== 0) throw new Error(`the example in Go does not build: ${built.stderr}`);
   return [join(directory, "app")];
 }
 
@@ -75,7 +78,7 @@ export class Person {
   }
 
   run(words: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<CommandResult> {
-    const all = { BATON_KEYS: this.keys, no_proxy: "*", no_grpc_proxy: "*", https_proxy: "", http_proxy: "", ...env };
+    const all = { BATON_KEYS: this.keys, ...deadProxy, ...env };
     const [program, ...prefix] = this.#cluster.inside(this.#host, { env: all });
     return tryCommand(program, [...prefix, ...words], { timeoutMs: waitMs });
   }

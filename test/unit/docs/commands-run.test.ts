@@ -1,4 +1,4 @@
-/** Every command of the README and of docs is run: by a walkthrough, by another test, or by .ci/run. */
+/** Every command of the README, of docs and of examples is run: by a walkthrough, by another test, or by .ci/run. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
@@ -107,6 +107,14 @@ const wholePages = {
   "docs/aws-resize.md": "test/soak/docs/aws-resize.test.ts",
   "docs/autoscaling.md": autoscaling,
   "docs/fleet.md": "test/soak/packages/fleet.test.ts",
+  "examples/README.md": "test/support/packed-package.ts",
+  "examples/testcontainers/README.md": "test/containers/example.test.ts",
+  ...Object.fromEntries(
+    ["subscriber", "rolling-upgrade", "grpc-python", "grpc-node", "nats"].map((folder) => [
+      `examples/${folder}/README.md`,
+      "test/system/operations/package.test.ts",
+    ]),
+  ),
   ...Object.fromEntries(
     ["aws", "hetzner", "openstack", "routed"].map((edge) => [
       `docs/${edge}.md`,

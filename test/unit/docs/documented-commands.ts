@@ -70,5 +70,5 @@ export function isTypedAs({ text, place }: DocumentedCommand): (typed: string) =
 }
 
 export const documentedCommands: readonly DocumentedCommand[] = pages
-  .filter(({ path }) => path === "README.md" || path.startsWith("docs/"))
+  .filter(({ path }) => /^(?:README\.md|docs\/|examples\/)/.test(path))
   .flatMap(commandsOf);

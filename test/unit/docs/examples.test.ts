@@ -1,7 +1,7 @@
 /** Configurations, commands, records and links in the documents are valid. */
 import { execFile } from "node:child_process";
-import { existsSync, readFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { basename, dirname, join } from "node:path";
 import { promisify } from "node:util";
 import { CommanderError } from "commander";
 import { describe, expect, it } from "vitest";
@@ -21,7 +21,7 @@ import { parseConfig } from "../../../src/runtime/config.ts";
 import { repositoryRoot } from "../../check/files.ts";
 import { folderOrder } from "../../check/layers.ts";
 import { leavesOf } from "./command-tree.ts";
-import { type Block, blocksOf, codeIn, pageAt, pages, proseOf, rowsBelow } from "./pages.ts";
+import { type Block, blocksOf, codeIn, exampleFolders, pageAt, pages, proseOf, rowsBelow } from "./pages.ts";
 import { commandsIn } from "./shell.ts";
 
 const run = promisify(execFile);
@@ -33,6 +33,28 @@ describe("a fenced block", () => {
   it("names its language, so that its content can be checked", () => {
     const languages = ["sh", "yaml", "json", "js", "ts", "python", "go", "text"];
     expect(blocks.filter(({ language }) => !languages.includes(language)).map(({ at }) => at)).toEqual([]);
+  });
+});
+
+describe("a program", () => {
+  const programs = ["js", "ts", "python", "go"].flatMap(inLanguage);
+
+  it("in a page has at most 15 lines", () => {
+    const long = programs.filter(([, { text }]) => text.trimEnd().split("\n").length > 15).map(([at]) => at);
+    expect(long, "move it to examples").toEqual([]);
+  });
+
+  it.each(programs.filter(([, { info }]) => info[0] === "from"))("is quoted correctly at %s", (_at, { info, text }) => {
+    const unindented = (lines: string): string => lines.replaceAll(/^ +/gm, "");
+    const program = unindented(readFileSync(join(repositoryRoot, info[1] ?? ""), "utf8"));
+    for (const part of unindented(text).split("// ...\n")) expect(program).toContain(part);
+  });
+
+  it.each(exampleFolders)("in %s is linked from the README there", (folder) => {
+    const { text } = pageAt(join(folder, "README.md"));
+    const names = readdirSync(join(repositoryRoot, folder)).filter((name) => /\.(?!md$)/.test(name));
+    expect(names.filter((name) => !text.includes(`](${name})`))).toEqual([]);
+    expect(pageAt("examples/README.md").text).toContain(`](${basename(folder)}/README.md)`);
   });
 });
 
@@ -162,7 +184,7 @@ describe("a command in the documents", () => {
 
   it("names only files that exist", () => {
     const words = scripts.flatMap(([, commands]) => commands.flat());
-    const files = words.filter((word) => /^(?:packaging|test|services|bin|proto)\//.test(word));
+    const files = words.filter((word) => /^(?:packaging|test|services|bin|proto|examples)\//.test(word));
     expect(files.filter((file) => !existsSync(join(repositoryRoot, file)))).toEqual([]);
   });
 
@@ -190,7 +212,7 @@ async function usageText(args: readonly string[]): Promise<string> {
 describe("a path in the documents", () => {
   it("exists", () => {
     const paths = pages.flatMap((page) =>
-      [...proseOf(page).matchAll(/`((?:src|services|test|packaging|proto|docs|bin)\/[\w./-]+)`/g)].map(
+      [...proseOf(page).matchAll(/`((?:src|services|test|packaging|proto|docs|examples|bin)\/[\w./-]+)`/g)].map(
         ([, path = ""]) => ({
           page: page.path,
           path,

@@ -24,7 +24,11 @@ const pagesIn = (folder: string): Page[] =>
     .filter((name) => name.endsWith(".md"))
     .map((name) => ({ path: join(folder, name), text: readFileSync(join(repositoryRoot, folder, name), "utf8") }));
 
-const files = [".", "docs", "docs/reference", "docs/internals"].flatMap(pagesIn);
+export const exampleFolders: readonly string[] = readdirSync(join(repositoryRoot, "examples"), { withFileTypes: true })
+  .filter((entry) => entry.isDirectory())
+  .map(({ name }) => join("examples", name));
+
+const files = [".", "docs", "docs/reference", "docs/internals", "examples", ...exampleFolders].flatMap(pagesIn);
 const isPointer = ({ text }: Page): boolean => text.startsWith("This page has moved to ");
 
 /** One-line files at the paths that pages had in a release. */

@@ -1,6 +1,5 @@
 // A vitest suite that moves an address while a client is connected to a server of your own.
-//   npx vitest run remap.spec.mjs
-// It needs Docker, and the packages baton, vitest and testcontainers: see testing.md.
+// README.md says how to run it.
 import { connect } from "node:net";
 import { createInterface } from "node:readline";
 import { BatonCluster } from "baton/testing";
@@ -16,11 +15,14 @@ const server = `
       .on("error", console.error);
   }).listen(9000);`;
 
-// Your client.
+/**
+ * Your client.
+ * @param {{ host: string, port: number }} endpoint
+ */
 function openSession({ host, port }) {
   const socket = connect(port, host);
   const lines = createInterface(socket)[Symbol.asyncIterator]();
-  onTestFinished(() => socket.destroy());
+  onTestFinished(() => void socket.destroy());
   return {
     async ask() {
       socket.write("next\n");
@@ -35,6 +37,7 @@ const [moved, cut, watched] = ["203.0.113.10", "203.0.113.11", "203.0.113.12"];
 const timeout = 120_000;
 // The first start builds baton's image.
 const startTimeout = 900_000;
+/** @type {import("baton/testing").StartedBatonCluster} */
 let cluster;
 
 beforeAll(async () => {
@@ -52,6 +55,7 @@ beforeAll(async () => {
 }, startTimeout);
 afterAll(() => cluster?.stop(), timeout);
 
+/** @type {(address: string, policy: { follow: boolean }) => Promise<void>} */
 async function expectSessionToSurvive(address, policy) {
   const endpoint = await cluster.forwardPort(address, 9000);
   const session = openSession(endpoint);

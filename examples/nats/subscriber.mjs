@@ -1,7 +1,4 @@
-// Prints the stored connection events and then the new ones, of one address or of all.
-//   node subscriber.mjs [ADDRESS]
-// It needs only version 2 of the package nats, and BATON_NATS_SERVERS.
-// In a secure cluster, BATON_KEYS is the directory of `baton users export`, and BATON_INBOX_PREFIX the prefix that it prints.
+// Prints the stored connection events and then the new ones, of one address or of all. README.md says how to run it.
 import { readFileSync } from "node:fs";
 import { connect, nkeyAuthenticator } from "nats";
 
@@ -9,7 +6,7 @@ const servers = process.env.BATON_NATS_SERVERS?.split(",");
 if (!servers) throw new Error("set BATON_NATS_SERVERS");
 const address = process.argv[2]?.replace(/[.:]/g, "-") ?? "*";
 
-const { BATON_KEYS: keys, BATON_INBOX_PREFIX: inboxPrefix } = process.env;
+const { BATON_KEYS: keys, BATON_INBOX_PREFIX: inboxPrefix = "_INBOX" } = process.env;
 const security = keys && {
   tls: { caFile: `${keys}/ca.pem` },
   authenticator: nkeyAuthenticator(Buffer.from(readFileSync(`${keys}/nats.nk`, "utf8").trim())),

@@ -1,7 +1,4 @@
-// Prints the newest state of each remap, and then every change.
-//   node remap-log.mjs
-// It needs only the packages @nats-io/transport-node and @nats-io/jetstream, and BATON_NATS_SERVERS.
-// In a secure cluster, BATON_KEYS is the directory of `baton users export`, and BATON_INBOX_PREFIX the prefix that it prints.
+// Prints the newest state of each remap, and then every change. README.md says how to run it.
 import { readFileSync } from "node:fs";
 import { DeliverPolicy, jetstream } from "@nats-io/jetstream";
 import { connect, nkeyAuthenticator } from "@nats-io/transport-node";
@@ -9,7 +6,7 @@ import { connect, nkeyAuthenticator } from "@nats-io/transport-node";
 const servers = process.env.BATON_NATS_SERVERS?.split(",");
 if (!servers) throw new Error("set BATON_NATS_SERVERS");
 
-const { BATON_KEYS: keys, BATON_INBOX_PREFIX: inboxPrefix } = process.env;
+const { BATON_KEYS: keys, BATON_INBOX_PREFIX: inboxPrefix = "_INBOX" } = process.env;
 const security = keys && {
   tls: { caFile: `${keys}/ca.pem` },
   authenticator: nkeyAuthenticator(Buffer.from(readFileSync(`${keys}/nats.nk`, "utf8").trim())),
