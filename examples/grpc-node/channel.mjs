@@ -1,5 +1,6 @@
 // Connects to a coordinator with the packages @grpc/grpc-js and @grpc/proto-loader, and baton's proto files.
 import { readFileSync } from "node:fs";
+import { checkServerIdentity } from "node:tls";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import grpc from "@grpc/grpc-js";
@@ -14,12 +15,20 @@ const { baton } = grpc.loadPackageDefinition(types);
 
 /** @type {(service: string, endpoint: string) => any} */
 export function connect(service, endpoint) {
-  const keys = endpoint.startsWith("unix:") ? undefined : process.env.BATON_KEYS;
-  const credentials = keys
-    ? grpc.credentials.createSsl(...["ca", "key", "cert"].map((name) => readFileSync(`${keys}/${name}.pem`)))
-    : grpc.credentials.createInsecure();
+  const Service = baton.v1[service];
   // By default, gRPC connects through a proxy that the environment names, such as https_proxy.
-  return new baton.v1[service](endpoint, credentials, { "grpc.enable_http_proxy": 0 });
+  const direct = { "grpc.enable_http_proxy": 0 };
+  const keys = process.env.BATON_KEYS;
+  if (!keys || endpoint.startsWith("unix:")) return new Service(endpoint, grpc.credentials.createInsecure(), direct);
+
+  // grpc-js would send an IP address as the server's name, which TLS does not allow.
+  // So the channel sends a fixed name, and checks the certificate for the endpoint's host.
+  const host = endpoint.replace(/:\d+$/, "").replace(/^\[|\]$/g, "");
+  const [ca, key, cert] = ["ca", "key", "cert"].map((name) => readFileSync(`${keys}/${name}.pem`));
+  const credentials = grpc.credentials.createSsl(ca, key, cert, {
+    checkServerIdentity: (_, certificate) => checkServerIdentity(host, certificate),
+  });
+  return new Service(endpoint, credentials, { ...direct, "grpc.ssl_target_name_override": "baton" });
 }
 
 /** @type {(client: any, method: string, request: object) => Promise<any>} */

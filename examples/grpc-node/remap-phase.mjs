@@ -28,4 +28,5 @@ const [id] = process.argv.slice(2);
 const endpoints = process.env.BATON_ENDPOINT;
 if (!endpoints || !id) throw new Error("set BATON_ENDPOINT, and name the id of a remap");
 const remap = await callLeader(endpoints.split(","), "getRemap", { id });
-console.log(remap.phase);
+// grpc-js keeps its connection to a silent coordinator open, so the process would not end by itself.
+process.stdout.write(`${remap.phase}\n`, () => process.exit());

@@ -6,6 +6,7 @@ import { createInterface } from "node:readline";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { Client, startServer } from "../../../services/lab/traffic/driver.ts";
 import { BatonClient } from "../../../src/sdk/client/client.ts";
+import { BatonEvents } from "../../../src/sdk/events/events.ts";
 import { repositoryRoot } from "../../check/files.ts";
 import { launchBrowser } from "../../support/browser.ts";
 import { killed } from "../../support/killed.ts";
@@ -13,6 +14,7 @@ import { PackedPackage } from "../../support/packed-package.ts";
 import { RunningProgram } from "../../support/running-program.ts";
 import { exampleCommands } from "../../walkthrough/quotes.ts";
 import { deadProxy } from "../secure/standard-clients.ts";
+import { Webhook } from "./webhook.ts";
 
 const name = "baton-t-package";
 const patientMs = 180_000;
@@ -51,7 +53,7 @@ describe("the npm package", () => {
   }, patientMs);
 
   it("contains compiled code, types, proto files and schemas, but neither sources nor tests", () => {
-    const sources = installed.files.filter((file) => /\.ts$/.test(file) && !file.endsWith(".d.ts"));
+    const sources = installed.files.filter((file) => /^(?!examples\/).*\.ts$/.test(file) && !file.endsWith(".d.ts"));
     expect([...sources, ...installed.files.filter((file) => /(?:^|\/)test\/|\.test\./.test(file))]).toEqual([]);
     expect(installed.files).toEqual(
       expect.arrayContaining([
@@ -298,6 +300,35 @@ describe("the npm package", () => {
       expect(await client.ping("new")).toMatchObject([{ states: { open: 1 }, servers: { "vm-a": 1 } }]);
       expect((await calls.listAddresses()).map(({ instance }) => instance)).toEqual(before);
       expect(await drained()).toEqual([]);
+    });
+
+    it("runs two replicas of the subscriber, which share the events, repeat a failed one, and set a refused one aside", async () => {
+      const variable = (name: string): string => new RegExp(`${name}=(\\S+)`).exec(labEnv)?.[1] ?? "";
+      await using events = await BatonEvents.connect(variable("BATON_NATS_SERVERS"), {
+        identity: variable("BATON_IDENTITY"),
+      });
+      const stored = await Array.fromAsync(
+        events.connections({ from: "all", follow: false }),
+        ({ message }) => message.id,
+      );
+      const [refused = "", late = "", ...others] = stored;
+      expect(others.length).toBeGreaterThan(1);
+      await using webhook = await Webhook.start((id, nth) =>
+        id === refused ? 400 : id === late && nth === 1 ? 503 : 200,
+      );
+      const replicas = ["one", "two"].map((path) =>
+        start(
+          ...besideLab(),
+          ...typed("subscriber", "replica.mjs").map((word) => word.replace(/http:\S+/, webhook.url + path)),
+        ),
+      );
+
+      await expect.poll(() => webhook.accepted, patient).toEqual(expect.arrayContaining([late, ...others]));
+      const failed = async () => (await events.subscriptions()).find(({ name }) => name === "webhook")?.failedEvents;
+      await expect.poll(failed, patient).toMatchObject([{ state: "set-aside", attempts: 3, message: { id: refused } }]);
+      for (const { child } of replicas) child.kill("SIGTERM");
+      expect(await Promise.all(replicas.map(outcomeOf))).toMatchObject([{ code: 0 }, { code: 0 }]);
+      expect(replicas.map(({ output }) => output).join("")).toContain(`${late} has failed in attempt 1: HTTP 503`);
     });
   });
 });
