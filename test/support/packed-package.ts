@@ -76,14 +76,8 @@ export class PackedPackage implements Disposable {
     return join(this.#project, name);
   }
 
-  /** Compiles a program of the documents as a project with strict types would. Returns its path as JavaScript. */
-  async compile(name: string, path?: string): Promise<string> {
-    this.copyProgram(name, path);
-    return await this.compileFile(name);
-  }
-
-  /** The same for a file of the project. */
-  async compileFile(name: string): Promise<string> {
+  /** Compiles files of the project as a project with strict types would. The JavaScript is then beside each. */
+  async compile(...files: readonly string[]): Promise<void> {
     const compilerOptions = {
       strict: true,
       module: "nodenext",
@@ -91,10 +85,9 @@ export class PackedPackage implements Disposable {
       types: ["node"],
       skipLibCheck: false,
     };
-    writeFileSync(join(this.#project, "tsconfig.json"), JSON.stringify({ compilerOptions, files: [name] }));
+    writeFileSync(join(this.#project, "tsconfig.json"), JSON.stringify({ compilerOptions, files }));
     const { code, stdout } = await this.run(join(repositoryRoot, "node_modules/.bin/tsc"), ["-p", "."]);
-    if (code !== 0) throw new Error(`${name} does not compile:\n${stdout}`);
-    return join(this.#project, name.replace(/\.ts$/, ".js"));
+    if (code !== 0) throw new Error(`the programs do not compile:\n${stdout}`);
   }
 
   async run(file: string, args: readonly string[], env: NodeJS.ProcessEnv = {}): Promise<Outcome> {

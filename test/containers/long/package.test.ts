@@ -30,7 +30,7 @@ describe("baton/testing", () => {
   }
 
   it("has types with which the example compiles", async () => {
-    await expect(installed.compileFile("examples/testcontainers/first-remap.ts")).resolves.toMatch(/\.js$/);
+    await expect(installed.compile("examples/testcontainers/first-remap.ts")).resolves.toBeUndefined();
   });
 
   it("fails the example suite if the remap breaks the connection", async () => {

@@ -40,6 +40,10 @@ describe("the npm package", () => {
 
   beforeAll(async () => {
     installed = await PackedPackage.create(["@types/node", "@nats-io/transport-node", "@nats-io/jetstream"]);
+    await installed.compile(
+      ...["move-address.ts", "follow-remaps.ts", "who-owns.ts"].map((file) => installed.copyProgram(file)),
+      installed.copyProgram("count-connections.ts", "docs/reference/grpc.md"),
+    );
     await lab("up", "--instances", "2", "--trackers", "1", "--secure");
     labEnv = await lab("env");
   }, patientMs);
@@ -98,7 +102,7 @@ describe("the npm package", () => {
   it("moves an address for a program that uses baton/client, and reports that to one with baton/events", {
     timeout: patientMs,
   }, async () => {
-    const [mover, follower] = [await installed.compile("move-address.ts"), await installed.compile("follow-remaps.ts")];
+    const [mover, follower] = ["move-address.js", join(installed.directory, "follow-remaps.js")];
     const env = { BATON_ENDPOINT: /BATON_ENDPOINT=(\S+)/.exec(labEnv)?.[1] };
     const moved = await installed.run(systemNode, [mover, address, "vm-b"], env);
     expect(moved).toMatchObject({ code: 0, stderr: "" });
@@ -113,7 +117,7 @@ describe("the npm package", () => {
   });
 
   it("watches the cluster for a program that uses baton/client", { timeout: patientMs }, async () => {
-    const program = await installed.compile("count-connections.ts", "docs/reference/grpc.md");
+    const program = join(installed.directory, "count-connections.js");
     const env = { ...process.env, BATON_ENDPOINT: /BATON_ENDPOINT=(\S+)/.exec(labEnv)?.[1] };
     const watcher = spawn(systemNode, [program], { env, stdio: ["ignore", "pipe", "inherit"] });
     await using _watcher = { [Symbol.asyncDispose]: () => killed(watcher) };
@@ -222,7 +226,7 @@ describe("the npm package", () => {
       });
       await expect.poll(() => log.output, patient).toContain(`${address} from vm-b to vm-a: draining\n`);
       const ends = (await flows()).flatMap(({ key }) => [key.address, key.port, key.peer, key.peerPort].map(String));
-      expect(await outcomeOf(start(...inLab(), systemNode, await installed.compile("who-owns.ts"), ...ends))).toEqual({
+      expect(await outcomeOf(start(...inLab(), systemNode, "who-owns.js", ...ends))).toEqual({
         code: 0,
         output: "{ kind: 'owned', owner: 'vm-b', state: 'open' }\n",
       });
