@@ -1,7 +1,7 @@
 // Drains, upgrades and resumes one host after the other, and stops at the first failure. README.md says how to run it.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { BatonClient, CallFailed } from "baton/client";
+import { BatonClient } from "baton/client";
 
 const [command, ...instances] = process.argv.slice(2);
 if (!command || instances.length === 0) throw new Error("name the command that upgrades a host, and then the hosts");
@@ -35,7 +35,6 @@ for (const [index, instance] of instances.entries()) {
     await upgrade(client, instance, command);
   } catch (error) {
     console.error(`${instance}: ${error instanceof Error ? error.message : error}`);
-    if (error instanceof CallFailed && error.inDoubt) console.error("The cluster may have executed the last call.");
     // The program does not resume the host, because its upgrade may be half done.
     console.error(`${instance} may still be drained. These hosts are left: ${instances.slice(index).join(" ")}`);
     process.exitCode = 1;
