@@ -37,8 +37,28 @@ export function meterUsage(pids: readonly number[]): () => Usage {
   });
 }
 
-/** baton's services and its nats-server. */
-export async function servicesIn(namespace: string): Promise<number[]> {
+export function totalOf(parts: readonly Usage[]): Usage {
+  const total = (key: keyof Usage): number => sum(parts.map((part) => part[key]));
+  return {
+    memoryBytes: total("memoryBytes"),
+    processors: total("processors"),
+    wakeUpsPerSecond: total("wakeUpsPerSecond"),
+    writtenBytesPerSecond: total("writtenBytesPerSecond"),
+  };
+}
+
+/** By service, its command line. An agent's tracker is called `tracker` too. */
+const commandLines = {
+  coordinator: /main\.[jt]s\0coordinator\0/,
+  "nats-server": /nats-server\0/,
+  tracker: /main\.[jt]s\0tracker\0|hosted-main\.[jt]s/,
+  agent: /main\.[jt]s\0agent\0/,
+} as const;
+
+/** The processes of each service that runs in the namespace. */
+export async function servicesIn(namespace: string): Promise<(readonly [string, number[]])[]> {
   const pids = (await runCommand("ip", ["netns", "pids", namespace])).trim().split("\n").map(Number);
-  return pids.filter((pid) => /nats-server|main\.[jt]s/.test(readKernelText(`/proc/${pid}/cmdline`)));
+  return Object.entries(commandLines)
+    .map(([name, line]) => [name, pids.filter((pid) => line.test(readKernelText(`/proc/${pid}/cmdline`)))] as const)
+    .filter(([, found]) => found.length > 0);
 }
