@@ -89,8 +89,17 @@ function shortened(text: string, length: number): string {
   return text.length <= length ? text : `…${text.slice(1 - length)}`;
 }
 
-/** Never fails. A member whose metadata is invalid or has an unknown version has no roles. */
+/** A leader reads all members several times a second, and their metadata seldom changes. */
+const decoded = new WeakMap<Uint8Array, MemberMetadata>();
+
+/** Never fails. A member whose metadata is invalid or has an unknown version has no roles. The bytes must not change later. */
 export function decodeMetadata(bytes: Uint8Array): MemberMetadata {
+  const metadata = decoded.get(bytes) ?? decode(bytes);
+  decoded.set(bytes, metadata);
+  return metadata;
+}
+
+function decode(bytes: Uint8Array): MemberMetadata {
   const value = parse(bytes);
   if (!Array.isArray(value) || value[0] !== version) return { roles: [], services: {}, labels: {} };
   const numbers: readonly unknown[] = Array.isArray(value[1]) ? value[1] : [];
