@@ -36,6 +36,7 @@ class GrpcCaller implements ServiceCaller {
   readonly #endpoint: string;
   readonly #deadlineMs: number;
   #channel: HealthChannel | undefined;
+  #roundsSinceLarge = 0;
 
   constructor(endpoint: string, deadlineMs: number) {
     this.#endpoint = endpoint;
@@ -46,7 +47,9 @@ class GrpcCaller implements ServiceCaller {
     const fault =
       hosted === "idle"
         ? await exchangeWithin(this.#endpoint, justConnect, this.#deadlineMs, signal)
-        : await (this.#channel === undefined ? this.#callFirst(signal) : this.#callAgain(this.#channel, signal));
+        : await (this.#channel === undefined
+            ? this.#callFirst(signal)
+            : this.#callAgain(this.#channel, rounds, signal));
     // In a large cluster, the server would have a connection from every agent.
     if (fault !== undefined || hosted === "idle" || rounds > spareRounds) this[Symbol.dispose]();
     return fault;
@@ -57,9 +60,13 @@ class GrpcCaller implements ServiceCaller {
     this.#channel = undefined;
   }
 
-  /** The next call has a new connection, and finds the cause. */
-  async #callAgain(channel: HealthChannel, signal: AbortSignal): Promise<PathFault | undefined> {
-    const end = await channel.ask("large", { signal, deadlineMs: this.#deadlineMs });
+  /** A large call once a minute, and pings in between. After a failure, the next call has a new connection, and finds the cause. */
+  async #callAgain(channel: HealthChannel, rounds: number, signal: AbortSignal): Promise<PathFault | undefined> {
+    const bounds = { signal, deadlineMs: this.#deadlineMs };
+    this.#roundsSinceLarge += rounds;
+    const isLarge = this.#roundsSinceLarge + rounds > spareRounds;
+    if (isLarge) this.#roundsSinceLarge = 0;
+    const end = await (isLarge ? channel.ask("large", bounds) : channel.ping(bounds));
     return end === "answered" ? undefined : "no-answer";
   }
 
@@ -67,6 +74,7 @@ class GrpcCaller implements ServiceCaller {
     const deadlineMs = this.#deadlineMs;
     const channel = new HealthChannel(this.#endpoint);
     this.#channel = channel;
+    this.#roundsSinceLarge = 0;
     let diagnosis: Promise<PathFault | undefined> | undefined;
     const diagnose = (): Promise<PathFault | undefined> => {
       diagnosis ??= exchangeWithin(this.#endpoint, greetGrpc, deadlineMs * (1 - diagnosisShare), signal);

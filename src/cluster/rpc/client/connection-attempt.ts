@@ -1,9 +1,10 @@
 /**
- * Time limits for gRPC's attempts to connect, and every access to private parts of grpc-js 1.14.7 that they need.
+ * Time limits for gRPC's attempts to connect, and every access to private parts of grpc-js 1.14.7.
  *
  * grpc-js has no such limit. It waits as long as the kernel repeats its SYN, at last once a minute, and for ever at a server
  * that accepts and says nothing. Only the given client changes, because an application may share the package.
  */
+import type { ClientHttp2Session } from "node:http2";
 import { connect, type NetConnectOpts, type Socket } from "node:net";
 import type { Client } from "@grpc/grpc-js";
 import { connected } from "../../../runtime/retry.ts";
@@ -20,10 +21,22 @@ interface Connector {
   tcpConnect(address: NetConnectOpts): Promise<Socket>;
 }
 
+interface Subchannel {
+  getRealSubchannel(): { readonly transport: { readonly session: ClientHttp2Session } | null };
+}
+
 interface ChannelInternals {
   readonly internalChannel: {
+    readonly currentPicker: { readonly subchannel?: Subchannel };
     readonly subchannelPool: { getOrCreateSubchannel(...terms: unknown[]): { readonly connector: Connector } };
   };
+}
+
+/** The connection that the client's next call would use. Undefined if the client has none. */
+export function sessionOf(client: Client): ClientHttp2Session | undefined {
+  const { subchannel } = (client.getChannel() as unknown as ChannelInternals).internalChannel.currentPicker;
+  const session = subchannel?.getRealSubchannel().transport?.session;
+  return session?.closed === false && !session.destroyed ? session : undefined;
 }
 
 /** The client must have a pool of subchannels of its own, and must not have begun to connect. It uses no proxy. */

@@ -3,7 +3,7 @@ import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { describe, expect, it } from "vitest";
 import { callerOf } from "../../../../src/cluster/reach/callers.ts";
 import { serveGrpc } from "../../../../src/cluster/rpc/server/server.ts";
-import type { Need } from "../../../../src/core/reach/needs.ts";
+import { type Need, roundMs } from "../../../../src/core/reach/needs.ts";
 
 const { signal } = new AbortController();
 /** For calls that must time out. */
@@ -37,14 +37,14 @@ async function grpcServer(): Promise<AsyncDisposable & { readonly endpoint: stri
   return { endpoint, [Symbol.asyncDispose]: async () => await server[Symbol.asyncDispose]() };
 }
 
-/** Passes nothing more in one direction after a large part, as TCP does when its segments are lost. */
-function narrowPath(endpoint: string, narrow: "requests" | "answers") {
+/** Passes nothing more in one direction after a lost part, as TCP does when its segments are lost. */
+function narrowPath(endpoint: string, narrow: "requests" | "answers", isLost = (bytes: number) => bytes > 1_400) {
   return listen((client) => {
     const server = connect(Number(endpoint.split(":")[1]), "127.0.0.1").on("error", () => undefined);
     const [from, to] = narrow === "requests" ? [client, server] : [server, client];
     let isStuck = false;
     from.on("data", (bytes: Buffer) => {
-      isStuck ||= bytes.length > 1_400;
+      isStuck ||= isLost(bytes.length);
       if (!isStuck) to.write(bytes);
     });
     to.pipe(from);
@@ -79,6 +79,40 @@ describe.concurrent("a call to a needed service", { timeout: 60_000 }, () => {
     await using server = await grpcServer();
     using path = await narrowPath(server.endpoint, direction);
     expect(await callOnce("tracker", path.endpoint, 2 * shortMs)).toBe("large-packets");
+  });
+
+  it("sends only pings on the kept connection, and finds a loss of large packets within a minute", async () => {
+    await using server = await grpcServer();
+    let bytesMax = Number.POSITIVE_INFINITY;
+    using path = await narrowPath(server.endpoint, "requests", (bytes) => bytes > bytesMax);
+    const need = { service: "tracker", endpoint: path.endpoint, rounds: 1 } as const;
+    using caller = callerOf(need, 2 * shortMs);
+    expect(await caller.call(need, signal)).toBeUndefined();
+    // Two frames of a ping or its answer fit. A call does not.
+    bytesMax = 34;
+    for (let round = 1; round < 60_000 / roundMs; round++) expect(await caller.call(need, signal)).toBeUndefined();
+    bytesMax = 1_400;
+    expect([await caller.call(need, signal), await caller.call(need, signal)]).toEqual(["no-answer", "large-packets"]);
+  });
+
+  it.each(["requests", "answers"] as const)("fails in the next round after all %s are lost", async (direction) => {
+    await using server = await grpcServer();
+    let isClosed = false;
+    using path = await narrowPath(server.endpoint, direction, () => isClosed);
+    const need = { service: "tracker", endpoint: path.endpoint, rounds: 1 } as const;
+    using caller = callerOf(need, 2 * shortMs);
+    expect(await caller.call(need, signal)).toBeUndefined();
+    isClosed = true;
+    expect(await caller.call(need, signal)).toBe("no-answer");
+  });
+
+  it("fails in the next round after the server has stopped", async () => {
+    await using running = new AsyncDisposableStack();
+    const need = { service: "tracker", endpoint: running.use(await grpcServer()).endpoint, rounds: 1 } as const;
+    using caller = callerOf(need, patientMs);
+    expect(await caller.call(need, signal)).toBeUndefined();
+    await running.disposeAsync();
+    expect([await caller.call(need, signal), await caller.call(need, signal)]).toEqual(["no-answer", "refused"]);
   });
 
   it("reaches a NATS server by its greeting", async () => {
