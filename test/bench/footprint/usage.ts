@@ -10,6 +10,7 @@ export interface Usage {
   readonly processors: number;
   /** Of all threads. */
   readonly wakeUpsPerSecond: number;
+  /** The kernel counts a shared block of the file system for the process that changes it first, so this varies at rest. */
   readonly writtenBytesPerSecond: number;
 }
 
