@@ -28,10 +28,10 @@ const settings = z.strictObject({
   /** Name of the instance, unique in the cluster. */
   name: nameField,
   coordinators: z.array(endpointField).min(1).max(16),
-  trackers: z.array(endpointField).min(1).max(addressesPerDeviceMax),
+  trackers: z.array(endpointField).min(1).max(64),
   nats: natsField,
   /** Addresses of this host to which public addresses may be mapped, in order of preference. */
-  privateAddresses: z.array(addressField).min(1).max(64),
+  privateAddresses: z.array(addressField).min(1).max(addressesPerDeviceMax),
   /**
    * Address at which tunnels of other instances reach this host, if they can't reach its private addresses. If two
    * instances that are not on one link both have one, the channel between them is encrypted.

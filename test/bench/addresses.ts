@@ -81,7 +81,7 @@ async function measure(hosts: Hosts, signal: AbortSignal): Promise<Omit<Row, "wa
   await untilServedBy(names.target, client, moved);
 
   await sleep(settleMs, signal);
-  const usage = meterUsage(await servicesIn(namespace(names.source)));
+  const usage = meterUsage((await servicesIn(namespace(names.source))).flatMap(([, pids]) => pids));
   await sleep(waitingMs, signal);
   return {
     moved: moved.length,
