@@ -1,30 +1,20 @@
-/** Drains and resumes in a cluster, while some of its services still have the last release. */
-import { join } from "node:path";
 import { beforeAll, expect, it } from "vitest";
-import { tryCommand } from "../../../services/lab/command.ts";
-import { releases, unpackCheckout } from "../../support/checkout.ts";
+import { type Checkout, releases, unpackCheckout } from "../../support/checkout.ts";
 import { hasVariants } from "../../support/variants.ts";
 import { OperatedLab } from "../operated-lab.ts";
+import { startReleased } from "../released-service.ts";
 
 const theme = "released-drain";
 let lab: OperatedLab;
-let releasedLab: string;
+let released: Checkout;
 
 beforeAll(async () => {
   await using resources = new AsyncDisposableStack();
-  releasedLab = join(resources.use(await unpackCheckout(releases["0.6.0"])).root, "services/lab/main.ts");
+  released = resources.use(await unpackCheckout(releases["0.6.0"]));
   lab = resources.use(await OperatedLab.start(theme, { edge: "lan" }));
   const kept = resources.move();
   return () => kept.disposeAsync();
 });
-
-async function startReleased(service: string): Promise<void> {
-  for (const verb of ["stop", "start"]) {
-    const args = [releasedLab, verb, service, "--name", `baton-t-${theme}`];
-    expect(await tryCommand(process.execPath, args, { timeoutMs: 120_000 })).toMatchObject({ code: 0 });
-  }
-  for (const instance of ["vm-a", "vm-b"]) await lab.connected(instance);
-}
 
 async function drainAndResume(): Promise<void> {
   const client = lab.fixture.client();
@@ -44,12 +34,12 @@ async function drainAndResume(): Promise<void> {
 }
 
 it("an agent of version 0.6.0 is the target of a drain and the source of a resume (V14, V20, V30)", async () => {
-  await startReleased("agent-vm-b");
+  await startReleased(lab, released, "agent-vm-b");
   await drainAndResume();
 });
 
 if (hasVariants)
   it("a leader of version 0.6.0 carries out a drain and a resume (V14)", async () => {
-    await startReleased("coordinator1");
+    await startReleased(lab, released, "coordinator1");
     await drainAndResume();
   });

@@ -30,7 +30,7 @@ export async function startCrowdedCluster(
   const indexes = Array.from({ length: count - 1 }, (_, index) => index);
   const added =
     edge === "lan" ? indexes.map((index) => numbered(index)) : indexes.map((index) => `203.0.113.${20 + index}`);
-  if (edge === "lan") await widenLan(lab);
+  if (edge === "lan") await widenLan(lab, count);
   else await addPrivateAddresses(lab, indexes);
   const add = (address: string) => lab.calls.addAddress(address, "vm-a", undefined, edge === "lan" ? { edge } : {});
   for (let at = 0; at < added.length; at += addedAtOnce) await Promise.all(added.slice(at, at + addedAtOnce).map(add));
@@ -40,9 +40,9 @@ export async function startCrowdedCluster(
   return { lab, addresses, [Symbol.asyncDispose]: () => owned.disposeAsync() };
 }
 
-async function widenLan(lab: OperatedLab): Promise<void> {
+async function widenLan(lab: OperatedLab, count: number): Promise<void> {
   // With the default budget, adding 1,000 addresses would take over six minutes.
-  await lab.configure("vm-a", "probesPerSecond: 250");
+  if (count > 10) await lab.configure("vm-a", "probesPerSecond: 250");
   await lab.fixture.exec("router1", "ip", "route", "add", subnet, "dev", "eth1");
 }
 

@@ -9,6 +9,7 @@ import { type OperatedLab, withinMs } from "../operated-lab.ts";
 import type { Exchange, TracerCalls } from "../rule-counts/tracer.script.ts";
 import { tracerTables } from "../rule-counts/tracer-tables.ts";
 import { holdConnections, startCrowdedCluster, untilServedBy } from "./crowded-cluster.ts";
+import type { WildcardCalls } from "./wildcard.script.ts";
 
 const lasting: readonly Exchange[] = ["TCP", "UDP"];
 const all: readonly Exchange[] = [...lasting, "new TCP", "new UDP"];
@@ -52,6 +53,7 @@ export async function drainMany(
     }
   };
 
+  if (edge === "lan") await expectAnswersAsAsked(lab, addresses);
   await openAt("vm-a");
   await trace("at rest", "vm-a", "vm-a", all);
   const lostAtSource = await holdConnections(client, addresses);
@@ -74,8 +76,19 @@ export async function drainMany(
   return counts;
 }
 
+/** The kernel would send all answers of such a server from the host's own address. */
+async function expectAnswersAsAsked({ fixture }: OperatedLab, addresses: readonly string[]): Promise<void> {
+  const start = (host: string) =>
+    Actor.start<WildcardCalls>({ name: fixture.namespace(host) }, "../many-addresses/wildcard.script.ts");
+  await using server = await start("vm-a");
+  await using client = await start("client1");
+  await server.call("serve");
+  const asked = [...addresses, ...addresses.toReversed()];
+  expect(await client.call("ask", asked)).toEqual(asked);
+}
+
 /** No remap fails, and the evacuation never pauses. */
-async function untilMoved({ calls }: OperatedLab, { id }: Evacuation, count: number): Promise<void> {
+export async function untilMoved({ calls }: OperatedLab, { id }: Evacuation, count: number): Promise<void> {
   for await (const evacuation of calls.watchEvacuation(id, { signal: AbortSignal.timeout(withinMs + 1_500 * count) })) {
     expect([movesIn("failed", evacuation), evacuation.warnings ?? []]).toEqual([[], []]);
     if (movesIn("draining", evacuation).length === count) return;
