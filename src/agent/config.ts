@@ -1,7 +1,9 @@
 /** Configuration of an agent. */
+
 import { join } from "node:path";
 import { z } from "zod";
 import { defaultBufferedMax } from "../cluster/bus/flow-publisher.ts";
+import { addressesPerDeviceMax } from "../cluster/rpc/limits.ts";
 import { quietClientMs } from "../core/api/udp-policy.ts";
 import { defaultProbesPerSecond } from "../core/failover/packet-budget.ts";
 import { defaultFlushLimits } from "../core/flow/flush-window.ts";
@@ -29,7 +31,7 @@ const settings = z.strictObject({
   trackers: z.array(endpointField).min(1).max(64),
   nats: natsField,
   /** Addresses of this host to which public addresses may be mapped, in order of preference. */
-  privateAddresses: z.array(addressField).min(1).max(64),
+  privateAddresses: z.array(addressField).min(1).max(addressesPerDeviceMax),
   /**
    * Address at which tunnels of other instances reach this host, if they can't reach its private addresses. If two
    * instances that are not on one link both have one, the channel between them is encrypted.
