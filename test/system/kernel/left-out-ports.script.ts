@@ -29,8 +29,9 @@ for (const family of addressFamilies) {
   const selected = async (offset: number): Promise<number> => {
     for (const [index, { address }] of layout.addresses.entries())
       await once(connect(portOf(index) + offset, address), "error");
-    const listing = nftables.run(`reset counter ${ip} t n`);
-    return Number(listing.ok && /packets (\d+)/.exec(listing.output)?.[1]);
+    // A context of the library would repeat the value that it has cached.
+    const listing = execFileSync("nft", [`reset counter ${ip} t n`], { encoding: "utf8" });
+    return Number(/packets (\d+)/.exec(listing)?.[1]);
   };
   results.push([await selected(-1), await selected(0), await selected(1)]);
 }
