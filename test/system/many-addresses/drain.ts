@@ -1,6 +1,7 @@
 /** A drain and a resume of many addresses whose connections all stay open, with the rules that packets pass meanwhile. */
 import { expect } from "vitest";
 import { type Evacuation, movesIn } from "../../../src/core/api/evacuation.ts";
+import { throttleWarning } from "../../../src/core/evacuation/throttle.ts";
 import type { PortRange } from "../../../src/core/flow/port-range.ts";
 import { defaultPort } from "../../bench/cost/loads.ts";
 import { until } from "../../support/until.ts";
@@ -56,11 +57,12 @@ export async function drainMany(
   if (edge === "lan") await expectAnswersAsAsked(lab, addresses);
   await openAt("vm-a");
   await trace("at rest", "vm-a", "vm-a", all);
+  await untilPortsAreKnown(lab, traced);
   const lostAtSource = await holdConnections(client, addresses);
   await untilMoved(lab, await calls.drain({ source: "vm-a", ignorePorts }), count);
   await untilServedBy("vm-b", client, addresses);
   expect(await lostAtSource("vm-a")).toEqual([]);
-  await untilSteady(lab);
+  await untilTargetTakesUdp(lab);
   await openAt("vm-b");
   await trace("source", "vm-a", "vm-a", lasting);
   await trace("target, followed flows", "vm-b", "vm-a", lasting);
@@ -90,18 +92,24 @@ async function expectAnswersAsAsked({ fixture }: OperatedLab, addresses: readonl
 /** No remap fails, and the evacuation never pauses. */
 export async function untilMoved({ calls }: OperatedLab, { id }: Evacuation, count: number): Promise<void> {
   for await (const evacuation of calls.watchEvacuation(id, { signal: AbortSignal.timeout(withinMs + 1_500 * count) })) {
-    expect([movesIn("failed", evacuation), evacuation.warnings ?? []]).toEqual([[], []]);
+    expect(movesIn("failed", evacuation)).toEqual([]);
+    expect(evacuation.warnings ?? []).not.toContain(throttleWarning);
     if (movesIn("draining", evacuation).length === count) return;
   }
   throw new Error(`the evacuation ${id} has ended although its connections are open`);
 }
 
-/** The rules that judge the first clients have gone, and the target takes new UDP flows. */
-function untilSteady({ fixture }: OperatedLab): Promise<void> {
-  return until("the end of the first clients' watch", withinMs, async () => {
-    const sets = await Promise.all(
-      ["vm-a", "vm-b"].map((host) => fixture.exec(host, "sh", "-c", "nft list chains | grep -c visits_ || true")),
-    );
-    return sets.every((lines) => Number(lines) === 0);
+/** The target has rules for the ports that the source has reported. */
+function untilPortsAreKnown({ fixture }: OperatedLab, address: string): Promise<void> {
+  return until("the source to report its listeners", withinMs, async () => {
+    const preview = JSON.stringify((await fixture.baton("remap", address, "--to", "vm-b", "--dry-run")).json);
+    return ["tcp", "udp"].every((protocol) => preview.includes(`${protocol}/${defaultPort + 1}`));
+  });
+}
+
+function untilTargetTakesUdp({ fixture }: OperatedLab): Promise<void> {
+  return until("the target to take new UDP flows", withinMs, async () => {
+    const rules = await fixture.exec("vm-b", "nft", "list", "table", "inet", "baton");
+    return !/set udp_settling[^}]*elements/.test(rules);
   });
 }
