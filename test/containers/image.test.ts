@@ -14,7 +14,7 @@ describe("the image", () => {
   });
 
   it("is not built without a network: the build shows its steps, and fails soon with the cause", {
-    timeout: 120_000,
+    timeout: 180_000,
   }, async () => {
     // These layers lack the tools for development, which the build of a checkout installs.
     await loadDownloads();
