@@ -116,7 +116,7 @@ describe.concurrent.each(servers)("at %s nats-server", (_name, program) => {
       await expect(by("operate")).rejects.toThrow("only administrators");
       expect(await by("administer")).toBe(true);
     }
-    expect(await seen).toMatch(/^expired1 .*expired2 /);
+    expect(await seen).toMatch(/^expired1 .*expired2\b/);
     expect(handled).toEqual(["d"]);
     expect(await failedOf(events)).toMatchObject([{ message: { cause: "expired" } }, { message: { id: "c" } }]);
     expect([await events.forget("audit"), await marksOf(source)]).toEqual([true, []]);
