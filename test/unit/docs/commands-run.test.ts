@@ -72,6 +72,7 @@ const elsewhere: readonly (readonly [command: string, file: string, code: string
   ["baton subscriptions show audit", failedEvents, '"show", "audit"'],
   ["baton subscriptions set-aside audit connections-1-1", failedEvents, '"set-aside", "audit", "connections-1-1"'],
   ["baton subscriptions discard audit --all", failedEvents, '"discard", "audit", "--all"'],
+  ["baton subscriptions discard audit Connections-1-1", failedEvents, '"discard", "audit", "Connections-1-1"'],
   ["baton users export keys", "test/system/basic/standard-clients.test.ts", '"users", "export"'],
   ["baton nodes rotate-authority", "test/soak/security/rotate-authority.test.ts", '"nodes", "rotate-authority"'],
   ["ss -tn src 10.0.1.100", "test/system/basic/floating-commands.test.ts", '"ss -tn src 10.0.1.100"'],
