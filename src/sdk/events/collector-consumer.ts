@@ -3,8 +3,10 @@
  *
  * Such a program is given the consumer's name, so that name is the user's own word. The description says who owns it.
  */
+
 import { randomUUID } from "node:crypto";
 import { AckPolicy, type ConsumerInfo, nanos } from "nats";
+import { afterChange } from "../../cluster/rpc/client/in-doubt.ts";
 import { isConsumerName } from "../../core/api/name.ts";
 import { parseBookmark } from "./bookmark.ts";
 import { connectionTopic } from "./connection-topic.ts";
@@ -80,7 +82,7 @@ export async function addCollectorConsumer(
   }
   if (await findConsumer({ ...owned, stream }, "position"))
     throw new Error(`the durable subscription ${name} exists: choose another name, or remove it first`);
-  await manager.consumers.add(stream, {
+  const config = {
     ...deliveryFrom(cursorAt(options.from ?? "all", await manager.streams.info(stream))),
     durable_name: name,
     ...(user !== undefined && { description: beforeOwner + user }),
@@ -90,7 +92,8 @@ export async function addCollectorConsumer(
     max_ack_pending: unacknowledgedMax,
     // The accounts of collectors import the inboxes that have one part after the prefix.
     ...(options.push && { deliver_subject: `_INBOX.${randomUUID()}`, deliver_group: name }),
-  });
+  };
+  await afterChange(() => manager.consumers.add(stream, config));
   return { ...wanted, created: true };
 }
 

@@ -15,6 +15,7 @@ import { credentialsOf } from "../../cluster/bus/nats-credentials.ts";
 import { clientPool, connectToNats, liveOptions } from "../../cluster/bus/nats-internals.ts";
 import { ServerPool } from "../../cluster/bus/server-pool.ts";
 import { ServerWatch } from "../../cluster/bus/server-watch.ts";
+import { afterChange } from "../../cluster/rpc/client/in-doubt.ts";
 import { foundNats } from "../../cluster/rpc/found-cluster.ts";
 import { knownEndpoints } from "../../cluster/rpc/known-endpoints.ts";
 import { isDurableName } from "../../core/api/name.ts";
@@ -229,7 +230,8 @@ export class BatonEvents implements AsyncDisposable {
     const user = this.#userIn(options, verb);
     const manager = await this.#manager();
     const streams = await this.#streams(manager);
-    return (await Promise.all(streams.map((stream) => change({ manager, stream, name, user })))).includes(true);
+    const changeAll = () => Promise.all(streams.map((stream) => change({ manager, stream, name, user })));
+    return (await afterChange(changeAll)).includes(true);
   }
 
   #userIn(options: OfUser, verb: string): string | undefined {

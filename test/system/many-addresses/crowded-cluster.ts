@@ -47,10 +47,11 @@ async function widenLan(lab: OperatedLab, count: number): Promise<void> {
 }
 
 async function addPrivateAddresses(lab: OperatedLab, indexes: readonly number[]): Promise<void> {
+  // Only the first of the lab's values stays. Its spare private addresses are in another subnet.
   const extend = async (service: string, host: string, setting: string, values: readonly string[]): Promise<void> => {
     const file = lab.fixture.lab.directory.config(service);
     const config = parse(readFileSync(file, "utf8"));
-    writeFileSync(file, stringify({ ...config, [setting]: [...config[setting], ...values] }));
+    writeFileSync(file, stringify({ ...config, [setting]: [config[setting][0], ...values] }));
     await lab.restart(host);
   };
   await lab.fixture.exec("gw1", "ip", "route", "add", subnet, "dev", "eth1");

@@ -72,13 +72,14 @@ export function answerChains(scope: RuleScope): Chain[] {
   const answers = answersOf(scope);
   if (answers === undefined) return [];
   const { addresses, contacted, peers } = answers;
-  const { saddr, inboundDatagram: inbound, outboundDatagram: outbound } = scope.words;
+  const { saddr, daddr, inboundDatagram: inbound, outboundDatagram: outbound } = scope.words;
   return [
     {
       name: `forget_${contacted}`,
       rules: [
         ...addresses.map((own) => `delete @${contacted} { ${inbound} . ${own} }`),
-        `delete @${peers} { ${inbound} }`,
+        // A deleted element stays in its bucket for up to a second, and a bucket has room for 16. So a peer that is renewed next stays.
+        `${daddr} != ${oneOf(addresses)} delete @${peers} { ${inbound} }`,
       ],
     },
     {
