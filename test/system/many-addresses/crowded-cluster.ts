@@ -47,19 +47,20 @@ async function widenLan(lab: OperatedLab, count: number): Promise<void> {
 }
 
 async function addPrivateAddresses(lab: OperatedLab, indexes: readonly number[]): Promise<void> {
-  // Only the first of the lab's values stays. Its spare private addresses are in another subnet.
+  // It contains the lab's own subnet, so all private addresses are neighbours.
+  const fabric = "10.76.0.0/14";
   const extend = async (service: string, host: string, setting: string, values: readonly string[]): Promise<void> => {
     const file = lab.fixture.lab.directory.config(service);
     const config = parse(readFileSync(file, "utf8"));
-    writeFileSync(file, stringify({ ...config, [setting]: [config[setting][0], ...values] }));
+    writeFileSync(file, stringify({ ...config, [setting]: [...config[setting], ...values] }));
     await lab.restart(host);
   };
-  await lab.fixture.exec("gw1", "ip", "route", "add", subnet, "dev", "eth1");
+  await lab.fixture.exec("gw1", "ip", "route", "add", fabric, "dev", "eth1");
   for (const { name, host, kind } of lab.fixture.lab.plan.services)
-    if (kind === "coordinator") await extend(name, host, "fabric", [subnet]);
+    if (kind === "coordinator") await extend(name, host, "fabric", [fabric]);
   for (const [at, host] of instances.entries()) {
     const own = indexes.map((index) => numbered(index, 2 * at));
-    await lab.fixture.exec(host, "sh", "-ec", own.map((address) => `ip address add ${address}/22 dev eth0`).join("\n"));
+    await lab.fixture.exec(host, "sh", "-ec", own.map((address) => `ip address add ${address}/14 dev eth0`).join("\n"));
     await extend(`agent-${host}`, host, "privateAddresses", own);
     await lab.connected(host);
   }

@@ -62,7 +62,7 @@ export async function drainMany(
   await untilMoved(lab, await calls.drain({ source: "vm-a", ignorePorts }), count);
   await untilServedBy("vm-b", client, addresses);
   expect(await lostAtSource("vm-a")).toEqual([]);
-  await untilTargetTakesUdp(lab);
+  await untilTargetTakesUdp(lab, count);
   await openAt("vm-b");
   await trace("source", "vm-a", "vm-a", lasting);
   await trace("target, followed flows", "vm-b", "vm-a", lasting);
@@ -107,9 +107,10 @@ function untilPortsAreKnown({ fixture }: OperatedLab, address: string): Promise<
   });
 }
 
-function untilTargetTakesUdp({ fixture }: OperatedLab): Promise<void> {
+function untilTargetTakesUdp({ fixture }: OperatedLab, count: number): Promise<void> {
   return until("the target to take new UDP flows", withinMs, async () => {
-    const rules = await fixture.exec("vm-b", "nft", "list", "table", "inet", "baton");
-    return !/set udp_settling[^}]*elements/.test(rules);
+    // The whole table is larger than the buffer of a command's output.
+    const lines = await fixture.exec("vm-b", "sh", "-c", "nft list table inet baton | grep -A 4 udp_settling");
+    return new Set(lines.match(/@udp_settling\S*/g)).size === count && !/set udp_settling[^}]*elements/.test(lines);
   });
 }
