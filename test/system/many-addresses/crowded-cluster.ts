@@ -1,4 +1,5 @@
 /** A cluster whose instance vm-a has many addresses, on a LAN or behind a gateway. */
+import { fabricPrefixes } from "../../../services/lab/addresses.ts";
 import { readFileSync, writeFileSync } from "node:fs";
 import { parse, stringify } from "yaml";
 import type { Client } from "../../../services/lab/traffic/driver.ts";
@@ -16,7 +17,6 @@ export const numbered = (index: number, from = 0): string =>
 
 export interface CrowdedCluster extends AsyncDisposable {
   readonly lab: OperatedLab;
-  /** The first is the lab's own. */
   readonly addresses: readonly string[];
 }
 
@@ -27,14 +27,14 @@ export async function startCrowdedCluster(
 ): Promise<CrowdedCluster> {
   await using resources = new AsyncDisposableStack();
   const lab = resources.use(await OperatedLab.start("manyaddr", { edge }, environment));
-  const indexes = Array.from({ length: count - 1 }, (_, index) => index);
+  const indexes = Array.from({ length: edge === "lan" ? count - 1 : count }, (_, index) => index);
   const added =
     edge === "lan" ? indexes.map((index) => numbered(index)) : indexes.map((index) => `203.0.113.${20 + index}`);
   if (edge === "lan") await widenLan(lab, count);
-  else await addPrivateAddresses(lab, indexes);
+  else await replacePrivateAddresses(lab, indexes);
   const add = (address: string) => lab.calls.addAddress(address, "vm-a", undefined, edge === "lan" ? { edge } : {});
   for (let at = 0; at < added.length; at += addedAtOnce) await Promise.all(added.slice(at, at + addedAtOnce).map(add));
-  const addresses = [lab.address, ...added];
+  const addresses = edge === "lan" ? [lab.address, ...added] : added;
   await untilServedBy("vm-a", lab.fixture.client(), addresses.slice(-1));
   const owned = resources.move();
   return { lab, addresses, [Symbol.asyncDispose]: () => owned.disposeAsync() };
@@ -46,22 +46,21 @@ async function widenLan(lab: OperatedLab, count: number): Promise<void> {
   await lab.fixture.exec("router1", "ip", "route", "add", subnet, "dev", "eth1");
 }
 
-async function addPrivateAddresses(lab: OperatedLab, indexes: readonly number[]): Promise<void> {
-  // It contains the lab's own subnet, so all private addresses are neighbours.
-  const fabric = "10.76.0.0/14";
-  const extend = async (service: string, host: string, setting: string, values: readonly string[]): Promise<void> => {
+/** Replaces the lab's addresses. Private addresses in two subnets would need tunnels. */
+async function replacePrivateAddresses(lab: OperatedLab, indexes: readonly number[]): Promise<void> {
+  const change = async (service: string, host: string, settings: object): Promise<void> => {
     const file = lab.fixture.lab.directory.config(service);
-    const config = parse(readFileSync(file, "utf8"));
-    writeFileSync(file, stringify({ ...config, [setting]: [...config[setting], ...values] }));
+    writeFileSync(file, stringify({ ...parse(readFileSync(file, "utf8")), ...settings }));
     await lab.restart(host);
   };
-  await lab.fixture.exec("gw1", "ip", "route", "add", fabric, "dev", "eth1");
+  for (const { address } of await lab.calls.listAddresses()) await lab.calls.removeAddress(address);
+  await lab.fixture.exec("gw1", "ip", "route", "add", subnet, "dev", "eth1");
   for (const { name, host, kind } of lab.fixture.lab.plan.services)
-    if (kind === "coordinator") await extend(name, host, "fabric", [fabric]);
+    if (kind === "coordinator") await change(name, host, { fabric: [...fabricPrefixes, subnet] });
   for (const [at, host] of instances.entries()) {
     const own = indexes.map((index) => numbered(index, 2 * at));
-    await lab.fixture.exec(host, "sh", "-ec", own.map((address) => `ip address add ${address}/14 dev eth0`).join("\n"));
-    await extend(`agent-${host}`, host, "privateAddresses", own);
+    await lab.fixture.exec(host, "sh", "-ec", own.map((address) => `ip address add ${address}/22 dev eth0`).join("\n"));
+    await change(`agent-${host}`, host, { privateAddresses: own });
     await lab.connected(host);
   }
 }

@@ -1,4 +1,5 @@
 /** A drain and a resume of many addresses whose connections all stay open, with the rules that packets pass meanwhile. */
+import { setTimeout as delay } from "node:timers/promises";
 import { expect } from "vitest";
 import { type Evacuation, movesIn } from "../../../src/core/api/evacuation.ts";
 import { throttleWarning } from "../../../src/core/evacuation/throttle.ts";
@@ -59,10 +60,16 @@ export async function drainMany(
   await trace("at rest", "vm-a", "vm-a", all);
   await untilPortsAreKnown(lab, traced);
   const lostAtSource = await holdConnections(client, addresses);
-  await untilMoved(lab, await calls.drain({ source: "vm-a", ignorePorts }), count);
-  await untilServedBy("vm-b", client, addresses);
-  expect(await lostAtSource("vm-a")).toEqual([]);
-  await untilTargetTakesUdp(lab, count);
+  // Connection tracking forgets a UDP flow that is silent for 30 s.
+  await meanwhile(
+    () => tracer.call("trace", "vm-a", "UDP", fixture.namespace("vm-a")),
+    async () => {
+      await untilMoved(lab, await calls.drain({ source: "vm-a", ignorePorts }), count);
+      await untilServedBy("vm-b", client, addresses);
+      expect(await lostAtSource("vm-a")).toEqual([]);
+      await untilTargetTakesUdp(lab, count);
+    },
+  );
   await openAt("vm-b");
   await trace("source", "vm-a", "vm-a", lasting);
   await trace("target, followed flows", "vm-b", "vm-a", lasting);
@@ -76,6 +83,12 @@ export async function drainMany(
   }
   expect(fixture.logs()).not.toContain("another program removed");
   return counts;
+}
+
+/** Repeats `step` every five seconds until `work` has ended. */
+async function meanwhile(step: () => Promise<unknown>, work: () => Promise<void>): Promise<void> {
+  const ended = work().then(() => true);
+  while (!(await Promise.race([ended, delay(5_000, false)]))) await step();
 }
 
 /** The kernel would send all answers of such a server from the host's own address. */
