@@ -73,7 +73,7 @@ function writeServers(directory: string, name: string, checkout: string, pidFile
   const files = {
     "haproxy.cfg": `${haproxyConfiguration}global\n  user www-data\n`,
     "nginx.conf": nginxConfiguration(pidFile),
-    "server.mjs": blockWith(page, "WebSocketServer"),
+    "server.mjs": ["onRequest", "WebSocketServer", "ServerCredentials"].map((part) => blockWith(page, part)).join("\n"),
     "app.mjs": application(name),
   };
   for (const [file, text] of Object.entries(files)) writeFileSync(join(directory, file), text);

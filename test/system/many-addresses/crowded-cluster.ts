@@ -1,7 +1,8 @@
 /** A cluster whose instance vm-a has many addresses, on a LAN or behind a gateway. */
-import { fabricPrefixes } from "../../../services/lab/addresses.ts";
+
 import { readFileSync, writeFileSync } from "node:fs";
 import { parse, stringify } from "yaml";
+import { fabricPrefixes } from "../../../services/lab/addresses.ts";
 import type { Client } from "../../../services/lab/traffic/driver.ts";
 import { until } from "../../support/until.ts";
 import { OperatedLab, withinMs } from "../operated-lab.ts";

@@ -1,14 +1,10 @@
 import { expect, it } from "vitest";
-import { fenceTableName } from "../../../../src/host/dataplane/nft/fence-table.ts";
 import { readFence } from "../../../../src/host/kernel/nftables/fence-table.ts";
 import type { Nftables } from "../../../../src/host/kernel/nftables/nftables.ts";
 
 /** The kernel still names the table, and then refuses to list it. */
 const refusing = (message: string) =>
-  ({
-    run: (command: string) =>
-      command === "list chains" ? { ok: true, output: `table ${fenceTableName} {\n}` } : { ok: false, message },
-  }) as unknown as Nftables;
+  ({ hasTable: () => true, run: () => ({ ok: false, message }) }) as unknown as Nftables;
 
 it("a fence that another program flushes during its reading is absent (D15)", () => {
   expect(readFence(refusing("Error: No such file or directory\nlist table inet baton_fence"))).toBeUndefined();
