@@ -1,4 +1,5 @@
 /** A drain and a resume of many addresses whose connections all stay open, with the rules that packets pass meanwhile. */
+import { readFileSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
 import { expect } from "vitest";
 import { type Evacuation, movesIn } from "../../../src/core/api/evacuation.ts";
@@ -59,6 +60,7 @@ export async function drainMany(
   await openAt("vm-a");
   await trace("at rest", "vm-a", "vm-a", all);
   await untilPortsAreKnown(lab, traced);
+  const repairs = repairsIn(lab);
   const lostAtSource = await holdConnections(client, addresses);
   // Connection tracking forgets a UDP flow that is silent for 30 s.
   await meanwhile(
@@ -81,8 +83,13 @@ export async function drainMany(
     await untilServedBy("vm-a", client, addresses);
     expect([await lostAtSource("vm-a"), await lostAtTarget("vm-b")]).toEqual([[], []]);
   }
-  expect(fixture.logs()).not.toContain("another program removed");
+  expect(repairsIn(lab), "agents have taken their own changes for another program's").toBe(repairs);
   return counts;
+}
+
+function repairsIn({ fixture }: OperatedLab): number {
+  const logs = ["vm-a", "vm-b"].map((host) => readFileSync(fixture.lab.directory.log(`agent-${host}`), "utf8"));
+  return logs.join("").split("another program removed").length - 1;
 }
 
 /** Repeats `step` every five seconds until `work` has ended. */
