@@ -77,11 +77,7 @@ export function readReplies(
 ): Replies {
   if (!offer.keeps) return { isAgreed: true, declining: [], silent: [] };
   const healthy = peers.filter(({ trouble }) => trouble === undefined);
-  const {
-    declining = [],
-    silent = [],
-    accepting = [],
-  } = Object.groupBy(
+  const replies = Map.groupBy(
     (healthy.length > 0 ? healthy : peers).map(({ address }) => address),
     (peer) => {
       const answers = kernelReader.numbersOfPeer("answers", peer, answerAgeMaxMs);
@@ -89,5 +85,9 @@ export function readReplies(
       return answers.includes(answerToOffer(offer, false)) ? "declining" : "silent";
     },
   );
-  return { isAgreed: accepting.length > 0 && declining.length + silent.length === 0, declining, silent };
+  return {
+    isAgreed: replies.size === 1 && replies.has("accepting"),
+    declining: replies.get("declining") ?? [],
+    silent: replies.get("silent") ?? [],
+  };
 }
