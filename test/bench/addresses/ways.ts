@@ -68,6 +68,9 @@ async function startPair(count: number, hasBaton: boolean, resources: AsyncDispo
       peer,
       "--keep",
       "planned",
+      // With the lab's UDP server, the drain would first watch for quiet clients.
+      "--ports",
+      "tcp/1-65535",
     );
     if (code !== 0) throw new Error(`baton floating add: ${stderr}`);
     lan.startAgent(host);
