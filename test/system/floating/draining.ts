@@ -1,7 +1,7 @@
 /** Pairs and commands for the tests of `baton floating drain`. */
 import { appendFileSync } from "node:fs";
 import { join } from "node:path";
-import { expect } from "vitest";
+import { expect, vi } from "vitest";
 import type { Lan } from "./lan.ts";
 import { baton, type Site, withinMs } from "./site.ts";
 import { Traffic } from "./traffic.ts";
@@ -53,7 +53,8 @@ export function startDrain(site: Site, host: string, command = ["floating", "dra
   const name = `drain-${commands++}`;
   site.start(name, host, program, ...command, "--directory", site.directory(host));
   return {
-    prints: async (pattern) => await expect.poll(() => site.log(name), { timeout: withinMs }).toMatch(pattern),
+    // The global `expect.poll` fails in concurrent tests.
+    prints: (pattern) => vi.waitFor(() => expect(site.log(name)).toMatch(pattern), { timeout: withinMs }),
     kill: (signal) => site.kill(name, signal),
   };
 }

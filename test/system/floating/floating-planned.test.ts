@@ -103,14 +103,14 @@ describe.concurrent("a planned drain", { timeout: 240_000 }, () => {
     const client = lan.client("far");
     const seen = () => client.collect("quiet", { end: false });
     await client.datagrams({ group: "quiet", to: lan.address, count: 3, intervalMs: 12_000 });
-    await expect.poll(async () => (await seen()).servers, patiently).toEqual({ lb1: 3 });
+    await vi.waitFor(async () => expect((await seen()).servers).toEqual({ lb1: 3 }), patiently);
 
     const drain = startDrain(lan, "lb1");
     const steps = table === "ip6" ? /Watching udp\/7003 for .*has taken/s : /^(?!.*Watching).*has taken/s;
     await drain.prints(steps);
     await drain.prints(/ 3 UDP flows/);
     const { sent } = await seen();
-    await expect.poll(async () => (await seen()).sent, patiently).toBeGreaterThanOrEqual(sent + 3);
+    await vi.waitFor(async () => expect((await seen()).sent).toBeGreaterThanOrEqual(sent + 3), patiently);
     expect(await client.collect("quiet", { end: true })).toMatchObject({ lostAtMs: [], servers: { lb1: 3 } });
     await drain.kill("SIGINT");
   });
