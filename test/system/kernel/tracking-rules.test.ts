@@ -12,6 +12,6 @@ it("a listing of the firewall that the kernel refuses is an error, and not a hos
     expect(readForeignTracking(netfilter)).toEqual({ needs: false, exempts: false });
     // This family does not know the request.
     using other = new NetlinkSocket(netlinkFamily.sockDiag);
-    expect(() => readForeignTracking(other)).toThrow(/list the rules of nftables/);
+    expect(() => readForeignTracking(other)).toThrow(/list the tables of nftables/);
   });
 });
