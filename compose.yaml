@@ -1,4 +1,4 @@
-# A whole secure cluster on one machine, in Docker's own networks. docs/containers.md explains it.
+# A whole secure cluster on one machine, in Docker's own networks. docs/setup/containers.md explains it.
 #
 #   docker compose up --wait
 #   docker compose exec coordinator-1 baton remap 203.0.113.10 --to vm-b --wait draining

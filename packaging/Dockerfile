@@ -1,5 +1,5 @@
 # Image of baton's services. Build it with `docker build -f packaging/Dockerfile -t baton .`, then run for example
-# `docker run baton coordinator --config FILE`. docs/containers.md describes it.
+# `docker run baton coordinator --config FILE`. docs/setup/containers.md describes it.
 # The context is a checkout, or the installed npm package. A name with brackets is a file that only one of them has.
 FROM nats:2.15.1 AS nats
 

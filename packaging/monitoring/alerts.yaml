@@ -1,5 +1,5 @@
 # Prometheus alerting rules for baton. In prometheus.yml:  rule_files: [/etc/prometheus/baton-alerts.yaml]
-# They expect the job name "baton" for all services: see docs/logs.md.
+# They expect the job name "baton" for all services: see docs/operations/logs.md.
 groups:
   - name: baton
     rules:

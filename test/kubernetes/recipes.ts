@@ -2,7 +2,7 @@
 import { parse } from "yaml";
 import { blockWith } from "../walkthrough/quotes.ts";
 
-export const documented = (part: string): string => blockWith("docs/kubernetes.md", part).trim();
+export const documented = (part: string): string => blockWith("docs/setup/kubernetes.md", part).trim();
 
 function daemonSet(name: string, spec: object): object {
   const labels = { app: name };

@@ -67,7 +67,7 @@ export class PackedPackage implements Disposable {
   }
 
   /** Saves a program of the documents in the project, and returns its path. */
-  copyProgram(name: string, path = "docs/clients.md"): string {
+  copyProgram(name: string, path = "docs/programs/clients.md"): string {
     const page = readFileSync(join(repositoryRoot, path), "utf8");
     const [, text] = page.split(`\n\`\`\`${name.slice(-2)} ${name}\n`);
     const [program] = text?.split("\n```\n") ?? [];

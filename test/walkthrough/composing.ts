@@ -1,7 +1,7 @@
-/** The commands of docs/containers.md for Docker Compose. Tests in test/containers type them. */
+/** The commands of docs/setup/containers.md for Docker Compose. Tests in test/containers type them. */
 import { retry, run, type Step, shown } from "./step.ts";
 
-const page = "docs/containers.md";
+const page = "docs/setup/containers.md";
 const whoAnswers = "docker compose exec client curl -s 203.0.113.10:8080/whoami";
 
 export const composeUp: Step = run("docker compose up --wait");

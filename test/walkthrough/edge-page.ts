@@ -64,7 +64,7 @@ export async function followPage(page: EdgePage): Promise<void> {
       .split(" ")
       .slice(1);
 
-  const init = wordsOf(blockWith("docs/lan.md", "baton init"));
+  const init = wordsOf(blockWith("docs/setup/lan.md", "baton init"));
   const first = await cluster.done<Initialized>("vm-a", [...init, "--directory", cluster.at("vm-a")]);
   const config = cluster.at("vm-a", "coordinator.yaml");
   for (const { text } of blocksOf(pageAt(path)))
@@ -73,7 +73,7 @@ export async function followPage(page: EdgePage): Promise<void> {
   await cluster.join("vm-b", first.joins[0]?.command ?? "");
   for (const host of instances) {
     const file = cluster.at(host, "agent.yaml");
-    const settings = parseDocument(readFileSync(file, "utf8") + blockWith("docs/edges.md", "rehearsalPort"));
+    const settings = parseDocument(readFileSync(file, "utf8") + blockWith("docs/setup/edges.md", "rehearsalPort"));
     writeFileSync(file, settings.toString());
     await cluster.restart(host, "agent");
   }
@@ -96,7 +96,14 @@ export async function followPage(page: EdgePage): Promise<void> {
   await cluster.expectAlive("old", "vm-a");
 
   // The rehearsal's UDP flows would hold the drain for minutes.
-  const remap = [...wordsOf(blockWith("docs/lan.md", "baton remap")), "--yes", "--udp-idle", "5s", "--linger", "2s"];
+  const remap = [
+    ...wordsOf(blockWith("docs/setup/lan.md", "baton remap")),
+    "--yes",
+    "--udp-idle",
+    "5s",
+    "--linger",
+    "2s",
+  ];
   let remapped: Promise<unknown> | undefined;
   const { kinds } = await rehearsed(
     cluster.inside("client1"),

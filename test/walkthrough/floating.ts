@@ -1,4 +1,4 @@
-/** The commands of docs/floating.md. test/soak/debian/debian-floating.test.ts types them at lb1, between keepalived's moves. */
+/** The commands of docs/setup/floating.md. test/soak/debian/debian-floating.test.ts types them at lb1, between keepalived's moves. */
 import { exits, retry, run, type Step, shown } from "./step.ts";
 
 const isFree = /^This host is free\.$/m;
@@ -27,10 +27,10 @@ export const draining = {
 
 /** test/soak/drains/recipes.test.ts types these. */
 export const keepAlive = {
-  drainInVain: shown("docs/keep-alive.md", exits(1, run("baton drain --deadline 25s", /haproxy holds/))),
+  drainInVain: shown("docs/operations/keep-alive.md", exits(1, run("baton drain --deadline 25s", /haproxy holds/))),
   restart: run("systemctl restart baton-agent"),
   drain: shown(
-    "docs/keep-alive.md",
+    "docs/operations/keep-alive.md",
     run("baton drain", /^The drainHook of this host has run\.$.*^This host is free\.$/ms),
   ),
 } as const satisfies Record<string, Step>;

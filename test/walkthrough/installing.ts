@@ -2,7 +2,7 @@
 import { blockWith } from "./quotes.ts";
 import { empty, exits, on, retry, run, type Step, shown, start, write } from "./step.ts";
 
-const page = "docs/by-hand.md";
+const page = "docs/setup/by-hand.md";
 export const install: Step = run("apt-get install ./baton_0.6.0_amd64.deb");
 const instances = ["vm-a", "vm-b"];
 const reachable = on("client1", retry("ping -c 1 -W 1 203.0.113.10"));
@@ -12,12 +12,12 @@ const firstAddress = (host: string): Step[] => [
   ...on(
     host,
     shown(page, retry("baton instances", /vm-a.*vm-b/s)),
-    shown("docs/gateways.md", retry("baton gateways", /gw1/)),
-    shown("docs/gateways.md", run("baton addresses add 203.0.113.10 --instance vm-a")),
+    shown("docs/setup/gateways.md", retry("baton gateways", /gw1/)),
+    shown("docs/setup/gateways.md", run("baton addresses add 203.0.113.10 --instance vm-a")),
     retry("baton remap 203.0.113.10 --to vm-b --dry-run"),
     run("baton remap 203.0.113.10 --to vm-b"),
     retry("baton remaps", /completed/),
-    shown("docs/gateways.md", retry("baton addresses")),
+    shown("docs/setup/gateways.md", retry("baton addresses")),
   ),
   ...reachable,
 ];
@@ -147,7 +147,7 @@ const joinAs = (printed: string): Step[] => [
   run(`read -r coordinator token < <(grep -oP 'baton join \\K.*' ${printed})`),
 ];
 
-const controlPage = "docs/high-availability.md";
+const controlPage = "docs/setup/high-availability.md";
 
 const highlyAvailable: readonly Step[] = [
   ...on(
@@ -185,7 +185,7 @@ const highlyAvailable: readonly Step[] = [
   ...reachable,
 ];
 
-const backupPage = "docs/backup.md";
+const backupPage = "docs/operations/backup.md";
 const restore = run("baton restore baton.backup", /Started baton-nats, baton-coordinator, baton-tracker/);
 
 /** The first host ends for good, and a host with another address takes its place. */

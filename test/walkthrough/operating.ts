@@ -36,7 +36,7 @@ const connect: readonly Step[] = [
   retry("baton flows 203.0.113.10", /198\.51\.100\.2/),
 ];
 
-const [logsPage, collect] = ["docs/logs.md", "baton flows --follow --json --durable logs"];
+const [logsPage, collect] = ["docs/operations/logs.md", "baton flows --follow --json --durable logs"];
 const shipLogs: readonly Step[] = [
   run("cd /run"),
   shown(logsPage, run("baton users add logs --role collect --export keys")),
@@ -96,7 +96,11 @@ await connection.close();'`,
 
 const pingVmB = "baton lab exec vm-a -- ping -c 1 -W 1 10.77.0.12";
 
-const [remapsPage, gradualPage, failoverPage] = ["docs/remaps.md", "docs/gradual.md", "docs/failover.md"];
+const [remapsPage, gradualPage, failoverPage] = [
+  "docs/operations/remaps.md",
+  "docs/operations/gradual.md",
+  "docs/operations/failover.md",
+];
 
 export const operating: Readonly<Record<string, readonly Step[]>> = {
   "read connection events, and run the examples": [
@@ -107,7 +111,7 @@ export const operating: Readonly<Record<string, readonly Step[]>> = {
     ...connect,
     retry("baton flows 203.0.113.10 --since 1h --peer 198.51.100.2", /opened +tcp +198\.51\.100\.2:/),
     run("baton flows --durable audit", /opened +tcp/),
-    shown("docs/subscribers.md", run("baton subscriptions", /^audit .* single/m)),
+    shown("docs/programs/subscribers.md", run("baton subscriptions", /^audit .* single/m)),
     run("baton subscriptions list", /^audit /m),
     run("baton subscriptions --all", /^audit /m),
     run("baton subscriptions remove audit --unowned", /Removed/),
@@ -115,8 +119,11 @@ export const operating: Readonly<Record<string, readonly Step[]>> = {
     run("kill $(ip netns pids baton-client1)"),
     retry("cat /run/output", /ended at vm-a/),
     retry("cat /run/output", /closed +tcp .* kept by remap/),
-    shown("docs/events.md", run("baton flows 203.0.113.10 --since 2h --client 198.51.100.2")),
-    shown("docs/events.md", run("baton flows --since 1h --port tcp --by client", /^198\.51\.100\.2 +\d+ +\d+ /m)),
+    shown("docs/operations/events.md", run("baton flows 203.0.113.10 --since 2h --client 198.51.100.2")),
+    shown(
+      "docs/operations/events.md",
+      run("baton flows --since 1h --port tcp --by client", /^198\.51\.100\.2 +\d+ +\d+ /m),
+    ),
   ],
   "control the services and hosts of a lab": [
     ...up("--instances 2 --trackers 1"),
@@ -146,9 +153,9 @@ export const operating: Readonly<Record<string, readonly Step[]>> = {
     ...up("--instances 2 --trackers 1"),
     ...["vm-a", "vm-b"].flatMap(listen),
     ...["vm-a", "vm-b"].flatMap(serveHealth),
-    shown("docs/fleet.md", run("baton addresses")),
+    shown("docs/operations/fleet.md", run("baton addresses")),
     start("(baton console >/run/console 2>&1)"),
-    shown("docs/console.md", retry("cat /run/console", /http:/), { command: "baton console" }),
+    shown("docs/operations/console.md", retry("cat /run/console", /http:/), { command: "baton console" }),
     ...connect,
     shown(remapsPage, retry("baton remap 203.0.113.10 --to vm-b --dry-run")),
     shown(remapsPage, run("baton remap 203.0.113.10 --to vm-b --wait draining")),
@@ -303,8 +310,8 @@ export const operating: Readonly<Record<string, readonly Step[]>> = {
   "administer a secure lab": [
     run("npm run lab -- up --secure", /is up/),
     useLab,
-    shown("docs/security.md", run("baton users add alice --role operate", /identity\.json/)),
-    shown("docs/security.md", run("baton users list", /alice +operate/)),
+    shown("docs/operations/security.md", run("baton users add alice --role operate", /identity\.json/)),
+    shown("docs/operations/security.md", run("baton users list", /alice +operate/)),
     ...shipLogs,
     run("baton nodes add vm-d --role agent", /baton join /),
     run("baton nodes require-certificates", /certificate/),

@@ -6,7 +6,7 @@ import { on, retry, run, type Step, shown, start, write } from "./step.ts";
 
 export const servingPackages = "keepalived,haproxy,curl";
 
-const [floatingPage, lanPage, drainPage] = ["docs/floating.md", "docs/lan.md", "docs/drain.md"];
+const [floatingPage, lanPage, drainPage] = ["docs/setup/floating.md", "docs/setup/lan.md", "docs/operations/drain.md"];
 const ask = "curl -sS -m 5 10.0.1.100";
 const answers = (host: string): Step[] => on("client1", retry(ask, new RegExp(`^${host}$`)));
 
@@ -98,14 +98,17 @@ const rehearsal: readonly Step[] = [
   ...["vm-a", "vm-b"].flatMap((host) =>
     on(
       host,
-      write("/run/setting", blockWith("docs/edges.md", "rehearsalPort")),
+      write("/run/setting", blockWith("docs/setup/edges.md", "rehearsalPort")),
       run("cat /run/setting >>/etc/baton/agent.yaml && systemctl restart baton-agent"),
     ),
   ),
   ...on("vm-a", retry("baton addresses add 10.0.1.101 --instance vm-a --edge lan")),
   ...on("client1", install, retry("ping -c 1 -W 1 10.0.1.101"), start("(baton rehearse 10.0.1.101 >rehearsed 2>&1)")),
   ...on("vm-a", retry("grep 'Now run' rehearsed"), run("baton remap 10.0.1.101 --to vm-b")),
-  ...on("client1", shown("docs/edges.md", run("wait $! && cat rehearsed"), { command: "baton rehearse 10.0.1.101" })),
+  ...on(
+    "client1",
+    shown("docs/setup/edges.md", run("wait $! && cat rehearsed"), { command: "baton rehearse 10.0.1.101" }),
+  ),
 ];
 
 const removal: readonly Step[] = on("vm-a", shown(lanPage, retry("baton addresses rm 10.0.1.100")));

@@ -7,7 +7,7 @@ const makeDirectory = run("dir=$(mktemp -d)", empty);
 const downloadGets = (line: RegExp): Step => exits(124, retry("timeout 3 tail -n 0 -f $dir/download", line));
 const cleanUp = run("rm -r $dir; baton lab down", /lab baton is removed/);
 
-const [pairPage, clusterPage] = ["docs/tutorial-pair.md", "docs/tutorial-cluster.md"];
+const [pairPage, clusterPage] = ["docs/tutorials/pair.md", "docs/tutorials/cluster.md"];
 const askPair = "baton lab exec client1 -- curl -sS 10.0.1.100:8080/whoami";
 
 const pair: readonly Step[] = [

@@ -33,7 +33,7 @@ export async function checkCertificates(endpoints: readonly string[], signal: Ab
         name,
         state: "limited",
         found: "every connection needs a certificate, but members can write to the coordinators' streams in NATS",
-        next: "add two control hosts, or move the streams to separate accounts (docs/security.md, A running cluster)",
+        next: "add two control hosts, or move the streams to separate accounts (docs/operations/security.md, A running cluster)",
       };
     if (!plainAccepted) return { name, state: "ok", found: "every connection needs a certificate" };
     const valid = credentials.filter(({ revoked }) => !revoked);

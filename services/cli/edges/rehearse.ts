@@ -75,7 +75,7 @@ export async function rehearse(shell: Shell, address: IpAddress, options: Rehear
 
 const verdicts = {
   true: "This network keeps connections through a remap.",
-  false: "This network breaks connections in a remap. docs/edges.md lists the usual causes.",
+  false: "This network breaks connections in a remap. docs/setup/edges.md lists the usual causes.",
 };
 
 const returnVerdicts = {

@@ -81,7 +81,7 @@ export async function planAddition(
     throw new CommandFailed(
       exitCodes.refused,
       `kube-proxy serves ${proxied.address}, so its Service would break if the address floated`,
-      "install baton's Helm chart instead: see docs/kubernetes.md",
+      "install baton's Helm chart instead: see docs/setup/kubernetes.md",
     );
   const databases = searchDatabases(kernelReader);
   const choices = wanted

@@ -19,7 +19,7 @@ export async function warnOfSharedAccount(
   if (!(await authority.credentials().catch(() => undefined))?.natsAccountShared) return;
   terminal.note(
     `warning: all members share one account in NATS, so a NATS client needs the inbox prefix ${inboxOf(collector)}\n` +
-      'next: to allow the default inbox, do step 6 of "A running cluster" in docs/security.md',
+      'next: to allow the default inbox, do step 6 of "A running cluster" in docs/operations/security.md',
   );
 }
 

@@ -20,7 +20,7 @@ const noResponders = "503";
 
 const jetStreamOff =
   "JetStream does not answer at this NATS server: enable it in the server's configuration and restart the server. " +
-  "Debian's service nats-server has it only after you add it to /etc/nats-server.conf (docs/by-hand.md)";
+  "Debian's service nats-server has it only after you add it to /etc/nats-server.conf (docs/setup/by-hand.md)";
 export const noStorage: string =
   "JetStream has too little storage left for the size limits of baton's streams: raise max_file_store in the configuration of " +
   "nats-server, free disk space, or lower connectionRetention.maxBytes, stream.maxBytes and store.streamBytesMax";

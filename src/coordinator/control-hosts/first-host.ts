@@ -35,14 +35,16 @@ export async function checkFirstHost(
   const fault = text === undefined ? "it does not exist" : unmanageable(text);
   if (text === undefined || fault !== undefined || !server.usesFile())
     return notYet(
-      `baton can only manage a nats-server that runs with ${server.file}, and ${fault ?? "the one of this host does not"}: see docs/high-availability.md`,
+      `baton can only manage a nats-server that runs with ${server.file}, and ${fault ?? "the one of this host does not"}: see docs/setup/high-availability.md`,
     );
   const endpoint = formatEndpoint(own.address, clientPortIn(text));
   const greeting = await greetingOf(endpoint, signal);
   if (greeting === undefined)
     return notYet(`no NATS server answers at ${endpoint}: let the one of this host listen there`);
   if (greeting.cluster !== undefined)
-    return notYet(`the NATS server of this host is in the cluster ${greeting.cluster}: see docs/high-availability.md`);
+    return notYet(
+      `the NATS server of this host is in the cluster ${greeting.cluster}: see docs/setup/high-availability.md`,
+    );
   if (greeting.server_id !== own.serverId) return notOnStoreHost;
   return keepsCopiesEqual(greeting.version) ? accept(endpoint) : notYet(tooOld(greeting.version));
 }

@@ -78,7 +78,7 @@ function moreControlHosts({ access, control }: Facts, { coordinators }: Layout):
   if (hosts >= controlHostsMin && control.controlChange !== undefined)
     return "wait until the control hosts have changed";
   if (hosts >= controlHostsMin && !coordinators.every(isRunning)) return bringBack;
-  if (access === undefined) return "run NATS, a coordinator and a tracker on three hosts (docs/by-hand.md)";
+  if (access === undefined) return "run NATS, a coordinator and a tracker on three hosts (docs/setup/by-hand.md)";
   const missing = hosts === 1 ? "for two further hosts; with the third," : "for a third host, with which";
   const which = hosts >= controlHostsMin ? "" : `  ${missing} the store gets three copies`;
   return `baton nodes add NAME --role control${which}`;

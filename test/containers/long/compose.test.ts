@@ -1,4 +1,4 @@
-/** compose.yaml, with the commands of docs/containers.md. The tests build on each other. */
+/** compose.yaml, with the commands of docs/setup/containers.md. The tests build on each other. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { composeDown, composeUp, firstRemap } from "../../walkthrough/composing.ts";
 import { retry, run } from "../../walkthrough/step.ts";

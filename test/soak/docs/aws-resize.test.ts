@@ -1,4 +1,4 @@
-/** Types the commands of docs/aws-resize.md, with the real tool `aws` against the simulated provider. */
+/** Types the commands of docs/setup/aws.md, with the real tool `aws` against the simulated provider. */
 import { expect, it } from "vitest";
 import { providerEnvironment, providerUrl } from "../../../services/lab/foreign/provider.ts";
 import { configure, untilReady } from "../../../services/lab/lab.ts";
@@ -10,7 +10,7 @@ import { pageAt } from "../../unit/docs/pages.ts";
 import { shellAt } from "../../walkthrough/edge-page.ts";
 import { expectShown } from "../../walkthrough/output.ts";
 
-const page = "docs/aws-resize.md";
+const page = "docs/setup/aws.md";
 const address = "203.0.113.10";
 const [primaryA, primaryB] = ["10.77.0.11", "10.77.0.12"];
 const [secondaryA, secondaryB] = ["10.77.0.111", "10.77.0.112"];
@@ -74,7 +74,7 @@ async function move(cluster: TypedCluster, words: readonly string[], source: str
   return stdout;
 }
 
-it("docs/aws-resize.md resizes an instance, and no client fails (X1, X4, X13)", { timeout: 900_000 }, async () => {
+it("docs/setup/aws.md resizes an instance, and no client fails (X1, X4, X13)", { timeout: 900_000 }, async () => {
   await using cluster = await TypedCluster.create({ name: "baton-t-resize", edge: "cloud", env: providerEnvironment });
   await prepare(cluster);
   await cluster.connect("first", address);

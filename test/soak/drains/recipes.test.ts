@@ -1,4 +1,4 @@
-/** The recipes of docs/keep-alive.md in a pair. The draining host is a container with this machine's systemd, Debian's units and baton's. */
+/** The recipes of docs/operations/keep-alive.md in a pair. The draining host is a container with this machine's systemd, Debian's units and baton's. */
 import { execFileSync } from "node:child_process";
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

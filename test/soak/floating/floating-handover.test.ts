@@ -134,7 +134,7 @@ describe("a drain with commands", { timeout: 300_000 }, () => {
     site.hold("lb2", true);
     await site.untilRouted("lb1", "lb2");
     expect(await site.floating("lb1", "drain")).toMatchObject(failure(3, /keepalived does not run.*mover\.drain/s));
-    configure(site, "lb1", blockWith("docs/floating.md", "dev lo"));
+    configure(site, "lb1", blockWith("docs/setup/floating.md", "dev lo"));
     await traffic.visit(10);
     const killed = await handOver(site, "lb1");
     await site.untilRouted("lb2", "lb2");
@@ -267,7 +267,7 @@ describe("a drain on a host that is not as expected", { timeout: 300_000 }, () =
     await site.begin({});
     await site.kill("bird-lb2", "SIGKILL");
     site.hold("lb2", true);
-    configure(site, "lb1", blockWith("docs/floating.md", "dev lo"));
+    configure(site, "lb1", blockWith("docs/setup/floating.md", "dev lo"));
     expect(await site.floating("lb1", "drain")).toMatchObject(failure(3, /does not listen at tcp\/179/));
     const drained = await site.floating("lb1", "drain", "--ignore-ports", "tcp/179");
     expect(drained).toMatchObject(failure(1, /has undone.*no client's packet/s));

@@ -82,7 +82,7 @@ it("`baton floating drain` and `resume` work with the documented commands", { ti
   configure(
     lan,
     "lb1",
-    blockWith("docs/floating.md", "crm_resource").replaceAll("crm_", `${pacemaker.prefix.join(" ")} crm_`),
+    blockWith("docs/setup/floating.md", "crm_resource").replaceAll("crm_", `${pacemaker.prefix.join(" ")} crm_`),
   );
   const traffic = new Traffic(lan, { udp: false });
   await traffic.open("old", "lb1");

@@ -19,11 +19,11 @@ async function startDaemons(cluster: TypedCluster): Promise<void> {
   const session = "local 10.0.1.11 as 65011; neighbor 10.0.1.1 as 65001; ipv4 { import none; export all; };";
   writeFileSync(
     bird,
-    `router id 10.0.1.11;\n${blockWith("docs/routed.md", "protocol direct")}\nprotocol bgp { ${session} }\n`,
+    `router id 10.0.1.11;\n${blockWith("docs/setup/edges.md", "protocol direct")}\nprotocol bgp { ${session} }\n`,
   );
   spawnAt(cluster, "vm-a", ["bird", "-f", "-c", bird, "-s", `${bird}.socket`]);
   const neighbour = "65012\n no bgp ebgp-requires-policy\n neighbor 10.0.1.1 remote-as 65001";
-  const bgpd = `${blockWith("docs/routed.md", "route-map").replace("65011", neighbour)}\n`;
+  const bgpd = `${blockWith("docs/setup/edges.md", "route-map").replace("65011", neighbour)}\n`;
   for (const [, command] of frrCommands(join(cluster.directory, "frr"), bgpd)) spawnAt(cluster, "vm-b", command);
   for (const host of instances)
     await expect.poll(() => shellAt(cluster, host, "ss -Htn state established"), { timeout: waitMs }).toContain(":179");
@@ -57,25 +57,25 @@ async function addressAsAws(cluster: TypedCluster): Promise<void> {
 }
 
 const pages: readonly EdgePage[] = [
-  { path: "docs/lan.md", edge: "lan", address: "10.0.1.100", services: [], disturb: reapplySettings },
+  { path: "docs/setup/lan.md", edge: "lan", address: "10.0.1.100", services: [], disturb: reapplySettings },
   {
-    path: "docs/routed.md",
+    path: "docs/setup/edges.md",
     edge: "bgp",
     address: "203.0.113.10",
     services: [{ kind: "bird", host: "router1" }],
     prepare: startDaemons,
     disturb: setLinkAddress,
   },
-  { path: "docs/hetzner.md", edge: "cloud", mtu: 1_450, address: "203.0.113.11", services: provider },
+  { path: "docs/setup/edges.md", edge: "cloud", mtu: 1_450, address: "203.0.113.11", services: provider },
   {
-    path: "docs/aws.md",
+    path: "docs/setup/aws.md",
     edge: "cloud",
     address: "203.0.113.10",
     services: provider,
     prepare: addressAsAws,
   },
   {
-    path: "docs/openstack.md",
+    path: "docs/setup/edges.md",
     edge: "ovn",
     mtu: 1_442,
     address: "10.77.0.100",

@@ -1,4 +1,4 @@
-/** Runs the loop and the Ansible play of docs/fleet.md, as they are written there, while clients connect. */
+/** Runs the loop and the Ansible play of docs/operations/fleet.md, as they are written there, while clients connect. */
 import { execFile } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -59,10 +59,10 @@ async function expectUpgrade(command: string, ...args: readonly string[]): Promi
 }
 
 describe("the upgrade of a fleet (V7)", { timeout: 600_000 }, () => {
-  it("works as a loop", () => expectUpgrade("sh", "-c", blockWith("docs/fleet.md", "for host in")));
+  it("works as a loop", () => expectUpgrade("sh", "-c", blockWith("docs/operations/fleet.md", "for host in")));
 
   it("works as an Ansible play", async () => {
-    writeFileSync(join(directory, "play.yaml"), blockWith("docs/fleet.md", "delegate_to"));
+    writeFileSync(join(directory, "play.yaml"), blockWith("docs/operations/fleet.md", "delegate_to"));
     const variables = { upgrade: "ssh {{ inventory_hostname }}", ansible_python_interpreter: "/usr/bin/python3" };
     const inventory = ["--inventory", hosts.join()];
     await expectUpgrade("ansible-playbook", ...inventory, "--extra-vars", JSON.stringify(variables), "play.yaml");

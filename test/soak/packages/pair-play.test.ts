@@ -1,4 +1,4 @@
-/** Runs the Ansible play for a pair, as docs/fleet.md has it, over SSH on two Debian containers with systemd. Needs Debian's mirror. */
+/** Runs the Ansible play for a pair, as docs/operations/fleet.md has it, over SSH on two Debian containers with systemd. Needs Debian's mirror. */
 import { execFile } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -58,7 +58,7 @@ it("installs baton on a pair of slow hosts, and upgrades both while no connectio
   await traffic.open("first", "lb1");
   await traffic.visit(100);
 
-  writeFileSync(join(share, "play.yaml"), blockWith("docs/fleet.md", "floating init"));
+  writeFileSync(join(share, "play.yaml"), blockWith("docs/operations/fleet.md", "floating init"));
   writeFileSync(
     join(share, "hosts"),
     lan.hosts.map((host) => `${host} ansible_user=root ansible_host=${lan.own(host)}\n`).join(""),

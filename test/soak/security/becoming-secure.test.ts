@@ -1,4 +1,4 @@
-/** A running cluster without certificates becomes secure host by host, with the steps of docs/security.md (SPEC A1, A4, A5). */
+/** A running cluster without certificates becomes secure host by host, with the steps of docs/operations/security.md (SPEC A1, A4, A5). */
 
 import { appendFileSync, copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

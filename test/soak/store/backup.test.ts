@@ -34,7 +34,7 @@ const dayMs = 86_400_000;
 const members = ["gw1", "vm-a", "vm-b"];
 const roleOf = (host: string): string => (host === "gw1" ? "gateway" : "agent");
 
-/** As under "Generated files" in docs/by-hand.md, with the host's directory in place of the system's. */
+/** As under "Generated files" in docs/setup/by-hand.md, with the host's directory in place of the system's. */
 async function configure(cluster: TypedCluster, host: string, args: readonly string[], natsHost = "c1"): Promise<void> {
   const [service] = args;
   const { stdout } = await cluster.run(host, ["config", ...args]);
@@ -226,7 +226,7 @@ describe("a restore", { timeout: 900_000 }, () => {
     await restore(cluster, "c1", plain);
     await untilConnected(cluster, "c1", ["vm-a", "vm-b"]);
 
-    // "A running cluster" in docs/security.md, with a restore in place of its steps 2 and 6.
+    // "A running cluster" in docs/operations/security.md, with a restore in place of its steps 2 and 6.
     await cluster.done("c1", ["init", "--directory", cluster.at("c1")]);
     for (const service of ["coordinator", "tracker"]) await cluster.restart("c1", service);
     for (const host of members) {

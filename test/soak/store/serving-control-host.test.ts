@@ -1,4 +1,4 @@
-/** The README's cluster loses its first host, which directs it and has an address. The steps are those of docs/runbook.md and docs/backup.md. */
+/** The README's cluster loses its first host, which directs it and has an address. The steps are those of docs/runbook.md and docs/operations/backup.md. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { it } from "vitest";
 import { backUp, reconnect, restore, untilConnected } from "../../system/secure/restoring.ts";

@@ -1,4 +1,4 @@
-/** The NATS subscriber of docs/reference/nats.md, on a server and a stream like the coordinators'. */
+/** The NATS subscriber of docs/reference/events.md, on a server and a stream like the coordinators'. */
 import { expect, it } from "vitest";
 import { connectBus } from "../../../src/cluster/bus/nats.ts";
 import { remapStreamName, remapSubject } from "../../../src/coordinator/events/remap-feed.ts";
@@ -24,7 +24,7 @@ it("prints the newest state of each remap, then its changes", async () => {
   };
   await publish("preparing");
   await publish("arming");
-  const text = blockWith("docs/reference/nats.md", "BATON_REMAPS");
+  const text = blockWith("docs/reference/events.md", "BATON_REMAPS");
   await using program = new RunningProgram([process.execPath, "--input-type=module", "-e", text], {
     cwd: repositoryRoot,
     env: { BATON_NATS_SERVERS: server.servers.join(",") },

@@ -1,4 +1,4 @@
-/** Two machines on a LAN, with only the commands of docs/lan.md. */
+/** Two machines on a LAN, with only the commands of docs/setup/lan.md. */
 import { expect, it } from "vitest";
 import { runCommand } from "../../../services/lab/command.ts";
 import { writeSecretFile } from "../../../src/cluster/authority/identity.ts";

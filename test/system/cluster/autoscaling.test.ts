@@ -1,4 +1,4 @@
-/** Instances join a secure cluster with one token and are forgotten, with the commands of docs/autoscaling.md. */
+/** Instances join a secure cluster with one token and are forgotten, with the commands of docs/setup/autoscaling.md. */
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
@@ -12,7 +12,7 @@ import { expectShown } from "../../walkthrough/output.ts";
 import { blockWith } from "../../walkthrough/quotes.ts";
 import { type Joined, TypedCluster, waitMs } from "../secure/typed-cluster.ts";
 
-const page = "docs/autoscaling.md";
+const page = "docs/setup/autoscaling.md";
 const patience = { timeout: waitMs, interval: 1_000 };
 const covered = "10.77.0.100";
 let cluster: TypedCluster;

@@ -1,4 +1,4 @@
-/** From one control host to three and the loss of the first, with the commands of docs/high-availability.md. */
+/** From one control host to three and the loss of the first, with the commands of docs/setup/high-availability.md. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";

@@ -1,4 +1,4 @@
-/** Three hosts from nothing to a first remap, with the commands of docs/security.md (SPEC A1, A6). */
+/** Three hosts from nothing to a first remap, with the commands of docs/operations/security.md (SPEC A1, A6). */
 import { spawn } from "node:child_process";
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

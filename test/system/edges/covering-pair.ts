@@ -1,5 +1,5 @@
 /**
- * The two machines of docs/lan.md as each other's standbys. keepalived with its default timers has a second address on them,
+ * The two machines of docs/setup/lan.md as each other's standbys. keepalived with its default timers has a second address on them,
  * so every fault hits both at the same moment. Neither address moves back by itself.
  */
 

@@ -1,9 +1,9 @@
-/** The proxy of these tests, as docs/keep-alive.md configures it, and the server behind it. */
+/** The proxy of these tests, as docs/operations/keep-alive.md configures it, and the server behind it. */
 import { join } from "node:path";
 import { blockWith } from "../../walkthrough/quotes.ts";
 import { ports } from "./protocol.ts";
 
-export const page = "docs/keep-alive.md";
+export const page = "docs/operations/keep-alive.md";
 
 export const haproxyConfiguration = `global
   maxconn 200

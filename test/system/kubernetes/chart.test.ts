@@ -54,7 +54,7 @@ describe.skipIf(!canRunCluster())("the Helm chart", () => {
     const events = await cluster.sh(`SERVICE=${service.name}; ${documented("kubectl events")}`);
     expect(failures(await traffic.finish())).toEqual([]);
     for (const address of service.addresses) expect(events).toContain(`Node n1 kept 4 connections of ${address}`);
-    expectShown({ page: "docs/kubernetes.md", command: documented("kubectl events") }, events);
+    expectShown({ page: "docs/setup/kubernetes.md", command: documented("kubectl events") }, events);
 
     await site().uninstall();
     await site().settle();

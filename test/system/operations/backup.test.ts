@@ -1,4 +1,4 @@
-/** The loss of the only control host, with the commands of docs/backup.md. */
+/** The loss of the only control host, with the commands of docs/operations/backup.md. */
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";

@@ -134,7 +134,7 @@ class Pair implements Network {
 
   /**
    * Datagrams from sources that Linux refuses in IPv4. Rules check these in place of the sysctls that baton has changed. So a host
-   * with neither rules nor an agent takes them on the peers' device, as docs/reference/security.md says.
+   * with neither rules nor an agent takes them on the peers' device, as docs/operations/security.md says.
    */
   #forgeries(): Attempt[] {
     const lan = this.#lan;

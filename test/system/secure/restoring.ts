@@ -1,4 +1,4 @@
-/** The commands of docs/backup.md on the hosts of a typed cluster, and what must work afterwards. */
+/** The commands of docs/operations/backup.md on the hosts of a typed cluster, and what must work afterwards. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { expect, vi } from "vitest";

@@ -1,4 +1,4 @@
-/** Adds a log collector to a running cluster, as docs/logs.md says. */
+/** Adds a log collector to a running cluster, as docs/operations/logs.md says. */
 import { join } from "node:path";
 import { expect } from "vitest";
 import type { ClientSettings } from "../../../services/cli/members/key-files.ts";

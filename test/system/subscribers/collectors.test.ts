@@ -59,7 +59,7 @@ describe.each(servers)("a collector at %s nats-server", (_name, program) => {
       },
     };
     const { out } = await admin("add", "vector", "--user", "logs");
-    expectShown({ page: "docs/logs.md", command: "baton subscriptions add vector --user logs" }, out);
+    expectShown({ page: "docs/operations/logs.md", command: "baton subscriptions add vector --user logs" }, out);
     expect((await admin("add", "telegraf", "--user", "logs", "--push")).out).toMatch(/^queue group +telegraf/m);
     const events = await source.as("administer");
     for (const id of "ab") {

@@ -279,7 +279,7 @@ it("the commands for a failed event print what the manual shows", async ({ expec
     if (attempt === 2) break;
   }
   const { out } = await baton(["subscriptions", "show", "audit"], env);
-  expectShown({ page: "docs/subscribers.md", command: "baton subscriptions show audit" }, out);
+  expectShown({ page: "docs/programs/subscribers.md", command: "baton subscriptions show audit" }, out);
   expect((await baton(["subscriptions", "discard", "audit", "Connections-1-1"], env)).err).toContain(
     "no event connections-1-1 that is set aside",
   );

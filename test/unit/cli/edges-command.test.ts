@@ -41,7 +41,7 @@ describe("baton edges test", () => {
 
   it("prints what the manual shows", async () => {
     const { lines } = await check(good);
-    expectShown({ page: "docs/drivers.md", command: "baton edges test mycloud 203.0.113.10" }, lines.join("\n"));
+    expectShown({ page: "docs/setup/drivers.md", command: "baton edges test mycloud 203.0.113.10" }, lines.join("\n"));
   });
 
   it.each([

@@ -112,10 +112,10 @@ const elsewhere: readonly (readonly [command: string, file: string, code: string
 
 /** Pages whose commands one test reads and runs. */
 const wholePages = {
-  "docs/kubernetes.md": "test/soak/kubernetes/nftables.test.ts",
-  "docs/aws-resize.md": "test/soak/docs/aws-resize.test.ts",
-  "docs/autoscaling.md": autoscaling,
-  "docs/fleet.md": "test/soak/packages/fleet.test.ts",
+  "docs/setup/kubernetes.md": "test/soak/kubernetes/nftables.test.ts",
+  "docs/setup/aws.md": "test/soak/docs/aws-resize.test.ts",
+  "docs/setup/autoscaling.md": autoscaling,
+  "docs/operations/fleet.md": "test/soak/packages/fleet.test.ts",
   "examples/README.md": "test/support/packed-package.ts",
   "examples/testcontainers/README.md": "test/containers/example.test.ts",
   ...Object.fromEntries(
@@ -124,12 +124,7 @@ const wholePages = {
       "test/system/operations/package.test.ts",
     ]),
   ),
-  ...Object.fromEntries(
-    ["aws", "hetzner", "openstack", "routed"].map((edge) => [
-      `docs/${edge}.md`,
-      "test/soak/networks/edge-pages.test.ts",
-    ]),
-  ),
+  "docs/setup/edges.md": "test/soak/networks/edge-pages.test.ts",
 };
 
 const notRun = [
@@ -163,17 +158,17 @@ const exceptions = [...elsewhere.map(([command]) => command), ...notRun];
 
 /** Output that a test outside the walkthroughs passes to `expectShown`: the page, the start of the command, and the file. */
 const comparedElsewhere: readonly (readonly [page: string, command: string, file: string])[] = [
-  ["docs/drivers.md", "baton edges test", "test/unit/cli/edges-command.test.ts"],
-  ["docs/logs.md", "baton subscriptions add", collectors],
-  ["docs/subscribers.md", "baton subscriptions show", failedEvents],
+  ["docs/setup/drivers.md", "baton edges test", "test/unit/cli/edges-command.test.ts"],
+  ["docs/operations/logs.md", "baton subscriptions add", collectors],
+  ["docs/programs/subscribers.md", "baton subscriptions show", failedEvents],
   ["docs/runbook.md", "baton status", "test/soak/store/no-backup.test.ts"],
-  ["docs/kubernetes.md", "kubectl events", "test/system/kubernetes/chart.test.ts"],
-  ["docs/autoscaling.md", "baton nodes", autoscaling],
-  ["docs/aws-resize.md", "baton drain", "test/soak/docs/aws-resize.test.ts"],
-  ["docs/aws-resize.md", "baton addresses", "test/soak/docs/aws-resize.test.ts"],
-  ...["aws", "hetzner", "openstack", "routed"].flatMap((edge) =>
+  ["docs/setup/kubernetes.md", "kubectl events", "test/system/kubernetes/chart.test.ts"],
+  ["docs/setup/autoscaling.md", "baton nodes", autoscaling],
+  ["docs/setup/aws.md", "baton drain", "test/soak/docs/aws-resize.test.ts"],
+  ["docs/setup/aws.md", "baton addresses", "test/soak/docs/aws-resize.test.ts"],
+  ...["aws", "edges"].flatMap((edge) =>
     ["baton edges test", "baton addresses"].map(
-      (command) => [`docs/${edge}.md`, command, "test/walkthrough/edge-page.ts"] as const,
+      (command) => [`docs/setup/${edge}.md`, command, "test/walkthrough/edge-page.ts"] as const,
     ),
   ),
 ];

@@ -67,8 +67,8 @@ describe("a configuration in the documents", () => {
   };
   const whole = (service: string): string => {
     const isExample = ({ language, info }: Block) => language === "yaml" && info.join(" ") === service;
-    const block = blocksOf(pageAt("docs/by-hand.md")).find(isExample);
-    if (block === undefined) throw new Error(`docs/by-hand.md has no configuration of a ${service}`);
+    const block = blocksOf(pageAt("docs/setup/by-hand.md")).find(isExample);
+    if (block === undefined) throw new Error(`docs/setup/by-hand.md has no configuration of a ${service}`);
     return block.text;
   };
 
@@ -258,7 +258,14 @@ describe("a link in the documents", () => {
   });
 
   it("leads from no page for a first pair or a first LAN to the page about gateways", () => {
-    const firstPages = ["tutorial-pair", "tutorial-cluster", "installing", "floating", "drain", "lan"];
+    const firstPages = [
+      "tutorials/pair",
+      "tutorials/cluster",
+      "installing",
+      "setup/floating",
+      "operations/drain",
+      "setup/lan",
+    ];
     const paths = ["README.md", ...firstPages.map((name) => pageAt(`docs/${name}.md`).path)];
     expect(links.filter(({ from, target }) => paths.includes(from) && target.includes("gateways.md"))).toEqual([]);
   });

@@ -1,21 +1,26 @@
-/** Messages and documents of released versions name pages by their paths, so those paths must still lead somewhere. */
+/** Released programs and packaged files name pages by their paths, so those paths must still lead somewhere. */
 import { dirname, join } from "node:path";
 import { expect, it } from "vitest";
 import { type Page, pages, pointers, proseOf } from "./pages.ts";
 
-const released = `README aws backup by-hand channels clients cluster commands configuration console containers drivers
-  edges endpoints events failover fleet floating-details floating gateways glossary gradual hetzner
-  high-availability installing invariants kubernetes lab lan members metrics movers openstack
-  performance protocols remaps routed runbook security services shards simulation status tracking
-  translated tutorial-cluster tutorial-pair upgrading`.split(/\s+/);
+const named =
+  `by-hand cluster configuration containers drivers edges floating high-availability installing kubernetes logs
+  metrics remaps requirements runbook security services shards upgrading internals/failures internals/shards
+  reference/configuration reference/events reference/metrics reference/remap-behaviour reference/services`
+    .split(/\s+/)
+    .map((name) => `docs/${name}.md`);
 
 const pathsOf = (files: readonly Page[]): string[] => files.map(({ path }) => path);
 const targetsOf = (page: Page): string[] =>
   [...proseOf(page).matchAll(/\]\(([^)#\s]+)/g)].map(([, target = ""]) => join(dirname(page.path), target));
 
-it("every page of a release still exists, or a pointer stands in its place", () => {
+it("every page that a release names still exists, or a pointer stands in its place", () => {
   const present = pathsOf([...pages, ...pointers]);
-  expect(released.filter((name) => !present.includes(`docs/${name}.md`))).toEqual([]);
+  expect(named.filter((path) => !present.includes(path))).toEqual([]);
+});
+
+it("a pointer stands only at a path that a release names", () => {
+  expect(pathsOf(pointers).filter((path) => !named.includes(path))).toEqual([]);
 });
 
 it.each(pointers)("the pointer $path is one line that leads to a page", (pointer) => {

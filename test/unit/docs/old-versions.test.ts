@@ -2,8 +2,8 @@
 import { expect, it } from "vitest";
 import { pageAt, pages, proseOf } from "./pages.ts";
 
-const exempt = ["docs/upgrading.md"];
-const usersPage = /^(?:README|docs\/(?:reference\/)?[^/]+)\.md$/;
+const exempt = ["docs/upgrading.md", "docs/reference/older-versions.md"];
+const usersPage = /^(?:README|docs\/(?!internals\/).+)\.md$/;
 /** Not a part of an IP address or of a file's name. */
 const version = /(?<![\w.-])\d+\.\d+\.\d+(?!\.?\w)/g;
 

@@ -24,14 +24,17 @@ const pagesIn = (folder: string): Page[] =>
     .filter((name) => name.endsWith(".md"))
     .map((name) => ({ path: join(folder, name), text: readFileSync(join(repositoryRoot, folder, name), "utf8") }));
 
-export const exampleFolders: readonly string[] = readdirSync(join(repositoryRoot, "examples"), { withFileTypes: true })
-  .filter((entry) => entry.isDirectory())
-  .map(({ name }) => join("examples", name));
+const foldersIn = (folder: string): string[] =>
+  readdirSync(join(repositoryRoot, folder), { withFileTypes: true })
+    .filter((entry) => entry.isDirectory())
+    .map(({ name }) => join(folder, name));
 
-const files = [".", "docs", "docs/reference", "docs/internals", "examples", ...exampleFolders].flatMap(pagesIn);
+export const exampleFolders: readonly string[] = foldersIn("examples");
+
+const files = [".", "docs", ...foldersIn("docs"), "examples", ...exampleFolders, "test"].flatMap(pagesIn);
 const isPointer = ({ text }: Page): boolean => text.startsWith("This page has moved to ");
 
-/** One-line files at the paths that pages had in a release. */
+/** One-line files at the paths that released programs name. */
 export const pointers: readonly Page[] = files.filter(isPointer);
 export const pages: readonly Page[] = files.filter((file) => !isPointer(file));
 

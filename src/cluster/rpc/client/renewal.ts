@@ -96,7 +96,7 @@ export class Renewal {
     if (this.#refusals === 2 && missing().length > 0)
       log?.warn(
         { names: missing() },
-        "the certificate lacks names, so only baton's own clients can use them: see docs/security.md, Names in certificates",
+        "the certificate lacks names, so only baton's own clients can use them: see docs/operations/security.md, Names in certificates",
       );
   }
 

@@ -1,4 +1,4 @@
-/** The contract of a driver: a program that finds and moves an address at a provider. docs/drivers.md describes it. */
+/** The contract of a driver: a program that finds and moves an address at a provider. docs/setup/drivers.md describes it. */
 import { z } from "zod";
 import { type IpAddress, parseIpAddress } from "../../flow/address.ts";
 
