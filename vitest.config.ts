@@ -1,4 +1,4 @@
-/** Test projects. The folder of a test decides its project: see "Tests" in CONTRIBUTING.md. */
+/** Test projects. The folder of a test decides its project: see "Which tests run when" in test/README.md. */
 import { defineConfig, type TestProjectInlineConfiguration } from "vitest/config";
 import { LongFirst } from "./test/run/long-first.ts";
 

@@ -1,4 +1,4 @@
-/** `npm run soak`: see "The soak" in CONTRIBUTING.md. The exit code is 1 if a test has failed, or if none has passed. */
+/** `npm run soak`: see "The soak" in test/README.md. The exit code is 1 if a test has failed, or if none has passed. */
 import { hash } from "node:crypto";
 import { availableParallelism, constants } from "node:os";
 import { join } from "node:path";

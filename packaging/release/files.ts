@@ -29,6 +29,7 @@ const fromCheckout = [
     "PROTOCOL.md",
     "SECURITY.md",
     "SPEC.md",
+    "test/README.md",
   ],
   "packaging/monitoring",
 ];

@@ -1,4 +1,4 @@
-/** `npm run test:further`: see "How files share the processors" in CONTRIBUTING.md. */
+/** `npm run test:further`: see "How files share the processors" in test/README.md. */
 import { availableParallelism } from "node:os";
 import { Meter } from "./demand/meter.ts";
 import { percentText, watchPressure } from "./demand/pressure.ts";

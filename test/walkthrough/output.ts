@@ -1,4 +1,4 @@
-/** Compares the output that the pages show with the real one, and records it: see "Documentation" in CONTRIBUTING.md. */
+/** Compares the pages' output with the real one, and records it: see "Tests of the manual" in test/README.md. */
 import { appendFileSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";

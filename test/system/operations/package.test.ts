@@ -63,7 +63,8 @@ describe("the npm package", () => {
 
   it("contains compiled code, types, proto files and schemas, but neither sources nor tests", () => {
     const sources = installed.files.filter((file) => /^(?!examples\/).*\.ts$/.test(file) && !file.endsWith(".d.ts"));
-    expect([...sources, ...installed.files.filter((file) => /(?:^|\/)test\/|\.test\./.test(file))]).toEqual([]);
+    const tests = installed.files.filter((file) => /(?:^|\/)test\/|\.test\./.test(file));
+    expect([...sources, ...tests]).toEqual(["test/README.md"]);
     expect(installed.files).toEqual(
       expect.arrayContaining([
         "dist/src/sdk/client/client.d.ts",
