@@ -64,6 +64,7 @@ const pair: readonly Step[] = [
   ...on(
     "lb1",
     shown(drainPage, run("baton drain-at-shutdown 5m")),
+    run("journalctl -u baton-shutdown"),
     run("baton drain-at-shutdown off"),
     shown(floatingPage, retry("baton floating rm 10.0.1.100")),
   ),
