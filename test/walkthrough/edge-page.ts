@@ -1,4 +1,4 @@
-/** Follows the page of an edge on two empty hosts like real ones. The commands and settings come from the pages themselves. */
+/** Follows the set-up of an edge on two empty hosts like real ones. The commands and settings come from the pages themselves. */
 import { spawn } from "node:child_process";
 import { appendFileSync, readFileSync, writeFileSync } from "node:fs";
 import { expect } from "vitest";
@@ -11,13 +11,13 @@ import type { Service } from "../../services/lab/plan.ts";
 import { startService } from "../../services/lab/services.ts";
 import { rehearsed } from "../system/edges/rehearsed.ts";
 import { type Initialized, TypedCluster, waitMs } from "../system/secure/typed-cluster.ts";
-import { commandsOf, outputsOf } from "../unit/docs/documented-commands.ts";
-import { blocksOf, pageAt } from "../unit/docs/pages.ts";
 import { expectShown, transcribe } from "./output.ts";
-import { blockWith } from "./quotes.ts";
+import { blockWith, sectionOf } from "./quotes.ts";
 
 export interface EdgePage {
   readonly path: string;
+  /** Of the section that sets the edge up. */
+  readonly heading: string;
   readonly edge: LabEdge;
   readonly mtu?: number;
   /** Takes the place of the page's example. */
@@ -46,7 +46,8 @@ export function spawnAt(cluster: TypedCluster, host: string, command: readonly s
 }
 
 export async function followPage(page: EdgePage): Promise<void> {
-  const { path, edge, mtu = 1_500, address, reachedAt = address } = page;
+  const { path, heading, edge, mtu = 1_500, address, reachedAt = address } = page;
+  const { blocks, commands, outputs } = sectionOf(path, heading);
   // The page must supply these two.
   const { HCLOUD_TOKEN: token = "", AWS_DEFAULT_REGION: _, ...env } = providerEnvironment;
   await using cluster = await TypedCluster.create({ name: "baton-t-page", edge, env, network: { hosts: "real", mtu } });
@@ -67,8 +68,7 @@ export async function followPage(page: EdgePage): Promise<void> {
   const init = wordsOf(blockWith("docs/setup/lan.md", "baton init"));
   const first = await cluster.done<Initialized>("vm-a", [...init, "--directory", cluster.at("vm-a")]);
   const config = cluster.at("vm-a", "coordinator.yaml");
-  for (const { text } of blocksOf(pageAt(path)))
-    if (text.startsWith("edges:")) appendFileSync(config, text.replace("…", token));
+  for (const { text } of blocks) if (text.startsWith("edges:")) appendFileSync(config, text.replace("…", token));
   cluster.start("vm-a", first);
   await cluster.join("vm-b", first.joins[0]?.command ?? "");
   for (const host of instances) {
@@ -81,10 +81,9 @@ export async function followPage(page: EdgePage): Promise<void> {
     const { code, stdout } = await cluster.run("vm-a", [...wordsOf(command), ...options]);
     transcribe(command, stdout);
     expect(code, stdout).toBe(0);
-    for (const output of outputsOf(pageAt(path))) if (output.command === command) expectShown(output, stdout);
+    for (const output of outputs) if (output.command === command) expectShown(output, stdout);
   };
-  for (const { text, place } of commandsOf(pageAt(path))) {
-    if (place !== "block") continue;
+  for (const text of commands) {
     if (text.startsWith("baton addresses add")) await addAddress(cluster, wordsOf(text));
     if (text.startsWith("baton edges test")) await compare(text, "--config", config);
   }

@@ -1,16 +1,15 @@
-/** Types the commands of docs/setup/aws.md, with the real tool `aws` against the simulated provider. */
+/** Types the commands of the resize in docs/setup/aws.md, with the real tool `aws` against the simulated provider. */
 import { expect, it } from "vitest";
 import { providerEnvironment, providerUrl } from "../../../services/lab/foreign/provider.ts";
 import { configure, untilReady } from "../../../services/lab/lab.ts";
 import { startService } from "../../../services/lab/services.ts";
 import { provider } from "../../system/edges/provider.ts";
 import { type Initialized, TypedCluster, waitMs } from "../../system/secure/typed-cluster.ts";
-import { commandsOf } from "../../unit/docs/documented-commands.ts";
-import { pageAt } from "../../unit/docs/pages.ts";
 import { shellAt } from "../../walkthrough/edge-page.ts";
 import { expectShown } from "../../walkthrough/output.ts";
+import { sectionOf } from "../../walkthrough/quotes.ts";
 
-const page = "docs/setup/aws.md";
+const { commands, outputs } = sectionOf("docs/setup/aws.md", "Resize an EC2 instance");
 const address = "203.0.113.10";
 const [primaryA, primaryB] = ["10.77.0.11", "10.77.0.12"];
 const [secondaryA, secondaryB] = ["10.77.0.111", "10.77.0.112"];
@@ -18,6 +17,12 @@ const waiting = { timeout: waitMs, interval: 500 };
 
 const cloud = (cluster: TypedCluster, change?: Parameters<typeof provider>[1]) =>
   provider({ exec: (host, ...words) => shellAt(cluster, host, words.map((word) => `'${word}'`).join(" ")) }, change);
+
+function expectShownFor(command: string, printed: string): void {
+  const output = outputs.find((candidate) => candidate.command === command);
+  if (output === undefined) throw new Error(`the resize shows no output of ${command}`);
+  expectShown(output, printed);
+}
 
 /** As at most users: the Elastic IP is at vm-a's primary address, and that of vm-b has a public address of its own. */
 async function prepare(cluster: TypedCluster): Promise<void> {
@@ -85,8 +90,7 @@ it("docs/setup/aws.md resizes an instance, and no client fails (X1, X4, X13)", {
   const aws = (words: readonly string[]) =>
     shellAt(cluster, "c1", `aws ${words.join(" ")} --endpoint-url ${providerUrl}`);
   const steps: Readonly<Record<string, (words: readonly string[]) => Promise<unknown>>> = {
-    "baton drain vm-a": async (words) =>
-      expectShown({ page, command: "baton drain vm-a" }, await move(cluster, words, "vm-a", "vm-b")),
+    "baton drain vm-a": async (words) => expectShownFor("baton drain vm-a", await move(cluster, words, "vm-a", "vm-b")),
     "aws ec2 stop-instances": async (words) => {
       await aws(words);
       await cluster.powerOff("vm-a");
@@ -110,11 +114,9 @@ it("docs/setup/aws.md resizes an instance, and no client fails (X1, X4, X13)", {
       await untilChosen(cluster, "vm-a", secondaryA);
     },
     "baton resume vm-a": (words) => move(cluster, words, "vm-b", "vm-a"),
-    "baton addresses": async (words) =>
-      expectShown({ page, command: "baton addresses" }, (await cluster.run("c1", words)).stdout),
+    "baton addresses": async (words) => expectShownFor("baton addresses", (await cluster.run("c1", words)).stdout),
   };
-  for (const { text, place } of commandsOf(pageAt(page))) {
-    if (place !== "block") continue;
+  for (const text of commands) {
     const step = Object.entries(steps).find(([start]) => text.startsWith(start))?.[1];
     if (step === undefined) throw new Error(`no step for ${text}`);
     await step(text.split(" ").slice(1));

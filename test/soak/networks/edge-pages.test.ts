@@ -1,11 +1,11 @@
-/** The page of each edge, from empty hosts to a completed remap under live connections. */
+/** The documented set-up of each edge, from empty hosts to a completed remap under live connections. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
 import { frrCommands } from "../../system/frr.ts";
 import { type TypedCluster, waitMs } from "../../system/secure/typed-cluster.ts";
 import { type EdgePage, followPage, instances, shellAt, spawnAt } from "../../walkthrough/edge-page.ts";
-import { blockWith } from "../../walkthrough/quotes.ts";
+import { blockWith, sectionOf } from "../../walkthrough/quotes.ts";
 
 const numberOf = (host: string): number => (host === "vm-a" ? 11 : 12);
 const provider = [
@@ -57,18 +57,34 @@ async function addressAsAws(cluster: TypedCluster): Promise<void> {
 }
 
 const pages: readonly EdgePage[] = [
-  { path: "docs/setup/lan.md", edge: "lan", address: "10.0.1.100", services: [], disturb: reapplySettings },
+  {
+    path: "docs/setup/lan.md",
+    heading: "A cluster on a LAN",
+    edge: "lan",
+    address: "10.0.1.100",
+    services: [],
+    disturb: reapplySettings,
+  },
   {
     path: "docs/setup/edges.md",
+    heading: "An address that BGP announces",
     edge: "bgp",
     address: "203.0.113.10",
     services: [{ kind: "bird", host: "router1" }],
     prepare: startDaemons,
     disturb: setLinkAddress,
   },
-  { path: "docs/setup/edges.md", edge: "cloud", mtu: 1_450, address: "203.0.113.11", services: provider },
+  {
+    path: "docs/setup/edges.md",
+    heading: "Hetzner Cloud",
+    edge: "cloud",
+    mtu: 1_450,
+    address: "203.0.113.11",
+    services: provider,
+  },
   {
     path: "docs/setup/aws.md",
+    heading: "Set up",
     edge: "cloud",
     address: "203.0.113.10",
     services: provider,
@@ -76,6 +92,7 @@ const pages: readonly EdgePage[] = [
   },
   {
     path: "docs/setup/edges.md",
+    heading: "OpenStack",
     edge: "ovn",
     mtu: 1_442,
     address: "10.77.0.100",
@@ -84,4 +101,18 @@ const pages: readonly EdgePage[] = [
   },
 ];
 
-it.each(pages)("$path leads to a remap that keeps every connection (X1, X10, X11)", { timeout: 900_000 }, followPage);
+// test/walkthrough/serving.ts types the rehearsal, and test/soak/docs/aws-resize.test.ts the resize.
+it.each([
+  ["docs/setup/edges.md", "Choose how an address moves", "Rehearse"],
+  ["docs/setup/aws.md", "AWS", "Resize an EC2 instance"],
+])("%s has no command outside the sections that tests follow", (path, title, other) => {
+  const headings = [other, ...pages.filter((page) => page.path === path).map(({ heading }) => heading)];
+  const followed = headings.flatMap((heading) => sectionOf(path, heading).commands);
+  expect([...sectionOf(path, title).commands].sort()).toEqual(followed.sort());
+});
+
+it.each(pages)(
+  "$heading in $path leads to a remap that keeps every connection (X1, X10, X11)",
+  { timeout: 900_000 },
+  followPage,
+);
