@@ -255,7 +255,7 @@ describe("a node", () => {
         ),
         { encoding: "utf8" },
       );
-    expect(add("10.0.1.100").stderr).toMatch(/kube-proxy serves 10.0.1.100.*docs\/kubernetes.md/s);
+    expect(add("10.0.1.100").stderr).toMatch(/kube-proxy serves 10.0.1.100.*docs\/setup\/kubernetes.md/s);
     expect(add("10.0.1.101").status).toBe(0);
   });
 });
