@@ -67,7 +67,11 @@ const maintenance: readonly Step[] = [
     run("systemctl restart baton-agent"),
     run("systemctl show baton-agent", /^PrivateDevices=no/m),
     retry("baton doctor"),
+    run("export SYSTEMD_PAGER=cat"),
+    run("journalctl -u baton-agent", /"level"/),
+    run("journalctl -u 'baton-*'", /"level"/),
   ),
+  ...on("gw1", run("export SYSTEMD_PAGER=cat"), run("journalctl -u baton-gateway", /packets take the/)),
   ...on(
     "coordinator1",
     run("systemctl stop baton-coordinator baton-nats && rm -r /var/lib/baton/nats/*"),
