@@ -9,7 +9,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} does not answer"
-          description: "Connections continue, but this service changes nothing. Read its log, and start it again."
+          description: "Connections continue, but this service changes nothing. Read its log with `journalctl -u 'baton-*'`, and start it again."
       - alert: BatonFloatingPeerDown
         expr: baton_floating_peer_up == 0
         for: 5m
@@ -64,7 +64,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The gateway {{ $labels.instance }} can't apply its newest state"
-          description: "It forwards by an older one. Its log names the part and the reason."
+          description: "It forwards by an older one. On its host, `journalctl -u baton-gateway` shows the part and the reason."
       - alert: BatonNodesHeldBack
         expr: baton_nodes_held_back > 0
         for: 2m
@@ -116,7 +116,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The tracker beside the agent {{ $labels.instance }} crashed"
-          description: "The agent restarts it. The agent's log has the reason."
+          description: "The agent restarts it. On its host, `journalctl -u baton-agent` shows the reason."
       - alert: BatonEventsDropped
         expr: increase(baton_events_dropped_total[10m]) > 0
         labels: { severity: warning }
@@ -142,4 +142,4 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Two members use one name"
-          description: "The log of {{ $labels.instance }} has the name and both addresses. Rename one of them."
+          description: "On {{ $labels.instance }}, `journalctl -u 'baton-*'` shows the name and both addresses. Rename one of them."

@@ -1,5 +1,6 @@
 /** The state of the floating addresses as this host's kernel knows it. The agent and the command line both read it. */
 
+import { logCommand } from "../core/api/log-command.ts";
 import { familyOf, type IpAddress } from "../core/flow/address.ts";
 import { type FloatingAddress, type PeerPath, peersOf } from "../host/dataplane/floating/layout.ts";
 import { tunnelTraffic } from "../host/dataplane/floating/tunnel.ts";
@@ -78,7 +79,7 @@ function troubleOf(
   if (!isPrepared && tunnel !== undefined)
     return {
       found: `this host has no ${tunnel.kind} tunnel to ${peer}`,
-      next: "start baton's agent; if it runs, its log has the cause",
+      next: `start baton's agent; if it runs, its log has the cause:  ${logCommand("agent")}`,
     };
   if (!isPrepared)
     return {

@@ -3,6 +3,7 @@
 import { AuthorityClient, type RotationProgress } from "../../../src/cluster/rpc/client/authority-client.ts";
 import { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
 import { CallFailed } from "../../../src/cluster/rpc/client/failover.ts";
+import { logCommand } from "../../../src/core/api/log-command.ts";
 import { certificateAdvice } from "../../../src/core/status/dates.ts";
 import { hostSettings } from "../../../src/runtime/host-settings.ts";
 import { adviceFor, awaitedText } from "../render/rotation.ts";
@@ -70,7 +71,7 @@ function unfinished(rotation: RotationProgress): { readonly found: string; reado
 export function outdatedNats(servers: readonly string[]): { readonly found: string; readonly next: string } {
   return {
     found: `NATS at ${servers.join(", ")} has not loaded the present members, so it may admit revoked ones and refuse new ones`,
-    next: "on that host, start or upgrade the coordinator, mend what nats-server's log names, and reload nats-server",
+    next: `on that host, start or upgrade the coordinator, mend the errors that  ${logCommand("nats")}  shows, and reload nats-server`,
   };
 }
 

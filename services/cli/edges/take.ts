@@ -1,5 +1,6 @@
 /** Asks the agent of this host to take an address, and waits for its answer. */
 import { TakeRequests, takeDeadlineMs } from "../../../src/agent/claims/take-requests.ts";
+import { logCommand } from "../../../src/core/api/log-command.ts";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { lockHolderPid } from "../../../src/host/kernel/host-lock.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
@@ -39,7 +40,7 @@ export async function take(
     throw new CommandFailed(
       failed,
       "the agent has not answered",
-      "check its log: it needs this version, and a state from a coordinator",
+      `it needs this version, and a state from a coordinator; read its log:  ${logCommand("agent")}`,
     );
   if (refusal !== "") {
     const [found = refusal, next = "check the address"] = refusal.split(": ");

@@ -1,5 +1,6 @@
 /** Waits until a running agent has applied its changed configuration. */
 import { isDeepStrictEqual } from "node:util";
+import { logCommand } from "../../../src/core/api/log-command.ts";
 import { type AddressState, AddressStateFiles } from "../../../src/floating/address-state.ts";
 import { lockHolderPid } from "../../../src/host/kernel/host-lock.ts";
 import { exitCodes } from "../exit-code.ts";
@@ -31,7 +32,7 @@ export async function untilApplied(
       throw new CommandFailed(
         exitCodes.failed,
         `${agentFile(options)} is written, but the agent has not applied it${state.fault ? `: ${state.fault}` : ""}`,
-        "read the agent's log, and check that the agent uses this file",
+        `check that the agent uses this file, and read its log:  ${logCommand("agent")}`,
       );
     await clock.sleep(pollMs, signal);
   }

@@ -1,5 +1,6 @@
 /** `baton hosting`: changes the configuration of this host's agent, and waits for the effect in the cluster. */
 import { agentConfigSchema } from "../../../src/agent/config.ts";
+import { logCommand } from "../../../src/core/api/log-command.ts";
 import type { ControlStatus } from "../../../src/core/api/status.ts";
 import { counted } from "../../../src/core/api/units.ts";
 import { loadConfig } from "../../../src/runtime/config.ts";
@@ -100,7 +101,7 @@ async function untilMember(shell: Shell, { name, endpoints }: Instance): Promise
   throw new CommandFailed(
     exitCodes.failed,
     `hosting is configured, but the coordinator does not hear ${name} in the gossip`,
-    "open the ports of docs/requirements.md between the hosts, and read the agent's log",
+    `open the ports of docs/requirements.md between the hosts, and read the agent's log:  ${logCommand("agent")}`,
   );
 }
 

@@ -1,4 +1,6 @@
 /** Carries out the requests of `baton addresses take`. */
+
+import { logCommand } from "../../core/api/log-command.ts";
 import type { Claims } from "../../core/failover/claims.ts";
 import { familyOf, type IpAddress } from "../../core/flow/address.ts";
 import type { AgentState } from "../../core/node/state.ts";
@@ -38,7 +40,7 @@ export class ManualTakeovers {
       if (!has && rival === undefined && rounds < roundsMax) continue;
       const refusal =
         rival === undefined
-          ? `this host could not take ${address}: check its cable and the log of its agent`
+          ? `this host could not take ${address}: check its cable, and read its agent's log with  ${logCommand("agent")}`
           : `the host ${rival} answers for ${address}: move the address with baton remap, or add --force`;
       this.#open.delete(address);
       claims.cancel(address);

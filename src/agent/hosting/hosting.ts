@@ -11,6 +11,7 @@ import type { Registry } from "prom-client";
 import { KvEpochLog } from "../../cluster/bus/kv-epoch-log.ts";
 import { connectBus, type NatsBus } from "../../cluster/bus/nats.ts";
 import { ClusterMembership, type Offer } from "../../cluster/membership/membership.ts";
+import { logCommand } from "../../core/api/log-command.ts";
 import type { Unreached } from "../../core/api/reach.ts";
 import type { HostingReport } from "../../core/node/status.ts";
 import { shardsOf } from "../../core/placement/assignment.ts";
@@ -161,7 +162,7 @@ export class Hosting implements AsyncDisposable {
     const { isNeeded, report, restarts } = this.#keeper;
     if (!this.#keeper.offers)
       return [
-        `the tracker hosted by this agent has died ${restarts.total} times: see its log for the cause; other trackers take over its shards`,
+        `the tracker hosted by this agent has died ${restarts.total} times:  ${logCommand("agent")}  shows the cause; other trackers take over its shards`,
       ];
     if (!isNeeded || (report === undefined && restarts.total === 0)) return [];
     return report === undefined ? ["the tracker hosted by this agent is restarting"] : [];

@@ -1,5 +1,6 @@
 /** Has an agent ask its LAN whether an address is free, before the address is added. */
 import type { BatonError } from "../../core/api/error.ts";
+import { logCommand } from "../../core/api/log-command.ts";
 import { type Result, reject } from "../../core/api/result.ts";
 import { claimAt } from "../../core/failover/claim-reports.ts";
 import type { AddressRecord } from "../../core/inventory/inventory.ts";
@@ -56,6 +57,6 @@ async function refusalOf(
     }
     await clock.sleep(lookMs, signal);
   }
-  const message = `${instance} could not ask its LAN whether ${address} is free: check its cable and the log of its agent`;
+  const message = `${instance} could not ask its LAN whether ${address} is free: check its cable, and read its agent's log with  ${logCommand("agent")}`;
   return { code: "NODE_TIMEOUT", message };
 }

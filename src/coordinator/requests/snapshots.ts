@@ -1,4 +1,6 @@
 /** Brings the trackers up to date about an address whose instances publish their flows only on request. */
+
+import { logCommand } from "../../core/api/log-command.ts";
 import { accept, type Result, reject } from "../../core/api/result.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { BarrierRequest } from "../../core/node/state.ts";
@@ -62,7 +64,10 @@ export class Snapshots {
     } catch {
       const what = `the snapshot of the connections of ${request.address} at ${name}`;
       return report() === undefined
-        ? reject({ code: "NODE_TIMEOUT", message: `${what} was not published in time: check the log of its agent` })
+        ? reject({
+            code: "NODE_TIMEOUT",
+            message: `${what} was not published in time: read its agent's log with  ${logCommand("agent")}`,
+          })
         : reject({ code: "TRACKER_BEHIND", message: `the trackers have not applied ${what}: try again` });
     }
   }

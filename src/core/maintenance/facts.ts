@@ -11,8 +11,8 @@ export interface Fault {
 
 /** A host's part in the control plane. */
 export interface ControlFacts {
-  /** Its control services that don't work, such as "NATS server". */
-  readonly stopped: readonly string[];
+  /** Its control services that don't work. */
+  readonly stopped: readonly ("NATS server" | "coordinator" | "tracker")[];
   /**
    * Why the cluster would have no leader without this host. Absent: it would have one.
    * - `only`: there is no other control host.

@@ -1,5 +1,6 @@
 /** The reasons why a host may not be switched off, or is not in service. verdict.ts lists which count for each question. */
 import type { Cause } from "../api/cause.ts";
+import { logCommand } from "../api/log-command.ts";
 import type { ClientEvidence, Reason } from "../api/maintenance.ts";
 import { counted } from "../api/units.ts";
 import { useCause, useText } from "../api/use.ts";
@@ -86,7 +87,7 @@ export function stoppedControlServices({ host, control }: HostFacts): Reason[] {
   return (control?.stopped ?? []).flatMap((service) =>
     refusal("control-service", {
       found: `the ${service} of ${host} is not ready`,
-      next: "start it, or read its log if it runs",
+      next: `start it, or read its log if it runs:  ${logCommand(service === "NATS server" ? "nats" : service)}`,
     }),
   );
 }

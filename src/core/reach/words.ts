@@ -1,5 +1,6 @@
 /** Broken paths in sentences, which name both hosts and the port. Pure. */
 import { hostNameOf } from "../api/control-host.ts";
+import { logCommand } from "../api/log-command.ts";
 import type { NeededService, PathFault } from "../api/reach.ts";
 import { type BrokenPath, hostAndPort } from "./table.ts";
 
@@ -11,7 +12,18 @@ const serviceWords: Readonly<Record<NeededService, string>> = {
   gossip: "the gossip",
 };
 
-const faultWords: Readonly<Record<PathFault, { readonly found: string; next(port: string): string }>> = {
+/** An agent may run a tracker, and then takes part in the gossip. */
+const logCommands: Readonly<Record<NeededService, string>> = {
+  tracker: logCommand("tracker", "agent"),
+  coordinator: logCommand("coordinator"),
+  nats: logCommand("nats"),
+  "spare-nats": logCommand("nats"),
+  gossip: logCommand(),
+};
+
+const faultWords: Readonly<
+  Record<PathFault, { readonly found: string; next(port: string, service: NeededService): string }>
+> = {
   "no-connection": {
     found: "attempts to connect get no answer",
     next: (port) => `allow ${port} in the firewalls between these hosts, and check their routes`,
@@ -23,7 +35,8 @@ const faultWords: Readonly<Record<PathFault, { readonly found: string; next(port
   },
   "no-answer": {
     found: "it accepts connections, but answers no call",
-    next: (port) => `check which program answers at ${port}, and read the service's log`,
+    next: (port, service) =>
+      `check which program answers at ${port}, and read the service's log:  ${logCommands[service]}`,
   },
   "large-packets": {
     found: "small packets pass, but large ones are lost",
@@ -47,5 +60,5 @@ export function pathText(path: BrokenPath, callers: string = hostNameOf(path.fro
 }
 
 export function pathAdvice(path: BrokenPath): string {
-  return faultWords[path.fault].next(portOf(path));
+  return faultWords[path.fault].next(portOf(path), path.service);
 }

@@ -4,6 +4,7 @@
  */
 
 import type { BatonError } from "../api/error.ts";
+import { logCommand } from "../api/log-command.ts";
 import { areSamePorts } from "../flow/port.ts";
 import { activeOwners, drainingOwners, holderOf } from "./address-remaps.ts";
 import { withNextChannels } from "./channel-fallback.ts";
@@ -164,11 +165,13 @@ function timeoutError(waits: readonly Wait[], boundMs: number, ends: readonly st
   const sizes = of("size");
   const proofs = of("proof");
   const trackers = of("tracker");
-  const orGateway = nodes.every(({ node }) => ends.includes(node)) ? "" : "baton gateways rm or ";
+  const areAgents = nodes.every(({ node }) => ends.includes(node));
+  const orGateway = areAgents ? "" : "baton gateways rm or ";
+  const logs = areAgents ? logCommand("agent") : logCommand("agent", "gateway");
   if (nodes.length > 0)
     return {
       code: "NODE_TIMEOUT",
-      message: `${waited} ${list(nodes)}. Check the logs there. Remove a node with ${orGateway}baton instances rm only if its host is off`,
+      message: `${waited} ${list(nodes)}. Run  ${logs}  there to see why. Remove a node with ${orGateway}baton instances rm only if its host is off`,
     };
   if (of("check").length > 0)
     return {
@@ -182,7 +185,10 @@ function timeoutError(waits: readonly Wait[], boundMs: number, ends: readonly st
       code: "CHANNEL_UNPROVEN",
       message: `${waited} ${list(proofs)}. A firewall, a source address check or a small MTU on this path may drop the packets`,
     };
-  return { code: "TRACKER_BEHIND", message: `${waited} ${list(trackers)}. Check the trackers' logs` };
+  return {
+    code: "TRACKER_BEHIND",
+    message: `${waited} ${list(trackers)}. Read the trackers' logs:  ${logCommand("tracker", "agent")}`,
+  };
 }
 
 /** Records the trackers' answer about a barrier. The next `observed` event acts on it. */

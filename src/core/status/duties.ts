@@ -84,15 +84,15 @@ function needOf(
   return own.some(({ working, needed }) => working.filter(stays).length < needed) ? "majority" : undefined;
 }
 
-function stoppedAt(host: string, { streams }: ControlStatus, layout: Layout): string[] {
+function stoppedAt(host: string, { streams }: ControlStatus, layout: Layout): ControlFacts["stopped"] {
   const isBehind = streams.some(({ behind }) => behind.map(layout.hostOfNats).includes(host));
   const isSilent = layout.natsServers.some((one) => one.host === host && one.version === "");
   const services = [...layout.coordinators, ...layout.trackers].filter((one) => one.host === host);
-  const roles = ["coordinator", "tracker"].filter((role) => {
+  const roles = (["coordinator", "tracker"] as const).filter((role) => {
     const own = services.filter((one) => one.role === role);
     return own.length > 0 && !own.some(({ state }) => state === "ready");
   });
-  return [...(isBehind || isSilent ? ["NATS server"] : []), ...roles];
+  return [...(isBehind || isSilent ? (["NATS server"] as const) : []), ...roles];
 }
 
 function shardFactsOf(name: string, host: string, { control, members }: DutyFacts, layout: Layout): ShardFacts {

@@ -1,6 +1,7 @@
 /** What can be wrong with a cluster: one entry of {@link checks} for each kind. Pure. */
 
 import { type Cause, troublesIn } from "../api/cause.ts";
+import { logCommand } from "../api/log-command.ts";
 import type { ShardCopies } from "../api/status.ts";
 import { brokenPaths } from "./broken-paths.ts";
 import { clientsUnserved, unservedCause } from "./clients.ts";
@@ -107,7 +108,7 @@ function noLeader({ nodes, control }: Facts, layout: Layout): Observation | unde
   const cause = control.leader === "" ? "No coordinator leads." : `The leader ${control.leader} does not answer.`;
   return {
     text: `${cause} ${effect}`,
-    next: "ask again in ten seconds; then read /readyz and the log of each coordinator",
+    next: `ask again in ten seconds; then read /readyz and the log of each coordinator:  ${logCommand("coordinator")}`,
   };
 }
 
@@ -249,7 +250,7 @@ function storeCopies({ control, nodes, isPartial }: Facts, layout: Layout): Obse
   if (control.streams.length === 0 && nodes !== undefined && !isPartial)
     return {
       text: "NATS has not said which copies the store has.",
-      next: "ask again; then read the logs of the NATS servers",
+      next: `ask again; then read the logs of the NATS servers:  ${logCommand("nats")}`,
     };
   const lacking = control.streams.filter(({ wanted, current }) => current.length < wanted);
   if (lacking.length === 0) return undefined;
@@ -259,10 +260,13 @@ function storeCopies({ control, nodes, isPartial }: Facts, layout: Layout): Obse
   const text = `A copy of ${which} is missing or behind${where}.`;
   const alone = lacking.flatMap(({ current }) => (current.length === 1 ? current.map(layout.hostOfNats) : []));
   if (behind.length > 0 || alone.length === 0)
-    return { text, next: "a NATS server that runs catches up by itself; if it does not, read its log" };
+    return {
+      text,
+      next: `a NATS server that runs catches up by itself; if it does not, read its log:  ${logCommand("nats")}`,
+    };
   return {
     text,
-    next: `the leader adds copies, or logs why it can't. If nothing changes for a minute, restart nats-server on ${listed(alone)}`,
+    next: `the leader adds copies, or  ${logCommand("coordinator")}  on its host shows why it can't. If nothing changes for a minute, restart nats-server on ${listed(alone)}`,
   };
 }
 
@@ -270,7 +274,7 @@ function natsUsersOutdated({ access }: Facts): Observation | undefined {
   if (access === undefined || access.natsOutdated.length === 0) return undefined;
   return {
     text: `NATS at ${listed(access.natsOutdated)} has not loaded the present members, so it may admit revoked ones and refuse new ones.`,
-    next: "on that host, start or upgrade the coordinator, and read nats-server's log",
+    next: `on that host, start or upgrade the coordinator, and read nats-server's log:  ${logCommand("nats")}`,
   };
 }
 

@@ -1,4 +1,6 @@
 /** Finds out whether keepalived could take an address over, here and at the peers. baton can't tell that of another mover. */
+
+import { logCommand } from "../../core/api/log-command.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { Fault } from "../../core/maintenance/facts.ts";
 import type { Clock } from "../../runtime/clock.ts";
@@ -27,7 +29,7 @@ export function findStoppedMover(settings: HandoverSettings): Fault | undefined 
   if (runsVrrp() || !usesKeepalived(settings)) return undefined;
   return {
     found: "keepalived does not run on this host, or has no VRRP instance",
-    next: "run  systemctl enable --now keepalived  and read its log",
+    next: `run  systemctl enable --now keepalived  and read its log:  ${logCommand("keepalived")}`,
   };
 }
 
@@ -44,7 +46,7 @@ export async function findMoverFault(
   return (
     found && {
       found: `keepalived's instance ${found.instance} is in the state FAULT on this host`,
-      next: "repair the check or the interface that keepalived's log names",
+      next: `repair the check or the interface that keepalived's log names:  ${logCommand("keepalived")}`,
     }
   );
 }

@@ -1,4 +1,6 @@
 /** Finds what the peers lack for a handover. Pure. */
+
+import { logCommand } from "../../core/api/log-command.ts";
 import { failedTriesText } from "../../core/serving/tries.ts";
 import type { Trouble } from "../peer-paths.ts";
 import { prioritiesPort, type Service } from "../planned/drain-request.ts";
@@ -42,7 +44,8 @@ export function objectionTo(
       alive.find((peer) => !peer.isPrepared) ?? staying.find((peer) => !peer.isOlder && peer.unanswered.length > 0);
     if (late !== undefined || !isPrepared) {
       const found = `baton's agent on ${isPrepared ? late?.peer : "this host"} has not prepared the drain`;
-      return { found, next: "start or restart that agent; if it runs, read its log", patienceMs: answerMs };
+      const next = `start or restart that agent; if it runs, read its log:  ${logCommand("agent")}`;
+      return { found, next, patienceMs: answerMs };
     }
     const lacking = staying.find((peer) => peer.missing.length > 0 && lacksTooMuch(peer));
     if (lacking !== undefined) {

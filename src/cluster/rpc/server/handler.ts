@@ -12,6 +12,7 @@ import type {
   ServiceError,
 } from "@grpc/grpc-js";
 import type { DetailedError } from "../../../core/api/error.ts";
+import { logCommand } from "../../../core/api/log-command.ts";
 import type { Result } from "../../../core/api/result.ts";
 import { roleOf, type Subject } from "../../authority/role.ts";
 import { causeOf, fromServiceError, isServiceError, toServiceError } from "../codec/errors.ts";
@@ -134,5 +135,8 @@ function translate(error: unknown, onBug: OnBug): ServiceError {
     return toServiceError({ ...received, message: causeOf(received) });
   }
   onBug(error);
-  return toServiceError({ code: "INTERNAL", message: "the server failed; its log contains the cause" });
+  return toServiceError({
+    code: "INTERNAL",
+    message: `the server failed; its log contains the cause:  ${logCommand()}`,
+  });
 }
