@@ -1,5 +1,6 @@
 /** Makes a manual page of each command from its help. */
 import type { Command } from "commander";
+import { optionGroupsOf } from "../../services/cli/option-groups.ts";
 import { buildProgram } from "../../services/cli/program.ts";
 import { createShell } from "../../services/cli/shell.ts";
 import { processTerminal } from "../../services/cli/terminal.ts";
@@ -33,6 +34,7 @@ function page(command: Command, version: string): string {
   const help = command.createHelp();
   const summary = command.summary() || command.description();
   const { examples, notes } = addedHelp(command);
+  const groups = optionGroupsOf(command);
   const sections: Record<string, readonly string[]> = {
     NAME: [`${escaped(nameOf(command))} \\- ${escaped(summary)}`],
     SYNOPSIS: [escaped(help.commandUsage(command))],
@@ -40,7 +42,10 @@ function page(command: Command, version: string): string {
     ARGUMENTS: help
       .visibleArguments(command)
       .map((each) => item(help.argumentTerm(each), help.argumentDescription(each))),
-    OPTIONS: help.visibleOptions(command).map((each) => item(help.optionTerm(each), help.optionDescription(each))),
+    OPTIONS: [...groups].flatMap(([heading, options]) => [
+      ...(groups.size > 1 ? [`.SS ${escaped(heading)}`] : []),
+      ...options.map((each) => item(help.optionTerm(each), help.optionDescription(each))),
+    ]),
     COMMANDS: childrenOf(command).map((child) => item(`${nameOf(child)}(1)`, help.subcommandDescription(child))),
     EXAMPLES: examples.map(([typed = "", what = ""]) => item(typed, what)),
     "SEE ALSO": [escaped(command.parent === null ? "/usr/lib/baton/README.md" : `${nameOf(command.parent)}(1)`)],

@@ -6,6 +6,7 @@ import type { ChannelKind, RemapPolicy, ReturnPath, UnknownPolicy } from "../../
 import { defaultUdpPolicy, parseUdpChoice } from "../../src/core/api/udp-policy.ts";
 import type { Port } from "../../src/core/flow/port.ts";
 import { durationArgument } from "./command.ts";
+import type { OptionGroups } from "./option-groups.ts";
 import { type DeadlineAction, onDeadlineOption, singlePortsOption } from "./shared-options.ts";
 
 export interface PolicyOptions {
@@ -35,6 +36,15 @@ export interface PolicyOptions {
 }
 
 const affinityGraceMs = 60_000;
+
+/** The headings of the options below, except for the deadline's, which are among each command's common ones. */
+export const policyGroups: OptionGroups = {
+  "Checks of the target": ["--check", "--on-failure", "--skip-checks", "--skip-segment-proof"],
+  "A gradual move": ["--share", "--ramp"],
+  "The end of old connections": ["--close-idle", "--cut-over", "--linger", "--no-follow", "--offline-source"],
+  "UDP and sessions": ["--udp", "--udp-idle", "--affinity", "--affinity-grace"],
+  "Forwarding between the hosts": ["--channel", "--return", "--unknown"],
+};
 
 export function addPolicyOptions(command: Command): Command {
   for (const option of gradualOptions()) command.addOption(option);

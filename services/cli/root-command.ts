@@ -21,7 +21,7 @@ export const helpGroups: Readonly<Record<string, Readonly<Record<string, string>
   "Addresses of a cluster": {
     addresses: "list, add, change and remove addresses",
     "remap, remaps": "move an address; watch and change the move",
-    "evacuate, evacuations": "move all addresses of an instance; watch that",
+    "evacuate, evacuations": "a drain's moves with more options; watch them",
     "rehearse, edges": "test a network; test a provider's driver",
   },
   "Members of a cluster": {

@@ -7,6 +7,7 @@ import { addressListArgument } from "../address-list.ts";
 import { action, addCommand, type Host } from "../command.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
+import { type OptionGroups, withOptionGroups } from "../option-groups.ts";
 import { checkOption, choice } from "../policy-options.ts";
 import { addressJson, addressTable } from "../render/inventory.ts";
 import { type CommonOptions, type Shell, usableEndpoints, withCoordinators } from "../shell.ts";
@@ -19,9 +20,14 @@ interface SetOptions extends CommonOptions {
   readonly check?: readonly string[] | false;
 }
 
+const optionGroups: OptionGroups = {
+  Failover: ["--standby", "--no-standby", "--check", "--no-check", "--on-failover"],
+  "Addresses that move together": ["--group", "--no-group"],
+};
+
 export function addSet(group: Command, host: Host): void {
   const { shell } = host;
-  addCommand(group, {
+  const command = addCommand(group, {
     usage: "set",
     summary: "put addresses into a group, or give them standbys to which they fail over",
     details:
@@ -50,6 +56,7 @@ export function addSet(group: Command, host: Host): void {
       ]),
     )
     .action(action(host, (addresses: readonly IpAddress[], options: SetOptions) => set(shell, addresses, options)));
+  withOptionGroups(command, optionGroups);
 }
 
 async function set(shell: Shell, addresses: readonly IpAddress[], options: SetOptions): Promise<ExitCode> {

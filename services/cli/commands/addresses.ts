@@ -10,6 +10,7 @@ import { action, addCommand, addGroup, addressArgument, type Host } from "../com
 import { printListing } from "../empty-listing.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
+import { type OptionGroups, withOptionGroups } from "../option-groups.ts";
 import { addressJson, addressTable, floatingJson, floatingTable } from "../render/inventory.ts";
 import { type CommonOptions, type Shell, withCoordinators } from "../shell.ts";
 import { addRemove } from "./addresses-rm.ts";
@@ -27,6 +28,11 @@ interface AddOptions extends CommonOptions {
   readonly edge?: string;
   readonly tunnel?: true;
 }
+
+const addGroups: OptionGroups = {
+  "Common options": ["--instance", "--edge"],
+  "Special networks": ["--private", "--tunnel"],
+};
 
 export function registerAddresses(program: Command, host: Host): void {
   const { shell } = host;
@@ -64,7 +70,7 @@ export function registerAddresses(program: Command, host: Host): void {
       ),
     );
 
-  addCommand(group, {
+  const adding = addCommand(group, {
     usage: "add",
     summary: "map new public addresses to an instance",
     details:
@@ -86,6 +92,7 @@ export function registerAddresses(program: Command, host: Host): void {
     )
     .option("--tunnel", "the network checks source addresses, as OpenStack does: use a tunnel for every remap")
     .action(action(host, (addresses: readonly IpAddress[], options: AddOptions) => add(shell, addresses, options)));
+  withOptionGroups(adding, addGroups);
 
   addSet(group, host);
   addTake(group, host);

@@ -5,9 +5,21 @@ import { action, addCommand, durationArgument, type Host } from "../command.ts";
 import type { HostOptions } from "../drain/options.ts";
 import { drainOptions } from "../floating/drain-options.ts";
 import { ignorePortsOption } from "../floating/port-options.ts";
+import { type OptionGroups, withOptionGroups } from "../option-groups.ts";
 import { checkOption } from "../policy-options.ts";
 import { failAtClosedPipe } from "../process-end.ts";
 import { ignoreOption } from "../shared-options.ts";
+
+const drainGroups: OptionGroups = {
+  "Common options": ["--dry-run", "--deadline", "--on-deadline", "--to", "--check"],
+  "The end of old connections": ["--close-idle", "--cut-over"],
+  "Overriding a refusal": ["--ignore-ports", "--ignore", "--ignore-checks", "--skip-checks", "--skip-segment-proof"],
+};
+
+const resumeGroups: OptionGroups = {
+  "Common options": ["--dry-run", "--deadline", "--check"],
+  "Overriding a refusal": ["--ignore-ports", "--ignore", "--skip-checks", "--skip-segment-proof"],
+};
 
 export function registerDrain(program: Command, host: Host): void {
   const drain = addCommand(program, {
@@ -31,6 +43,7 @@ export function registerDrain(program: Command, host: Host): void {
     .option("--to <instance...>", "in a cluster, the possible targets (default: all other instances)")
     .option("--ignore-checks", "in a pair, drain although a check of keepalived has lowered the peer's priority");
   addShared(drain, host, "drainHost");
+  withOptionGroups(drain, drainGroups);
 
   const resume = addCommand(program, {
     usage: "resume",
@@ -46,6 +59,7 @@ export function registerDrain(program: Command, host: Host): void {
     ],
   }).option("--deadline <duration>", "stop waiting for the servers after this time (default: 5m)", durationArgument);
   addShared(resume, host, "resumeHost");
+  withOptionGroups(resume, resumeGroups);
 }
 
 function addShared(command: Command, host: Host, run: "drainHost" | "resumeHost"): void {

@@ -12,7 +12,8 @@ import { previewMoves } from "../evacuation/preview.ts";
 import { awaitShards, hostedShards, shardsText } from "../evacuation/shards.ts";
 import { watchEvacuation } from "../evacuation/watch.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
-import { addPolicyOptions, choice, type PolicyOptions, policyOf } from "../policy-options.ts";
+import { type OptionGroups, withOptionGroups } from "../option-groups.ts";
+import { addPolicyOptions, choice, type PolicyOptions, policyGroups, policyOf } from "../policy-options.ts";
 import { planJson, planLines } from "../render/evacuation.ts";
 import { yesOption } from "../shared-options.ts";
 import type { CommonOptions, Shell } from "../shell.ts";
@@ -26,12 +27,17 @@ interface EvacuateOptions extends CommonOptions, PolicyOptions {
   readonly yes?: true;
 }
 
+const optionGroups: OptionGroups = {
+  "Common options": ["--to", "--dry-run", "--wait", "--deadline", "--on-deadline", "--undo", "--parallel", "--yes"],
+  ...policyGroups,
+};
+
 export function registerEvacuate(program: Command, host: Host): void {
   const command = addCommand(program, {
     usage: "evacuate",
     summary: catalogue.evacuate.summary,
     details:
-      "To take a host out of service, use `baton drain` instead.\n\n" +
+      "`baton drain` is the usual way to take a host out of service.\n\n" +
       "baton chooses a target for each address by these rules:\n\n" +
       "- It prefers instances that listen at the address's ports, and among those the one with the fewest addresses.\n" +
       "- Addresses that you have put into a group go to the same target.\n" +
@@ -68,15 +74,15 @@ export function registerEvacuate(program: Command, host: Host): void {
     )
     .option("--dry-run", "only show the plan")
     .addOption(choice("--wait <phase>", "phase to wait for (default: draining)", ["draining", "completed"]))
-    .addOption(yesOption())
-    .action(
-      action(host, async (instance: string, options: EvacuateOptions) => {
-        using deadline = new CommandDeadline(host.shell, options);
-        return await withEvacuations(deadline.shell, options, (coordinators) =>
-          run(host.shell, coordinators, instance, options, deadline),
-        );
-      }),
-    );
+    .addOption(yesOption());
+  withOptionGroups(command, optionGroups).action(
+    action(host, async (instance: string, options: EvacuateOptions) => {
+      using deadline = new CommandDeadline(host.shell, options);
+      return await withEvacuations(deadline.shell, options, (coordinators) =>
+        run(host.shell, coordinators, instance, options, deadline),
+      );
+    }),
+  );
 }
 
 async function run(

@@ -42,7 +42,8 @@ const commands: readonly OneCommand[] = [
   {
     usage: "stop",
     summary: "start no further remaps of an evacuation",
-    details: "Remaps that have started continue. `baton evacuate` moves the remaining addresses later.",
+    details:
+      "Remaps that have started continue. To move the remaining addresses later, repeat the command that began the evacuation, such as `baton drain`.",
     what: "leave the remaining addresses where they are",
     run: async (shell, coordinators, id, json) => show(shell, await coordinators.stopEvacuation(id), json),
   },

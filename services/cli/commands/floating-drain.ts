@@ -4,12 +4,23 @@ import { action, type CommandText, durationArgument, type Host } from "../comman
 import { type DrainOptions, drainOptions } from "../floating/drain-options.ts";
 import type { FloatingOptions } from "../floating/host-config.ts";
 import { ignorePortsOption } from "../floating/port-options.ts";
+import { type OptionGroups, withOptionGroups } from "../option-groups.ts";
 import { ignoreOption } from "../shared-options.ts";
+
+const drainGroups: OptionGroups = {
+  "Common options": ["--dry-run", "--deadline", "--on-deadline"],
+  "The end of old connections": ["--close-idle", "--cut-over"],
+  "Overriding a refusal": ["--ignore-ports", "--ignore", "--ignore-checks"],
+};
 
 export function registerHandover(command: (text: CommandText) => Command, host: Host): void {
   const drain = command({
     usage: "drain",
-    summary: "hand this host's floating addresses to a peer, and wait until their connections have ended",
+    summary: "the older form of `baton drain`",
+    details:
+      "`baton drain` is the usual way to take a host out of service.\n\n" +
+      "This command hands the host's floating addresses to a peer, and waits until their connections have ended. " +
+      "A reboot ends this drain, while a host stays drained after `baton drain` until you resume it.",
     exitCodes: "0 this host is free, 1 no peer holds an address or the deadline has passed, 3 the drain is refused",
     examples: [
       { command: "baton floating drain --dry-run", what: "which connections would break?" },
@@ -26,10 +37,14 @@ export function registerHandover(command: (text: CommandText) => Command, host: 
     .addOption(ignorePortsOption())
     .addOption(ignoreOption())
     .option("--ignore-checks", "drain although a check of keepalived has lowered a peer's priority");
+  withOptionGroups(drain, drainGroups);
 
   command({
     usage: "resume",
-    summary: "let this host hold its floating addresses again after a drain",
+    summary: "the older form of `baton resume`",
+    details:
+      "`baton resume` is the usual way to bring a host back after `baton drain`.\n\n" +
+      "This command lets the host hold its floating addresses again. By default it does not wait for the host's servers.",
     examples: [{ command: "baton floating resume", what: "they return if keepalived preempts" }],
   })
     .option(

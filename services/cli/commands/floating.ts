@@ -12,11 +12,19 @@ import type { InitOptions } from "../floating/init/init.ts";
 import { includeOption, type PortDefaults, portOptions } from "../floating/port-options.ts";
 import type { RemoveOptions } from "../floating/remove.ts";
 import type { WaitOptions } from "../floating/wait.ts";
+import { type OptionGroups, withOptionGroups } from "../option-groups.ts";
 import { choice } from "../policy-options.ts";
 import { yesOption } from "../shared-options.ts";
 import { limitArgument } from "../shutdown/limit.ts";
 import { withShutdownLimit } from "../shutdown/option.ts";
 import { registerHandover } from "./floating-drain.ts";
+
+/** The headings that `init` and `add` share. */
+const setUpGroups: OptionGroups = {
+  "Which connections are kept": ["--ports", "--except", "--keep", "--affinity"],
+  "Reading keepalived's configuration": ["--from", "--file", "--config-id"],
+  "Forwarding between the hosts": ["--channel", "--return", "--local"],
+};
 
 export function registerFloating(program: Command, host: Host): void {
   const { shell } = host;
@@ -26,7 +34,8 @@ export function registerFloating(program: Command, host: Host): void {
     examples: [
       { command: "baton floating init", what: "once on each host" },
       { command: "baton floating", what: "list the addresses, their holders and the peers' health" },
-      { command: "baton floating drain", what: "hand them to a peer, and wait for their connections" },
+      { command: "baton drain", what: "hand them to a peer, and wait for their connections" },
+      { command: "baton resume", what: "let this host hold them again" },
     ],
   });
   const command = (text: CommandText, isDefault = false): Command =>
@@ -81,7 +90,11 @@ function registerSetUp(command: (text: CommandText) => Command, host: Host): voi
     .argument("[address]", "only this address; required without keepalived", floatingArgument)
     .addOption(yesOption())
     .addOption(includeOption());
-  withAddOptions(init, { ports: "those of safe programs", keep: "planned" }).action(
+  withAddOptions(init, { ports: "those of safe programs", keep: "planned" });
+  withOptionGroups(init, {
+    "Common options": ["--peer", "--include", "--drain-at-shutdown", "--dry-run", "--yes"],
+    ...setUpGroups,
+  }).action(
     action(host, async (address: IpAddress | undefined, options: InitOptions) =>
       withShutdownLimit(shell, options, async () =>
         (await import("../floating/init/init.ts")).init(shell, address, options),
@@ -97,7 +110,8 @@ function registerSetUp(command: (text: CommandText) => Command, host: Host): voi
       { command: "baton floating add --from keepalived --peer lb1,lb2", what: "all of keepalived's addresses" },
     ],
   }).argument("[address]", "the address that moves; with --from, only this one", floatingArgument);
-  withAddOptions(add, { ports: "all", keep: "all" }).action(
+  withAddOptions(add, { ports: "all", keep: "all" });
+  withOptionGroups(add, { "Common options": ["--peer", "--drain-at-shutdown", "--dry-run"], ...setUpGroups }).action(
     action(host, async (address: IpAddress | undefined, options: AddOptions) =>
       withShutdownLimit(shell, options, async () => (await import("../floating/add.ts")).add(shell, address, options)),
     ),

@@ -17,6 +17,7 @@ import {
 } from "../flows/arguments.ts";
 import { listFlows } from "../flows/list.ts";
 import { contradiction, type FlowsOptions, groupings } from "../flows/selection.ts";
+import { type OptionGroups, withOptionGroups } from "../option-groups.ts";
 import { listOf } from "../repeated-options.ts";
 import { clientOption, portFlags, portRangesOption } from "../shared-options.ts";
 import { hasOnlyFloating, type Shell } from "../shell.ts";
@@ -25,9 +26,14 @@ const limitMax = 10_000_000;
 /** Default of --limit for a table. JSON output has no default limit. */
 const tableRowsDefault = 1_000;
 
+const optionGroups: OptionGroups = {
+  "Which connections": ["--client", "--port", "--owner", "--limit"],
+  "Events instead of open connections": ["--follow", "--since", "--until", "--end", "--by", "--durable"],
+};
+
 export function registerFlows(program: Command, host: Host): void {
   const { shell } = host;
-  addCommand(program, {
+  const command = addCommand(program, {
     usage: "flows",
     summary: catalogue.flows.summary,
     details:
@@ -69,16 +75,16 @@ export function registerFlows(program: Command, host: Host): void {
       "--limit <number>",
       `maximum number of connections, events or rows, 0 for all (default: ${tableRowsDefault} in a table, else all)`,
       integerArgument(limitMax),
-    )
-    .action(
-      action(
-        host,
-        (
-          address: readonly IpAddress[],
-          { client, ...options }: FlowsOptions & { readonly client?: FlowsOptions["peer"] },
-        ) => showFlows(shell, { ...options, ...(client && { peer: client }), ...(address.length > 0 && { address }) }),
-      ),
     );
+  withOptionGroups(command, optionGroups).action(
+    action(
+      host,
+      (
+        address: readonly IpAddress[],
+        { client, ...options }: FlowsOptions & { readonly client?: FlowsOptions["peer"] },
+      ) => showFlows(shell, { ...options, ...(client && { peer: client }), ...(address.length > 0 && { address }) }),
+    ),
+  );
 }
 
 async function showFlows(shell: Shell, options: FlowsOptions): Promise<ExitCode> {

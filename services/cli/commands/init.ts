@@ -9,6 +9,7 @@ import { isEc2Device, noSecondaryText } from "../config/secondaries.ts";
 import { withExamples } from "../examples.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
+import { type OptionGroups, withOptionGroups } from "../option-groups.ts";
 import { commaList } from "../repeated-options.ts";
 import {
   directoryText,
@@ -36,6 +37,12 @@ interface InitOptions {
   readonly gateways?: string;
 }
 
+const optionGroups: OptionGroups = {
+  "Common options": ["--agent", "--agents", "--hosting"],
+  "A cluster with gateways": ["--gateway", "--gateways"],
+  "The network between the hosts": ["--address", "--fabric"],
+};
+
 export function registerInit(program: Command, host: Host): void {
   const command = program
     .command("init")
@@ -54,6 +61,7 @@ export function registerInit(program: Command, host: Host): void {
     )
     .option("--directory <path>", directoryText)
     .option("--json", "print JSON");
+  withOptionGroups(command, optionGroups);
   withExamples(command, [
     { command: "baton init --agent --agents vm-b", what: "a cluster of two hosts, without gateways" },
     { command: "baton init --hosting --agents vm-a,vm-b,vm-c", what: "three instances that host the shards" },

@@ -17,7 +17,16 @@ import { CommandDeadline } from "../command-deadline.ts";
 import type { Example } from "../examples.ts";
 import { type ExitCode, exitCodeOf, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
-import { addPolicyOptions, choice, type PolicyOptions, policyOf, portOption, steerOption } from "../policy-options.ts";
+import { type OptionGroups, withOptionGroups } from "../option-groups.ts";
+import {
+  addPolicyOptions,
+  choice,
+  type PolicyOptions,
+  policyGroups,
+  policyOf,
+  portOption,
+  steerOption,
+} from "../policy-options.ts";
 import { movedText, previewDetails, previewJson } from "../render/remap.ts";
 import { yesOption } from "../shared-options.ts";
 import { type CommonOptions, type Shell, withCoordinators } from "../shell.ts";
@@ -55,6 +64,12 @@ const examples: readonly Example[] = [
   { command: "baton remap 203.0.113.10 --to vm-b --yes --json --wait draining", what: "use it in a script" },
 ];
 
+const optionGroups: OptionGroups = {
+  "Common options": ["--to", "--dry-run", "--wait", "--deadline", "--on-deadline", "--yes"],
+  ...policyGroups,
+  "Behind gateways": ["--port", "--steer"],
+};
+
 export function registerRemap(program: Command, host: Host): void {
   const command = addCommand(program, {
     usage: "remap",
@@ -86,22 +101,22 @@ export function registerRemap(program: Command, host: Host): void {
         "completed",
       ]),
     )
-    .addOption(yesOption())
-    .action(
-      action(host, async (addresses: readonly IpAddress[], options: RemapOptions) => {
-        using deadline = new CommandDeadline(host.shell, options);
-        return await withCoordinators(deadline.shell, options, (coordinators) => {
-          const requests = [...new Set(addresses)].map((address) => ({
-            address,
-            target: options.to,
-            policy: policyOf(options),
-          }));
-          return options.dryRun
-            ? preview(host.shell, coordinators, requests, options)
-            : start(host.shell, coordinators, requests, options, deadline);
-        });
-      }),
-    );
+    .addOption(yesOption());
+  withOptionGroups(command, optionGroups).action(
+    action(host, async (addresses: readonly IpAddress[], options: RemapOptions) => {
+      using deadline = new CommandDeadline(host.shell, options);
+      return await withCoordinators(deadline.shell, options, (coordinators) => {
+        const requests = [...new Set(addresses)].map((address) => ({
+          address,
+          target: options.to,
+          policy: policyOf(options),
+        }));
+        return options.dryRun
+          ? preview(host.shell, coordinators, requests, options)
+          : start(host.shell, coordinators, requests, options, deadline);
+      });
+    }),
+  );
 }
 
 async function preview(

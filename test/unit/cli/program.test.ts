@@ -1,9 +1,10 @@
 import { spawnSync } from "node:child_process";
-import type { Command } from "commander";
+import { Command } from "commander";
 import { describe, expect, it } from "vitest";
 import { completionScripts, shellNames } from "../../../services/cli/completion/scripts.ts";
 import { describeTree, lookUps } from "../../../services/cli/completion/tree.ts";
 import { judgeGreeting } from "../../../services/cli/doctor/cluster.ts";
+import { optionGroupsOf, withOptionGroups } from "../../../services/cli/option-groups.ts";
 import { buildProgram } from "../../../services/cli/program.ts";
 import { helpGroups } from "../../../services/cli/root-command.ts";
 import { createShell } from "../../../services/cli/shell.ts";
@@ -155,6 +156,42 @@ describe("the command tree", () => {
     const help = (name: string) => commands.filter(([path]) => path === name).map(([, command]) => helpOf(command))[0];
     expect(help("baton doctor")).toContain("Exit codes: 0 no check failed, 1 a check failed.");
     expect(help("baton gateways list")).not.toContain("Exit codes");
+  });
+});
+
+describe("the groups of options", () => {
+  const long = commands.filter(([, { options }]) => options.length >= 10);
+
+  it.each(long)("%s has headings, and leaves only general options for the last one", (_name, command) => {
+    const groups = [...optionGroupsOf(command)];
+    const [heading, others = []] = groups.at(-1) ?? [];
+    const general = ["--json", "--endpoint", "--directory", "--nats", "--help"];
+    expect(heading).toBe("Other options");
+    expect(others.map(({ long = "" }) => long).filter((name) => !general.includes(name))).toEqual([]);
+    expect(groups.filter(([, options]) => options.length > 8)).toEqual([]);
+  });
+
+  it("are printed in the order of their table, whatever the order of their declaration", () => {
+    const command = new Command("try").option("--a").option("--b").option("--c").option("--d");
+    const help = helpOf(withOptionGroups(command, { First: ["--d", "--b"], Second: ["--a"] }));
+    expect(help.match(/^[\w ]+:$|--\w+/gm)?.join(" ")).toBe("First: --d --b Second: --a Other options: --c --help");
+    expect(() => withOptionGroups(command, { First: ["--e"] })).toThrow("has no option --e");
+  });
+});
+
+describe("the help on taking a host out of service", () => {
+  const others = ["baton floating drain", "baton floating resume", "baton evacuate"];
+  const groups = program.commands.map((command): [string, Command] => [`baton ${command.name()}`, command]);
+
+  it.each(others)("of %s names the usual way", (name) => {
+    expect(new Map(commands).get(name)?.description()).toMatch(/`baton (?:drain|resume)` is the usual way/);
+  });
+
+  it("of every other command recommends none of these", () => {
+    const recommending = [...groups, ...commands].filter(([name, command]) =>
+      others.some((other) => other !== name && helpOf(command).replaceAll(/\s+/g, " ").includes(other)),
+    );
+    expect(recommending.map(([name]) => name)).toEqual([]);
   });
 });
 
