@@ -26,6 +26,19 @@ const isIn =
   ({ path }: Setting): boolean =>
     `${path}.`.startsWith(`${section}.`);
 
+/** The agents of a cluster and of a pair get these settings from one schema. */
+const ofDrains = [
+  "mover",
+  "checks",
+  "drainHook",
+  "announcementsPerSecond",
+  "udpIdleMs",
+  "peerTimeoutMs",
+  "hungMs",
+  "tryPorts",
+];
+const isOfDrains = (setting: Setting): boolean => ofDrains.some((name) => isIn(name)(setting));
+
 export function configurationBlocks(): Blocks {
   const services = {
     agent: settingsOf(agentConfigSchema).map(withSharedPath),
@@ -39,14 +52,18 @@ export function configurationBlocks(): Blocks {
     Object.entries(services)
       .flatMap(([name, settings]) => (settings.some(isIn(path)) ? name : []))
       .join(", ");
+  const floating = settingsOf(floatingConfigSchema);
   return {
     common: table(
       common.flatMap((path) => all.filter(isIn(path))),
       servicesWith,
     ),
-    agent: table(services.agent.filter((setting) => isOwn(setting) && !isIn("hosting")(setting))),
+    agent: table(
+      services.agent.filter((setting) => isOwn(setting) && !isIn("hosting")(setting) && !isOfDrains(setting)),
+    ),
     hosting: table(services.agent.filter(isIn("hosting"))),
-    "floating agent": table(settingsOf(floatingConfigSchema)),
+    "floating agent": table(floating.filter((setting) => !isOfDrains(setting))),
+    "both agents": table([...floating, ...services.agent].filter(isOfDrains)),
     "Kubernetes agent": table(settingsOf(kubernetesConfigSchema)),
     gateway: table(services.gateway.filter(isOwn)),
     tracker: table(services.tracker.filter(isOwn)),

@@ -25,8 +25,10 @@ it.each(Object.entries(helpGroups))("the page of commands has the help's group %
 });
 
 it("each command that asks for confirmation says what it does without a terminal", () => {
-  const blocks = pageAt("docs/reference/commands.md").text.match(/^### `.*?<!-- end -->/gms) ?? [];
-  const asking = blocks.filter((block) => block.includes("`-y, --yes`"));
+  const { text } = pageAt("docs/reference/commands.md");
+  const blockOf = (name: string): string =>
+    text.split(`<!-- generated: ${name} -->`)[1]?.split("<!-- end -->")[0] ?? "";
+  const asking = (blockOf("commands that ask").match(/baton [\w -]+/g) ?? []).map(blockOf);
   expect(asking).not.toEqual([]);
   expect(asking.filter((block) => !block.includes("Without a terminal"))).toEqual([]);
 });
