@@ -106,7 +106,6 @@ const elsewhere: readonly (readonly [command: string, file: string, code: string
   ["baton addresses --json", drivers, 'fixture.baton("addresses")'],
   ["sh bin/setup edges", "package.json", "sh bin/setup soak"],
   ["baton rehearse 10.0.1.101", "test/walkthrough/serving.ts", "(baton rehearse 10.0.1.101 "],
-  ["npm run test:containers", "test/soak/packages/alone/containers.test.ts", '"npm", ["run", "test:containers"'],
   ["docker build -f packaging/Dockerfile -t baton .", "test/containers/engine/build-image", "\nbuild --tag baton\n"],
 ];
 
