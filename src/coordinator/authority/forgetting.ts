@@ -3,6 +3,8 @@
  * `baton nodes remove` takes for a dead host. Each can be repeated, so a later leader completes an interrupted removal.
  *
  * Each leader counts from zero, by its monotonic clock. So neither a time without a leader nor a step of a clock counts.
+ *
+ * A new leader does not know which floating addresses a dead host has held. So it forgets such a host in spite of them.
  */
 import { accept, type Result } from "../../core/api/result.ts";
 import { type Use, usesOf, useText } from "../../core/api/use.ts";

@@ -1,6 +1,8 @@
 /**
  * Tells the nats-server of this host who may connect: writes a part of its configuration, and makes it read that with
  * SIGHUP. Connections of clients that are still allowed stay open.
+ *
+ * nats-server 2.9.10 can drop requests during the reload. baton's services repeat theirs within six seconds.
  */
 import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";

@@ -49,7 +49,7 @@ export function isBefore(one: Omit<WritePosition, "lease">, other: Omit<WritePos
   return one.term === other.term ? one.writes < other.writes : one.term < other.term;
 }
 
-/** Number of leases whose positions are stored. */
+/** Number of leases whose positions are stored. A node that has missed more elections is held back. */
 const positionsKept = 1_000;
 
 /** The highest position of each of the newest leases. */

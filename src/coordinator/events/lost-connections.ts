@@ -46,7 +46,7 @@ interface Absence {
 }
 
 const lookMs = 1_000;
-/** An agent that restarts, or that looks for a new leader, is back sooner. */
+/** An agent that restarts, or that looks for a new leader, is back sooner. The gaps begin at the agent's last event. */
 const firstGapMs = 20_000;
 
 export class LostConnections {

@@ -1,6 +1,9 @@
 /**
  * Decides whether a host's own link to a LAN works, and how long another host must be silent to count as dead. A virtual
  * machine keeps its carrier when it is cut off. So if its router answers, the host must also hear some machine.
+ *
+ * In simulations, a standby replaced a dead holder within 10 s at a loss of 10 % in each direction, and within 25 s at 30 %. At
+ * 70 % it may never take over.
  */
 import type { LinkHealth, Patience } from "./claim.ts";
 import { RouterAnswers } from "./router-answers.ts";

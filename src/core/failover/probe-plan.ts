@@ -4,6 +4,14 @@
  * A holder sends one of its claims in each round, as a *heartbeat*. A standby groups its addresses by the host that has
  * answered for them. It asks nothing while it hears that host's heartbeats. Otherwise it asks for one address of the group
  * in each round, and the result counts for the whole group. An address without a known host needs questions of its own.
+ *
+ * The default budget causes these delays:
+ * - A host takes about five addresses in two seconds, because it asks three times whether each is free.
+ * - A standby whose agent starts learns the holders of at least four addresses a second. If the holder is dead already, the
+ *   standby takes about three addresses in two seconds.
+ * - A standby checks one address of a living holder a second, and begins with the one that it has not heard for the longest time.
+ *   So it notices late that the holder has lost a single address.
+ * - If more than two holders die or send no heartbeats while no coordinator leads, a standby asks two of them at a time.
  */
 import type { IpAddress } from "../flow/address.ts";
 import type { Claim, Question, Sighting } from "./claim.ts";

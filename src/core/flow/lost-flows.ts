@@ -15,6 +15,7 @@ const keptMs = { entry: 135 * minuteMs, ipvs: 15 * minuteMs, closing: minuteMs }
 /** A busy connection has a new entry by then, and causes no gap. */
 const firstGapMs = 2_000;
 const nextGapMs = minuteMs;
+/** How long a drain waits for a lost flow if it has no other connections. */
 const drainedMs = 10_000;
 
 interface Lost {

@@ -10,7 +10,10 @@ export type SampledSocket = Pick<
 
 /** A connection is busy for this long after its last data. */
 const busyMs = 10_000;
-/** A client has vanished if it has answered none of this many retransmissions or keep-alive packets in a row. */
+/**
+ * A client has vanished if it has answered none of this many retransmissions or keep-alive packets in a row. A client of a
+ * container gets no keep-alive packets, so it counts as vanished only while it owes an acknowledgement.
+ */
 const unansweredMin = 3;
 /** The pause between the keep-alive packets of a client that has answered one, or has vanished. */
 const askAgainMs = 60_000;

@@ -1,6 +1,9 @@
 /**
  * Finds a neighbour's own IPv6 address from its link-local one, which is all that an advertisement shows. The neighbour's multicast
  * groups have the last 24 bits of each of its addresses. A guess counts if it resolves to the neighbour's link-layer address.
+ *
+ * The search succeeds if the two hosts' addresses differ only in the last 24 bits, if the neighbour's address ends like its
+ * link-local one, or if that address is in the neighbour table. It fails with keepalived's `use_vmac`.
  */
 import {
   familyOf,

@@ -1,4 +1,8 @@
-/** Finds the UDP flows of one address whose socket is gone, or whose server reads nothing. */
+/**
+ * Finds the UDP flows of one address whose socket is gone, or whose server reads nothing.
+ *
+ * If the server has closed a socket, its flows end. baton does not report them as given up.
+ */
 
 import { familyOf, type IpAddress } from "../../core/flow/address.ts";
 import type { HungServers } from "../../core/flow/hung-servers.ts";

@@ -2,6 +2,7 @@
 import type { NatsConnection, StreamInfo } from "nats";
 import { type Cursor, endOf } from "./position.ts";
 
+/** If NATS does not answer within this time, the subscription begins at the time of the call, by this host's clock. */
 const timeoutMs = 5_000;
 
 /**

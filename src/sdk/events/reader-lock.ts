@@ -13,6 +13,7 @@ import { consumerOf, type Durable, findConsumer, removeConsumer, silentSubject }
 import { Patience, type Waiting } from "./patience.ts";
 import { abandonedMs } from "./subject-reads.ts";
 
+/** A reader that has lost the lock notices it at its next renewal. Until then, two processes may get the same events. */
 const renewalMs = 3_000;
 const pollMs = 500;
 /** A waiting process removes a lock that has not changed for so long. */

@@ -32,6 +32,7 @@ export interface SharedReading<T> extends Reading {
 /** NATS gives a message to another replica if its holder is silent for so long. */
 const ackWaitMs = 10_000;
 const unacknowledgedMax = 10_000;
+/** A replica fetches at least one message at a time, and at most this many. */
 const fetchMessagesMax = 64;
 /** A replica fetches as many messages as it handles in this time, and leaves the others to other replicas. */
 const fetchedWorkMs = 100;

@@ -3,6 +3,7 @@ import { createInterface } from "node:readline";
 import { stripVTControlCharacters } from "node:util";
 import type { Clock } from "../../runtime/clock.ts";
 
+/** The interval at which the last line of a long step is printed. */
 const reminderMs = 15_000;
 /** A pull prints nothing until it ends. */
 const silenceMaxMs = 600_000;

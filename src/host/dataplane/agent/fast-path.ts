@@ -34,7 +34,11 @@ export const exceptionsMax = 64;
 
 /** How this host's main routing table leads to the outside. */
 export interface EgressRoute {
-  /** Device and next hops of the default route. */
+  /**
+   * Device and next hops of the default route. A next hop whose link-layer address the kernel has not learnt is left out, unless
+   * that applies to all of them. The agent uses it within two seconds after the kernel has learnt it. A changed default route
+   * applies within about 25 ms.
+   */
   readonly device: string;
   readonly gateways: readonly IpAddress[];
   /** Destinations with routes of their own. */

@@ -39,6 +39,7 @@ const askedByHolder = `${hops.offered}-${hops.askedByHolder}`;
 const routedBack = [hops.delivered, hops.probe, hops.declined, hops.returned, hops.askedByOther, hops.offered]
   .map((code) => code - 1)
   .join(", ");
+/** A client's packet can have the time to live of one of the codes (PROTOCOL.md). Such packets are dropped above this rate. */
 export const doubtfulPacketsPerSecond = 5_000;
 
 /** The chains `from_peers` and `search`, and those of each peer. */

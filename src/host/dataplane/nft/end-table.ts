@@ -1,6 +1,9 @@
 /**
  * A table that counts, for each address, who sends the first FIN or reset of some TCP connections. It changes no packet, and needs
  * no connection tracking. A connection leaves the set `open` with that packet, so it counts once.
+ *
+ * The table is `baton_ends` in a cluster, and `baton_pair_ends` in a pair. It watches the connections of the agent's first
+ * listing after the move. So a connection that ends before that listing is in no report.
  */
 import { type EndKind, endKinds } from "../../../core/api/remap.ts";
 import { type AddressFamily, addressFamilies } from "../../../core/flow/address.ts";

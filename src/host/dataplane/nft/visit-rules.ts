@@ -1,6 +1,9 @@
 /**
  * Notes the visits to addresses that move (src/core/clients/visits.ts), in the table of a cluster's agent and in that of floating
  * addresses. The rules change no packet, and need no connection tracking.
+ *
+ * The rules exist only around a move. They add two look-ups to each incoming TCP packet, and up to three updates of a set to each
+ * SYN and datagram.
  */
 import { type VisitEvent, visitEvents } from "../../../core/clients/visits.ts";
 import type { IpAddress } from "../../../core/flow/address.ts";

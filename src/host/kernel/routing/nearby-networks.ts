@@ -3,7 +3,10 @@ import { addressFamilies, isLinkScoped, type Prefix } from "../../../core/flow/a
 import type { NetlinkSocket } from "../netlink/netlink.ts";
 import { type MainRoute, mainRoutes } from "./egress-route.ts";
 
-/** For each family. A cluster of pods has one route for each machine, and one for each pod of this machine. */
+/**
+ * For each family. A cluster of pods has one route for each machine, and one for each pod of this machine. With more routes, a
+ * source's packets take their usual route even to a backend behind the default router.
+ */
 const routesMax = 2_048;
 
 export interface NearbyRoute {
