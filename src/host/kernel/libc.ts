@@ -28,6 +28,7 @@ const cMemoryFile = libc.func("int memfd_create(const char *name, unsigned int f
 const cControlBytes = libc.func("int ioctl(int fd, unsigned long request, void *bytes)");
 const cControlNumber = libc.func("int ioctl(int fd, unsigned long request, size_t number)");
 const cClose = libc.func("int close(int fd)");
+const cMaskSignals = libc.func("int pthread_sigmask(int how, const void *signals, void *before)");
 
 export const addressFamily = { unix: 1, inet: 2, inet6: 10, netlink: 16, packet: 17 } as const;
 export const socketType = { stream: 1, datagram: 2, raw: 3 } as const;
@@ -189,6 +190,21 @@ export function openMemoryFile(name: string): number {
   const file = cMemoryFile(name, 1);
   if (file < 0) throw new KernelError("create a file in memory", errnoName(koffi.errno()));
   return file;
+}
+
+/** sigset_t */
+const allSignals = new Uint8Array(128).fill(0xff);
+const maskChange = { block: 0, set: 2 } as const;
+
+/** Delays this thread's signals while it runs a synchronous call that would fail with EINTR. */
+export function withoutSignals<T>(call: () => T): T {
+  const before = Buffer.allocUnsafe(allSignals.length);
+  cMaskSignals(maskChange.block, allSignals, before);
+  try {
+    return call();
+  } finally {
+    cMaskSignals(maskChange.set, before, null);
+  }
 }
 
 function int32Bytes(value: number): Uint8Array {

@@ -45,6 +45,11 @@ describe("nftables through libnftables", () => {
     expect(observed.zeroByte).toMatchObject({ ok: false, message: expect.stringContaining("zero byte") });
   });
 
+  it("runs each transaction once while signals arrive", async () => {
+    using other = new Namespace("nftsig");
+    expect(await other.script("signals.script.ts")).toEqual({ transactions: 500, accepted: 500, rules: 500 });
+  });
+
   it("lists as JSON, on request without the elements", () => {
     expect(observed.terseElements).toBe(0);
   });

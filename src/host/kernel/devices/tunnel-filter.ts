@@ -8,8 +8,8 @@ import {
 } from "../../dataplane/nft/tunnel-filter.ts";
 import { NetlinkSocket, netlinkFamily } from "../netlink/netlink.ts";
 import { nftMessage } from "../nftables/nft-message.ts";
-import { chainField, dumpTable } from "../nftables/nft-objects.ts";
-import { Nftables } from "../nftables/nftables.ts";
+import { chainField, dumpTable, hasTable } from "../nftables/nft-objects.ts";
+import { withNftables } from "../nftables/nftables.ts";
 import { TableWatch } from "../nftables/table-watch.ts";
 import { findDevice } from "./device.ts";
 import { requirePeerMark } from "./peer-mark.ts";
@@ -30,10 +30,7 @@ export function keepTunnelFilter(
   tunnels: readonly FilteredTunnel[],
 ): boolean {
   const commands = tableChanges(netfilter, tunnelFilterTable(user), tunnels);
-  if (commands !== undefined) {
-    using nftables = new Nftables();
-    TableWatch.own(() => nftables.apply(commands));
-  }
+  if (commands !== undefined) withNftables((nftables) => TableWatch.own(() => nftables.apply(commands)));
   // A device of version 0.4.0 has no tc filter. It gets one after the table, and so loses no packet.
   for (const { device, outer } of tunnels) {
     const found = outer?.kind === "vxlan" ? findDevice(routes, device) : undefined;
@@ -49,8 +46,8 @@ export function removeTunnelFilter(routes: NetlinkSocket, user: TunnelUser): voi
 }
 
 function tableChanges(netfilter: NetlinkSocket, table: string, tunnels: readonly FilteredTunnel[]): string | undefined {
+  if (tunnels.length === 0) return hasTable(netfilter, table) ? removeTable(table) : undefined;
   const present = dumpTable(netfilter, nftMessage.getChain, table).flatMap((each) => each.text(chainField.name) ?? []);
-  if (tunnels.length === 0) return present.length === 0 ? undefined : removeTable(table);
   const chains = tunnelFilterChains(tunnels);
   const isComplete =
     chains.every(({ name }) => present.includes(name)) &&

@@ -3,7 +3,7 @@
  * whatever the routing rules say.
  */
 import type { IpAddress } from "../../../core/flow/address.ts";
-import { Nftables } from "./nftables.ts";
+import { withNftables } from "./nftables.ts";
 import { TableWatch } from "./table-watch.ts";
 
 /** The addresses expire, so the table does nothing without the agent, for example in a saved ruleset. */
@@ -25,8 +25,6 @@ export function dropArpProbes(device: string, addresses: readonly IpAddress[]): 
       arp operation request arp saddr ip 0.0.0.0 arp daddr ip @not_held drop
     }
   }`;
-  using nftables = new Nftables();
-  TableWatch.own(() =>
-    nftables.run([`add ${table}`, `delete ${table}`, ...(addresses.length > 0 ? [definition] : [])].join("\n")),
-  );
+  const commands = [`add ${table}`, `delete ${table}`, ...(addresses.length > 0 ? [definition] : [])].join("\n");
+  withNftables((nftables) => TableWatch.own(() => nftables.run(commands)));
 }

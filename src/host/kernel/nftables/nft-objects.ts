@@ -6,7 +6,7 @@
  * if the kernel refuses the request.
  */
 import type { TableObjects } from "../../dataplane/nft/table-update.ts";
-import { type Attributes, decodeAttributes, viewOf } from "../netlink/attributes.ts";
+import { type Attributes, concatBytes, decodeAttributes, textAttribute, viewOf } from "../netlink/attributes.ts";
 import type { NetlinkSocket } from "../netlink/netlink.ts";
 import { aboutTable, nameOfTable, nftHeaderBytes, nftMessage, tableField } from "./nft-message.ts";
 
@@ -21,6 +21,28 @@ const anonymousSet = 1;
 export interface Counter {
   readonly packets: bigint;
   readonly bytes: bigint;
+}
+
+export function hasTable(netlink: NetlinkSocket, table: string): boolean {
+  return findObject(netlink, nftMessage.getTable, aboutTable(table), "list the kernel's tables") !== undefined;
+}
+
+/** A listing would read the chains of all tables, because the kernel can't filter them. */
+export function findChain(netlink: NetlinkSocket, table: string, name: string): Attributes | undefined {
+  const request = concatBytes([aboutTable(table), textAttribute(chainField.name, name)]);
+  return findObject(netlink, nftMessage.getChain, request, `find the chain ${name}`);
+}
+
+function findObject(
+  netlink: NetlinkSocket,
+  type: number,
+  request: Uint8Array,
+  operation: string,
+): Attributes | undefined {
+  const outcome = netlink.tryRequest(type, 0, request, operation);
+  if (!outcome.ok && outcome.error.errno !== "ENOENT") throw outcome.error;
+  const [answer] = outcome.ok ? outcome.messages : [];
+  return answer && decodeAttributes(answer.payload.subarray(nftHeaderBytes));
 }
 
 /** The attributes of each object that a message of this type lists. */

@@ -9,10 +9,10 @@
 import { closeSync, writeFileSync } from "node:fs";
 import koffi, { type LibraryHandle } from "koffi";
 import { KernelError } from "../kernel-error.ts";
-import { openMemoryFile } from "../libc.ts";
+import { openMemoryFile, withoutSignals } from "../libc.ts";
 import { NetlinkSocket, netlinkFamily } from "../netlink/netlink.ts";
 import { isInUserNamespace, rewritingRefusal } from "../user-namespace.ts";
-import { aboutTable, nftMessage } from "./nft-message.ts";
+import { hasTable } from "./nft-objects.ts";
 
 export type NftablesOutcome =
   | { readonly ok: true; readonly output: string }
@@ -33,6 +33,7 @@ const libraryName = "libnftables.so.1";
 const outputFlag = { stateless: 1 << 2, json: 1 << 4, terse: 1 << 11 } as const;
 /** Maximum length of an error message. The library quotes the command, which may have thousands of elements. */
 const maxMessageCharacters = 2_000;
+const closingDelayMs = 1_000;
 
 interface Library {
   readonly newContext: (flags: number) => bigint | null;
@@ -101,9 +102,12 @@ export class Nftables implements Disposable {
    * @param table family and name: "inet baton"
    */
   hasTable(table: string): boolean {
-    const outcome = this.#netlink.tryRequest(nftMessage.getTable, 0, aboutTable(table), "list the kernel's tables");
-    if (outcome.ok || outcome.error.errno === "ENOENT") return outcome.ok;
-    throw new Error(`can't list the kernel's tables: ${refusal(outcome.error.message)}`, { cause: outcome.error });
+    try {
+      return hasTable(this.#netlink, table);
+    } catch (error) {
+      if (!(error instanceof KernelError)) throw error;
+      throw new Error(`can't list the kernel's tables: ${refusal(error.message)}`, { cause: error });
+    }
   }
 
   [Symbol.dispose](): void {
@@ -141,11 +145,22 @@ export class Nftables implements Disposable {
     if (context === undefined) throw new Error("nftables was used after it was disposed of");
     Nftables.runs++;
     this.#library.setOutputFlags(context, flags);
-    const result = run(context);
+    // After a signal, such as that of an ended child, the library would report a committed transaction as refused.
+    const result = withoutSignals(() => run(context));
     const output = this.#library.output(context) ?? "";
     const errors = this.#library.errors(context) ?? "";
     return result === 0 ? { ok: true, output } : { ok: false, message: refusal(errors) };
   }
+}
+
+/**
+ * For a caller without a context. The kernel lets the closing of a socket wait until it has freed what the last transaction has
+ * deleted. That takes about 10 ms, which a switch should not wait for.
+ */
+export function withNftables<T>(use: (nftables: Nftables) => T): T {
+  const nftables = new Nftables();
+  setTimeout(() => nftables[Symbol.dispose](), closingDelayMs).unref();
+  return use(nftables);
 }
 
 function refusal(errors: string): string {
