@@ -81,6 +81,8 @@ export class DatagramFlows implements Disposable {
   readonly #slices = { sliceMs, itemsPerLook: 64, signal: this.#closed.signal };
   /** By private address. */
   readonly #drains = new Map<IpAddress, Drain>();
+  /** The state with which the drains were last compared. */
+  #state: AgentState | undefined;
 
   constructor(
     kernel: DatagramKernel,
@@ -158,9 +160,7 @@ export class DatagramFlows implements Disposable {
   }
 
   #drainOf(address: AgentAddress, link: LinkId, state: AgentState): Drain {
-    for (const [own, drain] of this.#drains)
-      if (!state.addresses.some((now) => now.private === own && now.generation === drain.address.generation))
-        this.#drains.delete(own);
+    if (state !== this.#state) this.#forgetEnded(state);
     const known = this.#drains.get(address.private);
     if (known?.link === link) return known;
     const drain = {
@@ -173,6 +173,13 @@ export class DatagramFlows implements Disposable {
     };
     this.#drains.set(address.private, drain);
     return drain;
+  }
+
+  #forgetEnded(state: AgentState): void {
+    this.#state = state;
+    const present = new Set(state.addresses.map((address) => `${address.private} ${address.generation}`));
+    for (const [own, { address }] of this.#drains)
+      if (!present.has(`${own} ${address.generation}`)) this.#drains.delete(own);
   }
 
   async #list(address: AgentAddress, state: AgentState): Promise<Map<string, KnownFlow>> {

@@ -24,7 +24,13 @@ import { isInstalled, isLoaded } from "../../host/kernel/kernel-module.ts";
 import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
 import { hasNeighbour, replaceNeighbour } from "../../host/kernel/routing/neighbour.ts";
 import { isOwn } from "../../host/kernel/routing/ownership.ts";
-import { missingRoutes, type Route, reconcileRoutes, replaceRoute } from "../../host/kernel/routing/route.ts";
+import {
+  deviceNames,
+  missingRoutes,
+  type Route,
+  reconcileRoutes,
+  replaceRoute,
+} from "../../host/kernel/routing/route.ts";
 import {
   addRule,
   listAllRules,
@@ -103,9 +109,10 @@ export function missingRouting({ routes: socket, wireguard }: RoutingSockets, ro
 
 /** Lists each table once, because one table has a route for every address on the host. */
 function lostRoutes(socket: NetlinkSocket, routes: readonly Route[]): readonly Route[] {
+  const names = deviceNames(socket);
   return [...Map.groupBy(routes, ({ family }) => family)].flatMap(([family, ofFamily]) =>
     [...Map.groupBy(ofFamily, ({ table }) => table)].flatMap(([table, wanted]) =>
-      missingRoutes(socket, table, wanted, family),
+      missingRoutes(socket, table, wanted, family, names),
     ),
   );
 }
@@ -120,13 +127,14 @@ export function removeRouting(
 ): void {
   if (listAllRules(socket).some(({ table }) => table === localTable) || wanted.hosted.length > 0)
     removeHosted(socket, wanted.hosted);
+  const devices = deviceNames(socket);
   for (const family of addressFamilies) {
     const own = listRules(socket, family).filter(
       (rule) => isOwn(rule) && isAgentTable(rule.table) && rule.table !== checkTable,
     );
     for (const table of new Set(own.map((rule) => rule.table))) {
       const routes = wanted.routes.filter((route) => route.table === table && route.family === family);
-      reconcileRoutes(socket, table, routes, family);
+      reconcileRoutes(socket, table, routes, family, devices);
     }
     const rules = wanted.rules.filter((rule) => rule.family === family);
     reconcileRules(socket, rules, family, (table) => !isFloatingTable(table) && table !== checkTable);

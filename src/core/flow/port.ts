@@ -25,8 +25,8 @@ export function parsePort(text: string): Port | undefined {
 }
 
 export function partsOfPort(port: Port): { readonly protocol: Protocol; readonly number: number } {
-  const [protocol, number] = port.split("/");
-  return { protocol: protocol as Protocol, number: Number(number) };
+  const slash = port.indexOf("/");
+  return { protocol: port.slice(0, slash) as Protocol, number: Number(port.slice(slash + 1)) };
 }
 
 /** By protocol and number, each port once. */

@@ -39,9 +39,16 @@ function toIpv4Range({ address, length }: Prefix): WordRange {
   return rangeOf(ipv4ToNumber(address), length);
 }
 
-function toIpv6Ranges({ address, length }: Prefix): WordRange[] {
-  writeIpAddressWords(address, words);
-  return Array.from(words, (word, at) => rangeOf(word, Math.min(32, length - 32 * at)));
+/** Each address of a host has sets of its own, with mostly the same prefixes. */
+const ipv6Ranges = new WeakMap<Prefix, readonly WordRange[]>();
+
+function toIpv6Ranges(prefix: Prefix): readonly WordRange[] {
+  const known = ipv6Ranges.get(prefix);
+  if (known !== undefined) return known;
+  writeIpAddressWords(prefix.address, words);
+  const ranges = Array.from(words, (word, at) => rangeOf(word, Math.min(32, prefix.length - 32 * at)));
+  ipv6Ranges.set(prefix, ranges);
+  return ranges;
 }
 
 function rangeOf(word: number, bits: number): WordRange {

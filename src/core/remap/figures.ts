@@ -177,7 +177,8 @@ export function ownerReportOf(state: RemapState, view: Context["view"]): LinkRep
 }
 
 function linkReportAt(node: string, state: RemapState, view: Context["view"]): LinkReport | undefined {
-  return view.world.agents.get(node)?.status.links.find(({ id }) => id === followingLink(state, view));
+  const link = followingLink(state, view);
+  return view.world.agents.get(node)?.status.links.find(({ id }) => id === link);
 }
 
 /** Link that carries the source's flows; undefined if they are not followed. */

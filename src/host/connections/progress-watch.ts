@@ -91,7 +91,8 @@ export class ProgressWatch implements Disposable {
     const startMs = clock.monotonicMs();
     try {
       using _ = this.#parts.share?.(addresses.map((address) => address.private));
-      for (const address of addresses) await this.#sample(address);
+      const timeouts = this.#parts.entryTimeouts();
+      for (const address of addresses) await this.#sample(address, timeouts);
     } catch (error) {
       if (!this.#closed.signal.aborted) log.error({ error }, "could not sample the progress of connections");
     }
@@ -101,12 +102,12 @@ export class ProgressWatch implements Disposable {
     this.#reportDueMs = 0;
   }
 
-  async #sample(address: ServedAddress): Promise<void> {
+  async #sample(address: ServedAddress, timeouts: EntryTimeouts): Promise<void> {
     const parts = this.#parts;
     const watch = this.#watchOf(address);
     const from = [address.private, flowScopeOf(address), this.#closed.signal] as const;
     const sockets = await parts.sockets(...from);
     const entries = parts.translates(address.address) ? await parts.entries(...from) : [];
-    watch.counts = watch.meter.note(sockets, entries, parts.entryTimeouts(), parts.clock.monotonicMs());
+    watch.counts = watch.meter.note(sockets, entries, timeouts, parts.clock.monotonicMs());
   }
 }

@@ -94,14 +94,12 @@ export class Prover {
     const packet = parseTcpPacket(bytes);
     const proof = packet === undefined ? undefined : decodeProof(packet.payload);
     if (packet === undefined || proof === undefined) return false;
-    const held = [...this.#proving.values()];
-    const report = judgeReply(proof, packet, {
-      gateway: this.#parts.sender,
-      requests: held.map((proving) => proving.request),
-      nonces: new Map(held.map((proving) => [proving.request.id, proving.nonce])),
-    });
-    const reports = this.#proving.get(proof.id)?.reports;
-    if (report === undefined || reports === undefined || reports.has(report.sender)) return false;
+    const proving = this.#proving.get(proof.id);
+    if (proving === undefined) return false;
+    const { request, nonce, reports } = proving;
+    const expected = { gateway: this.#parts.sender, requests: [request], nonces: new Map([[request.id, nonce]]) };
+    const report = judgeReply(proof, packet, expected);
+    if (report === undefined || reports.has(report.sender)) return false;
     if (reports.size >= sendersMax && report.sender !== this.#parts.sender) return false;
     reports.set(report.sender, report);
     return true;

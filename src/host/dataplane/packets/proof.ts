@@ -69,7 +69,8 @@ export function checkProofRequest(request: ProofRequest): string | undefined {
 export function encodeProof(proof: Proof, family: AddressFamily): Uint8Array {
   if (!isName(proof.id, proofIdMax) || !isName(proof.sender, proofSenderMax))
     throw new RangeError(`a path test can't contain the id and sender ${JSON.stringify([proof.id, proof.sender])}`);
-  const payload = Uint8Array.from({ length: proof.mtu - tcpPacketHeaderBytes(family) }, (_, index) => index & 0xff);
+  const payload = new Uint8Array(Math.max(0, proof.mtu - tcpPacketHeaderBytes(family)));
+  for (let at = 0; at < payload.length; at++) payload[at] = at;
   const names = new TextEncoder().encode(proof.id + proof.sender);
   if (fixedBytes + names.length > payload.length)
     throw new RangeError(`a path test does not fit into ${proof.mtu} bytes`);

@@ -47,7 +47,7 @@ export interface TunnelType {
 }
 
 /** Attributes of devices whose kind has none. */
-const noData = new Attributes(new Map());
+const noData = new Attributes(new Uint8Array(0), []);
 
 /**
  * Creates the tunnel or updates an existing one, and brings it up. Only a tunnel with other attributes of its kind is

@@ -82,31 +82,39 @@ export function walkAttributes(
  * padding may follow.
  */
 export function decodeAttributes(bytes: Uint8Array): Attributes | undefined {
-  const values = new Map<number, Uint8Array>();
+  const bounds: number[] = [];
   const whole = walkAttributes(bytes, 0, bytes.length, (type, start, end) => {
-    values.set(type, bytes.subarray(start, end));
+    bounds.push(type, start, end);
   });
-  return whole ? new Attributes(values) : undefined;
+  return whole ? new Attributes(bytes, bounds) : undefined;
 }
+
+const textDecoder = new TextDecoder();
 
 /** Typed access to attributes. A value that is absent or too short is `undefined`. */
 export class Attributes {
-  readonly #values: ReadonlyMap<number, Uint8Array>;
+  readonly #bytes: Uint8Array;
+  /** The type, start and end of each attribute. Most are never read, so none gets a view of its own in advance. */
+  readonly #bounds: readonly number[];
 
-  constructor(values: ReadonlyMap<number, Uint8Array>) {
-    this.#values = values;
+  constructor(bytes: Uint8Array, bounds: readonly number[]) {
+    this.#bytes = bytes;
+    this.#bounds = bounds;
   }
 
   has(type: number): boolean {
-    return this.#values.has(type);
+    return this.bytes(type) !== undefined;
   }
 
   bytes(type: number): Uint8Array | undefined {
-    return this.#values.get(type);
+    const bounds = this.#bounds;
+    for (let at = bounds.length - 3; at >= 0; at -= 3)
+      if (bounds[at] === type) return this.#bytes.subarray(bounds[at + 1], bounds[at + 2]);
+    return undefined;
   }
 
   u8(type: number): number | undefined {
-    return this.#values.get(type)?.[0];
+    return this.bytes(type)?.[0];
   }
 
   u16(type: number): number | undefined {
@@ -127,19 +135,19 @@ export class Attributes {
 
   /** Up to the first zero byte. */
   text(type: number): string | undefined {
-    const bytes = this.#values.get(type);
+    const bytes = this.bytes(type);
     if (bytes === undefined) return undefined;
     const zero = bytes.indexOf(0);
-    return new TextDecoder().decode(zero < 0 ? bytes : bytes.subarray(0, zero));
+    return textDecoder.decode(zero < 0 ? bytes : bytes.subarray(0, zero));
   }
 
   nested(type: number): Attributes | undefined {
-    const bytes = this.#values.get(type);
+    const bytes = this.bytes(type);
     return bytes === undefined ? undefined : decodeAttributes(bytes);
   }
 
   #view(type: number, length: number): DataView | undefined {
-    const bytes = this.#values.get(type);
+    const bytes = this.bytes(type);
     return bytes === undefined || bytes.length < length ? undefined : viewOf(bytes);
   }
 }

@@ -5,7 +5,7 @@ import { fenceTableName, originalChain, parseFenceListing } from "../../dataplan
 import { tableName } from "../../dataplane/nft/names.ts";
 import type { NetlinkSocket } from "../netlink/netlink.ts";
 import { nftMessage } from "./nft-message.ts";
-import { chainField, dumpTable } from "./nft-objects.ts";
+import { chainField, dumpTable, findChain } from "./nft-objects.ts";
 import type { Nftables } from "./nftables.ts";
 
 /** Undefined if the kernel has no fence, or one in a format that this version can't read. */
@@ -28,9 +28,9 @@ export function standsUnder(nftables: Nftables, fence: Fence | undefined): boole
 
 /** Whether a saved firewall has replaced baton's tables, or was added to them. Their content may be of any age then. */
 export function isSavedCopy(netlink: NetlinkSocket): boolean {
-  const [first] = dumpTable(netlink, nftMessage.getChain, fenceTableName);
-  if (first?.text(chainField.name) !== originalChain) return false;
+  const chain = findChain(netlink, fenceTableName, originalChain);
+  if (chain === undefined) return false;
   return (
-    first.bytes(chainField.handle)?.at(-1) === 1 || dumpTable(netlink, nftMessage.getRule, fenceTableName).length > 1
+    chain.bytes(chainField.handle)?.at(-1) === 1 || dumpTable(netlink, nftMessage.getRule, fenceTableName).length > 1
   );
 }

@@ -1,7 +1,14 @@
 /** Reads the DNAT and REDIRECT rules of nftables and iptables-nft. */
 import { type AddressFamily, familyOf, type IpAddress } from "../../../core/flow/address.ts";
 import type { Protocol } from "../../../core/flow/flow.ts";
-import { type Attributes, decodeAttributes, viewOf, walkAttributes } from "../netlink/attributes.ts";
+import {
+  type Attributes,
+  concatBytes,
+  decodeAttributes,
+  textAttribute,
+  viewOf,
+  walkAttributes,
+} from "../netlink/attributes.ts";
 import type { NetlinkSocket } from "../netlink/netlink.ts";
 import { addressFromRaw } from "../routing/rtnetlink.ts";
 import { nftHeaderBytes, nftMessage, tableField } from "./nft-message.ts";
@@ -110,12 +117,19 @@ export function publishedBy(rules: readonly NatRule[]): PublishedPort[] {
 
 /** @param socket of the family netfilter */
 export function readNatRules(socket: NetlinkSocket): NatRule[] {
-  const rules = socket.dump(nftMessage.getRule, new Uint8Array(nftHeaderBytes), "list the rules of nftables");
-  return rules.flatMap(({ payload }) => {
-    const rule = decodeAttributes(payload.subarray(nftHeaderBytes));
-    const expressions = rule?.bytes(field.rule.expressions);
-    if (expressions === undefined || rule?.text(tableField)?.startsWith("baton")) return [];
-    return natRuleOf(expressions, payload[0] === constant.ipv6 ? 16 : 4) ?? [];
+  const tables = socket.dump(nftMessage.getTable, new Uint8Array(nftHeaderBytes), "list the tables of nftables");
+  return tables.flatMap(({ payload }) => {
+    const name = decodeAttributes(payload.subarray(nftHeaderBytes))?.text(tableField);
+    // With many addresses, baton's own tables have tens of thousands of rules.
+    return name === undefined || name.startsWith("baton") ? [] : natRulesOf(socket, payload[0] ?? 0, name);
+  });
+}
+
+function natRulesOf(socket: NetlinkSocket, family: number, table: string): NatRule[] {
+  const request = concatBytes([Uint8Array.of(family, 0, 0, 0), textAttribute(tableField, table)]);
+  return socket.dump(nftMessage.getRule, request, "list the rules of nftables").flatMap(({ payload }) => {
+    const expressions = decodeAttributes(payload.subarray(nftHeaderBytes))?.bytes(field.rule.expressions);
+    return (expressions && natRuleOf(expressions, family === constant.ipv6 ? 16 : 4)) ?? [];
   });
 }
 

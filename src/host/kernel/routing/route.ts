@@ -77,11 +77,22 @@ export function deleteRoute(
   throw outcome.error;
 }
 
+/** By index. A caller that reads many tables lists the devices once. */
+export type DeviceNames = ReadonlyMap<number, string>;
+
+export function deviceNames(socket: NetlinkSocket): DeviceNames {
+  return new Map(listBareDevices(socket).map((link) => [link.index, link.name]));
+}
+
 /** Lists all routes of a table in the kernel's order, including those of other programs. A missing table has none. */
-export function listRoutes(socket: NetlinkSocket, table: number, family: AddressFamily = 4): readonly ListedRoute[] {
+export function listRoutes(
+  socket: NetlinkSocket,
+  table: number,
+  family: AddressFamily = 4,
+  names: DeviceNames = deviceNames(socket),
+): readonly ListedRoute[] {
   const header = new Uint8Array(routeHeaderBytes);
   header[0] = familyNumber[family];
-  const names = new Map(listBareDevices(socket).map((link) => [link.index, link.name]));
   const payload = concatBytes([header, u32Attribute(field.table, table)]);
   const outcome = socket.tryDump(message.get, payload, `list routes of table ${table}`);
   if (outcome.ok) return outcome.messages.flatMap(({ payload }) => decodeRoute(payload, table, names) ?? []);
@@ -95,8 +106,9 @@ export function missingRoutes(
   table: number,
   wanted: readonly Route[],
   family: AddressFamily = 4,
+  names?: DeviceNames,
 ): readonly Route[] {
-  const found = new Set(ownRoutes(socket, table, family).map(routeKey));
+  const found = new Set(listRoutes(socket, table, family, names).filter(isOwn).map(routeKey));
   return wanted.filter((route) => !found.has(routeKey(route)));
 }
 
@@ -109,8 +121,9 @@ export function reconcileRoutes(
   table: number,
   wanted: readonly Route[],
   family: AddressFamily = 4,
+  names?: DeviceNames,
 ): void {
-  const found = ownRoutes(socket, table, family);
+  const found = listRoutes(socket, table, family, names).filter(isOwn);
   const foundKeys = new Set(found.filter(isCurrent).map(routeKey));
   for (const route of wanted) if (!foundKeys.has(routeKey(route))) replaceRoute(socket, route);
   const destinations = new Set(wanted.map(destinationKey));
@@ -162,10 +175,6 @@ function routeTowards(socket: NetlinkSocket, destination: IpAddress, source?: Ip
   const request = concatBytes([header, attribute(field.destination, raw), ...from]);
   const outcome = socket.tryRequest(message.get, 0, request, `find the route to ${destination}`);
   return outcome.ok ? outcome.messages[0]?.payload : undefined;
-}
-
-function ownRoutes(socket: NetlinkSocket, table: number, family: AddressFamily): readonly ListedRoute[] {
-  return listRoutes(socket, table, family).filter(isOwn);
 }
 
 interface Target {
