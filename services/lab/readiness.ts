@@ -12,6 +12,7 @@ const answerTimeoutMs = 2_000;
 
 /** Uses bash, which can open TCP connections. Starting Node.js for each request would take a hundred times as long. */
 const question = `
+trap '' PIPE
 exec 3<>"/dev/tcp/127.0.0.1/$1" || exit 1
 printf 'GET %s HTTP/1.0\\r\\n\\r\\n' "$2" >&3
 exec timeout ${answerTimeoutMs / 1000} cat <&3`;
