@@ -18,6 +18,7 @@ export const releases = {
   "0.6.0": "21369ead",
 } as const;
 export type Release = keyof typeof releases;
+export const lastRelease = "0.6.0" satisfies Release;
 
 export interface Checkout extends Disposable {
   readonly root: string;

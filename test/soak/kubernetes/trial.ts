@@ -96,7 +96,7 @@ export function testTrial(mode: ProxyMode): void {
     });
   });
 
-  describe("the chart of version 0.5.0", () => testUpgrade(site));
+  describe("the chart of the last release", () => testUpgrade(site));
 
   describe("with the chart", () => {
     beforeAll(async () => {

@@ -8,12 +8,12 @@ import { documented } from "../../kubernetes/recipes.ts";
 import { services } from "../../kubernetes/services.ts";
 import type { Site } from "../../kubernetes/site.ts";
 import { failures, Traffic } from "../../kubernetes/traffic.ts";
-import { releases } from "../../support/checkout.ts";
+import { lastRelease, releases } from "../../support/checkout.ts";
 import { drain } from "./events.ts";
 
 /** For a build of the image, and for four rollouts. */
 const timeoutMs = 900_000;
-const commit = releases["0.5.0"];
+const commit = releases[lastRelease];
 const oldImage = `baton:${commit}`;
 const chart = "packaging/helm/baton";
 const oldChart = `~/${chart}`;
