@@ -5,10 +5,10 @@ import type { RemapMessage } from "../../../src/core/api/remap-json.ts";
 import { repositoryRoot } from "../../check/files.ts";
 import { releases, unpackCheckout } from "../../support/checkout.ts";
 import { endDrain } from "../../system/secure/grown-cluster.ts";
-import { untilConnected, untilListed } from "../../system/secure/restoring.ts";
+import { untilListed } from "../../system/secure/restoring.ts";
 import { TypedCluster, waitMs } from "../../system/secure/typed-cluster.ts";
 import { type LibraryUser, startLibraryUser } from "./library-user.ts";
-import { instances, quickly, UpgradedCluster } from "./upgraded-cluster.ts";
+import { quickly, UpgradedCluster } from "./upgraded-cluster.ts";
 
 const taken = "10.77.0.110";
 const resources = new AsyncDisposableStack();
@@ -32,7 +32,7 @@ async function takeOver(group: string): Promise<RemapMessage> {
     expect(newest).toMatchObject({ address: taken, target: "vm-a", requestedBy: "failover", phase: "completed" });
     id = newest?.id ?? "";
   });
-  await untilConnected(cluster, "c1", instances);
+  await steps.untilConnected();
   return await cluster.done("c1", ["remaps", "show", id]);
 }
 

@@ -13,15 +13,12 @@ interface Listed {
 }
 
 const [first, second, ramped] = ["10.77.0.100", "10.77.0.101", "10.77.0.102"];
-export const instances: readonly string[] = ["vm-a", "vm-b"];
-/** In the order of docs/upgrading.md. */
-const services = [
-  ["c1", "tracker"],
-  ["c1", "coordinator"],
-  ["vm-a", "agent"],
-  ["vm-b", "agent"],
-] as const;
 export const quickly: readonly string[] = ["--yes", "--linger", "200ms"];
+
+export const instancesOf = ({ lab }: TypedCluster): string[] =>
+  lab.plan.hosts.filter(({ role }) => role === "instance").map(({ name }) => name);
+
+type AfterEach = (host: string, service: string) => Promise<void>;
 
 /** Tests may add further addresses to the cluster. */
 const own = (all: readonly Listed[]) => all.filter(({ address }) => [first, second, ramped].includes(address));
@@ -48,7 +45,7 @@ export class UpgradedCluster {
 
   /** `options`: of `baton init`. */
   async start(...options: string[]): Promise<void> {
-    const { joins } = await this.#cluster.init("c1", [...options, "--agents", instances.join()]);
+    const { joins } = await this.#cluster.init("c1", [...options, "--agents", instancesOf(this.#cluster).join()]);
     await this.baton("nodes");
     await Promise.all(joins.map(({ name, command }) => this.#cluster.join(name, command)));
   }
@@ -67,16 +64,28 @@ export class UpgradedCluster {
     this.#backup = await backUp(this.#cluster, "c1");
   }
 
-  /** `afterEach` runs when one of baton's services has been replaced. */
-  async upgrade(afterEach?: (host: string, service: string) => Promise<void>): Promise<void> {
+  /** Keeps the order of docs/upgrading.md. `afterEach` runs when one of baton's services has been replaced. */
+  async replaceServices(afterEach: AfterEach): Promise<void> {
     this.#cluster.defaults = {};
-    for (const [host, service] of services) {
+    const agents = instancesOf(this.#cluster).map((host) => [host, "agent"] as const);
+    for (const [host, service] of [["c1", "tracker"], ["c1", "coordinator"], ...agents] as const) {
       await this.#cluster.restart(host, service);
-      await untilConnected(this.#cluster, "c1", instances);
-      await afterEach?.(host, service);
-      await this.#expectConnections();
+      await this.untilConnected();
+      await afterEach(host, service);
     }
     await this.#cluster.restart("c1", "nats");
+  }
+
+  untilConnected(): Promise<void> {
+    return untilConnected(this.#cluster, "c1", instancesOf(this.#cluster));
+  }
+
+  /** As `replaceServices`, and checks all that `fillAndBackUp` has added. */
+  async upgrade(afterEach?: AfterEach): Promise<void> {
+    await this.replaceServices(async (host, service) => {
+      await afterEach?.(host, service);
+      await this.#expectConnections();
+    });
     await this.#expectNothingLost();
   }
 
@@ -118,7 +127,7 @@ export class UpgradedCluster {
   }
 
   async #expectNothingLost(): Promise<void> {
-    await untilConnected(this.#cluster, "c1", instances);
+    await this.untilConnected();
     expect(own(await this.baton("addresses"))).toMatchObject([
       { address: first, instance: "vm-a", edge: { name: "lan" }, group: "web", standbys: ["vm-b"] },
       { address: second, instance: "vm-a", edge: { name: "lan" }, group: "web" },
