@@ -92,6 +92,10 @@ function push(socket: Socket): void {
   socket.on("close", () => clearInterval(timer));
 }
 
+/**
+ * Takes one piece per turn of the event loop. Node.js accepts only one connection in a turn, and would read up to 2 MiB of each
+ * upload in it. On a busy machine, new connections would then arrive faster than the server accepts them.
+ */
 function takeUpload(socket: Socket): void {
   let position = 0;
   let acknowledged = 0;
@@ -99,6 +103,8 @@ function takeUpload(socket: Socket): void {
     const wrong = firstDifference(piece, position);
     if (wrong !== undefined) return void socket.end(`bad ${wrong}\n`);
     position += piece.length;
+    socket.pause();
+    setImmediate(() => socket.resume());
     if (position - acknowledged >= acknowledgeEveryBytes) {
       acknowledged = position;
       socket.write(`${position}\n`);
