@@ -6,6 +6,4 @@ export interface Exception extends Pick<TypeChange, "at" | "kind"> {
   readonly told: string;
 }
 
-export const exceptions: readonly Exception[] = [
-  { at: "Cause", kind: "widened", told: "The type `Cause` has further values" },
-];
+export const exceptions: readonly Exception[] = [];
