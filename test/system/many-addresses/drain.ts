@@ -2,6 +2,7 @@
 import { readFileSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
 import { expect } from "vitest";
+import { ports } from "../../../services/lab/traffic/protocol.ts";
 import { type Evacuation, movesIn } from "../../../src/core/api/evacuation.ts";
 import { throttleWarning } from "../../../src/core/evacuation/throttle.ts";
 import type { PortRange } from "../../../src/core/flow/port-range.ts";
@@ -73,6 +74,8 @@ export async function drainMany(
     },
   );
   await openAt("vm-b");
+  // A datagram that came shortly before the move counts as a visit for a while, and the answers in its flow skip three rules.
+  await fixture.nft("vm-a", "flush set inet baton visits_asked\n");
   await trace("source", "vm-a", "vm-a", lasting);
   await trace("target, followed flows", "vm-b", "vm-a", lasting);
   await trace("target, own flows", "vm-b", "vm-b", all);
@@ -119,11 +122,14 @@ export async function untilMoved({ calls }: OperatedLab, { id }: Evacuation, cou
   throw new Error(`the evacuation ${id} has ended although its connections are open`);
 }
 
-/** The target has rules for the ports that the source has reported. */
+/** The target has rules for the ports that the source has reported. A drain is refused until the target has reported its server. */
 function untilPortsAreKnown({ fixture }: OperatedLab, address: string): Promise<void> {
-  return until("the source to report its listeners", withinMs, async () => {
+  return until("both hosts to report their listeners", withinMs, async () => {
     const preview = JSON.stringify((await fixture.baton("remap", address, "--to", "vm-b", "--dry-run")).json);
-    return ["tcp", "udp"].every((protocol) => preview.includes(`${protocol}/${defaultPort + 1}`));
+    const isMissing = (port: string): boolean => preview.includes(port);
+    return (
+      ["tcp", "udp"].every((protocol) => isMissing(`${protocol}/${defaultPort + 1}`)) && !isMissing(`tcp/${ports.http}`)
+    );
   });
 }
 
