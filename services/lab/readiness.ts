@@ -10,7 +10,10 @@ export type Readiness =
 /** The kernel accepts connections for a paused process, but the process never answers. */
 const answerTimeoutMs = 2_000;
 
-/** Uses bash, which can open TCP connections. Starting Node.js for each request would take a hundred times as long. */
+/**
+ * Uses bash, which can open TCP connections. Starting Node.js for each request would take a hundred times as long.
+ * Without the trap, a service that resets the connection would end bash with SIGPIPE.
+ */
 const question = `
 trap '' PIPE
 exec 3<>"/dev/tcp/127.0.0.1/$1" || exit 1

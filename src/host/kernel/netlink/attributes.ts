@@ -94,7 +94,7 @@ const textDecoder = new TextDecoder();
 /** Typed access to attributes. A value that is absent or too short is `undefined`. */
 export class Attributes {
   readonly #bytes: Uint8Array;
-  /** The type, start and end of each attribute. Most are never read, so none gets a view of its own in advance. */
+  /** The type, start and end of each attribute. Most are never read, so `bytes` creates a view only when it is asked. */
   readonly #bounds: readonly number[];
 
   constructor(bytes: Uint8Array, bounds: readonly number[]) {

@@ -154,8 +154,8 @@ export class Nftables implements Disposable {
 }
 
 /**
- * For a caller without a context. The kernel lets the closing of a socket wait until it has freed what the last transaction has
- * deleted. That takes about 10 ms, which a switch should not wait for.
+ * Runs `use` with a new context, and closes that a second later. Closing it at once would block for about 10 ms, until the kernel
+ * has freed the objects that the last transaction deleted. That would delay the switch of a remap.
  */
 export function withNftables<T>(use: (nftables: Nftables) => T): T {
   const nftables = new Nftables();
