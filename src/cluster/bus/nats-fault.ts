@@ -58,6 +58,11 @@ export async function translated<T>(what: string, work: Promise<T>, unanswered =
   }
 }
 
+/** The subject of the request had no subscriber. */
+export function isUnanswered(error: unknown): boolean {
+  return error instanceof BusError && error.cause instanceof NatsError && error.cause.code === noResponders;
+}
+
 /** baton itself has found that NATS has too little room. */
 export class StorageLacking extends BusError {}
 

@@ -9,8 +9,9 @@ import { open } from "node:fs/promises";
 import { createInbox, type NatsConnection } from "nats";
 import { z } from "zod";
 import { abortable } from "../../runtime/abortable.ts";
+import { sleep } from "../../runtime/retry.ts";
 import { BusError } from "./bus.ts";
-import { translated } from "./nats-fault.ts";
+import { isUnanswered, translated } from "./nats-fault.ts";
 
 /** What a restore needs besides the file. The server defines the other fields. */
 export const savedStreamSchema = z.object({
@@ -30,6 +31,7 @@ const savedChunkBytes = 131_072;
 /** Larger, because each waits for its answer. */
 const restoredChunkBytes = 524_288;
 const answerTimeoutMs = 10_000;
+const resendMs = 50;
 /** An old server unpacks the whole snapshot before it answers the last chunk. */
 const unpackTimeoutMs = 120_000;
 /** The last message of a complete snapshot has this status, or none. */
@@ -105,11 +107,12 @@ export async function restoreStream(
       await ask(connection, { what, subject: `$JS.API.STREAM.RESTORE.${config.name}`, data: request }, signal),
     );
     const buffer = Buffer.alloc(chunkSizeOf(connection, restoredChunkBytes));
-    for (let isEnd = false; !isEnd; ) {
+    const unanswered = "the NATS server that began the restore does not take its data: try again";
+    for (let isEnd = false, send = askOnceSubscribed; !isEnd; send = ask) {
       const bytesRead = readSync(handle.fd, buffer);
       isEnd = bytesRead === 0;
       const timeoutMs = isEnd ? unpackTimeoutMs : answerTimeoutMs;
-      await ask(connection, { what, subject, data: buffer.subarray(0, bytesRead), timeoutMs }, signal);
+      await send(connection, { what, subject, data: buffer.subarray(0, bytesRead), timeoutMs, unanswered }, signal);
     }
   } finally {
     await handle.close();
@@ -125,12 +128,35 @@ interface Question {
   readonly subject: string;
   readonly data: string | Uint8Array;
   readonly timeoutMs?: number;
+  /** The cause if the subject has no subscriber. */
+  readonly unanswered?: string;
+}
+
+/**
+ * In a cluster, an answer that names a new subject can arrive before our server knows the subscription to it. The server
+ * then drops the question and says so. A repetition therefore delivers nothing twice.
+ */
+async function askOnceSubscribed(
+  connection: NatsConnection,
+  question: Question,
+  signal: AbortSignal,
+): Promise<unknown> {
+  const endMs = performance.now() + answerTimeoutMs;
+  for (;;) {
+    try {
+      return await ask(connection, question, signal);
+    } catch (error) {
+      if (!isUnanswered(error) || performance.now() >= endMs) throw error;
+      await sleep(resendMs, signal);
+    }
+  }
 }
 
 /** Undefined if the answer is empty. */
 async function ask(connection: NatsConnection, question: Question, signal: AbortSignal): Promise<unknown> {
-  const { what, subject, data, timeoutMs = answerTimeoutMs } = question;
-  const reply = await translated(what, abortable(connection.request(subject, data, { timeout: timeoutMs }), signal));
+  const { what, subject, data, timeoutMs = answerTimeoutMs, unanswered } = question;
+  const request = connection.request(subject, data, { timeout: timeoutMs });
+  const reply = await translated(what, abortable(request, signal), unanswered);
   const text = reply.string();
   if (text === "") return undefined;
   // Old servers refuse a chunk with plain text.

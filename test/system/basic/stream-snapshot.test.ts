@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, statSync, truncateSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { AckPolicy, connect, type NatsConnection } from "nats";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { restoreStream, type SavedStream, saveStream, streamNames } from "../../../src/cluster/bus/stream-snapshot.ts";
 import { SavedStore } from "../../../src/coordinator/control-hosts/saved-store.ts";
 import { startNatsServer } from "../../support/nats-server.ts";
@@ -67,6 +67,19 @@ describe("the snapshot of a stream", () => {
     await streams.add({ name: "EVENTS" });
     await expect(sentBytes()).rejects.toThrow("lacks messages");
     expect(await sentBytes()).toBeGreaterThan(15_000_000);
+  });
+
+  it("is restored although the subject for its data has no subscriber at first, as in a cluster", async () => {
+    const target = await emptyServer();
+    const request = target.request.bind(target);
+    const unheard = () => request("nobody");
+    vi.spyOn(target, "request")
+      .mockImplementationOnce(request)
+      .mockImplementationOnce(unheard)
+      .mockImplementationOnce(unheard);
+    await restoreStream(target, { saved, file, replicas: 1 }, signal);
+    const { streams } = await target.jetstreamManager();
+    expect((await streams.info("EVENTS")).state).toMatchObject({ messages: 150, last_seq: 200 });
   });
 
   it("does not replace a stream", async () => {
