@@ -139,6 +139,7 @@ function openKernel(config: AgentConfig, controlPeers: ControlPeers, log: Logger
     hostedPorts: config.hosting.enabled ? hostedPorts(planHosting(config)) : [],
     controlPeers: () => controlPeers.addresses,
     fastPath: config.fastPath,
+    verdictMaps: config.verdictMaps,
     sysctlFile: sysctlFile(config),
     wireguardKeys: loadWireguardKeys(wireguardFile(config)),
     onSysctlsLost: (message) => log.error(message),

@@ -79,6 +79,8 @@ const settings = z.strictObject({
    * possible.
    */
   fastPath: z.boolean().default(true),
+  /** False: the agent writes rules that an agent of version 0.6.0 or earlier can replace. */
+  verdictMaps: z.boolean().default(true),
   /** `on-demand`: the agent tracks connections and publishes their events only while it takes part in a remap. */
   tracking: z.enum(trackingKinds).default("always"),
   conntrack: z

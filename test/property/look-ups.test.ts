@@ -1,7 +1,7 @@
 /** Runs packets through random rules, as they are and with look-ups. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { type Compiled, each, onlyFor, withLookUps } from "../../src/host/dataplane/nft/look-ups.ts";
+import { type Compiled, each, onlyFor, withLookUps, withoutLookUps } from "../../src/host/dataplane/nft/look-ups.ts";
 
 /** Each field of a packet belongs to one group, or to none. `other` is a second value of the group. */
 const fields = {
@@ -93,6 +93,7 @@ test("a packet of one address meets the same rules in the same order (D46)", () 
         ...Object.fromEntries(matching.map((name) => [name, fields[name](group, other)])),
       };
       const plain = { chains: [{ name: "hook", rules: flat }, end], maps: new Map() };
+      expect(withoutLookUps([{ name: "hook", rules: looked }, end])).toEqual(plain);
       expect(run(withLookUps([{ name: "hook", rules: looked }, end]), { ...packet })).toEqual(
         run(plain, { ...packet }),
       );

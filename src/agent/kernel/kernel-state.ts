@@ -67,6 +67,7 @@ export interface KernelStateOptions extends TrackingOptions {
   readonly controlPeers?: () => readonly IpAddress[];
   /** Forward packets of followed connections from the ingress hook where that is possible. */
   readonly fastPath: boolean;
+  readonly verdictMaps?: boolean;
   readonly sysctlFile: string;
   readonly wireguardKeys: WireguardKeys;
   onSysctlsLost(message: string): void;
@@ -505,6 +506,7 @@ export class KernelState implements Disposable {
       loosenedDevices: routing?.loosened,
       reentryDevices: this.#reentries.devices,
       lastingWatches: this.#lastingWatches,
+      verdictMaps: this.#options.verdictMaps,
     };
   }
 

@@ -1,12 +1,12 @@
 /** Agents of the last release have chains for each address, which this version replaces by look-ups. */
-import { expect, it } from "vitest";
+import { expect, it, vi } from "vitest";
 import { releases, unpackCheckout } from "../../support/checkout.ts";
 import { holdConnections, startCrowdedCluster, untilServedBy } from "../../system/many-addresses/crowded-cluster.ts";
 import { untilMoved } from "../../system/many-addresses/drain.ts";
 import { startReleased } from "../../system/released-service.ts";
 
-it("agents that are upgraded in a drain of 0.6.0 keep the connections of six addresses (D46)", {
-  timeout: 400_000,
+it("agents that are upgraded in a drain of 0.6.0, and go back, keep the connections of six addresses (D46)", {
+  timeout: 500_000,
 }, async () => {
   using released = await unpackCheckout(releases["0.6.0"]);
   await using cluster = await startCrowdedCluster("lan", 6);
@@ -33,4 +33,17 @@ it("agents that are upgraded in a drain of 0.6.0 keep the connections of six add
   await untilMoved(lab, await lab.calls.drain({ source: "vm-a", resume: true }), addresses.length);
   await untilServedBy("vm-a", client, addresses);
   expect([await lostAtSource("vm-a"), await lostAtTarget("vm-b")]).toEqual([[], []]);
+
+  for (const host of ["vm-b", "vm-a"]) {
+    const ruleset = () => lab.fixture.exec(host, "nft", "list", "ruleset");
+    expect(await ruleset()).toContain("vmap @");
+    vi.stubEnv("BATON_VERDICT_MAPS", "false");
+    await lab.restart(host);
+    vi.unstubAllEnvs();
+    await expect.poll(ruleset, { timeout: 30_000 }).not.toContain("vmap @");
+    expect([await lostAtSource("vm-a"), await lostAtTarget("vm-b")]).toEqual([[], []]);
+    await startReleased(lab, released, `agent-${host}`);
+    expect([await lostAtSource("vm-a"), await lostAtTarget("vm-b")]).toEqual([[], []]);
+  }
+  await untilServedBy("vm-a", client, addresses);
 });

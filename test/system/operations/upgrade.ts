@@ -88,6 +88,19 @@ export function upgradeAndBack(version: Release): void {
       }
   }
 
+  /** The step of docs/upgrading.md before a downgrade. Hosts without such maps go back without it. */
+  async function removeVerdictMaps(): Promise<void> {
+    for (const host of ["vm-a", "vm-b"]) {
+      const nft = ["netns", "exec", hostOf(lab, host).namespace, "nft", "list", "ruleset"];
+      const hasMaps = async (): Promise<boolean> => (await run("ip", nft)).stdout.includes("vmap @");
+      if (!(await hasMaps())) continue;
+      vi.stubEnv("BATON_VERDICT_MAPS", "false");
+      await after.takeOver(`agent-${host}`);
+      vi.unstubAllEnvs();
+      await expect.poll(hasMaps, { timeout: minuteMs }).toBe(false);
+    }
+  }
+
   beforeAll(async () => {
     checkout = await unpackCheckout(releases[version]);
     before = new Version(checkout.root);
@@ -157,6 +170,7 @@ export function upgradeAndBack(version: Release): void {
 
     await consoleShows(() => phaseOf(withNewOptions)).toBe("completed");
 
+    await removeVerdictMaps();
     await replaceAll(before, order.toReversed(), groups);
     expect(await baton("remaps", "show", withNewOptions.id)).toMatchObject({ outcome: "completed" });
     await client.close("first");

@@ -10,8 +10,7 @@
 import { familyOf, type IpAddress } from "../../../core/flow/address.ts";
 import { type AgentAddress, type AgentState, type Link, localEndOf, servedAtPeer } from "../../../core/node/state.ts";
 import { decideErrors, errorsToClients, smallerPaths } from "../nft/icmp-errors.ts";
-import type { ParsedRule } from "../nft/look-ups.ts";
-import { each, type HookChain, type Rule, withLookUps } from "../nft/look-ups.ts";
+import { each, type HookChain, type ParsedRule, type Rule } from "../nft/look-ups.ts";
 import { arrivedMark, formatMark, packetMark } from "../nft/mark.ts";
 import { when } from "../nft/matches.ts";
 import { Memo } from "../nft/memo.ts";
@@ -45,7 +44,7 @@ import { catchAnswers, forwardAnswers } from "./proof-rules.ts";
 import { takeReentered } from "./reentry-rules.ts";
 import { relayOthers } from "./relay-rules.ts";
 import { strictFilterChains } from "./reverse-paths.ts";
-import { type AgentHost, type Chain, pureSyn, RuleScope, stateOfFamily } from "./rule-scope.ts";
+import { type AgentHost, type Chain, compile, pureSyn, RuleScope, stateOfFamily } from "./rule-scope.ts";
 import { countAnswers } from "./share-rules.ts";
 import { onlyDrainsSockets, returnReply, takeFollowed } from "./shortcuts.ts";
 import { exemptions, trackingChain } from "./tracking-rules.ts";
@@ -100,7 +99,7 @@ export function renderAgentRuleset(
     ...visits.flatMap(visitChains),
   ];
   const content = {
-    ...withLookUps(chains, memos.rules),
+    ...compile(chains, host, memos.rules),
     sets: new Map([...parts.flatMap(setsOf), ...visits.flatMap(visitSets)]),
     counters: parts.flatMap(({ addresses }) => addresses.flatMap(({ counters }) => counters)),
   };

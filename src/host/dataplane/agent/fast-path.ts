@@ -20,13 +20,13 @@ import {
 } from "../../../core/flow/address.ts";
 import type { Protocol } from "../../../core/flow/flow.ts";
 import { type AgentState, type Link, type LinkId, servedAtPeer } from "../../../core/node/state.ts";
-import { each, type HookChain, withLookUps } from "../nft/look-ups.ts";
+import { each, type HookChain } from "../nft/look-ups.ts";
 import { counterName, setName } from "../nft/names.ts";
 import { forStayingPorts } from "../nft/port-rules.ts";
 import { type FamilyWords, wordsOf } from "../nft/rule-family.ts";
 import type { TableContent } from "../nft/table-update.ts";
 import { followedPorts } from "./followed-ports.ts";
-import { absentDevice, type RuleScope } from "./rule-scope.ts";
+import { absentDevice, compile, type RuleScope } from "./rule-scope.ts";
 
 export const fastTableName = "netdev baton";
 /** More exceptions would cost each packet more than the fast path saves. */
@@ -121,7 +121,7 @@ export function fastPathTable(scope: RuleScope, host: FastPathHost): TableConten
   if (links.length === 0) return undefined;
   const open = links.filter((link) => obstacleOf(scope, link, host) === "");
   return {
-    ...withLookUps(
+    ...compile(
       [...Map.groupBy(open, (link) => scope.deviceOf(link.localPrivate))].map(
         ([device, here]): HookChain => ({
           name: `ingress_${device.replaceAll(/[^A-Za-z0-9]/g, "_")}`,
@@ -133,6 +133,7 @@ export function fastPathTable(scope: RuleScope, host: FastPathHost): TableConten
           ],
         }),
       ),
+      scope.host,
     ),
     sets: new Map(
       links.flatMap((link) =>

@@ -15,7 +15,9 @@ import type { Port } from "../../../core/flow/port.ts";
 import type { ClientWatch } from "../../../core/node/clients.ts";
 import type { AgentAddress, AgentState, Link, LinkId } from "../../../core/node/state.ts";
 import type { GuardedDevices } from "../nft/ipv6-forwarding.ts";
+import { type Compiled, type HookChain, type ParsedRule, withLookUps, withoutLookUps } from "../nft/look-ups.ts";
 import { formatMark, hasMark, keptMark, type MarkLayout, setMark } from "../nft/mark.ts";
+import type { Memo } from "../nft/memo.ts";
 import { channelDeviceName } from "../nft/names.ts";
 import { inNoneOf, oneOf } from "../nft/one-of.ts";
 import { type FamilyWords, familyWords } from "../nft/rule-family.ts";
@@ -99,6 +101,13 @@ export interface AgentHost {
   readonly passing?: PassingHost | undefined;
   /** Watches of clients that the watch order adds to those of the state. */
   readonly lastingWatches?: readonly ClientWatch[];
+  /** False prepares the host for an older agent: see {@link withoutLookUps}. */
+  readonly verdictMaps?: boolean | undefined;
+}
+
+/** The chains and maps of one table of this host. */
+export function compile(hooks: readonly HookChain[], host: AgentHost, memo?: Memo<ParsedRule>): Compiled {
+  return host.verdictMaps === false ? withoutLookUps(hooks) : withLookUps(hooks, memo);
 }
 
 /** A host that sends first from a UDP port from here on counts as a client, unless it has served a flow there. */

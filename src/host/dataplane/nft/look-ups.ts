@@ -154,6 +154,15 @@ export function withLookUps(hooks: readonly HookChain[], memo: Memo<ParsedRule> 
   return { chains: [...expanded, ...chains.values()], maps };
 }
 
+/** Lists all rules in their hooks. Agents up to version 0.6.0 can replace only such a table, because they don't empty its maps. */
+export function withoutLookUps(hooks: readonly HookChain[]): Compiled {
+  const listed = (rule: Rule): readonly string[] => {
+    if (typeof rule === "string") return [rule];
+    return "guard" in rule ? rule.rules : rule.groups.flat();
+  };
+  return { chains: hooks.map((hook) => ({ ...hook, rules: hook.rules.flatMap(listed) })), maps: new Map() };
+}
+
 function stagesOf(groups: readonly (readonly ParsedRule[])[]): Stage[] {
   const stages: Stage[] = [];
   for (const group of withKeys(groups)) {
