@@ -1,6 +1,7 @@
 /** The README's cluster loses its first host, which directs it and has an address. The steps are those of docs/runbook.md and docs/operations/backup.md. */
+import { execFileSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
-import { it } from "vitest";
+import { expect, it } from "vitest";
 import { backUp, reconnect, restore, untilConnected } from "../../system/secure/restoring.ts";
 import { type Initialized, TypedCluster } from "../../system/secure/typed-cluster.ts";
 
@@ -65,6 +66,9 @@ it.for(Object.entries(repairs))(
 
     const [control, holder] = await repair(cluster, backup);
     await untilConnected(cluster, control, [control, "vm-b"].sort());
+    // The roll call after a restore outlasts the agents' connections by some seconds.
+    const [program, ...args] = [...cluster.inside(holder), "ip", "address"];
+    await expect.poll(() => execFileSync(program, args, { encoding: "utf8" }), { timeout: 60_000 }).toContain(left);
     await cluster.connect("afterwards", left);
     await cluster.expectAlive("afterwards", holder);
     await cluster.eventually(control, ["remap", taken, "--to", control, "--yes", "--wait", "draining"]);

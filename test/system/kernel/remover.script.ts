@@ -119,11 +119,9 @@ function removalsIn(table: string): readonly Removal[] {
 }
 
 function removals(): readonly Removal[] {
-  // The kernel lets no other program change the guard, or the fast path of a gateway.
-  const removable = tables.filter((table) => !["inet baton_guard", "netdev baton_gateway"].includes(table));
   return [
-    ...removable.filter((table) => table !== "inet baton_fence").flatMap(removalsIn),
-    ...[...removable.map((table) => `delete table ${table}`), "flush ruleset"].map((command) => ({
+    ...tables.filter((table) => table !== "inet baton_fence").flatMap(removalsIn),
+    ...[...tables.map((table) => `delete table ${table}`), "flush ruleset"].map((command) => ({
       thing: command,
       remove: () => nft(command),
     })),
@@ -141,7 +139,8 @@ function removals(): readonly Removal[] {
   ];
 }
 
-const tables = execFileSync("nft", ["list", "tables"], { encoding: "utf8" }).match(/\w+ baton\w*/g) ?? [];
+/** Without the tables whose names are padded. The kernel lets no other program change those. */
+const tables = execFileSync("nft", ["list", "tables"], { encoding: "utf8" }).match(/\w+ baton\w*$/gm) ?? [];
 const translations = namesIn("inet baton", "map").filter((name) => /^to_(private|public)/.test(name));
 const removed: string[] = [];
 const lost: string[] = [];
