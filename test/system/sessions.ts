@@ -73,7 +73,8 @@ export async function listedAddress(fixture: LabFixture): Promise<unknown> {
 }
 
 /** A holder remembers its UDP clients for two minutes, with or without a remap. */
-export async function forgetUdpClients(fixture: LabFixture, host = "vm-a"): Promise<void> {
-  for (const [name] of (await fixture.nft(host, "list sets inet")).matchAll(/\w*contacted\w*/g))
-    await fixture.nft(host, `flush set inet baton ${name}`);
+export async function forgetUdpClients(fixture: LabFixture): Promise<void> {
+  for (const { name: host } of fixture.lab.plan.hosts.filter(({ role }) => role === "instance"))
+    for (const [name] of (await fixture.nft(host, "list sets inet")).matchAll(/\w*contacted\w*/g))
+      await fixture.nft(host, `flush set inet baton ${name}`);
 }

@@ -16,8 +16,8 @@ const storeCensus = fileURLToPath(new URL("store-census.script.ts", import.meta.
 /** The kernels of instances and gateways, by host. */
 export async function readKernels(fixture: LabFixture): Promise<Record<string, KernelState>> {
   const kernels: Record<string, KernelState> = {};
+  await forgetUdpClients(fixture);
   for (const { name, role } of fixture.lab.plan.hosts) {
-    if (role === "instance") await forgetUdpClients(fixture, name);
     if (role !== "instance" && role !== "gateway") continue;
     const state = await kernelState(fixture, name);
     // The fence has a chain that is named after the leader's lease.

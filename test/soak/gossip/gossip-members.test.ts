@@ -13,6 +13,7 @@ interface MemberJson {
   readonly address: string;
   readonly state: string;
   readonly load: number;
+  readonly loadUnknown?: true;
 }
 
 interface EventJson {
@@ -88,6 +89,13 @@ describe("the members of a lab with three trackers and two coordinators", () => 
     "are all listed as alive with role, address and load, like the agent and the gateway",
     async () => {
       await until("all members alive", joinedMaxMs, allAlive);
+      await until(
+        "each member has measured its load",
+        joinedMaxMs,
+        async () =>
+          ((await members()) ?? []).filter(({ name, loadUnknown }) => all.includes(name) && !loadUnknown).length ===
+          all.length,
+      );
       const listed = (await members()) ?? [];
       for (const name of all) {
         const role = name.replace(/\d$/, "");
