@@ -90,7 +90,7 @@ export interface FloatingParts extends Disposable {
   readonly plans: Plans;
   readonly roles: Roles;
   readonly reporter: Pick<Reporter, "send" | "sendToBusy" | "sendMessages" | "sendOne">;
-  readonly clients: Pick<ClientWatch, "tick" | "ports">;
+  readonly clients: Pick<ClientWatch, "tick" | "ports" | "pending">;
   readonly lostFlows: Pick<LostFlows, "take">;
   readonly takeover: Pick<IpvsTakeover, "step">;
   readonly databases: Pick<DatabaseWarnings, "update" | "current">;

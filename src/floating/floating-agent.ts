@@ -188,7 +188,7 @@ export class FloatingAgent implements Disposable {
     if (mustUpdateRoles(tick, count, questions))
       this.#updateRoles({ mayHaveHeld: tick.isRerouted, mayRecount: count.isAffordable });
     // The plans depend on the roles, so they are updated after them.
-    const hasNewPlans = due.report && plans.update(this.addresses, this.roles);
+    const hasNewPlans = due.report && plans.update(this.addresses, this.roles, this.#parts.clients.pending);
     const hasNewPorts = this.#watchClients();
     if (mustReconcile(tick, { hasChanged: hasNewPlans || hasNewPorts }, questions))
       this.#reconcile({ isDamaged: false });

@@ -27,6 +27,10 @@ export type ClientOutcome = Pick<ClientEvidence, "outcome" | "ports">;
 export const isFailing = (outcome: ClientOutcome["outcome"]): outcome is FailingOutcome =>
   failingOutcomes.some((failing) => failing === outcome);
 
+/** The judgement may still change, at any port. */
+export const isPending = ({ findings, otherwise }: Judgement): boolean =>
+  otherwise === "pending" || findings.some(({ outcome }) => outcome === "pending");
+
 /** The source is the control: a failure counts only if the source has served that sender at that port. */
 export function judgeClients(source: SourceReport | undefined, target: TargetReport | undefined): Judgement {
   if (source === undefined || target === undefined) return { findings: [], otherwise: "unknown" };

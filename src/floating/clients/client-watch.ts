@@ -1,6 +1,6 @@
 /** Watches the clients of the addresses in a planned drain, and tells the peers and the commands what it finds. */
 
-import { isFailing, outcomeOf } from "../../core/clients/judgement.ts";
+import { isFailing, isPending, outcomeOf } from "../../core/clients/judgement.ts";
 import { pendingMaxMs } from "../../core/clients/source-visits.ts";
 import type { ServedVisit } from "../../core/clients/visits.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
@@ -51,6 +51,7 @@ export class ClientWatch implements Disposable {
   #rounds: ReadonlyMap<IpAddress, Round> = new Map();
   #listeners: readonly HostListener[] = [];
   #ports: readonly Port[] = [];
+  #pending: ReadonlySet<IpAddress> = new Set();
   #situation = "";
   #changedMs = 0;
   #neededMs = 0;
@@ -65,6 +66,11 @@ export class ClientWatch implements Disposable {
   /** The ports whose visits the rules must note. A port stays when its server stops. The array is replaced at each change. */
   get ports(): readonly Port[] {
     return this.#ports;
+  }
+
+  /** The addresses whose last move has no outcome yet. */
+  get pending(): ReadonlySet<IpAddress> {
+    return this.#parts.clock.monotonicMs() - this.#changedMs < pendingMaxMs ? this.#pending : new Set();
   }
 
   /** Call it at each tick. `isBusy`: the hosts pass packets of old connections. Returns what to send to the peers now. */
@@ -85,6 +91,9 @@ export class ClientWatch implements Disposable {
     const conclusions = this.#conclude(planned, layout.peers);
     const entries = planned.map((entry) => this.#entryOf(entry, layout.peers, conclusions.get(entry.address)));
     file.write({ entries });
+    this.#pending = new Set(
+      entries.flatMap(({ address, judgement }) => (judgement && isPending(judgement) ? address : [])),
+    );
     if (entries.some(({ judgement }) => judgement && isFailing(outcomeOf(judgement).outcome))) this.#neededMs = nowMs;
     const briskMs = Math.max(pausesMs.brisk, pausePerWork * (clock.monotonicMs() - nowMs));
     if (nowMs - this.#changedMs < pendingMaxMs) this.#dueMs = nowMs + Math.min(briskMs, pausesMs.calm);

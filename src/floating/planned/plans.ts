@@ -1,6 +1,6 @@
 /**
  * Decides which addresses are in a planned drain. One begins with a host's drain request. It lasts through the address's return, until no
- * host has followed connections. Outside it, an address with `keep: planned` *rests*: no rule applies to its clients.
+ * host has followed connections and the clients' evidence is complete. Outside it, an address with `keep: planned` *rests*: no rule applies to its clients.
  */
 
 import { uptime } from "node:os";
@@ -155,8 +155,11 @@ export class Plans {
     return this.has(address) && this.#clock.monotonicMs() - this.#begunMs >= learningMs;
   }
 
-  /** Call it twice a second. Returns whether a planned drain has begun or ended. */
-  update(addresses: readonly FloatingAddress[], roles: OwnRoles): boolean {
+  /**
+   * Call it twice a second. Returns whether a planned drain has begun or ended.
+   * @param pending the addresses whose clients are still being judged. Their evidence ends with the planned drain.
+   */
+  update(addresses: readonly FloatingAddress[], roles: OwnRoles, pending: ReadonlySet<IpAddress> = new Set()): boolean {
     const before = this.#ages;
     const isRequested = this.#readDrainRequest(addresses, roles);
     const planning = new Map(peersOf(addresses).map((peer) => [peer, this.#kernel.ofPeer("plans", peer)]));
@@ -172,8 +175,9 @@ export class Plans {
       const isNeededBy = (peer: IpAddress): boolean =>
         (planning.get(peer)?.has(address) === true && isIn(peer, "leaves", "answering", "pausing")) ||
         (age !== undefined && isIn(peer, "survived"));
-      if (isRequested || (age !== undefined && (hasConnections || roles.isDraining(address) || this.#isShared(entry))))
-        ownNeeds.add(address);
+      const isUnfinished = (): boolean =>
+        hasConnections || roles.isDraining(address) || pending.has(address) || this.#isShared(entry);
+      if (isRequested || (age !== undefined && isUnfinished())) ownNeeds.add(address);
       if (ownNeeds.has(address) || peers.some(isNeededBy)) ages.set(address, 0);
       else if (age !== undefined && age < lingerUpdates) ages.set(address, age + 1);
     }

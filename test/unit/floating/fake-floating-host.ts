@@ -86,7 +86,7 @@ export class FakeFloatingHost implements Disposable {
         sendMessages: () => false,
         sendOne: nothing,
       },
-      clients: { tick: () => [], ports: [] },
+      clients: { tick: () => [], ports: [], pending: new Set() },
       lostFlows: { take: () => ({ losses: [], notices: [] }) },
       takeover: { step: nothing },
       databases: { update: nothing, current: [] },

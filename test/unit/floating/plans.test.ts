@@ -87,6 +87,7 @@ function preparedPeer() {
   const entries = addresses.map((each) => ({ address: each, peers: [peer], keep: "planned" as const }));
   let noted: PeerSet[] = [];
   let nowMs = 0;
+  const pending = new Set<IpAddress>();
   const kernel = {
     ofPeer: (kind: PeerSet) => new Set(noted.includes(kind) ? addresses : []),
     addressesIn: () => undefined,
@@ -100,10 +101,10 @@ function preparedPeer() {
   const run = (seconds: number, role: Role, ...sets: PeerSet[]) => {
     noted = sets;
     const roles = { of: () => role, isDraining: (each: IpAddress) => role === "draining" && each === address };
-    for (let update = 0; update < 2 * seconds; update++, nowMs += 500) plans.update(entries, roles);
+    for (let update = 0; update < 2 * seconds; update++, nowMs += 500) plans.update(entries, roles, pending);
   };
   run(5, "holder", "plans", "leaves");
-  return { plans, run };
+  return { plans, run, pending };
 }
 
 test.each([
@@ -122,6 +123,17 @@ test("an inner gateway's address rests only when the clients' address has draine
   expect(plans.resting).toEqual([]);
   run(60, "idle", "holding");
   expect(plans.resting).toHaveLength(2);
+});
+
+test("a return without connections rests only when its clients have been judged (Z11, V31)", () => {
+  const { plans, run, pending } = preparedPeer();
+  pending.add(address);
+  run(7, "idle", "holding");
+  pending.clear();
+  run(4, "idle", "holding");
+  expect(plans.has(address)).toBe(true);
+  run(2, "idle", "holding");
+  expect(plans.has(address)).toBe(false);
 });
 
 const holding = { peerLeaves: true, isDraining: false };
