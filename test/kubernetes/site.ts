@@ -64,23 +64,31 @@ export class Site implements AsyncDisposable {
   /** Afterwards exactly these nodes have a pod of the ingress, all speakers run, and n1 announces all that it can. */
   async settle(nodes: readonly NodeName[] = nodeNames): Promise<void> {
     const { cluster, view, speakers } = this;
+    const allowed = nodeNames.filter((node) => view.label(node, noIngressLabel) === undefined);
+    // A server that is still starting ignores SIGTERM, because it is process 1. Its pod would stay for minutes.
+    if (allowed.some((node) => !nodes.includes(node))) await this.#untilReady(allowed);
     for (const node of nodeNames)
-      if (nodes.includes(node) !== (view.label(node, noIngressLabel) === undefined))
+      if (nodes.includes(node) !== allowed.includes(node))
         await cluster.sh(`kubectl label node ${node} ${noIngressLabel}${nodes.includes(node) ? "-" : "=true"}`);
-    await eventually("the pods are ready", () => {
-      for (const pod of this.leavingPods()) this.release(pod);
-      return (
-        view.pods.labelled("app", "ingress").length === nodes.length &&
-        nodes.every((node) => view.readyPod("ingress", node)) &&
-        nodeNames.every((node) => view.readyPod("kube-vip", node) && view.readyPod("speaker", node))
-      );
-    });
+    await this.#untilReady(nodes);
     await this.untilProxied(nodes.length);
     // Connections that an earlier test has broken stay tracked for a day. A guard would wait for them, and a new connection from
     // the same port would go to their pod, which may be gone.
     await cluster.onAll("for client in 10.0.2.50 fd00:2::50; do conntrack --delete --src $client || true; done");
     await speakers.runOn("n1");
     await speakers.runOn(...nodeNames);
+  }
+
+  #untilReady(ingressNodes: readonly NodeName[]): Promise<void> {
+    const { view } = this;
+    return eventually("the pods are ready", () => {
+      for (const pod of this.leavingPods()) this.release(pod);
+      return (
+        view.pods.labelled("app", "ingress").length === ingressNodes.length &&
+        ingressNodes.every((node) => view.readyPod("ingress", node)) &&
+        nodeNames.every((node) => view.readyPod("kube-vip", node) && view.readyPod("speaker", node))
+      );
+    });
   }
 
   /** Waits until each kube-proxy has rules for exactly the ready pods. */
