@@ -23,6 +23,8 @@ export function bootClone(world: World, forMs: number): string | undefined {
   if (original === undefined) return undefined;
   const kind = random.pick(otherHostKinds);
   const hello = helloOfOtherHost(original, kind);
+  // F6 takes a host for a replacement if it has the original's IP address, and first asks while the original's agent is away.
+  let isLikeReplacement = kind === "same-address";
   const asking = clock.every(askMs, () => {
     const process = random.pick(world.leaders);
     process?.clock.defer(() =>
@@ -30,6 +32,9 @@ export function bootClone(world: World, forMs: number): string | undefined {
         const { leader } = process.coordinator;
         if (refusal === undefined) asking[Symbol.dispose]();
         if (leader === undefined || refusal?.code === "NOT_LEADER") return;
+        if (refusal === undefined && isLikeReplacement && !original.isRunning)
+          world.ledger.failedHosts.add(original.name);
+        isLikeReplacement = false;
         fail(refusal === undefined ? wrongSuccession(world, original, leader) : hiddenClone(world, hello, leader));
       }),
     );
