@@ -122,6 +122,9 @@ describe("an address whose number of buckets changes", () => {
     b = new Instance(bus, "vm-b", ports.slice(120));
     for (const { publisher } of [a, b]) resources.use(publisher);
     await reached([...(await a.begin()), ...(await b.begin())]);
+    // The barrier concerns only the address's shard. The tracker may still be starting the others.
+    const isStarted = (): boolean => Array.from({ length: shards }).every((_, shard) => tracker.isUpToDate(shard));
+    await waitFor(isStarted, { signal, timeoutMs: 10_000, what: "all shards", intervalMs: 5 });
     expect(await counted()).toEqual({ flows: { "vm-a": 120, "vm-b": 80 }, complete: true });
   });
   afterEach(async () => {
