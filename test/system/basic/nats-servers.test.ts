@@ -125,16 +125,18 @@ it.skipIf(!newNatsServer)(
     await events.close();
     await reading;
 
-    const changes: boolean[] = [];
-    using _status = bus.onStatus((connected) => changes.push(connected));
+    const connection = await bus.connection(signal);
+    const { cluster } = await (await connection.jetstreamManager()).streams.info(flowStream.name);
+    const changes: (string | undefined)[] = [];
+    using _status = bus.onStatus((connected) => changes.push(connected ? connection.info?.server_name : "lost"));
     for (const server of others) trio.isolate(server);
-    // A leader answers probes until it notices that it is alone. Publishers repeat their messages meanwhile.
+    // A leader answers probes until it notices that it is alone. So the bus may move once, and only to that server.
     const isStalled = async (): Promise<boolean> => {
       await expect(publish("without a majority")).rejects.toThrow();
       return bus.isStalled;
     };
     await expect.poll(isStalled, patiently).toBe(true);
     await expect(publish("after a search for another server")).rejects.toThrow();
-    expect(changes).toEqual([]);
+    expect([[], ["lost", cluster?.leader]]).toContainEqual(changes);
   },
 );
