@@ -1,5 +1,6 @@
 /** A pair with keepalived as a site of the table. */
 import { expect, vi } from "vitest";
+import { stoppedMoverAnswer } from "../../../src/floating/planned/host-answers.ts";
 import { Lan } from "../floating/lan.ts";
 import { type Outcome, Site, type Step, withinMs } from "./site.ts";
 
@@ -80,10 +81,17 @@ export class PairSite extends Site {
     return this.baton("status");
   }
 
-  /** A drain asks the peer itself, but the kernel keeps the answers to an earlier drain for two seconds. */
+  /**
+   * A drain asks the peer itself, but the kernel keeps the answers to an earlier drain for two seconds. A peer without keepalived
+   * repeats that fact unasked.
+   */
   async untilKnown(): Promise<void> {
-    const answers = () => this.lan.sh(this.source, "nft list ruleset").match(/set \w*answers\w* \{[^}]*elements/g);
-    await vi.waitFor(() => expect(answers()).toBeNull(), { timeout: withinMs, interval: 200 });
+    const answers = (): number[] =>
+      [...this.lan.sh(this.source, "nft list ruleset").matchAll(/set \w*answers\w* \{[^}]*elements = \{([^}]*)/g)]
+        .flatMap(([, elements = ""]) => elements.split(","))
+        .map((element) => Number.parseInt(element, 10))
+        .filter((answer) => answer !== stoppedMoverAnswer);
+    await vi.waitFor(() => expect(answers()).toEqual([]), { timeout: withinMs, interval: 200 });
   }
 
   async reset(): Promise<void> {
