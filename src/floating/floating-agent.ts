@@ -42,7 +42,7 @@ export class FloatingAgent implements Disposable {
         this.#hasCut = true;
       },
     });
-    this.#parts.plans.update(this.addresses, this.roles);
+    this.#parts.plans.update(this.addresses, this.roles, this.#parts.clients.pending);
     this.#reconcile({ isDamaged: true });
     this.#updateRoles({ mayHaveHeld: true, mayRecount: true });
     this.#parts.list.save(this.#fault);
@@ -157,7 +157,7 @@ export class FloatingAgent implements Disposable {
     this.#attempt(() => {
       change();
       if (this.addresses === before) return;
-      this.#parts.plans.update(this.addresses, this.roles);
+      this.#parts.plans.update(this.addresses, this.roles, this.#parts.clients.pending);
       this.#reconcile({ isDamaged: before.length > 0 && this.#parts.kernel.tables.check() === "damaged" });
       this.#updateRoles({ mayHaveHeld: true, mayRecount: true });
     });

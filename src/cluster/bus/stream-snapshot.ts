@@ -108,7 +108,8 @@ export async function restoreStream(
     );
     const buffer = Buffer.alloc(chunkSizeOf(connection, restoredChunkBytes));
     const unanswered = "the NATS server that began the restore does not take its data: try again";
-    for (let isEnd = false, send = askOnceSubscribed; !isEnd; send = ask) {
+    for (let chunk = 0, isEnd = false; !isEnd; chunk++) {
+      const send = chunk === 0 ? askWhenSubscribed : ask;
       const bytesRead = readSync(handle.fd, buffer);
       isEnd = bytesRead === 0;
       const timeoutMs = isEnd ? unpackTimeoutMs : answerTimeoutMs;
@@ -136,7 +137,7 @@ interface Question {
  * In a cluster, an answer that names a new subject can arrive before our server knows the subscription to it. The server
  * then drops the question and says so. A repetition therefore delivers nothing twice.
  */
-async function askOnceSubscribed(
+async function askWhenSubscribed(
   connection: NatsConnection,
   question: Question,
   signal: AbortSignal,

@@ -1,6 +1,7 @@
 /**
  * Decides which addresses are in a planned drain. One begins with a host's drain request. It lasts through the address's return, until no
- * host has followed connections and the clients' evidence is complete. Outside it, an address with `keep: planned` *rests*: no rule applies to its clients.
+ * host has followed connections and the clients have been judged.
+ * Outside it, an address with `keep: planned` *rests*: no rule applies to its clients.
  */
 
 import { uptime } from "node:os";
@@ -159,7 +160,7 @@ export class Plans {
    * Call it twice a second. Returns whether a planned drain has begun or ended.
    * @param pending the addresses whose clients are still being judged. Their evidence ends with the planned drain.
    */
-  update(addresses: readonly FloatingAddress[], roles: OwnRoles, pending: ReadonlySet<IpAddress> = new Set()): boolean {
+  update(addresses: readonly FloatingAddress[], roles: OwnRoles, pending: ReadonlySet<IpAddress>): boolean {
     const before = this.#ages;
     const isRequested = this.#readDrainRequest(addresses, roles);
     const planning = new Map(peersOf(addresses).map((peer) => [peer, this.#kernel.ofPeer("plans", peer)]));

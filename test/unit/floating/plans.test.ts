@@ -25,7 +25,8 @@ function newHost() {
       systemClock,
     );
     const roles = { of: () => role, isDraining: () => role === "draining" };
-    for (let update = 0; update < 120; update++) plans.update([{ address, peers: [peer], keep: "planned" }], roles);
+    for (let update = 0; update < 120; update++)
+      plans.update([{ address, peers: [peer], keep: "planned" }], roles, new Set());
     return plans.resting.includes(address);
   };
   return { drainRequests: new DrainRequestFile(directory), rests };
