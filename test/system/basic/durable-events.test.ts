@@ -7,9 +7,10 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from "vites
 import { natsConfiguration } from "../../../src/cluster/authority/nats-configuration.ts";
 import { connectionStreamName as stream } from "../../../src/core/api/connection-events.ts";
 import { connectionTopic } from "../../../src/sdk/events/connection-topic.ts";
-import { deliver, streamNames } from "../../../src/sdk/events/delivery.ts";
+import { deliver } from "../../../src/sdk/events/delivery.ts";
 import { BatonEvents, type ConnectionEvent, type Received } from "../../../src/sdk/events/events.ts";
 import { startNatsServer } from "../../support/nats-server.ts";
+import { replaceStream } from "../../support/replace-stream.ts";
 import { type SecureNats, startSecureNats } from "../../support/secure-nats.ts";
 import { soon } from "../dual-lab.ts";
 import { opened, servers, wordOf } from "../subscribers/event-source.ts";
@@ -34,15 +35,7 @@ describe.each(servers)("a subscriber at %s nats-server", (_name, program) => {
     (await Array.fromAsync(events.connections({ ...options, follow: false }), wordOf)).join(" ");
   const next = async (subscription: AsyncIterator<Received<ConnectionEvent>>): Promise<string> =>
     wordOf((await subscription.next()).value);
-  const replaceStream = async (): Promise<void> => {
-    // Adding a stream that still exists would succeed, and change nothing.
-    const remainingStreams = async (): Promise<readonly string[]> => {
-      await manager.streams.delete(stream).catch(() => undefined);
-      return streamNames(manager);
-    };
-    await expect.poll(remainingStreams, soon).not.toContain(stream);
-    await manager.streams.add({ name: stream, subjects: ["baton.connections.>"] });
-  };
+  const replace = (): Promise<void> => replaceStream(manager, stream, ["baton.connections.>"]);
   const keepOnly = (count: number): Promise<unknown> => manager.streams.update(stream, { max_msgs: count });
 
   beforeAll(async () => {
@@ -50,7 +43,7 @@ describe.each(servers)("a subscriber at %s nats-server", (_name, program) => {
     manager = await (await nats.connection("coordinator")).jetstreamManager();
     events = await connect();
   });
-  beforeEach(replaceStream);
+  beforeEach(replace);
   afterAll(async () => {
     await events?.close();
     await nats?.[Symbol.asyncDispose]();
@@ -151,7 +144,7 @@ describe.each(servers)("a subscriber at %s nats-server", (_name, program) => {
     await publish("a");
     const subscription = events.connections({ from: "all" });
     await next(subscription);
-    await replaceStream();
+    await replace();
     for (const id of "bc") await publish(id);
     for (const word of ["stream-lost", "b", "c"]) expect(await next(subscription)).toBe(word);
     await subscription.return();

@@ -7,6 +7,7 @@ import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { connectionTopic } from "../../../src/sdk/events/connection-topic.ts";
 import { deliver } from "../../../src/sdk/events/delivery.ts";
 import { startNatsServer } from "../../support/nats-server.ts";
+import { replaceStream } from "../../support/replace-stream.ts";
 import { eventTexts, type StoredConnection, storedAddress } from "../../support/stored-events.ts";
 import { baton, type Ran } from "../../unit/cli/baton.ts";
 import { serveCluster } from "../../unit/cli/fake-cluster.ts";
@@ -40,8 +41,7 @@ beforeAll(async () => {
   env = { BATON_ENDPOINT: endpoint, BATON_NATS_SERVERS: servers.join() };
 });
 beforeEach(async () => {
-  await manager.streams.delete(stream).catch(() => undefined);
-  await manager.streams.add({ name: stream, subjects: ["baton.connections.>"] });
+  await replaceStream(manager, stream, ["baton.connections.>"]);
   await publish(connections.slice(0, 3).flatMap(eventTexts));
   for (const each of connections.slice(3)) await publish(eventTexts(each), each.address, each.instance);
 });
