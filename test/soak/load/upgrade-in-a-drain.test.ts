@@ -1,9 +1,10 @@
 /** Agents of the last release have chains for each address, which this version replaces by look-ups. */
+import { readFileSync } from "node:fs";
 import { expect, it, vi } from "vitest";
 import { releases, unpackCheckout } from "../../support/checkout.ts";
 import { holdConnections, startCrowdedCluster, untilServedBy } from "../../system/many-addresses/crowded-cluster.ts";
 import { untilMoved } from "../../system/many-addresses/drain.ts";
-import { startReleased } from "../../system/released-service.ts";
+import { launchReleased, startReleased } from "../../system/released-service.ts";
 
 it("agents that are upgraded in a drain of 0.6.0, and go back, keep the connections of six addresses (D46)", {
   timeout: 500_000,
@@ -36,6 +37,12 @@ it("agents that are upgraded in a drain of 0.6.0, and go back, keep the connecti
 
   for (const host of ["vm-b", "vm-a"]) {
     const ruleset = () => lab.fixture.exec(host, "nft", "list", "ruleset");
+    // The operator first forgets the step before a downgrade, and then recovers as docs/upgrading.md says.
+    await lab.kill(host);
+    await using _failing = launchReleased(lab, released, `agent-${host}`);
+    const log = () => readFileSync(lab.fixture.lab.directory.log(`agent-${host}`), "utf8");
+    await expect.poll(log, { timeout: 30_000 }).toContain("Device or resource busy");
+    expect([await lostAtSource("vm-a"), await lostAtTarget("vm-b")]).toEqual([[], []]);
     expect(await ruleset()).toContain("vmap @");
     vi.stubEnv("BATON_VERDICT_MAPS", "false");
     await lab.restart(host);
