@@ -51,7 +51,7 @@ import { Removals } from "../../src/host/kernel/removals.ts";
 import { defaultHops } from "../../src/host/kernel/routing/default-route.ts";
 import { RawIpSocket } from "../../src/host/kernel/sockets/raw-socket.ts";
 import { canDestroyTcpSockets, openSockDiag } from "../../src/host/kernel/sockets/sock-diag.ts";
-import { PortTries } from "../../src/host/tries/port-tries.ts";
+import { PortTester } from "../../src/host/test-connections/port-tester.ts";
 import { systemClock } from "../../src/runtime/clock.ts";
 import { DiskWatch } from "../../src/runtime/disk-watch.ts";
 import { KeptState } from "../../src/runtime/kept-state.ts";
@@ -105,12 +105,12 @@ export function assemble(surroundings: Surroundings, resources: AsyncDisposableS
     helloOf(surroundings, { boot, channels, resets, sshTunnels, devices, keeper }, held);
   const connect = (): NodeClient<"agent"> => {
     const receipts = resources.use(new ReceiptFile(config.stateDirectory, log));
-    const tries = resources.use(new PortTries(config, systemClock));
+    const tester = resources.use(new PortTester(config, systemClock));
     const handlers = {
       ...clientHandlers({ agent, edges, pace, log }),
       onAdmission: (isAdmitted: boolean) => flowEvents.nameHold.note(isAdmitted),
       ownersOf: flows.ownersOf,
-      tryPorts: tries.run.bind(tries),
+      testPorts: tester.run.bind(tester),
     };
     client = resources.use(new NodeClient({ endpoints, codec: stateCodec, hello, receipts, ...handlers }));
     agent.report();

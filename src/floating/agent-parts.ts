@@ -8,7 +8,7 @@ import { type FloatingAddress, familiesOf, floatingTable, type Peer } from "../h
 import { readCounters } from "../host/kernel/nftables/nft-objects.ts";
 import { RoutingEvents } from "../host/kernel/routing/routing-events.ts";
 import type { SavedSysctls } from "../host/kernel/sysctl.ts";
-import { PortTries } from "../host/tries/port-tries.ts";
+import { PortTester } from "../host/test-connections/port-tester.ts";
 import type { Clock } from "../runtime/clock.ts";
 import type { Logger } from "../runtime/log.ts";
 import { ProcessorBudget } from "../runtime/processor-budget.ts";
@@ -33,7 +33,7 @@ import { StallWatch } from "./letting-go/stall-watch.ts";
 import { newPaths } from "./new-paths.ts";
 import { Pace } from "./pace.ts";
 import { hasNewLinkAddress } from "./peers.ts";
-import { AskedTries } from "./planned/asked-tries.ts";
+import { AskedTests } from "./planned/asked-tests.ts";
 import { type AnswerSettings, HostAnswers } from "./planned/host-answers.ts";
 import { Plans } from "./planned/plans.ts";
 import { ChangesFile } from "./ports/changes-file.ts";
@@ -119,7 +119,7 @@ export function openAgentParts(config: FloatingSettings, context: AgentContext):
   const moves = new MoveRecorder(history, kernelReader, roles, ends, clock);
   const lossLog = new LossLog(config, log, { onLosses: (losses) => moves.noteLosses(losses) });
   const stallWarnings = new LossLog(config, log, { kind: "doubts" });
-  const tries = new AskedTries(resources.use(new PortTries(config, clock)), clock);
+  const tests = new AskedTests(resources.use(new PortTester(config, clock)), clock);
   const answers = resources.use(new HostAnswers(config, clock));
   const budget = new ProcessorBudget(clock);
   resources.defer(() => roles.stopCounting());
@@ -143,7 +143,7 @@ export function openAgentParts(config: FloatingSettings, context: AgentContext):
     pace: resources.use(new Pace(events, clock)),
     kernel: resources.use(new FloatingKernel(config, { kernelReader, roles, sysctls, log, clock })),
     keepAlives: resources.use(new FirewallKeepAlives({ clock, log, account: budget.open(drainBudget.keepAlives) })),
-    reporter: resources.use(new Reporter(kernelReader, roles, plans, clock, tries, answers, ports)),
+    reporter: resources.use(new Reporter(kernelReader, roles, plans, clock, tests, answers, ports)),
     countPace: new CountPace(budget),
     counts: resources.use(new CountsFile(config)),
     clients: resources.use(new ClientWatch({ kernelReader, roles, plans, clock, file: evidenceFile(config) })),

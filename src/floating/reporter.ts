@@ -8,7 +8,7 @@ import { RawIpSocket } from "../host/kernel/sockets/raw-socket.ts";
 import type { Clock } from "../runtime/clock.ts";
 import type { BusyPeer } from "./busy-peers.ts";
 import type { FloatingKernelReader } from "./kernel-reader.ts";
-import type { AskedTries } from "./planned/asked-tries.ts";
+import type { AskedTests } from "./planned/asked-tests.ts";
 import type { HostAnswers } from "./planned/host-answers.ts";
 import type { Plans } from "./planned/plans.ts";
 import { type PeerMessage, peerMessagesOf } from "./planned/questions.ts";
@@ -38,7 +38,7 @@ export class Reporter implements Disposable {
   readonly #roles: Roles;
   readonly #host: HostAnswers;
   readonly #ports: DrainPorts;
-  readonly #tries: AskedTries;
+  readonly #tests: AskedTests;
   /** The last reports to each peer. Building one takes longer than sending it, and they rarely change. */
   readonly #built = new WeakMap<Peer, Map<string, Built>>();
   readonly #clock: Clock;
@@ -51,13 +51,13 @@ export class Reporter implements Disposable {
     roles: Roles,
     plans: Plans,
     clock: Clock,
-    tries: AskedTries,
+    tests: AskedTests,
     host: HostAnswers,
     ports: DrainPorts,
   ) {
     this.#ports = ports;
     this.#host = host;
-    this.#tries = tries;
+    this.#tests = tests;
     this.#clock = clock;
     this.#plans = plans;
     this.#kernelReader = kernelReader;
@@ -94,7 +94,7 @@ export class Reporter implements Disposable {
   /** Sends some of the questions and answers to the peers. Returns whether more wait. @param isDue begin again when all are sent */
   sendMessages(layout: FloatingLayout, isDue: boolean): boolean {
     if (isDue && this.#peerMessages.length === 0)
-      this.#peerMessages = this.#tries.round((outcomeOf) =>
+      this.#peerMessages = this.#tests.round((outcomeOf) =>
         peerMessagesOf(this.#kernelReader, layout, this.#plans.questions(), outcomeOf, this.#host, this.#ports),
       );
     for (const { message, ...to } of this.#peerMessages.splice(0, peerMessagesMax * layout.peers.length))

@@ -37,7 +37,7 @@ export const folderOrder = [
   "src/host/connections",
   "src/host/checks",
   "src/host/hooks",
-  "src/host/tries",
+  "src/host/test-connections",
   "src/host/databases",
   "src/host/proof",
   "src/host/rehearsal",

@@ -16,7 +16,7 @@ import { destinationOf, judge, servedPorts } from "../../core/serving/judge.ts";
 import { isConfiguredServer } from "../../core/serving/server-ports.ts";
 import type { RemapRequests } from "../requests/remap-requests.ts";
 import type { FactSources } from "./facts.ts";
-import { type FailedTarget, portsOf, type TriedPort } from "./target-tries.ts";
+import { type FailedTarget, portsOf, type TestedPort } from "./target-tests.ts";
 
 interface Parts extends FactSources {
   readonly remaps: RemapRequests;
@@ -45,14 +45,14 @@ export class Drains {
         cordoned: cluster.inventory.cordoned.has(plan.source),
       },
       serverPorts: this.#serverPortsOf(plan.source, () => true),
-      failedTries: failed.filter(({ instance }) => instance === plan.source),
+      failedTests: failed.filter(({ instance }) => instance === plan.source),
       holderOf: (address) => inventory.address(address)?.instance,
       outlookOf: (move) => this.#outlookOf(move, plan, waysOut.get(move.address), failed),
     });
   }
 
   /** The ports that the targets must serve. A standby that resumes must serve those at which it listened before its drain. */
-  portsToTry(plan: EvacuationPlan, { ignorePorts }: DrainTerms, earlier: readonly EvacuationRecord[]): TriedPort[] {
+  portsToTest(plan: EvacuationPlan, { ignorePorts }: DrainTerms, earlier: readonly EvacuationRecord[]): TestedPort[] {
     const waysOut = waysOutOf(plan, earlier);
     const before = cordoningOf(earlier)?.drain?.serverPorts ?? [];
     const failovers = new Set(plan.undo ? this.#failoversTo(plan) : []);
@@ -130,8 +130,8 @@ export class Drains {
     if (remap.targetPrivate === undefined) return { refusal, lacking: [] };
     const destination = destinationOf(move.address, remap.targetPrivate, remap.edge);
     const target = portsOf(this.#parts.cluster, move.target, failed);
-    const failedTries = target?.failedTries?.filter(({ address }) => address === destination.address) ?? [];
-    return { refusal, lacking: judge(target, destination, ports).lacking, failedTries };
+    const failedTests = target?.failedTests?.filter(({ address }) => address === destination.address) ?? [];
+    return { refusal, lacking: judge(target, destination, ports).lacking, failedTests };
   }
 
   /** `wayOut`: the remap with which the address has left the target. The target must listen where it did then. */

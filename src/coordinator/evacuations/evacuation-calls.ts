@@ -29,13 +29,13 @@ export function evacuationCalls(access: LeaderAccess): EvacuationApi {
         nodesOfEvacuation(query),
         async (leader) =>
           (await silenceRefusal(query, leader)) ??
-          leader.evacuations.plan(query, await leader.evacuations.tryPorts(query)),
+          leader.evacuations.plan(query, await leader.evacuations.testPorts(query)),
       ),
     start: (order) =>
       access.ledWith(nodesOfEvacuation(order), async (leader) => {
         const started =
           (await silenceRefusal(order, leader)) ??
-          (await leader.evacuations.start(order, await leader.evacuations.tryPorts(order)));
+          (await leader.evacuations.start(order, await leader.evacuations.testPorts(order)));
         // A cordon ends the instance's turns as a standby.
         if (order.drain !== undefined && access.leader() === leader) leader.failovers.refresh();
         return started;

@@ -54,7 +54,7 @@ import { DrainOrders } from "./drain-orders.ts";
 import { Drains } from "./drains.ts";
 import { EvacuatedHosts } from "./evacuated-hosts.ts";
 import { type FactSources, planFacts, progressFacts, warningsOf } from "./facts.ts";
-import { type FailedTarget, findFailedTargets } from "./target-tries.ts";
+import { type FailedTarget, findFailedTargets } from "./target-tests.ts";
 
 export interface EvacuationsOptions extends FactSources, Pick<Dependencies, "clock" | "newId"> {
   readonly store: EvacuationStore;
@@ -67,7 +67,7 @@ export interface EvacuationsOptions extends FactSources, Pick<Dependencies, "clo
 const openMax = 200;
 /** Progress that the remaps' records show too is stored at most this often. */
 const checkpointMs = 2_000;
-/** How often a drain chooses other targets after failed tries. */
+/** How often a drain chooses other targets after failed test connections. */
 const choicesMax = 8;
 
 export class Evacuations {
@@ -104,14 +104,14 @@ export class Evacuations {
     }
   }
 
-  /** Returns the tries that fail at the targets of a drain or a resume, for {@link plan} and {@link start}. */
-  async tryPorts(query: EvacuationQuery): Promise<readonly FailedTarget[]> {
+  /** Returns the test connections that fail at the targets of a drain or a resume, for {@link plan} and {@link start}. */
+  async testPorts(query: EvacuationQuery): Promise<readonly FailedTarget[]> {
     const failedTargets: FailedTarget[] = [];
     for (let choice = 0; query.drain !== undefined && choice < choicesMax; choice++) {
       const plan = this.plan(query, failedTargets);
       if (!plan.ok) break;
       const earlier = notUndone(this.#recordsOf(query.source).map((record) => observe(record, this.#facts)));
-      const found = await findFailedTargets(this.#options, this.#drains.portsToTry(plan.value, query.drain, earlier));
+      const found = await findFailedTargets(this.#options, this.#drains.portsToTest(plan.value, query.drain, earlier));
       if (found.length === 0) break;
       failedTargets.push(...found);
     }

@@ -21,7 +21,7 @@ import { remapOf } from "../../core/remap/view.ts";
 import { destinationOf, expectedShortfall } from "../../core/serving/judge.ts";
 import type { InventoryRequests } from "../requests/inventory-requests.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
-import { type FailedTarget, portsOf } from "./target-tries.ts";
+import { type FailedTarget, portsOf } from "./target-tests.ts";
 
 export interface FactSources {
   readonly cluster: ClusterState;

@@ -35,7 +35,7 @@ export interface NodeSession {
   watch?(order: WatchOrder): void;
   sendReceipts?(due: DueReceipts): void;
   askReceipts?(onPart: (part: Receipts) => void): void;
-  askTries?: NodeStream["askTries"];
+  askTests?: NodeStream["askTests"];
   askOwners?: NodeStream["askOwners"];
   end(error: DetailedError): void;
 }

@@ -14,7 +14,7 @@ import type { IpAddress } from "../flow/address.ts";
 import type { Port } from "../flow/port.ts";
 import { portsOutside } from "../flow/port-range.ts";
 import { listed, noServerText } from "../remap/serving.ts";
-import { type FailedTry, failedTriesText } from "../serving/tries.ts";
+import { type FailedTest, failedTestsText } from "../serving/test-connections.ts";
 import { impossible } from "./plan.ts";
 import type { EvacuationRecord } from "./progress.ts";
 
@@ -24,7 +24,7 @@ export interface MoveOutlook {
   /** The ports of the address that the target does not serve. */
   readonly lacking: readonly Port[];
   /** Explains those of them that have a listener. */
-  readonly failedTries?: readonly FailedTry[];
+  readonly failedTests?: readonly FailedTest[];
 }
 
 /** What the leader knows. */
@@ -34,8 +34,8 @@ export interface DrainFacts {
   readonly earlier: readonly EvacuationRecord[];
   /** The ports of its servers now. */
   readonly serverPorts: readonly Port[];
-  /** The tries that have failed at the instance itself. */
-  readonly failedTries?: readonly FailedTry[];
+  /** The test connections that have failed at the instance itself. */
+  readonly failedTests?: readonly FailedTest[];
   holderOf(address: IpAddress): string | undefined;
   outlookOf(move: PlannedMove): MoveOutlook;
 }
@@ -52,10 +52,10 @@ export function drainRefusal(plan: EvacuationPlan, terms: DrainTerms, facts: Dra
   return standbyRefusal(plan, facts);
 }
 
-function standbyRefusal({ source }: EvacuationPlan, { failedTries = [] }: DrainFacts): Failure | undefined {
-  if (failedTries.length === 0) return undefined;
-  const message = `${source} could not take over as a standby: ${failedTriesText(failedTries)} there, but not at the holder`;
-  return withoutServer(message, source, [...new Set(failedTries.map(({ port }) => port))]);
+function standbyRefusal({ source }: EvacuationPlan, { failedTests = [] }: DrainFacts): Failure | undefined {
+  if (failedTests.length === 0) return undefined;
+  const message = `${source} could not take over as a standby: ${failedTestsText(failedTests)} there, but not at the holder`;
+  return withoutServer(message, source, [...new Set(failedTests.map(({ port }) => port))]);
 }
 
 type DeadlineOrder = Extract<RemapOrder, { readonly kind: "deadline" }>;
@@ -111,10 +111,10 @@ export function hasChangedCordonInVain({ drain, moves }: EvacuationRecord): bool
   );
 }
 
-function lackText(move: PlannedMove, lacking: readonly Port[], { failedTries = [] }: MoveOutlook): string {
-  const failed = failedTries.filter(({ port }) => lacking.includes(port));
+function lackText(move: PlannedMove, lacking: readonly Port[], { failedTests = [] }: MoveOutlook): string {
+  const failed = failedTests.filter(({ port }) => lacking.includes(port));
   if (failed.length === 0) return noServerText(move, lacking);
-  return `${move.target} would not serve the clients of ${move.address}: ${failedTriesText(failed)} there, but not at the holder`;
+  return `${move.target} would not serve the clients of ${move.address}: ${failedTestsText(failed)} there, but not at the holder`;
 }
 
 function withoutServer(message: string, target: string, ports: readonly Port[]): Failure {

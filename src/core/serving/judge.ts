@@ -1,6 +1,6 @@
 /**
  * Decides whether a host serves the ports of an address. Every way of moving an address asks here: remaps, evacuations,
- * failovers, shutdowns and the drains of floating addresses. The judge reads listeners and tries, so it needs no client.
+ * failovers, shutdowns and the drains of floating addresses. The judge reads listeners and test connections, so it needs no client.
  */
 
 import { type Check, portOfCheck } from "../api/check.ts";
@@ -9,13 +9,13 @@ import { familyOf, type IpAddress } from "../flow/address.ts";
 import { type Port, partsOfPort, sortedPorts } from "../flow/port.ts";
 import type { Listener, NodeStatus } from "../node/status.ts";
 import { type Destination, everyPort, firstRegisteredPort, isServer } from "./server-ports.ts";
-import type { FailedTry } from "./tries.ts";
+import type { FailedTest } from "./test-connections.ts";
 
 export { type Destination, everyPort };
 
 export type HostPorts = Pick<NodeStatus, "listeners" | "latePorts"> & {
   /** Only a drain or a resume has them. */
-  readonly failedTries?: readonly FailedTry[];
+  readonly failedTests?: readonly FailedTest[];
 };
 
 /**
@@ -56,7 +56,7 @@ export function servedPorts(
 }
 
 export function verdictAt(host: HostPorts | undefined, { address, isPublic }: Destination, port: Port): Verdict {
-  if (host?.failedTries?.some((one) => one.port === port && one.address === address)) return "lacking";
+  if (host?.failedTests?.some((one) => one.port === port && one.address === address)) return "lacking";
   if (host?.listeners === undefined) return "unknown";
   const index = indexOf(host.listeners);
   const ofPort = index.get(port) ?? [];

@@ -28,7 +28,7 @@ const recordSchema = z.object({
   outlastsBoot: z.boolean().optional(),
   /** Where this host's servers listened before the drain. */
   servers: z.array(serviceSchema).readonly().optional(),
-  /** The servers whose tries passed before the drain. */
+  /** The servers whose test connections passed before the drain. */
   tried: z.array(serviceSchema).readonly().optional(),
 });
 

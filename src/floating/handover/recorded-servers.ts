@@ -1,11 +1,11 @@
 /** Notes which servers work before this host's drain, and tells later whether they still do. */
-import { failedTriesText } from "../../core/serving/tries.ts";
+import { failedTestsText } from "../../core/serving/test-connections.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { FloatingKernelReader } from "../kernel-reader.ts";
-import type { OutcomeOf } from "../planned/asked-tries.ts";
+import type { OutcomeOf } from "../planned/asked-tests.ts";
 import { type Service, servicesMax } from "../planned/drain-request.ts";
 import { findStopped, withoutIgnored } from "./own-servers.ts";
-import { OwnTries } from "./own-tries.ts";
+import { OwnTests } from "./own-tests.ts";
 import { HandoverFile, type HandoverRecord } from "./record.ts";
 import { distinctServices, findServices } from "./services.ts";
 import type { HandoverSettings } from "./settings.ts";
@@ -17,27 +17,27 @@ export class RecordedServers implements Disposable {
   readonly #file: HandoverFile;
   /** The servers at the announcement. */
   #announced: readonly Service[] = [];
-  /** Those of them whose tries have passed. */
+  /** Those of them whose test connections have passed. */
   #passed: Promise<readonly Service[]> = Promise.resolve([]);
-  readonly #tries: OwnTries;
+  readonly #tests: OwnTests;
 
   constructor(kernelReader: FloatingKernelReader, settings: HandoverSettings, clock: Clock) {
     this.#kernelReader = kernelReader;
     this.#settings = settings;
     this.#file = new HandoverFile(settings);
-    this.#tries = new OwnTries(settings, clock);
+    this.#tests = new OwnTests(settings, clock);
   }
 
   get controlOf(): OutcomeOf {
-    return this.#tries.controlOf;
+    return this.#tests.controlOf;
   }
 
-  /** Finds and tries the servers. @param asked the services about which the peers are asked */
+  /** Finds and tests the servers. @param asked the services about which the peers are asked */
   note(asked: readonly Service[]): void {
     const { served, ignorePorts: ignored = [], atShutdown } = this.#settings;
     if (atShutdown) return;
     this.#announced = [...findServices(this.#kernelReader, served, { ignored, onlyServers: true }), ...asked];
-    this.#passed = this.#tries.findPassing(this.#announced);
+    this.#passed = this.#tests.findPassing(this.#announced);
   }
 
   async toRecord(): Promise<Pick<HandoverRecord, "servers" | "tried">> {
@@ -58,14 +58,14 @@ export class RecordedServers implements Disposable {
         ports: stopped,
         found: `nothing listens at ${stopped.join(", ")}, which this host served before its drain`,
       };
-    const failed = await this.#tries.findFailing(this.#recordedServers("tried"));
+    const failed = await this.#tests.findFailing(this.#recordedServers("tried"));
     if (failed.length === 0) return undefined;
-    const found = `this host does not serve as it did before its drain: ${failedTriesText(failed)}`;
+    const found = `this host does not serve as it did before its drain: ${failedTestsText(failed)}`;
     return { ports: [...new Set(failed.map(({ port }) => port))], found };
   }
 
   [Symbol.dispose](): void {
-    this.#tries[Symbol.dispose]();
+    this.#tests[Symbol.dispose]();
   }
 
   #recordedServers(list: "servers" | "tried" = "servers"): Service[] {

@@ -3,7 +3,7 @@ import type { Check } from "../../core/api/check.ts";
 import type { IgnorableCause } from "../../core/api/maintenance.ts";
 import type { LanRates } from "../../core/failover/packet-budget.ts";
 import type { PortRange } from "../../core/flow/port-range.ts";
-import type { TrySettings } from "../../host/tries/port-tries.ts";
+import type { TestConnectionSettings } from "../../host/test-connections/port-tester.ts";
 import type { MoverCommands } from "../movers/commands.ts";
 import type { QuietSettings } from "../quiet-clients/quiet-clients.ts";
 import type { CheckSettings } from "./checks.ts";
@@ -18,7 +18,7 @@ export interface Overrides {
   readonly check?: readonly Check[] | undefined;
 }
 
-export interface HandoverSettings extends LanRates, Overrides, TrySettings, CheckSettings, QuietSettings {
+export interface HandoverSettings extends LanRates, Overrides, TestConnectionSettings, CheckSettings, QuietSettings {
   /** The peers are asked, but do not prepare. */
   readonly dryRun?: boolean | undefined;
   readonly mover?: MoverCommands | undefined;

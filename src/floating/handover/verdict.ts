@@ -1,7 +1,7 @@
 /** Finds what the peers lack for a handover. Pure. */
 
 import { logCommand } from "../../core/api/log-command.ts";
-import { failedTriesText } from "../../core/serving/tries.ts";
+import { failedTestsText } from "../../core/serving/test-connections.ts";
 import type { Trouble } from "../peer-paths.ts";
 import { prioritiesPort, type Service } from "../planned/drain-request.ts";
 import type { PeerReadiness, Readiness } from "../planned/readiness.ts";
@@ -114,7 +114,7 @@ function leftOutText({ peer, address, leftOut }: PeerReadiness): string {
   return `${peer} leaves out ${leftOut.map(portOf).join(", ")} of ${address}, so a drain breaks those connections`;
 }
 
-type Lack = Pick<PeerReadiness, "peer" | "address" | "missing" | "failedTries">;
+type Lack = Pick<PeerReadiness, "peer" | "address" | "missing" | "failedTests">;
 
 /** The peer has the address, and a server has not bound it. */
 export function unboundTrouble(lack: Lack): Trouble {
@@ -126,12 +126,12 @@ export function unconfirmedText({ peer, address, missing }: Lack): string {
   return `${peer} has not said whether it listens at ${missing.map(portOf).join(", ")} of ${address}`;
 }
 
-function lackText({ peer, address, missing, failedTries = [] }: Lack): string {
-  const absent = missing.map(portOf).filter((port) => !failedTries.some((one) => one.port === port));
+function lackText({ peer, address, missing, failedTests = [] }: Lack): string {
+  const absent = missing.map(portOf).filter((port) => !failedTests.some((one) => one.port === port));
   const texts = absent.length === 0 ? [] : [`${peer} does not listen at ${absent.join(", ")} of ${address}`];
-  if (failedTries.length > 0)
+  if (failedTests.length > 0)
     texts.push(
-      `${peer} would not serve the clients of ${address}: ${failedTriesText(failedTries)} there, but not here`,
+      `${peer} would not serve the clients of ${address}: ${failedTestsText(failedTests)} there, but not here`,
     );
   return texts.join("; ");
 }

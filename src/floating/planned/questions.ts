@@ -8,7 +8,7 @@ import type { Port } from "../../core/flow/port.ts";
 import { fnv1a32 } from "../../core/flow/shard.ts";
 import type { Listener } from "../../core/node/status.ts";
 import { type Verdict, verdictAt } from "../../core/serving/judge.ts";
-import { isTryFailure, type TryFailure } from "../../core/serving/tries.ts";
+import { isTestFailure, type TestFailure } from "../../core/serving/test-connections.ts";
 import { findLateServers, latePortsOf } from "../../host/connections/late-servers.ts";
 import { listenerOf, listListeners } from "../../host/connections/listeners.ts";
 import { type FloatingLayout, sharedWith } from "../../host/dataplane/floating/layout.ts";
@@ -20,7 +20,7 @@ import { findKeepalived, readKeepalived } from "../keepalived/host-source.ts";
 import type { FloatingKernelReader } from "../kernel-reader.ts";
 import type { DrainPorts } from "../ports/drain-ports.ts";
 import { questionsOfOffer } from "../ports/offers.ts";
-import type { OutcomeOf } from "./asked-tries.ts";
+import type { OutcomeOf } from "./asked-tests.ts";
 import { prioritiesPort, type Service, servicesMax } from "./drain-request.ts";
 import { checkAnswerOf, type HostAnswers, stoppedMoverAnswer } from "./host-answers.ts";
 import type { NamedCheck, Questions } from "./inquiry.ts";
@@ -47,8 +47,8 @@ export const leftOutAnswerOf = ({ address, protocol, port }: Service): number =>
 export const lateAnswerOf = ({ address, protocol, port }: Service): number =>
   fnv1a32(`${address} ${protocol} ${port} late`);
 
-/** A host sends this before its answer that it listens, if its try has failed. Version 0.6.0 neither sends nor reads it. */
-export const tryAnswerOf = ({ address, protocol, port }: Service, outcome: TryFailure): number =>
+/** A host sends this before its answer that it listens, if its test connection has failed. Version 0.6.0 neither sends nor reads it. */
+export const testAnswerOf = ({ address, protocol, port }: Service, outcome: TestFailure): number =>
   fnv1a32(`${address} ${protocol} ${port} ${outcome}`);
 
 /** This host's questions about the services, and its answers to the peers' recent questions. */
@@ -78,7 +78,7 @@ export function peerMessagesOf(
     return [
       ...(isLeftOut ? [leftOutAnswerOf(service)] : []),
       ...(verdict === "late" ? [lateAnswerOf(service)] : []),
-      ...(verdict === "serves" && isTryFailure(outcome) ? [tryAnswerOf(service, outcome)] : []),
+      ...(verdict === "serves" && isTestFailure(outcome) ? [testAnswerOf(service, outcome)] : []),
       answerOf(service, verdict === "serves"),
     ];
   };

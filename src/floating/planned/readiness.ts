@@ -6,7 +6,7 @@
  */
 
 import type { IpAddress } from "../../core/flow/address.ts";
-import { differenceOf, type FailedTry, type TryFailure, tryFailures } from "../../core/serving/tries.ts";
+import { differenceOf, type FailedTest, type TestFailure, testFailures } from "../../core/serving/test-connections.ts";
 import { type FloatingAddress, peersOf, sharedWith } from "../../host/dataplane/floating/layout.ts";
 import { isFollowed } from "../../host/dataplane/floating/ports.ts";
 import { reportFlags, requestIdOf } from "../../host/dataplane/floating/reports.ts";
@@ -15,10 +15,10 @@ import type { FloatingKernelReader } from "../kernel-reader.ts";
 import { pathToPeer, type Trouble } from "../peer-paths.ts";
 import { readHostNetwork } from "../peers.ts";
 import { surveyPeers } from "../survey.ts";
-import { type OutcomeOf, tryRequestOf } from "./asked-tries.ts";
+import { type OutcomeOf, testRequestOf } from "./asked-tests.ts";
 import { ageMsOf, type DrainRequest, prioritiesPort, type Service } from "./drain-request.ts";
 import type { Inquiry } from "./inquiry.ts";
-import { answerOf, lateAnswerOf, leftOutAnswerOf, tryAnswerOf } from "./questions.ts";
+import { answerOf, lateAnswerOf, leftOutAnswerOf, testAnswerOf } from "./questions.ts";
 
 export interface PeerReadiness {
   readonly address: IpAddress;
@@ -33,9 +33,9 @@ export interface PeerReadiness {
   readonly goesFirst: boolean;
   /** The peer runs version 0.3.0, which follows all moves and answers no question. */
   readonly isOlder: boolean;
-  /** The services at which the peer does not listen, or whose try fails only there. */
+  /** The services at which the peer does not listen, or whose test connection fails only there. */
   readonly missing: readonly Service[];
-  readonly failedTries?: readonly FailedTry[];
+  readonly failedTests?: readonly FailedTest[];
   /** The services that a server of the peer binds only when the peer has the address. */
   readonly late: readonly Service[];
   /** This host keeps these ports and the peer leaves them out, so the peer would reset their connections. */
@@ -52,7 +52,7 @@ export interface Readiness {
   readonly peers: readonly PeerReadiness[];
 }
 
-/** @param controlOf the outcome of this host's own try. It is called only if a peer's try has failed. */
+/** @param controlOf the outcome of this host's own test connection. It is called only if a peer's test connection has failed. */
 export function readReadiness(
   kernelReader: FloatingKernelReader,
   addresses: readonly FloatingAddress[],
@@ -81,7 +81,7 @@ export function readReadiness(
       (knowsPublishedUdp || !service.isPublishedUdp) &&
       fresh.has(answerOf(service, false)) &&
       !answers.has(lateAnswerOf(service));
-    const tries = triesIn(fresh, controlOf);
+    const tests = testsIn(fresh, controlOf);
     const path = pathToPeer(peer, addresses, host);
     return sharedWith(peer, addresses).map((address): PeerReadiness => {
       const trouble = views.get(address)?.find((view) => view.address === peer)?.trouble;
@@ -90,7 +90,7 @@ export function readReadiness(
       const own = drainRequest.services.filter((service) => service.address === address);
       const entry = entryOf(address, addresses);
       const kept = own.filter(({ protocol, port }) => entry !== undefined && isFollowed(entry, protocol, port));
-      const failedTries = own.flatMap(tries.failed);
+      const failedTests = own.flatMap(tests.failed);
       return {
         address,
         peer,
@@ -99,12 +99,12 @@ export function readReadiness(
         wantsToDrain: (leaves?.size ?? 0) > 0,
         goesFirst: !path.ok || peer < path.value.local,
         isOlder,
-        missing: own.filter((service) => lacks(service) || tries.failed(service).length > 0),
-        ...(failedTries.length > 0 && { failedTries }),
+        missing: own.filter((service) => lacks(service) || tests.failed(service).length > 0),
+        ...(failedTests.length > 0 && { failedTests }),
         late: own.filter((service) => answers.has(lateAnswerOf(service))),
         leftOut: kept.filter((service) => answers.has(leftOutAnswerOf(service))),
         unanswered: own.filter(
-          (service) => tries.isOpen(service) || ![true, false].some((listens) => fresh.has(answerOf(service, listens))),
+          (service) => tests.isOpen(service) || ![true, false].some((listens) => fresh.has(answerOf(service, listens))),
         ),
         ...(trouble && { trouble }),
       };
@@ -113,17 +113,17 @@ export function readReadiness(
   return { isPrepared, peers };
 }
 
-/** Compares a peer's tries with this host's. `isOpen`: the peer's try has failed, and the control still runs. */
-function triesIn(
+/** Compares a peer's test connections with this host's. `isOpen`: the peer's test connection has failed, and the control still runs. */
+function testsIn(
   answers: ReadonlySet<number>,
   controlOf: OutcomeOf,
-): { failed(service: Service): FailedTry[]; isOpen(service: Service): boolean } {
-  const failureOf = (service: Service): TryFailure | undefined =>
-    tryFailures.find((outcome) => answers.has(tryAnswerOf(service, outcome)));
+): { failed(service: Service): FailedTest[]; isOpen(service: Service): boolean } {
+  const failureOf = (service: Service): TestFailure | undefined =>
+    testFailures.find((outcome) => answers.has(testAnswerOf(service, outcome)));
   return {
     failed(service) {
       const outcome = failureOf(service);
-      return outcome === undefined ? [] : differenceOf(tryRequestOf(service), outcome, controlOf(service));
+      return outcome === undefined ? [] : differenceOf(testRequestOf(service), outcome, controlOf(service));
     },
     isOpen: (service) => failureOf(service) !== undefined && controlOf(service) === undefined,
   };

@@ -16,7 +16,7 @@ import type { ReceiptBook, Receipts } from "../../../core/node/receipts.ts";
 import type { WatchOrder } from "../../../core/node/state.ts";
 import type { NodeFault, NodeHello, NodeKind, NodeStatus } from "../../../core/node/status.ts";
 import { nodeFeatures } from "../../../core/node/status.ts";
-import type { TryOutcome, TryQuery } from "../../../core/serving/tries.ts";
+import type { TestOutcome, TestQuery } from "../../../core/serving/test-connections.ts";
 import { type EndpointList, parseEndpoint } from "../../../runtime/endpoint.ts";
 import { sleep } from "../../../runtime/retry.ts";
 import {
@@ -26,7 +26,7 @@ import {
   type NodeDirective,
   type NodeReport,
   NodeServiceClient,
-  type TryQuery as TryQueryMessage,
+  type TryQuery,
 } from "../../gen/baton/v1/node.ts";
 import type { LookupOwnersRequest } from "../../gen/baton/v1/owner.ts";
 import type { DesiredStateCodec, DesiredStateOf } from "../codec/desired-state.ts";
@@ -37,7 +37,7 @@ import { fenceFromProto } from "../codec/node-codec.ts";
 import { ownersToProto, readOwnerQuery } from "../codec/owner-codec.ts";
 import { receiptsToProto, uncheckedReceipts } from "../codec/receipt-codec.ts";
 import { helloToProto, statusToProto } from "../codec/report-codec.ts";
-import { readTryQuery } from "../codec/try-codec.ts";
+import { readTestQuery } from "../codec/test-connection-codec.ts";
 import { watchFromProto } from "../codec/watch-order-codec.ts";
 import { dial } from "./client.ts";
 import { type ConnectionEnd, EndpointChoice } from "./endpoint-choice.ts";
@@ -56,7 +56,7 @@ export interface NodeClientOptions<K extends NodeKind> {
   /** Returns for each key whether this host has the connection. */
   readonly ownersOf?: (keys: readonly FlowKey[]) => readonly Ownership[];
   /** Returns an outcome for each request. */
-  readonly tryPorts?: (query: TryQuery) => Promise<TryOutcome[]>;
+  readonly testPorts?: (query: TestQuery) => Promise<TestOutcome[]>;
   /** Called when a leader accepts the node, or refuses it because another host has its name. */
   readonly onAdmission?: (isAdmitted: boolean) => void;
   /** Called for events of the connection, for the log. */
@@ -192,7 +192,7 @@ export class NodeClient<K extends NodeKind> implements AsyncDisposable {
       else if (directive.$case === "receipts") this.#options.receipts?.add(uncheckedReceipts(directive.value));
       else if (directive.$case === "showReceipts") this.#show(this.#options.receipts?.parts());
       else if (directive.$case === "ownerQuery") this.#answer(directive.value, stream);
-      else if (directive.$case === "tryQuery") void this.#tryPorts(directive.value, stream);
+      else if (directive.$case === "tryQuery") void this.#testPorts(directive.value, stream);
       else if (directive.$case === "state") this.#receive(directive.value, endpoint, changes);
       else if (!this.#change(directive.value, endpoint, changes)) {
         // Only a new stream brings the whole state again.
@@ -239,9 +239,9 @@ export class NodeClient<K extends NodeKind> implements AsyncDisposable {
     this.#congested = !stream.write({ report: { $case: "owners", value: ownersToProto(answers ?? []) } });
   }
 
-  async #tryPorts(message: TryQueryMessage, stream: Stream): Promise<void> {
-    const query = decode(() => readTryQuery(message));
-    const outcomes = (query.ok ? await this.#options.tryPorts?.(query.value) : undefined) ?? [];
+  async #testPorts(message: TryQuery, stream: Stream): Promise<void> {
+    const query = decode(() => readTestQuery(message));
+    const outcomes = (query.ok ? await this.#options.testPorts?.(query.value) : undefined) ?? [];
     if (this.#stream !== stream) return;
     this.#congested = !stream.write({ report: { $case: "tries", value: { id: message.id, outcomes } } });
   }

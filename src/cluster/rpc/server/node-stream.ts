@@ -10,7 +10,7 @@ import type { FlowKey } from "../../../core/flow/flow.ts";
 import type { DueReceipts, Receipts } from "../../../core/node/receipts.ts";
 import type { WatchOrder } from "../../../core/node/state.ts";
 import type { NodeHello, NodeStatus } from "../../../core/node/status.ts";
-import type { TryOutcome, TryQuery } from "../../../core/serving/tries.ts";
+import type { TestOutcome, TestQuery } from "../../../core/serving/test-connections.ts";
 import { type NodeReport, NodeServiceService, type TryAnswer } from "../../gen/baton/v1/node.ts";
 import type { LookupOwnersResponse } from "../../gen/baton/v1/owner.ts";
 import { toServiceError } from "../codec/errors.ts";
@@ -19,7 +19,7 @@ import type { DesiredState } from "../codec/node-codec.ts";
 import { ownerQueryToProto, readOwners } from "../codec/owner-codec.ts";
 import { receiptsFromProto } from "../codec/receipt-codec.ts";
 import { helloFromProto, statusFromProto } from "../codec/report-codec.ts";
-import { tryOutcomesFromProto, tryQueryToProto } from "../codec/try-codec.ts";
+import { testOutcomesFromProto, testQueryToProto } from "../codec/test-connection-codec.ts";
 import { watchToProto } from "../codec/watch-order-codec.ts";
 import type { Service } from "./server.ts";
 import { directiveBytes, StateSender } from "./state-sender.ts";
@@ -30,7 +30,7 @@ export interface NodePace {
   readonly reconnectWithinMs: number;
 }
 
-type OnOutcomes = (outcomes: readonly TryOutcome[]) => void;
+type OnOutcomes = (outcomes: readonly TestOutcome[]) => void;
 
 /** Sends to the node. */
 export interface NodeStream {
@@ -45,8 +45,8 @@ export interface NodeStream {
   askReceipts(onPart: (part: Receipts) => void): void;
   /** Asks an agent which of these connections its host has. Ask again only after the answers. */
   askOwners?(keys: readonly FlowKey[], onAnswers: (answers: readonly OwnerAnswer[]) => void): void;
-  /** Asks an agent to try ports. Dispose of the result after the answer, or to stop waiting for it. */
-  askTries?(query: TryQuery, onOutcomes: OnOutcomes): Disposable;
+  /** Asks an agent to test ports. Dispose of the result after the answer, or to stop waiting for it. */
+  askTests?(query: TestQuery, onOutcomes: OnOutcomes): Disposable;
   /** Ends the stream with an error. NOT_LEADER with the detail `leader` redirects the node to the leader. */
   end(error: DetailedError): void;
 }
@@ -77,9 +77,9 @@ export function nodeService(greet: Greet): Service {
 /** Its responses are encoded NodeDirectives. */
 type Call = ServerDuplexStream<NodeReport, Uint8Array>;
 
-/** Matches the answers about tries to their queries. */
-function openTries(write: (bytes: Uint8Array) => void): {
-  ask(query: TryQuery, onOutcomes: OnOutcomes): Disposable;
+/** Matches the answers about test connections to their queries. */
+function openTests(write: (bytes: Uint8Array) => void): {
+  ask(query: TestQuery, onOutcomes: OnOutcomes): Disposable;
   take(answer: TryAnswer): void;
 } {
   const waiting = new Map<number, OnOutcomes>();
@@ -88,10 +88,10 @@ function openTries(write: (bytes: Uint8Array) => void): {
     ask(query, onOutcomes) {
       const id = ++lastId;
       waiting.set(id, onOutcomes);
-      write(directiveBytes({ $case: "tryQuery", value: tryQueryToProto(id, query) }));
+      write(directiveBytes({ $case: "tryQuery", value: testQueryToProto(id, query) }));
       return { [Symbol.dispose]: () => waiting.delete(id) };
     },
-    take: (answer) => waiting.get(answer.id)?.(tryOutcomesFromProto(answer)),
+    take: (answer) => waiting.get(answer.id)?.(testOutcomesFromProto(answer)),
   };
 }
 
@@ -101,7 +101,7 @@ function serve(call: Call, greet: Greet): void {
   let states: StateSender | undefined;
   let onReceipts: ((part: Receipts) => void) | undefined;
   let onOwners: ((response: LookupOwnersResponse) => void) | undefined;
-  const tries = openTries((bytes) => ended || call.write(bytes));
+  const tests = openTests((bytes) => ended || call.write(bytes));
   const close = (): void => {
     ended = true;
     states?.[Symbol.dispose]();
@@ -137,7 +137,7 @@ function serve(call: Call, greet: Greet): void {
       };
       if (!ended) call.write(directiveBytes({ $case: "ownerQuery", value: ownerQueryToProto({ keys, fresh: true }) }));
     },
-    askTries: tries.ask,
+    askTests: tests.ask,
     end(error) {
       if (ended) return;
       states?.finish();
@@ -155,7 +155,7 @@ function serve(call: Call, greet: Greet): void {
       return listener.status(status.value);
     }
     if (report.$case === "owners") return onOwners?.(report.value);
-    if (report.$case === "tries") return tries.take(report.value);
+    if (report.$case === "tries") return tests.take(report.value);
     if (report.$case === "receipts") {
       const part = receiptsFromProto(report.value);
       if (!part.ok) return refuse(part.error);

@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { drainToProto, readDrainOrder } from "../../../../src/cluster/rpc/codec/evacuation-codec.ts";
 import { type DrainRequest, ownKeyPrefix } from "../../../../src/core/api/evacuation.ts";
 import type { Port } from "../../../../src/core/flow/port.ts";
-import type { TryOutcome, TryQuery } from "../../../../src/core/serving/tries.ts";
+import type { TestOutcome, TestQuery } from "../../../../src/core/serving/test-connections.ts";
 import { ip, publicA } from "../../../support/fake-cluster.ts";
 import type { SimulatedCluster } from "../../../support/simulated-cluster.ts";
 import {
@@ -57,12 +57,12 @@ test("a drain stores nothing if no target has a server, unless the port is ignor
   expect([await holders(cluster), await cordoned(cluster)]).toEqual([["vm-b", "vm-c"], ["vm-a"]]);
 });
 
-/** Gives the agents' tries these outcomes. The other agents make none, like those of version 0.6.0. Returns who is asked. */
-function tryWith(cluster: SimulatedCluster, outcomes: Record<string, TryOutcome | "silent">): string[] {
+/** Gives the agents' test connections these outcomes. The other agents make none, like those of version 0.6.0. Returns who is asked. */
+function answerTestsWith(cluster: SimulatedCluster, outcomes: Record<string, TestOutcome | "silent">): string[] {
   const asked: string[] = [];
   for (const [name, outcome] of Object.entries(outcomes))
     Object.assign(cluster.node(name).session ?? {}, {
-      askTries({ requests, isControl }: TryQuery, answer: (outcomes: TryOutcome[]) => void) {
+      askTests({ requests, isControl }: TestQuery, answer: (outcomes: TestOutcome[]) => void) {
         asked.push(isControl ? `${name} as control` : name);
         if (outcome !== "silent") answer(requests.map(() => outcome));
         return new DisposableStack();
@@ -71,40 +71,40 @@ function tryWith(cluster: SimulatedCluster, outcomes: Record<string, TryOutcome 
   return asked;
 }
 
-test.each<[Record<string, TryOutcome | "silent">, string[], string[]]>([
+test.each<[Record<string, TestOutcome | "silent">, string[], string[]]>([
   [{ "vm-a": "passed", "vm-b": "refused" }, ["vm-c", "vm-c"], ["vm-b", "vm-a as control"]],
   [{ "vm-a": "closed", "vm-b": "closed" }, ["vm-b", "vm-c"], ["vm-b", "vm-a as control"]],
   [{ "vm-a": "passed", "vm-b": "passed" }, ["vm-b", "vm-c"], ["vm-b"]],
   [{ "vm-a": "passed", "vm-b": "unknown" }, ["vm-b", "vm-c"], ["vm-b"]],
   [{ "vm-a": "passed", "vm-b": "silent" }, ["vm-b", "vm-c"], ["vm-b"]],
   [{ "vm-b": "refused" }, ["vm-b", "vm-c"], ["vm-b"]],
-])("with the tries %j, a drain moves the addresses to %j (V20)", async (outcomes, targets, expected) => {
+])("with the test connections %j, a drain moves the addresses to %j (V20)", async (outcomes, targets, expected) => {
   const cluster = await serving();
-  const asked = tryWith(cluster, outcomes);
+  const asked = answerTestsWith(cluster, outcomes);
   expect(await drain(cluster)).toBe("started");
   expect([await holders(cluster), asked]).toEqual([targets, expected]);
 });
 
-test("a failed try refuses a drain and a resume, and an ignored port is not tried (V20)", async () => {
+test("a failed test connection refuses a drain and a resume, and an ignored port is not tested (V20)", async () => {
   const cluster = await serving();
-  const asked = tryWith(cluster, { "vm-a": "passed", "vm-b": "closed", "vm-c": "closed" });
+  const asked = answerTestsWith(cluster, { "vm-a": "passed", "vm-b": "closed", "vm-c": "closed" });
   expect(await drain(cluster)).toContain("a test connection to tcp/443 was closed at once there");
   asked.length = 0;
   expect([await drain(cluster, { ignorePorts: ["tcp/443"] }), asked]).toEqual(["started", []]);
-  tryWith(cluster, { "vm-a": "refused", "vm-b": "passed" });
+  answerTestsWith(cluster, { "vm-a": "refused", "vm-b": "passed" });
   expect(await drain(cluster, { resume: true })).toMatch(/^vm-a would not serve .* tcp\/443 was refused/);
-  tryWith(cluster, { "vm-a": "passed" });
+  answerTestsWith(cluster, { "vm-a": "passed" });
   await drain(cluster, { resume: true });
   expect(await holders(cluster)).toEqual(["vm-a", "vm-a"]);
 });
 
-test("a standby without addresses resumes only when its tries pass (V20)", async () => {
+test("a standby without addresses resumes only when its test connections pass (V20)", async () => {
   const cluster = await serving();
   await cluster.ask((leader) => leader.updateAddress(publicA, { standbys: ["vm-b"] }, "ops"));
   await drain(cluster, { source: "vm-b" });
-  tryWith(cluster, { "vm-a": "passed", "vm-b": "refused" });
+  answerTestsWith(cluster, { "vm-a": "passed", "vm-b": "refused" });
   expect(await drain(cluster, { source: "vm-b", resume: true })).toMatch(/^vm-b could not take over .* was refused/);
-  tryWith(cluster, { "vm-b": "passed" });
+  answerTestsWith(cluster, { "vm-b": "passed" });
   await drain(cluster, { source: "vm-b", resume: true });
   expect(await cordoned(cluster)).toEqual([]);
 });

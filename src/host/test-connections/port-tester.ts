@@ -1,6 +1,6 @@
-/** Tries this host's ports on request. Requests share recent results, so that a caller who polls causes few connections. */
+/** Tests this host's ports on request. Requests share recent results, so that a caller who polls causes few connections. */
 import { setMaxListeners } from "node:events";
-import { isTryFailure, type TryOutcome, type TryQuery } from "../../core/serving/tries.ts";
+import { isTestFailure, type TestOutcome, type TestQuery } from "../../core/serving/test-connections.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import { listListeners } from "../connections/listeners.ts";
 import { openConntrack } from "../kernel/conntrack/conntrack.ts";
@@ -8,27 +8,27 @@ import { KernelError } from "../kernel/kernel-error.ts";
 import { isOnLink } from "../kernel/routing/route.ts";
 import { openRouteSocket } from "../kernel/routing/rtnetlink.ts";
 import { openSockDiag } from "../kernel/sockets/sock-diag.ts";
-import { type TriedHost, type TryEnd, tryEndsOf } from "./try-ends.ts";
-import { tryOnce } from "./try-once.ts";
+import { connectOnce } from "./connect-once.ts";
+import { type TestEnd, type TestedHost, testEndsOf } from "./ends.ts";
 
-export interface TrySettings {
+export interface TestConnectionSettings {
   /** False: every outcome is `unknown`. */
   readonly tryPorts?: boolean | undefined;
 }
 
 /** How long a silent server must leave the connection open. A healthy drain waits only the short time. */
 const waitMs = { short: 250, long: 1_000 } as const;
-/** How long a result is used again. `waiting`: somebody waits for a server whose try has failed. */
+/** How long a result is used again. `waiting`: somebody waits for a server whose test connection has failed. */
 const reuseMs = { failed: 400, other: 2_000, waiting: 10_000 } as const;
 /** Further ports stay unknown. */
 const runningMax = 256;
 
 interface Attempt {
-  readonly outcome: Promise<TryOutcome>;
+  readonly outcome: Promise<TestOutcome>;
   ended?: { readonly atMs: number; readonly hasFailed: boolean };
 }
 
-export class PortTries implements Disposable {
+export class PortTester implements Disposable {
   readonly #isEnabled: boolean;
   readonly #clock: Clock;
   readonly #findEnds: typeof findEnds;
@@ -36,7 +36,7 @@ export class PortTries implements Disposable {
   readonly #attempts = new Map<string, Attempt>();
   #running = 0;
 
-  constructor({ tryPorts = true }: TrySettings, clock: Clock, endsOf: typeof findEnds = findEnds) {
+  constructor({ tryPorts = true }: TestConnectionSettings, clock: Clock, endsOf: typeof findEnds = findEnds) {
     this.#isEnabled = tryPorts;
     this.#clock = clock;
     this.#findEnds = endsOf;
@@ -44,7 +44,7 @@ export class PortTries implements Disposable {
   }
 
   /** Returns an outcome for each request, within two seconds. */
-  async run(query: TryQuery): Promise<TryOutcome[]> {
+  async run(query: TestQuery): Promise<TestOutcome[]> {
     const { requests, isControl } = query;
     if (!this.#isEnabled || requests.length === 0) return requests.map(() => "unknown");
     const nowMs = this.#clock.monotonicMs();
@@ -68,40 +68,40 @@ export class PortTries implements Disposable {
     this.#stop.abort();
   }
 
-  async #begin(key: string, ends: readonly TryEnd[], limitMs: number): Promise<TryOutcome> {
-    const attempt: Attempt = { outcome: this.#tryAll(ends, limitMs) };
+  async #begin(key: string, ends: readonly TestEnd[], limitMs: number): Promise<TestOutcome> {
+    const attempt: Attempt = { outcome: this.#testAll(ends, limitMs) };
     this.#attempts.set(key, attempt);
     this.#running++;
     const outcome = await attempt.outcome;
     this.#running--;
-    attempt.ended = { atMs: this.#clock.monotonicMs(), hasFailed: isTryFailure(outcome) };
+    attempt.ended = { atMs: this.#clock.monotonicMs(), hasFailed: isTestFailure(outcome) };
     return outcome;
   }
 
   /** One end that passes is enough. A socket beside a NAT rule is mostly docker-proxy, which leads to the same server. */
-  async #tryAll(ends: readonly TryEnd[], limitMs: number): Promise<TryOutcome> {
-    const tryEach = (kind: TryEnd["via"], ms: number): Promise<TryOutcome[]> =>
+  async #testAll(ends: readonly TestEnd[], limitMs: number): Promise<TestOutcome> {
+    const testEach = (kind: TestEnd["via"], ms: number): Promise<TestOutcome[]> =>
       Promise.all(
-        ends.filter(({ via }) => via === kind).map((end) => tryOnce(end, ms, this.#clock, this.#stop.signal)),
+        ends.filter(({ via }) => via === kind).map((end) => connectOnce(end, ms, this.#clock, this.#stop.signal)),
       );
-    const translated = await tryEach("dnat", limitMs);
-    if (!translated.every(isTryFailure)) return translated.includes("passed") ? "passed" : "unknown";
-    const [direct = "unknown"] = await tryEach("socket", translated.length > 0 ? waitMs.long : limitMs);
+    const translated = await testEach("dnat", limitMs);
+    if (!translated.every(isTestFailure)) return translated.includes("passed") ? "passed" : "unknown";
+    const [direct = "unknown"] = await testEach("socket", translated.length > 0 ? waitMs.long : limitMs);
     return direct === "passed" ? direct : (translated[0] ?? direct);
   }
 }
 
 /** Returns the ends for each request. There are none if the kernel gives no listing. */
-function findEnds({ requests }: TryQuery): (readonly TryEnd[])[] {
+function findEnds({ requests }: TestQuery): (readonly TestEnd[])[] {
   try {
     using diag = openSockDiag();
     using netfilter = openConntrack();
     using routes = openRouteSocket();
-    const host: TriedHost = {
+    const host: TestedHost = {
       listeners: listListeners({ diag, netfilter }),
       isNear: (address) => isOnLink(routes, address),
     };
-    return requests.map((request) => tryEndsOf(request, host));
+    return requests.map((request) => testEndsOf(request, host));
   } catch (error) {
     if (!(error instanceof KernelError)) throw error;
     return requests.map(() => []);

@@ -1,18 +1,18 @@
-/** Decides where a try connects, so that it reaches the clients' server and is no connection of their address. Pure. */
+/** Decides where a test connection connects, so that it reaches the clients' server and is no connection of their address. Pure. */
 import { familyOf, type IpAddress } from "../../core/flow/address.ts";
 import { partsOfPort } from "../../core/flow/port.ts";
 import { everyPort } from "../../core/serving/judge.ts";
-import type { TryRequest } from "../../core/serving/tries.ts";
+import type { TestRequest } from "../../core/serving/test-connections.ts";
 import { type HostListener, listensAt } from "../connections/listeners.ts";
 import { familyWords } from "../dataplane/nft/rule-family.ts";
 
-export interface TryEnd {
+export interface TestEnd {
   readonly via: "socket" | "dnat";
   readonly host: IpAddress;
   readonly port: number;
 }
 
-export interface TriedHost {
+export interface TestedHost {
   readonly listeners: readonly HostListener[];
   /** Whether the address belongs to this host or to a neighbour, such as a container. */
   isNear(address: IpAddress): boolean;
@@ -21,18 +21,18 @@ export interface TriedHost {
 const endsMax = 8;
 
 /**
- * Returns everything that a client may reach, because baton does not know all conditions of a NAT rule. The list is empty if a try
- * can't reach one of them.
+ * Returns everything that a client may reach, because baton does not know all conditions of a NAT rule. The list is empty if a test
+ * connection can't reach one of them.
  */
-export function tryEndsOf({ address, isPublic, port }: TryRequest, host: TriedHost): TryEnd[] {
+export function testEndsOf({ address, isPublic, port }: TestRequest, host: TestedHost): TestEnd[] {
   const { protocol, number } = partsOfPort(port);
   if (protocol !== "tcp" || number === everyPort) return [];
   const reached = host.listeners.filter(
     (one) => (one.port === number || one.port === everyPort) && one.protocol === "tcp" && listensAt(one, address),
   );
   if (reached.some(({ via }) => via === "ipvs")) return [];
-  // A NAT rule may not match the host's own packets, so the try goes straight to the rule's target.
-  const targets = new Map<string, TryEnd>();
+  // A NAT rule may not match the host's own packets, so the test connection goes straight to the rule's target.
+  const targets = new Map<string, TestEnd>();
   for (const rule of reached.filter((one) => one.via === "dnat"))
     targets.set(`${rule.target} ${rule.targetPort}`, { via: "dnat", host: rule.target, port: rule.targetPort });
   const ends = [...targets.values()];

@@ -1,24 +1,24 @@
-/** Has the targets of a drain or a resume try their ports. The holder makes the control, but only for a try that has failed. */
+/** Has the targets of a drain or a resume test their ports. The holder makes the control, but only for a test that has failed. */
 import { type Port, partsOfPort } from "../../core/flow/port.ts";
 import type { Destination, HostPorts } from "../../core/serving/judge.ts";
 import {
   differenceOf,
-  type FailedTry,
-  isTryFailure,
-  type TryOutcome,
-  tryRequestsMax,
-} from "../../core/serving/tries.ts";
+  type FailedTest,
+  isTestFailure,
+  type TestOutcome,
+  testRequestsMax,
+} from "../../core/serving/test-connections.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
 
-export type FailedTarget = FailedTry & { readonly instance: string };
+export type FailedTarget = FailedTest & { readonly instance: string };
 
 interface Side {
   readonly instance: string;
   readonly destination: Destination;
 }
 
-export interface TriedPort {
+export interface TestedPort {
   readonly port: Port;
   readonly target: Side;
   readonly holder: Side;
@@ -39,14 +39,14 @@ export function portsOf(
   failed: readonly FailedTarget[],
 ): HostPorts | undefined {
   const status = world.agents.get(instance)?.status;
-  const failedTries = failed.filter((one) => one.instance === instance);
-  return failedTries.length === 0 ? status : { ...status, failedTries };
+  const failedTests = failed.filter((one) => one.instance === instance);
+  return failedTests.length === 0 ? status : { ...status, failedTests };
 }
 
-export async function findFailedTargets(parts: Parts, ports: readonly TriedPort[]): Promise<FailedTarget[]> {
+export async function findFailedTargets(parts: Parts, ports: readonly TestedPort[]): Promise<FailedTarget[]> {
   const ofTcp = ports.filter(({ port }) => partsOfPort(port).protocol === "tcp");
   const outcomes = await askAll(parts, ofTcp, "target");
-  const suspects = ofTcp.filter((one) => isTryFailure(outcomes.get(one)));
+  const suspects = ofTcp.filter((one) => isTestFailure(outcomes.get(one)));
   const controls = await askAll(parts, suspects, "holder");
   return suspects.flatMap((one) => {
     const { instance, destination } = one.target;
@@ -57,17 +57,17 @@ export async function findFailedTargets(parts: Parts, ports: readonly TriedPort[
 
 async function askAll(
   { cluster, clock }: Parts,
-  ports: readonly TriedPort[],
+  ports: readonly TestedPort[],
   side: "target" | "holder",
-): Promise<ReadonlyMap<TriedPort, TryOutcome | undefined>> {
-  const outcomes = new Map<TriedPort, TryOutcome | undefined>();
-  const ask = async ([instance, all]: [string, TriedPort[]]): Promise<void> => {
+): Promise<ReadonlyMap<TestedPort, TestOutcome | undefined>> {
+  const outcomes = new Map<TestedPort, TestOutcome | undefined>();
+  const ask = async ([instance, all]: [string, TestedPort[]]): Promise<void> => {
     const { session, hello } = cluster.nodes.get(instance) ?? {};
-    if (session?.askTries === undefined || !hello?.features?.includes("tries")) return;
-    const requests = all.slice(0, tryRequestsMax).map((one) => ({ ...one[side].destination, port: one.port }));
-    const { promise, resolve } = Promise.withResolvers<readonly TryOutcome[]>();
+    if (session?.askTests === undefined || !hello?.features?.includes("tries")) return;
+    const requests = all.slice(0, testRequestsMax).map((one) => ({ ...one[side].destination, port: one.port }));
+    const { promise, resolve } = Promise.withResolvers<readonly TestOutcome[]>();
     using _limit = clock.after(answerMs, () => resolve([]));
-    using _query = session.askTries({ requests, isControl: side === "holder" }, resolve);
+    using _query = session.askTests({ requests, isControl: side === "holder" }, resolve);
     const answers = await promise;
     for (const [index, one] of all.entries()) outcomes.set(one, answers[index]);
   };

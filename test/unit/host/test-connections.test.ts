@@ -1,16 +1,16 @@
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import { describe, expect, onTestFinished, test } from "vitest";
-import type { TryOutcome, TryRequest } from "../../../src/core/serving/tries.ts";
+import type { TestOutcome, TestRequest } from "../../../src/core/serving/test-connections.ts";
 import type { HostListener } from "../../../src/host/connections/listeners.ts";
-import { PortTries } from "../../../src/host/tries/port-tries.ts";
-import { type TryEnd, tryEndsOf } from "../../../src/host/tries/try-ends.ts";
+import { type TestEnd, testEndsOf } from "../../../src/host/test-connections/ends.ts";
+import { PortTester } from "../../../src/host/test-connections/port-tester.ts";
 import { type Clock, systemClock } from "../../../src/runtime/clock.ts";
 import { ip } from "../../support/fake-cluster.ts";
 
-const web: TryRequest = { address: ip("192.0.2.1"), isPublic: true, port: "tcp/80" };
+const web: TestRequest = { address: ip("192.0.2.1"), isPublic: true, port: "tcp/80" };
 
-describe("where a try connects (V20)", () => {
+describe("where a test connection connects (V20)", () => {
   const at = (address: string) => ({ protocol: "tcp", address: ip(address), port: 80 }) as const;
   const socket = (address: string): HostListener => ({ ...at(address), via: "socket", inode: 1 });
   const rule = (target: string): HostListener => ({
@@ -21,7 +21,7 @@ describe("where a try connects (V20)", () => {
   });
   const any = socket("0.0.0.0");
 
-  test.each<[string, HostListener[], string[], Partial<TryRequest>]>([
+  test.each<[string, HostListener[], string[], Partial<TestRequest>]>([
     ["a wildcard socket", [any], ["127.0.0.1 80"], {}],
     ["a wildcard socket of IPv6", [any, socket("::")], ["::1 80"], { address: ip("2001:db8::1") }],
     ["a socket at the private address", [any, socket(web.address)], ["192.0.2.1 80"], { isPublic: false }],
@@ -40,7 +40,7 @@ describe("where a try connects (V20)", () => {
     ["another port", [any], [], { port: "tcp/81" }],
     ["UDP", [any], [], { port: "udp/80" }],
   ])("%s", (_, listeners, expected, request) => {
-    const ends = tryEndsOf({ ...web, ...request }, { listeners, isNear: (address) => !address.startsWith("198.") });
+    const ends = testEndsOf({ ...web, ...request }, { listeners, isNear: (address) => !address.startsWith("198.") });
     expect(ends.map(({ host, port }) => `${host} ${port}`)).toEqual(expected);
   });
 });
@@ -53,7 +53,7 @@ const behaviours = {
 };
 type Behaviour = keyof typeof behaviours | "is absent";
 
-async function serve(via: TryEnd["via"], behaviour: Behaviour) {
+async function serve(via: TestEnd["via"], behaviour: Behaviour) {
   const state = { behaviour, connections: [] as Socket[] };
   const server = createServer((socket) => {
     state.connections.push(socket.on("error", () => undefined).resume());
@@ -67,7 +67,7 @@ async function serve(via: TryEnd["via"], behaviour: Behaviour) {
 }
 
 /** Results age only when the test says so. Each list of ends is one port. */
-function triesOf(ends: TryEnd[][], tryPorts = true) {
+function testerOf(ends: TestEnd[][], tryPorts = true) {
   const state = { nowMs: 0, limitsMs: [] as number[] };
   const clock: Clock = {
     ...systemClock,
@@ -77,13 +77,13 @@ function triesOf(ends: TryEnd[][], tryPorts = true) {
       return systemClock.after(ms, work);
     },
   };
-  const tries = new PortTries({ tryPorts }, clock, () => ends);
-  const run = (isControl = false) => tries.run({ requests: ends.map(() => web), isControl });
-  return Object.assign(state, { run, stop: () => tries[Symbol.dispose]() });
+  const tester = new PortTester({ tryPorts }, clock, () => ends);
+  const run = (isControl = false) => tester.run({ requests: ends.map(() => web), isControl });
+  return Object.assign(state, { run, stop: () => tester[Symbol.dispose]() });
 }
 
-describe("a try (V20)", () => {
-  test.each<[Partial<Record<TryEnd["via"], Behaviour>>, TryOutcome]>([
+describe("a test connection (V20)", () => {
+  test.each<[Partial<Record<TestEnd["via"], Behaviour>>, TestOutcome]>([
     [{ socket: "waits" }, "passed"],
     [{ socket: "greets" }, "passed"],
     [{ socket: "closes" }, "closed"],
@@ -94,8 +94,8 @@ describe("a try (V20)", () => {
     [{ dnat: "is absent", socket: "greets" }, "passed"],
     [{ dnat: "greets", socket: "closes" }, "passed"],
   ])("of %j has the outcome %s, sends nothing and closes", async (kinds, outcome) => {
-    const servers = await Promise.all(Object.entries(kinds).map(([via, does]) => serve(via as TryEnd["via"], does)));
-    expect(await triesOf([servers.map(({ end }) => end)]).run(true)).toEqual([outcome]);
+    const servers = await Promise.all(Object.entries(kinds).map(([via, does]) => serve(via as TestEnd["via"], does)));
+    expect(await testerOf([servers.map(({ end }) => end)]).run(true)).toEqual([outcome]);
     const connections = servers.flatMap((server) => server.connections);
     await expect.poll(() => connections.every(({ closed }) => closed), { timeout: 10_000 }).toBe(true);
     expect(connections.filter(({ bytesRead }) => bytesRead > 0)).toEqual([]);
@@ -103,35 +103,35 @@ describe("a try (V20)", () => {
 
   test("is not made with tryPorts: false", async () => {
     const server = await serve("socket", "closes");
-    expect([await triesOf([[server.end]], false).run(), server.connections]).toEqual([["unknown"], []]);
+    expect([await testerOf([[server.end]], false).run(), server.connections]).toEqual([["unknown"], []]);
   });
 
   test("ends when its owner does", async () => {
-    const tries = triesOf([[(await serve("socket", "waits")).end]]);
-    const running = tries.run();
-    tries.stop();
+    const tester = testerOf([[(await serve("socket", "waits")).end]]);
+    const running = tester.run();
+    tester.stop();
     expect(await running).toEqual(["unknown"]);
   });
 
   test("serves all addresses and callers of its server for two seconds", async () => {
     const server = await serve("socket", "greets");
-    const tries = triesOf([[server.end], [server.end]]);
-    await Promise.all([tries.run(), tries.run()]);
+    const tester = testerOf([[server.end], [server.end]]);
+    await Promise.all([tester.run(), tester.run()]);
     server.behaviour = "closes";
-    tries.nowMs = 1_999;
-    expect([await tries.run(), server.connections.length]).toEqual([["passed", "passed"], 1]);
-    tries.nowMs = 2_000;
-    expect(await tries.run()).toEqual(["closed", "closed"]);
+    tester.nowMs = 1_999;
+    expect([await tester.run(), server.connections.length]).toEqual([["passed", "passed"], 1]);
+    tester.nowMs = 2_000;
+    expect(await tester.run()).toEqual(["closed", "closed"]);
   });
 
   test("is repeated only at the server for which a caller waits, and then waits as long as a control", async () => {
     const [healthy, starting] = [await serve("socket", "greets"), await serve("socket", "closes")];
-    const tries = triesOf([[healthy.end], [starting.end]]);
-    expect(await tries.run()).toEqual(["passed", "closed"]);
+    const tester = testerOf([[healthy.end], [starting.end]]);
+    expect(await tester.run()).toEqual(["passed", "closed"]);
     starting.behaviour = "greets";
-    tries.nowMs = 5_000;
-    expect([await tries.run(), healthy.connections.length]).toEqual([["passed", "passed"], 1]);
-    await tries.run(true);
-    expect(tries.limitsMs).toEqual([250, 250, 1_000, 1_000, 1_000]);
+    tester.nowMs = 5_000;
+    expect([await tester.run(), healthy.connections.length]).toEqual([["passed", "passed"], 1]);
+    await tester.run(true);
+    expect(tester.limitsMs).toEqual([250, 250, 1_000, 1_000, 1_000]);
   });
 });

@@ -1,6 +1,6 @@
-/** Tries the ports about which peers ask. The agent answers in rounds, and each round uses the tries that an earlier one has begun. */
-import type { TryOutcome, TryRequest } from "../../core/serving/tries.ts";
-import type { PortTries } from "../../host/tries/port-tries.ts";
+/** Tests the ports about which peers ask. The agent answers in rounds, and each round uses the tests that an earlier one has begun. */
+import type { TestOutcome, TestRequest } from "../../core/serving/test-connections.ts";
+import type { PortTester } from "../../host/test-connections/port-tester.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Service } from "./drain-request.ts";
 
@@ -9,25 +9,25 @@ const keptMs = 3_000;
 
 export const serviceKeyOf = ({ address, protocol, port }: Service): string => `${address} ${protocol} ${port}`;
 
-export function tryRequestOf({ address, protocol, port }: Service): TryRequest {
+export function testRequestOf({ address, protocol, port }: Service): TestRequest {
   return { address, isPublic: true, port: `${protocol}/${port}` };
 }
 
-/** Undefined until the service's try has ended. */
-export type OutcomeOf = (service: Service) => TryOutcome | undefined;
+/** Undefined until the service's test connection has ended. */
+export type OutcomeOf = (service: Service) => TestOutcome | undefined;
 
-export class AskedTries {
-  readonly #tries: Pick<PortTries, "run">;
+export class AskedTests {
+  readonly #tester: Pick<PortTester, "run">;
   readonly #clock: Pick<Clock, "monotonicMs">;
-  #ended: { readonly atMs: number; readonly outcomes: ReadonlyMap<string, TryOutcome | undefined> } | undefined;
+  #ended: { readonly atMs: number; readonly outcomes: ReadonlyMap<string, TestOutcome | undefined> } | undefined;
   #isRunning = false;
 
-  constructor(tries: Pick<PortTries, "run">, clock: Pick<Clock, "monotonicMs">) {
-    this.#tries = tries;
+  constructor(tester: Pick<PortTester, "run">, clock: Pick<Clock, "monotonicMs">) {
+    this.#tester = tester;
     this.#clock = clock;
   }
 
-  /** Calls `answer`, and then tries the services whose outcomes it has asked for. */
+  /** Calls `answer`, and then tests the services whose outcomes it has asked for. */
   round<T>(answer: (outcomeOf: OutcomeOf) => T): T {
     const ended = this.#ended && this.#clock.monotonicMs() - this.#ended.atMs < keptMs ? this.#ended : undefined;
     this.#ended = undefined;
@@ -43,7 +43,7 @@ export class AskedTries {
 
   async #run(services: readonly Service[]): Promise<void> {
     this.#isRunning = true;
-    const found = await this.#tries.run({ requests: services.map(tryRequestOf), isControl: false });
+    const found = await this.#tester.run({ requests: services.map(testRequestOf), isControl: false });
     const outcomes = new Map(services.map((service, index) => [serviceKeyOf(service), found[index]]));
     this.#ended = { atMs: this.#clock.monotonicMs(), outcomes };
     this.#isRunning = false;

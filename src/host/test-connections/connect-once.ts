@@ -1,13 +1,18 @@
 /** Opens one TCP connection, sends nothing, and reports what the server does. */
 import { connect } from "node:net";
-import type { TryOutcome } from "../../core/serving/tries.ts";
+import type { TestOutcome } from "../../core/serving/test-connections.ts";
 import type { Clock } from "../../runtime/clock.ts";
-import type { TryEnd } from "./try-ends.ts";
+import type { TestEnd } from "./ends.ts";
 
 /** Takes at most `waitMs`, and never rejects. */
-export async function tryOnce(end: TryEnd, waitMs: number, clock: Clock, signal: AbortSignal): Promise<TryOutcome> {
+export async function connectOnce(
+  end: TestEnd,
+  waitMs: number,
+  clock: Clock,
+  signal: AbortSignal,
+): Promise<TestOutcome> {
   if (signal.aborted) return "unknown";
-  const { promise, resolve } = Promise.withResolvers<TryOutcome>();
+  const { promise, resolve } = Promise.withResolvers<TestOutcome>();
   const socket = connect({ host: end.host, port: end.port })
     .on("data", () => resolve("passed"))
     .on("end", () => resolve("closed"))
