@@ -1,14 +1,14 @@
-/** One pass of the subscriber's loop over one event of a durable subscription, and the marks that record its result. */
+/** One pass of the subscriber's loop over one event of a durable subscription, and the records of its result. */
 import { backoffBoundMs } from "../../runtime/retry.ts";
-import { type Mark, type Marks, marksMax } from "./marks.ts";
 import { type Answers, type Delivered, delivered, type Offer } from "./received.ts";
+import { type Records, recordsMax, type StoredRecord } from "./records.ts";
 
 /** The delay after so many failures. */
 export function retryDelayMs(failures: number): number {
   return backoffBoundMs(Math.max(1, failures), 1_000, 60_000);
 }
 
-/** A process that has not renewed its mark `running` for so long counts as dead. */
+/** A process that has not renewed its record `running` for so long counts as dead. */
 export const runningMaxMs = 10_000;
 
 /** A description has at most 4,096 bytes. JSON needs up to 6 for a character. */
@@ -23,52 +23,56 @@ export function reasonText(reason: unknown): string | undefined {
     .slice(0, reasonCharactersMax);
 }
 
-export function eventMarkOf<T>({ content }: Offer<T>, attempts: number, reason?: string): Omit<Mark<"aside">, "atMs"> {
-  const mark = { changedAtMs: Date.now(), attempts };
-  if ("invalid" in content) return { ...mark, reason: reasonText(content.invalid.message) };
+export function eventRecordOf<T>(
+  { content }: Offer<T>,
+  attempts: number,
+  reason?: string,
+): Omit<StoredRecord<"aside">, "atMs"> {
+  const record = { changedAtMs: Date.now(), attempts };
+  if ("invalid" in content) return { ...record, reason: reasonText(content.invalid.message) };
   const fits = Buffer.byteLength(JSON.stringify(content.message)) <= copyBytesMax;
-  return { ...mark, reason, ...(fits && { message: content.message }) };
+  return { ...record, reason, ...(fits && { message: content.message }) };
 }
 
 export function tooManyAside(name: string): Error {
   return new Error(
-    `the subscription ${name} has ${marksMax} events set aside, which is the limit: ` +
+    `the subscription ${name} has ${recordsMax} events set aside, which is the limit: ` +
       `make room with  baton subscriptions discard ${name}`,
   );
 }
 
 /**
  * - `done`: the subscriber has handled the event, or set it aside.
- * - `failed`: a mark counts the failure.
- * - `unmarked`: it has failed, and NATS has stored no mark.
+ * - `failed`: a record counts the failure.
+ * - `unrecorded`: it has failed, and NATS has stored no record.
  * - `stopped`: the subscription was ended meanwhile, which is not the event's fault.
  */
-export type Outcome = "done" | "failed" | "unmarked" | "stopped";
+export type Outcome = "done" | "failed" | "unrecorded" | "stopped";
 
 export class Attempt<T> implements Answers {
   readonly offer: Offer<T>;
   readonly number: number;
   /** The loop has asked for the next event. */
   isFinished = false;
-  /** Another replica may hold the event's batch now. It learns the result from the mark. */
-  isLent = false;
-  readonly #marks: Marks;
+  /** Another replica may hold the event's batch now. It learns the result from the record. */
+  isBatchReleased = false;
+  readonly #records: Records;
   #answer: { readonly kind: "retry" | "aside"; readonly reason: string | undefined } | undefined;
-  #isMarked: boolean;
+  #isRecorded: boolean;
   #hasEnded = false;
   #writing: Promise<unknown> | undefined;
 
-  /** `earlier`: the attempts that the event's mark counts. */
-  constructor(offer: Offer<T>, earlier: number, marks: Marks) {
+  /** `earlier`: the attempts that the event's record counts. */
+  constructor(offer: Offer<T>, earlier: number, records: Records) {
     this.offer = offer;
     this.number = earlier + 1;
-    this.#isMarked = earlier > 0;
-    this.#marks = marks;
+    this.#isRecorded = earlier > 0;
+    this.#records = records;
   }
 
   /** The usual case, in which nothing has to be written. */
   get isPlainSuccess(): boolean {
-    return this.isFinished && !this.#isMarked && this.#writing === undefined && this.#answer === undefined;
+    return this.isFinished && !this.#isRecorded && this.#writing === undefined && this.#answer === undefined;
   }
 
   event(): Delivered<T> {
@@ -85,41 +89,42 @@ export class Attempt<T> implements Answers {
     const text = reasonText(reason);
     this.retry(reason);
     await this.#inTurn(async () => {
-      if (!(await this.#marks.write("aside", this.offer.place, eventMarkOf(this.offer, this.number, text))))
-        throw this.#marks.isRefused
+      if (!(await this.#records.write("aside", this.offer.place, eventRecordOf(this.offer, this.number, text))))
+        throw this.#records.isRefused
           ? new Error(
               "NATS refuses to list what is set aside: upgrade the coordinators, which permit it after version 0.5.0",
             )
-          : tooManyAside(this.#marks.durable.name);
+          : tooManyAside(this.#records.durable.name);
       this.#answer = { kind: "aside", reason: text };
     });
   }
 
   /** Lets the attempt count although the process crashes. Returns false if NATS has not stored that. */
-  markRunning(): Promise<boolean> {
-    return this.#inTurn(async () => !this.#hasEnded && (await this.#mark("running")));
+  recordRunning(): Promise<boolean> {
+    return this.#inTurn(async () => !this.#hasEnded && (await this.#record("running")));
   }
 
-  /** Never rejects: without a mark, the event only comes again. */
+  /** Never rejects: without a record, the event only comes again. */
   end(isStopped: boolean): Promise<Outcome> {
     this.#hasEnded = true;
     return this.#inTurn(async () => {
       const answer = this.#answer;
       if (answer === undefined ? this.isFinished : answer.kind === "aside") {
-        if (this.isLent) await this.#mark("handled");
-        else if (this.#isMarked) await this.#marks.remove({ ...this.offer.place, kind: "failed" }).catch(() => false);
+        if (this.isBatchReleased) await this.#record("handled");
+        else if (this.#isRecorded)
+          await this.#records.remove({ ...this.offer.place, kind: "failed" }).catch(() => false);
         return "done";
       }
-      if (isStopped && answer === undefined && !this.#isMarked) return "stopped";
+      if (isStopped && answer === undefined && !this.#isRecorded) return "stopped";
       const reason = answer === undefined ? "the loop ended at this event" : answer.reason;
-      return (await this.#mark("failed", reason)) ? "failed" : "unmarked";
+      return (await this.#record("failed", reason)) ? "failed" : "unrecorded";
     });
   }
 
-  async #mark(state: Mark<"failed">["state"], reason?: string): Promise<boolean> {
-    const mark = { ...eventMarkOf(this.offer, this.number, reason), state };
-    const isStored = await this.#marks.write("failed", this.offer.place, mark).catch(() => false);
-    this.#isMarked ||= isStored;
+  async #record(state: StoredRecord<"failed">["state"], reason?: string): Promise<boolean> {
+    const record = { ...eventRecordOf(this.offer, this.number, reason), state };
+    const isStored = await this.#records.write("failed", this.offer.place, record).catch(() => false);
+    this.#isRecorded ||= isStored;
     return isStored;
   }
 

@@ -23,7 +23,7 @@ const storedPosition = z.object({
   trying: z.boolean().optional(),
 });
 
-type Caution = Pick<z.infer<typeof storedPosition>, "crashes" | "trying">;
+type RunState = Pick<z.infer<typeof storedPosition>, "crashes" | "trying">;
 
 export interface LastRun {
   readonly crashes: number;
@@ -113,13 +113,13 @@ export class Bookmark {
     return stored.position;
   }
 
-  async write(position: Position, caution: Caution = {}): Promise<void> {
+  async write(position: Position, run: RunState = {}): Promise<void> {
     const { stream, user } = this.durable;
-    const description = JSON.stringify({ ...position, subject: this.#subject, ...caution });
+    const description = JSON.stringify({ ...position, subject: this.#subject, ...run });
     // Version 0.5.0 needs the real subject, although NATS then counts pending messages that nobody waits for.
     const subject = user === undefined ? this.#subject : silentSubject(stream);
     await describeConsumer(this.durable, { name: this.#consumer, subject }, description);
-    this.#ofRun = caution.crashes === undefined ? undefined : { position, description };
+    this.#ofRun = run.crashes === undefined ? undefined : { position, description };
   }
 
   /** Drops the position that is not written yet. */
@@ -165,13 +165,13 @@ export class Bookmark {
   }
 
   /** Never rejects: a position that NATS has not stored only causes repeats, and the next one replaces it. */
-  async #save(caution: Caution): Promise<void> {
+  async #save(run: RunState): Promise<void> {
     const position = this.#unsaved;
     clearTimeout(this.#timer);
     this.#timer = undefined;
     this.#unsaved = undefined;
     if (position === undefined) return;
-    await this.write(position, caution).catch(() => {
+    await this.write(position, run).catch(() => {
       this.#unsaved ??= position;
     });
   }

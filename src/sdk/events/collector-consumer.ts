@@ -11,9 +11,9 @@ import { isConsumerName } from "../../core/api/name.ts";
 import { parseBookmark } from "./bookmark.ts";
 import { connectionTopic } from "./connection-topic.ts";
 import { type Durable, findConsumer, parseConsumer, suffixOf, unlessAbsent } from "./durable.ts";
-import { parseMarkName } from "./marks.ts";
 import { checkStart, checkSwitches, refuseOption } from "./options.ts";
 import { cursorAt, deliveryFrom, type Start } from "./position.ts";
+import { parseRecordName } from "./records.ts";
 import { auditTopic, clusterTopic, remapTopic, type Topic } from "./topics.ts";
 
 const topics = {
@@ -70,7 +70,7 @@ export async function addCollectorConsumer(
 ): Promise<CollectorConsumer> {
   const { manager, name, user } = owned;
   const { stream, subject, whenOff } = topicOf(options);
-  if (parseConsumer(name) || parseMarkName(suffixOf(owned)))
+  if (parseConsumer(name) || parseRecordName(suffixOf(owned)))
     throw new Error(`baton keeps names that begin like ${name} for its own consumers: choose another`);
   if (!streams.includes(stream)) throw new Error(whenOff ?? `NATS has no stream ${stream}: start a coordinator`);
   const wanted = { name, stream, subject, delivery: options.push ? "push" : "pull" } as const;
@@ -114,7 +114,7 @@ export async function removeCollectorConsumer(durable: Durable): Promise<boolean
   const { manager, stream, name, user } = durable;
   if (!isConsumerName(name)) throw new Error(`${JSON.stringify(name)} is not a durable name, nor that of a consumer`);
   const consumer = await unlessAbsent(manager.consumers.info(stream, name));
-  if (!consumer?.config.durable_name || ownerOf(consumer) !== user || parseMarkName(name)) return false;
+  if (!consumer?.config.durable_name || ownerOf(consumer) !== user || parseRecordName(name)) return false;
   const part = parseConsumer(name);
   if (part && parseBookmark(await findConsumer({ ...durable, ...part }, "position"))) return false;
   return (await unlessAbsent(manager.consumers.delete(stream, name))) ?? false;

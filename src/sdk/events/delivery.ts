@@ -6,12 +6,12 @@ import { abortable } from "../../runtime/abortable.ts";
 import { Attempts } from "./attempts.ts";
 import type { Bookmark } from "./bookmark.ts";
 import { removeConsumer } from "./durable.ts";
-import type { Marks } from "./marks.ts";
 import type { Missing } from "./missing.ts";
 import { durableEvents, unnamedEvents } from "./ordered-events.ts";
 import { type Cursor, cursorAt, endOf, hasExpired, isPosition, type Start } from "./position.ts";
 import type { ReaderLock } from "./reader-lock.ts";
 import type { Delivered } from "./received.ts";
+import type { Records } from "./records.ts";
 import { despiteReload } from "./reload.ts";
 import { SharedReader } from "./shared-reader.ts";
 import { type Reading, StreamReader } from "./stream-reader.ts";
@@ -19,7 +19,7 @@ import type { Topic } from "./topics.ts";
 
 interface DurableParts {
   readonly bookmark: Bookmark;
-  readonly marks: Marks;
+  readonly records: Records;
   /** A durable subscription without a lock is shared. */
   readonly lock: ReaderLock | undefined;
   readonly onNotice: (text: string) => void;
@@ -112,9 +112,9 @@ async function readingOf<T>(
 }
 
 /** The subscription is listed before its first message or gap, and an expiry of that message is a gap. */
-async function beginDurable({ bookmark, marks }: DurableParts, from: Cursor, info: StreamInfo): Promise<void> {
-  // Version 0.6.0 leaves the marks when it removes a subscription.
-  for (const name of await marks.list()) if (name.sequence > 0) await marks.remove(name);
+async function beginDurable({ bookmark, records }: DurableParts, from: Cursor, info: StreamInfo): Promise<void> {
+  // Version 0.6.0 leaves the records when it removes a subscription.
+  for (const name of await records.list()) if (name.sequence > 0) await records.remove(name);
   if (isPosition(from)) await bookmark.write(from);
   else if (from === "all" && info.state.messages === 0) await bookmark.write(endOf(info));
   else if (typeof from === "object" && firstSequence(info) > 1 && hasExpired(from, info, Date.now()))

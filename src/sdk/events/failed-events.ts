@@ -1,8 +1,15 @@
 /** What operators see of the events at which a durable subscription has failed, and how they set one aside or discard it. */
 import type { ConsumerInfo } from "nats";
 import { reasonText, runningMaxMs, tooManyAside } from "./attempt.ts";
-import { type Mark, type MarkName, type Marks, type Place, parseMark, parseMarkName } from "./marks.ts";
 import { nextSequence, type Position } from "./position.ts";
+import {
+  type Place,
+  parseRecord,
+  parseRecordName,
+  type RecordName,
+  type Records,
+  type StoredRecord,
+} from "./records.ts";
 
 export interface FailedEvent {
   /** Names the event within its subscription, as in "connections-41-7": the stream, the message, and the index in that. */
@@ -26,12 +33,12 @@ export function eventKey(stream: string, { sequence, index }: Omit<Place, "atMs"
 export function failedEventsOf(consumers: Iterable<ConsumerInfo>, suffix: string, position: Position): FailedEvent[] {
   const found = new Map<string, FailedEvent>();
   for (const consumer of consumers) {
-    const name = parseMarkName(consumer.name);
+    const name = parseRecordName(consumer.name);
     if (name?.suffix !== suffix) continue;
     const key = eventKey(consumer.stream_name, name);
-    const aside = name.kind === "aside" ? parseMark("aside", consumer) : undefined;
+    const aside = name.kind === "aside" ? parseRecord("aside", consumer) : undefined;
     const isAhead = name.sequence === 0 || name.sequence >= nextSequence(position);
-    const failed = name.kind === "failed" && isAhead && !found.has(key) ? parseMark("failed", consumer) : undefined;
+    const failed = name.kind === "failed" && isAhead && !found.has(key) ? parseRecord("failed", consumer) : undefined;
     if (aside) found.set(key, failedEvent(key, "set-aside", aside));
     if (failed === undefined || failed.state === "handled") continue;
     const isRunning = failed.state === "running" && Date.now() - failed.changedAtMs < runningMaxMs;
@@ -40,43 +47,43 @@ export function failedEventsOf(consumers: Iterable<ConsumerInfo>, suffix: string
   return [...found.values()].sort((one, other) => one.key.localeCompare(other.key, "en", { numeric: true }));
 }
 
-function withCause(mark: Mark<"failed">): Mark<"failed"> {
-  return mark.state === "failed" ? mark : { ...mark, reason: mark.reason ?? "its process ended or hung" };
+function withCause(record: StoredRecord<"failed">): StoredRecord<"failed"> {
+  return record.state === "failed" ? record : { ...record, reason: record.reason ?? "its process ended or hung" };
 }
 
-function failedEvent(key: string, state: FailedEvent["state"], mark: Mark<"aside">): FailedEvent {
-  const { attempts, changedAtMs, message } = mark;
-  // Another user may have written the mark.
-  const reason = reasonText(mark.reason);
+function failedEvent(key: string, state: FailedEvent["state"], record: StoredRecord<"aside">): FailedEvent {
+  const { attempts, changedAtMs, message } = record;
+  // Another user may have written the record.
+  const reason = reasonText(record.reason);
   return { key, state, attempts, changedAtMs, ...(reason && { reason }), ...(message !== undefined && { message }) };
 }
 
-async function marksWith(marks: Marks, key: string): Promise<readonly MarkName[]> {
-  return (await marks.list()).filter((name) => eventKey(marks.durable.stream, name) === key.trim().toLowerCase());
+async function recordsWith(records: Records, key: string): Promise<readonly RecordName[]> {
+  return (await records.list()).filter((name) => eventKey(records.durable.stream, name) === key.trim().toLowerCase());
 }
 
 /** Returns false if no event with this key has failed. */
-export async function setAside(marks: Marks, key: string, reason: string | undefined): Promise<boolean> {
-  const names = await marksWith(marks, key);
+export async function setAside(records: Records, key: string, reason: string | undefined): Promise<boolean> {
+  const names = await recordsWith(records, key);
   if (names.some(({ kind }) => kind === "aside")) return true;
-  const failed = names[0] && (await marks.read("failed", names[0]));
+  const failed = names[0] && (await records.read("failed", names[0]));
   if (names[0] === undefined || failed === undefined || failed.state === "handled") return false;
   const { attempts, message, atMs } = failed;
-  const mark = { attempts, message, changedAtMs: Date.now(), reason: reasonText(reason) ?? withCause(failed).reason };
-  if (!(await marks.write("aside", { ...names[0], atMs }, mark))) throw tooManyAside(marks.durable.name);
+  const record = { attempts, message, changedAtMs: Date.now(), reason: reasonText(reason) ?? withCause(failed).reason };
+  if (!(await records.write("aside", { ...names[0], atMs }, record))) throw tooManyAside(records.durable.name);
   return true;
 }
 
 /** Returns false if no event with this key is set aside. */
-export async function discard(marks: Marks, key: string): Promise<boolean> {
-  const names = await marksWith(marks, key);
+export async function discard(records: Records, key: string): Promise<boolean> {
+  const names = await recordsWith(records, key);
   const aside = names.find(({ kind }) => kind === "aside");
   if (aside === undefined) return false;
-  // A reader removes the other mark when it passes the event. A gap may have been replaced by another one before that.
-  if (aside.sequence === 0) await marks.remove({ ...aside, kind: "failed" });
+  // A reader removes the other record when it passes the event. A gap may have been replaced by another one before that.
+  if (aside.sequence === 0) await records.remove({ ...aside, kind: "failed" });
   else if (names.some(({ kind }) => kind === "failed")) {
-    const failed = await marks.read("failed", aside);
-    if (failed) await marks.write("failed", { ...aside, atMs: failed.atMs }, { ...failed, state: "handled" });
+    const failed = await records.read("failed", aside);
+    if (failed) await records.write("failed", { ...aside, atMs: failed.atMs }, { ...failed, state: "handled" });
   }
-  return await marks.remove(aside);
+  return await records.remove(aside);
 }

@@ -4,9 +4,9 @@ import { parseBookmark } from "./bookmark.ts";
 import { ownerOf } from "./collector-consumer.ts";
 import { consumerOf, parseConsumer, suffixOf } from "./durable.ts";
 import { type FailedEvent, failedEventsOf } from "./failed-events.ts";
-import { parseMarkName } from "./marks.ts";
 import { hasExpired, nextSequence, type Position } from "./position.ts";
 import { holderOf } from "./reader-lock.ts";
+import { parseRecordName } from "./records.ts";
 import { acknowledgedSequence } from "./shared-reader.ts";
 import { firstMessageFrom, locate } from "./subject-reads.ts";
 
@@ -74,7 +74,7 @@ function subscriptionOf(consumer: ConsumerInfo, all: ReadonlyMap<string, Consume
     const failedEvents = failedEventsOf(all.values(), suffixOf(durable), { sequence });
     return { ...durable, ...stored, kind: acknowledging ? "shared" : "single", reader, acknowledging, failedEvents };
   }
-  if (durable?.part === "lock" || durable?.part === "forgotten" || parseMarkName(consumer.name)) return undefined;
+  if (durable?.part === "lock" || durable?.part === "forgotten" || parseRecordName(consumer.name)) return undefined;
   const { name, config } = consumer;
   const position = { sequence: acknowledgedSequence(consumer) };
   return {

@@ -12,8 +12,8 @@ import type { Step } from "./stream-reader.ts";
 import type { Topic } from "./topics.ts";
 
 /** After one crash. Each further crash that comes before a regular save multiplies it. */
-const carefulEvents = 250;
-const carefulFactor = 8;
+const writeAheadEvents = 250;
+const writeAheadFactor = 8;
 
 export interface Ordered<T> {
   readonly steps: AsyncIterable<Step>;
@@ -60,22 +60,22 @@ export async function* durableEvents<T>(
 ): AsyncGenerator<Delivered<T>, void> {
   const offers = new Offers(topic);
   const { crashes, trying } = bookmark.lastRun;
-  let carefulLeft = crashes === 0 ? 0 : carefulEvents * carefulFactor ** (crashes - 1);
+  let writesAheadLeft = crashes === 0 ? 0 : writeAheadEvents * writeAheadFactor ** (crashes - 1);
   let hasBegun = false;
   for await (const step of steps) {
     for (const offer of offers.of(step)) {
       const { sequence, index, atMs } = offer.place;
-      const isMarked = attempts.isMarked(offer);
+      const isRecorded = attempts.isRecorded(offer);
       const hasCrashed = trying?.sequence === sequence && trying.handled === index;
-      if (hasCrashed && !isMarked) await attempts.noteCrash(offer);
+      if (hasCrashed && !isRecorded) await attempts.noteCrash(offer);
       // The bookmark stays before a gap until the subscriber has learnt of it.
-      if (isMarked || hasCrashed || sequence === 0 || offer.afterGap) {
+      if (isRecorded || hasCrashed || sequence === 0 || offer.afterGap) {
         await abortable(bookmark.flush(), signal);
         yield* attempts.untilDone(offer);
       } else {
-        const isCareful = carefulLeft-- > 0 && sequence <= storedEnd;
+        const writesAhead = writesAheadLeft-- > 0 && sequence <= storedEnd;
         const before = { sequence, atMs, handled: index };
-        if (isCareful || !hasBegun) await abortable(bookmark.writeAhead(before, crashes + 1, isCareful), signal);
+        if (writesAhead || !hasBegun) await abortable(bookmark.writeAhead(before, crashes + 1, writesAhead), signal);
         hasBegun = true;
         const attempt = attempts.begin(offer, 0);
         let isDone = true;

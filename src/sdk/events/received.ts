@@ -1,8 +1,8 @@
 /** What a subscriber's loop gets, and how the messages of NATS become that. */
 import type { JsMsg } from "nats";
-import type { Place } from "./marks.ts";
 import type { Missing } from "./missing.ts";
 import { storedAtMs } from "./position.ts";
+import type { Place } from "./records.ts";
 import type { Topic } from "./topics.ts";
 
 export interface Received<T> {

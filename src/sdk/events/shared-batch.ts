@@ -1,23 +1,23 @@
 /**
  * Hands the events of one batch to a replica, and answers NATS for the batch.
  *
- * NATS delivers only whole batches again. So a batch with a failed or slow event goes back with a mark that says which of its
- * events are left. It stays unacknowledged until all are done, so a lost mark causes only repeats.
+ * NATS delivers only whole batches again. So a batch with a failed or slow event goes back with a record that says which of its
+ * events are left. It stays unacknowledged until all are done, so a lost record causes only repeats.
  */
 import type { JsMsg } from "nats";
 import { abortable } from "../../runtime/abortable.ts";
 import { type Attempt, type Outcome, retryDelayMs } from "./attempt.ts";
 import type { Attempts } from "./attempts.ts";
-import type { Mark, Place } from "./marks.ts";
 import { storedAtMs } from "./position.ts";
 import type { Delivered, Offer } from "./received.ts";
+import type { Place, StoredRecord } from "./records.ts";
 
 /** What a batch needs of the replica that has fetched it. */
 export interface Replica<T> {
   readonly attempts: Attempts<T>;
   readonly signal: AbortSignal;
   /** Whether to store the progress before each event, if so many deliveries of the batch have left no trace. */
-  isCareful(untraced: number): boolean;
+  writesAhead(untraced: number): boolean;
   /** Stops fetching, and gives the batches that it has not begun to other replicas. */
   releaseOthers(): void;
   /** The subscriber has yet to learn of a gap. */
@@ -27,9 +27,9 @@ export interface Replica<T> {
 
 export class SharedBatch<T> {
   /** An event has failed, and NATS has not stored that. */
-  hasUnmarkedFailure = false;
+  hasUnrecordedFailure = false;
   /** It stores its progress before each event. */
-  isCareful = false;
+  writesAhead = false;
   readonly #message: JsMsg;
   readonly #offers: readonly Offer<T>[];
   readonly #replica: Replica<T>;
@@ -37,11 +37,11 @@ export class SharedBatch<T> {
   #next = 0;
   /** The events before `#next` that are not done, and when each is due by `performance.now()`. */
   readonly #open = new Map<number, number>();
-  #stored: Omit<Mark<"batch">, "atMs"> | undefined;
+  #stored: Omit<StoredRecord<"batch">, "atMs"> | undefined;
   #isBlocked = false;
   #isAnswered = false;
   #running: Attempt<T> | undefined;
-  #lending: Promise<void> | undefined;
+  #releasing: Promise<void> | undefined;
 
   constructor(message: JsMsg, offers: readonly Offer<T>[], replica: Replica<T>) {
     this.#message = message;
@@ -52,12 +52,12 @@ export class SharedBatch<T> {
 
   async *events(): AsyncGenerator<Delivered<T>, void> {
     const { attempts } = this.#replica;
-    if (this.#message.redelivered || attempts.marksOf(this.#message.seq)) await this.#load();
+    if (this.#message.redelivered || attempts.recordsOf(this.#message.seq)) await this.#load();
     try {
-      // A failed event may end the loop again, so the others come first. Not if they wait for room for a mark.
+      // A failed event may end the loop again, so the others come first. Not if they wait for room for a record.
       if (this.#stored?.state === "blocked") yield* this.#retries();
       for (let offer = this.#untried(); offer !== undefined; offer = this.#untried()) {
-        if (this.isCareful) await abortable(this.#save("trying"), this.#replica.signal);
+        if (this.writesAhead) await abortable(this.#save("trying"), this.#replica.signal);
         const attempt = this.#begin(offer, 0);
         this.#next++;
         try {
@@ -78,19 +78,19 @@ export class SharedBatch<T> {
   async #load(): Promise<void> {
     const { attempts, signal } = this.#replica;
     await attempts.refresh();
-    const hasMark = attempts.marksOf(this.#message.seq)?.some(({ kind }) => kind === "batch");
-    const stored = hasMark ? await abortable(attempts.marks.read("batch", this.#place), signal) : undefined;
+    const hasRecord = attempts.recordsOf(this.#message.seq)?.some(({ kind }) => kind === "batch");
+    const stored = hasRecord ? await abortable(attempts.records.read("batch", this.#place), signal) : undefined;
     this.#stored = stored;
     this.#next = stored?.next ?? 0;
     for (const index of stored?.open ?? []) if (index < this.#offers.length) this.#open.set(index, 0);
     const suspect = this.#offers[this.#next];
     if (suspect === undefined) return;
     const untraced = this.#message.info.deliveryCount - (stored?.delivery ?? 0) - 1;
-    if (stored?.state !== "trying") this.isCareful = this.#replica.isCareful(untraced);
+    if (stored?.state !== "trying") this.writesAhead = this.#replica.writesAhead(untraced);
     else {
-      if (!attempts.isMarked(suspect)) await attempts.noteCrash(suspect);
+      if (!attempts.isRecorded(suspect)) await attempts.noteCrash(suspect);
       this.#open.set(this.#next++, 0);
-      this.isCareful = true;
+      this.writesAhead = true;
     }
   }
 
@@ -98,7 +98,7 @@ export class SharedBatch<T> {
     if (this.#isAnswered || this.#isBlocked) return undefined;
     for (;;) {
       const offer = this.#offers[this.#next];
-      if (offer === undefined || !this.#replica.attempts.isMarked(offer)) return offer;
+      if (offer === undefined || !this.#replica.attempts.isRecorded(offer)) return offer;
       this.#open.set(this.#next++, 0);
     }
   }
@@ -108,16 +108,16 @@ export class SharedBatch<T> {
     for (const [index, dueAtMs] of [...this.#open]) {
       const offer = this.#offers[index];
       if (this.#isAnswered || offer === undefined || dueAtMs > performance.now()) continue;
-      const standing = await attempts.standing(offer);
-      if (standing === undefined) this.#open.delete(index);
-      else if (standing.waitMs > 0) this.#open.set(index, performance.now() + standing.waitMs);
+      const retryState = await attempts.retryState(offer);
+      if (retryState === undefined) this.#open.delete(index);
+      else if (retryState.waitMs > 0) this.#open.set(index, performance.now() + retryState.waitMs);
       else {
         // After a crash they would wait until NATS misses this replica.
-        if (standing.hasCrashed) this.#replica.releaseOthers();
+        if (retryState.hasCrashed) this.#replica.releaseOthers();
         await abortable(this.#save(), signal);
-        const attempt = this.#begin(offer, standing.attempts);
+        const attempt = this.#begin(offer, retryState.attempts);
         try {
-          await abortable(attempt.markRunning(), signal);
+          await abortable(attempt.recordRunning(), signal);
           yield attempt.event();
           attempt.isFinished = true;
         } finally {
@@ -136,27 +136,27 @@ export class SharedBatch<T> {
   readonly #onSlow = (attempt: Attempt<T>): void => {
     const { index } = attempt.offer.place;
     const hasOthers = this.#next < this.#offers.length || [...this.#open.keys()].some((other) => other !== index);
-    if (attempt === this.#running && hasOthers && !this.#isAnswered) this.#lending ??= this.#lend(attempt);
+    if (attempt === this.#running && hasOthers && !this.#isAnswered) this.#releasing ??= this.#release(attempt);
   };
 
   /** Gives the batch's other events to other replicas, while this one stays at its event. */
-  async #lend(attempt: Attempt<T>): Promise<void> {
+  async #release(attempt: Attempt<T>): Promise<void> {
     this.#open.set(attempt.offer.place.index, 0);
-    attempt.isLent = await this.#save();
-    if (attempt.isLent) this.#answer(0);
-    this.#lending = undefined;
+    attempt.isBatchReleased = await this.#save();
+    if (attempt.isBatchReleased) this.#answer(0);
+    this.#releasing = undefined;
   }
 
   async #end(attempt: Attempt<T>): Promise<void> {
     this.#running = undefined;
-    await this.#lending;
+    await this.#releasing;
     this.#note(attempt, await attempt.end(this.#replica.signal.aborted));
   }
 
   #note({ offer, number }: Attempt<T>, outcome: Outcome): void {
     const { index } = offer.place;
     const isFirst = !this.#open.has(index);
-    this.hasUnmarkedFailure ||= outcome === "unmarked";
+    this.hasUnrecordedFailure ||= outcome === "unrecorded";
     if (outcome === "done") {
       if (!isFirst) this.#open.delete(index);
       if (offer.afterGap) this.#replica.noteGapTold();
@@ -164,7 +164,7 @@ export class SharedBatch<T> {
     else if (!isFirst) this.#open.set(index, outcome === "stopped" ? 0 : performance.now() + this.#batchDelayMs());
     else {
       this.#next = index;
-      this.#isBlocked = outcome === "unmarked";
+      this.#isBlocked = outcome === "unrecorded";
     }
   }
 
@@ -172,12 +172,12 @@ export class SharedBatch<T> {
     if (this.#isAnswered) return;
     if (this.#isComplete()) {
       this.#answer();
-      await this.#replica.attempts.marks.remove({ ...this.#place, kind: "batch" }).catch(() => false);
+      await this.#replica.attempts.records.remove({ ...this.#place, kind: "batch" }).catch(() => false);
       return;
     }
     const isUntouched = this.#next === 0 && this.#stored === undefined;
     const isSaved = isUntouched || (await this.#save(this.#isBlocked ? "blocked" : undefined));
-    this.hasUnmarkedFailure ||= !isSaved;
+    this.hasUnrecordedFailure ||= !isSaved;
     if (!isSaved || this.#isBlocked) this.#answer(this.#batchDelayMs());
     else this.#answer(this.#next < this.#offers.length ? 0 : Math.min(...this.#open.values()) - performance.now());
   }
@@ -191,13 +191,13 @@ export class SharedBatch<T> {
   }
 
   /** Returns false if NATS has not stored the progress. */
-  async #save(state?: Mark<"batch">["state"]): Promise<boolean> {
+  async #save(state?: StoredRecord<"batch">["state"]): Promise<boolean> {
     const [stored, open] = [this.#stored, [...this.#open.keys()]];
-    const mark = { next: this.#next, open, delivery: this.#message.info.deliveryCount, state };
+    const record = { next: this.#next, open, delivery: this.#message.info.deliveryCount, state };
     if (stored !== undefined && stored.next >= this.#offers.length && String(stored.open) === String(open)) return true;
-    const isStored = await this.#replica.attempts.marks.write("batch", this.#place, mark).catch(() => false);
-    if (isStored) this.#stored = mark;
-    else this.isCareful = false;
+    const isStored = await this.#replica.attempts.records.write("batch", this.#place, record).catch(() => false);
+    if (isStored) this.#stored = record;
+    else this.writesAhead = false;
     return isStored;
   }
 

@@ -12,11 +12,11 @@ import type { Attempts } from "./attempts.ts";
 import { type Bookmark, saveIntervalMs } from "./bookmark.ts";
 import { consumerOf, findConsumer, removeConsumer } from "./durable.ts";
 import { HeldMessages } from "./held-messages.ts";
-import { marksMax } from "./marks.ts";
 import { findExpiry, findRollback, type Loss, type Missing, positionAt } from "./missing.ts";
 import { Patience } from "./patience.ts";
 import { type Cursor, deliveryFrom, isPosition, nextSequence, type Position } from "./position.ts";
 import { type Delivered, gapOffer, offersOf } from "./received.ts";
+import { recordsMax } from "./records.ts";
 import { type Replica, SharedBatch } from "./shared-batch.ts";
 import type { Reading } from "./stream-reader.ts";
 import { firstMessageFrom, locate } from "./subject-reads.ts";
@@ -38,10 +38,10 @@ const fetchMessagesMax = 64;
 const fetchedWorkMs = 100;
 /** A batch is always suspected of a crash after so many deliveries without a trace. After fewer, only one in each pause is. */
 const untracedMax = 3;
-const carefulPauseMs = 5_000;
-/** While failures get no marks, a replica pauses after each, and says so now and then. */
-const unmarkedPauseMs = 1_000;
-const unmarkedNoticeMs = 60_000;
+const writeAheadPauseMs = 5_000;
+/** While failures get no records, a replica pauses after each, and says so now and then. */
+const unrecordedPauseMs = 1_000;
+const unrecordedNoticeMs = 60_000;
 
 export class SharedReader<T> {
   readonly #reading: SharedReading<T>;
@@ -53,7 +53,7 @@ export class SharedReader<T> {
   /** The subscriber has failed at a gap event. The bookmark stays before it, while the replicas handle later events. */
   #owesGap = false;
   #fetchMessages = 1;
-  #carefulAtMs = Number.NEGATIVE_INFINITY;
+  #wroteAheadAtMs = Number.NEGATIVE_INFINITY;
   #noticedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(reading: SharedReading<T>) {
@@ -63,7 +63,7 @@ export class SharedReader<T> {
 
   async *events(): AsyncGenerator<Delivered<T>, void> {
     const { before, until, signal } = this.#reading;
-    await this.#refreshMarks();
+    await this.#refreshRecords();
     if (before !== undefined) yield* this.#tell(before);
     const patience = new Patience({ ...this.#reading, follow: until === undefined });
     for (;;) {
@@ -99,9 +99,9 @@ export class SharedReader<T> {
     this.#untold = gap === undefined ? expiry : undefined;
     if (expiry !== undefined) {
       if (gap === undefined) return expiry.next;
-      const standing = await attempts.standing(gap);
+      const retryState = await attempts.retryState(gap);
       this.#owesGap =
-        standing !== undefined && (standing.waitMs > 0 || !(yield* attempts.once(gap, standing.attempts)));
+        retryState !== undefined && (retryState.waitMs > 0 || !(yield* attempts.once(gap, retryState.attempts)));
       if (this.#owesGap) return expiry.next;
       cursor = expiry.next;
     }
@@ -117,7 +117,7 @@ export class SharedReader<T> {
     else yield* this.#reading.attempts.untilDone(gap);
   }
 
-  #refreshMarks(): Promise<void> {
+  #refreshRecords(): Promise<void> {
     return this.#reading.attempts.refresh(isPosition(this.#cursor) ? this.#cursor : undefined);
   }
 
@@ -172,7 +172,7 @@ export class SharedReader<T> {
     using held = new HeldMessages(signal);
     const replica: Replica<T> = {
       ...{ attempts, signal, releaseOthers: held.release },
-      isCareful: (untraced) => this.#isCareful(untraced),
+      writesAhead: (untraced) => this.#writesAhead(untraced),
       isAfterGap: () => this.#isAfterLoss || this.#untold !== undefined,
       noteGapTold: () => {
         this.#isAfterLoss = false;
@@ -186,14 +186,14 @@ export class SharedReader<T> {
       try {
         yield* batch.events();
       } finally {
-        if (batch.isCareful) this.#carefulAtMs = performance.now();
-        if (batch.hasUnmarkedFailure) this.#noticeUnmarked();
+        if (batch.writesAhead) this.#wroteAheadAtMs = performance.now();
+        if (batch.hasUnrecordedFailure) this.#noticeUnrecorded();
       }
       if (untold !== undefined && this.#untold === undefined) await abortable(bookmark.write(untold.next), signal);
-      if (batch.hasUnmarkedFailure) {
+      if (batch.hasUnrecordedFailure) {
         held.release();
-        await this.#refreshMarks();
-        await sleep(unmarkedPauseMs, signal);
+        await this.#refreshRecords();
+        await sleep(unrecordedPauseMs, signal);
       }
       count++;
       workMs += performance.now() - startMs;
@@ -207,16 +207,16 @@ export class SharedReader<T> {
    * A write before each event is slow, and most batches come again only because a replica has given them back. After a crash,
    * NATS delivers first the batch at which the replica was.
    */
-  #isCareful(untraced: number): boolean {
-    return untraced >= untracedMax || (untraced > 0 && performance.now() - this.#carefulAtMs >= carefulPauseMs);
+  #writesAhead(untraced: number): boolean {
+    return untraced >= untracedMax || (untraced > 0 && performance.now() - this.#wroteAheadAtMs >= writeAheadPauseMs);
   }
 
-  #noticeUnmarked(): void {
-    if (performance.now() - this.#noticedAtMs < unmarkedNoticeMs) return;
+  #noticeUnrecorded(): void {
+    if (performance.now() - this.#noticedAtMs < unrecordedNoticeMs) return;
     this.#noticedAtMs = performance.now();
     const { bookmark, onNotice } = this.#reading;
     onNotice(
-      `the subscription ${bookmark.durable.name} can't record a further failed event: it has ${marksMax}, or NATS refuses; ` +
+      `the subscription ${bookmark.durable.name} can't record a further failed event: it has ${recordsMax}, or NATS refuses; ` +
         "the rest of that event's batch waits with it",
     );
   }

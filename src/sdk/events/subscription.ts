@@ -34,12 +34,12 @@ import { type Durable, userOf } from "./durable.ts";
 import type { AuditMessage, ClusterMessage, ConnectionEvent, RemapMessage } from "./event-types.ts";
 import { discard, setAside } from "./failed-events.ts";
 import { type DurableSubscription, listDurables } from "./listing.ts";
-import { Marks } from "./marks.ts";
 import { type ConnectionsOptions, checkOptions, checkSwitches, type SubscribeOptions } from "./options.ts";
 import type { Cursor, Start } from "./position.ts";
 import { presentEnd } from "./present-end.ts";
 import { ReaderLock } from "./reader-lock.ts";
 import type { Delivered } from "./received.ts";
+import { Records } from "./records.ts";
 import { despiteReload } from "./reload.ts";
 import { auditTopic, clusterTopic, type FlowMessage, flowTopic, remapTopic, type Topic } from "./topics.ts";
 
@@ -193,8 +193,8 @@ export class BatonEvents implements AsyncDisposable {
     return this.#inAnyStream(durable, options, "remove", async (one) => {
       const hadConsumer = await removeCollectorConsumer(one);
       if (!isDurableName(durable)) return hadConsumer;
-      const marks = new Marks(one, this.#connection);
-      for (const name of await marks.list()) await marks.remove(name);
+      const records = new Records(one, this.#connection);
+      for (const name of await records.list()) await records.remove(name);
       return (await removeBookmark(one)) || hadConsumer;
     });
   }
@@ -205,13 +205,14 @@ export class BatonEvents implements AsyncDisposable {
     key: string,
     options: OfUser & { readonly reason?: string | undefined } = {},
   ): Promise<boolean> {
-    const change = (one: Durable): Promise<boolean> => setAside(new Marks(one, this.#connection), key, options.reason);
+    const change = (one: Durable): Promise<boolean> =>
+      setAside(new Records(one, this.#connection), key, options.reason);
     return this.#inAnyStream(durable, options, "change", change);
   }
 
   /** Removes an event that is set aside from the subscription's `failedEvents`. Returns false if there is none with this key. */
   discard(durable: string, key: string, options: OfUser = {}): Promise<boolean> {
-    return this.#inAnyStream(durable, options, "change", (one) => discard(new Marks(one, this.#connection), key));
+    return this.#inAnyStream(durable, options, "change", (one) => discard(new Records(one, this.#connection), key));
   }
 
   /** Creates a durable consumer for a program that reads from NATS itself. Leaves an equal one as it is. */
@@ -273,7 +274,7 @@ export class BatonEvents implements AsyncDisposable {
     const bookmark = durable && new Bookmark(durable, topic.subject, onNotice);
     const locking = { connection: this.#connection, inbox: this.#lockInbox, onNotice };
     const lock = durable && !shared ? new ReaderLock({ ...locking, durable }) : undefined;
-    const parts = durable && bookmark && { bookmark, marks: new Marks(durable, this.#connection), lock, onNotice };
+    const parts = durable && bookmark && { bookmark, records: new Records(durable, this.#connection), lock, onNotice };
     if (bookmark) this.#bookmarks.add(bookmark);
     try {
       yield* deliver(topic, { manager, durable: parts, from: await abortable(start, signal), follow, signal });

@@ -10,7 +10,7 @@ import {
   type ConnectionsOptions,
   type Delivered,
 } from "../../../src/sdk/events/events.ts";
-import { marksMax } from "../../../src/sdk/events/marks.ts";
+import { recordsMax } from "../../../src/sdk/events/records.ts";
 import { newNatsServer } from "../../support/nats-server.ts";
 import { startNatsTrio } from "../../support/nats-trio.ts";
 import { hasVariants } from "../../support/variants.ts";
@@ -59,7 +59,7 @@ async function handle(
 }
 
 const failedOf = async (events: BatonEvents) => (await events.subscriptions())[0]?.failedEvents ?? [];
-const marksOf = async ({ manager }: EventSource) =>
+const recordsOf = async ({ manager }: EventSource) =>
   (await manager.consumers.list(stream).next()).flatMap(({ name }) => /^\w+_\d+_\d+/.exec(name) ?? []).sort();
 
 describe.concurrent.each(servers)("at %s nats-server", (_name, program) => {
@@ -87,12 +87,12 @@ describe.concurrent.each(servers)("at %s nats-server", (_name, program) => {
       expect(await failedOf(events)).toMatchObject([
         { key: "connections-1-1", state: "set-aside", attempts: 3, reason: "Error: no way", message: { id: "b" } },
       ]);
-      expect(await marksOf(source)).toEqual(["aside_1_1"]);
+      expect(await recordsOf(source)).toEqual(["aside_1_1"]);
       expect([
         await events.discard("audit", "connections-1-2"),
         await events.discard("audit", "connections-1-1"),
       ]).toEqual([false, true]);
-      expect(await marksOf(source)).toEqual([]);
+      expect(await recordsOf(source)).toEqual([]);
     },
   );
 
@@ -119,7 +119,7 @@ describe.concurrent.each(servers)("at %s nats-server", (_name, program) => {
     expect(await seen).toMatch(/^expired1 .*expired2\b/);
     expect(handled).toEqual(["d"]);
     expect(await failedOf(events)).toMatchObject([{ message: { cause: "expired" } }, { message: { id: "c" } }]);
-    expect([await events.forget("audit"), await marksOf(source)]).toEqual([true, []]);
+    expect([await events.forget("audit"), await recordsOf(source)]).toEqual([true, []]);
   });
 
   it("a replica that hangs keeps only its event, and nothing comes twice (T15)", async ({ expect }) => {
@@ -143,7 +143,7 @@ describe.concurrent.each(servers)("at %s nats-server", (_name, program) => {
     expect(await failedOf(two)).toMatchObject([{ key: "connections-33-1", state: "running", attempts: 1 }]);
     freed.resolve();
     expect(`${await first} ${await second}`.split(" ").sort()).toEqual(ids.map((id) => `${id}1`).sort());
-    await until("no mark is left", async () => (await marksOf(source)).length === 0);
+    await until("no record is left", async () => (await recordsOf(source)).length === 0);
   });
 
   it.for(kinds)("%s counts the crashes at an event, and no other event's (T15)", async ([, options], { expect }) => {
@@ -172,7 +172,7 @@ describe.concurrent.each(servers)("at %s nats-server", (_name, program) => {
     }) => {
       await using source = await startEventSource(program);
       const events = await source.as("view");
-      const ids = Array.from({ length: 2 * marksMax + 5 }, (_, index) => `e${index}`);
+      const ids = Array.from({ length: 2 * recordsMax + 5 }, (_, index) => `e${index}`);
       await source.publish(ids);
       const [notices, refusals, handled] = [[] as string[], new Set<string>(), new Set<string>()];
       await handle(events, { ...shared, onNotice: (text) => notices.push(text) }, async ({ message, setAside }) => {
@@ -180,12 +180,12 @@ describe.concurrent.each(servers)("at %s nats-server", (_name, program) => {
         else await setAside().catch((error: Error) => refusals.add(error.message));
       });
       expect([...refusals, ...notices]).toEqual([
-        expect.stringContaining(`${marksMax} events set aside`),
+        expect.stringContaining(`${recordsMax} events set aside`),
         expect.stringContaining("can't record a further failed event"),
       ]);
-      expect(handled).toEqual(new Set(ids.slice(marksMax)));
+      expect(handled).toEqual(new Set(ids.slice(recordsMax)));
       const { out } = await baton(["subscriptions", "discard", "audit", "--all"], source.env("view"));
-      expect([out, await marksOf(source)]).toEqual([expect.stringContaining(`Discarded ${marksMax} events`), []]);
+      expect([out, await recordsOf(source)]).toEqual([expect.stringContaining(`Discarded ${recordsMax} events`), []]);
     });
 
   it("replicas continue a subscription of version 0.6.0, and that version gets what has failed (T6)", async ({
@@ -209,7 +209,7 @@ describe.concurrent.each(servers)("at %s nats-server", (_name, program) => {
     }
     expect(await failedOf(events)).toMatchObject([{ message: { id: "c" }, state: "failed", attempts: 2 }]);
     expect([await old(), await failedOf(events), await stored(events, shared)]).toEqual(["b c d", [], ""]);
-    expect(await marksOf(source)).toEqual([]);
+    expect(await recordsOf(source)).toEqual([]);
   });
 
   it("an invalid message ends the loop until it is set aside", async ({ expect }) => {

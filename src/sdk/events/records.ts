@@ -1,8 +1,8 @@
 /**
  * Stores facts about single events of a durable subscription. A subscriber may write nothing in NATS but consumers, so each
- * mark is the description of a consumer that delivers nothing: `KIND_SEQUENCE_INDEX-NAME@USER`.
+ * record is the description of a consumer that delivers nothing: `KIND_SEQUENCE_INDEX-NAME@USER`.
  *
- * NATS can't compare and swap a description. So each fact that another process may write meanwhile has a mark of its own.
+ * NATS can't compare and swap a description. So each fact that another process may write meanwhile has a record of its own.
  */
 import { type ApiError, type ConsumerInfo, ErrorCode, type NatsConnection, NatsError } from "nats";
 import { z } from "zod";
@@ -17,7 +17,7 @@ export interface Place {
   readonly atMs: number;
 }
 
-const eventMark = z.object({
+const eventRecord = z.object({
   atMs: z.number(),
   changedAtMs: z.number(),
   /** How often the subscriber has got the event. */
@@ -30,12 +30,12 @@ const eventMark = z.object({
 const schemas = {
   /**
    * Written by the process that tries the event.
-   * - `running`: it still does, if the mark is recent.
+   * - `running`: it still does, if the record is recent.
    * - `handled`: it has succeeded, after it gave the batch to other replicas.
    */
-  failed: eventMark.extend({ state: z.enum(["running", "failed", "crashed", "handled"]) }),
+  failed: eventRecord.extend({ state: z.enum(["running", "failed", "crashed", "handled"]) }),
   /** Written by a subscriber or an operator. */
-  aside: eventMark,
+  aside: eventRecord,
   /** Written by the replica that holds the batch. */
   batch: z.object({
     atMs: z.number(),
@@ -44,42 +44,42 @@ const schemas = {
     open: z.array(z.int()),
     /** NATS's count of the batch's deliveries. */
     delivery: z.int(),
-    /** `trying`: the subscriber has got the event `next`. `blocked`: that event has failed, and got no mark. */
+    /** `trying`: the subscriber has got the event `next`. `blocked`: that event has failed, and got no record. */
     state: z.enum(["trying", "blocked"]).optional(),
   }),
 };
 
-export type MarkKind = keyof typeof schemas;
-export type Mark<Kind extends MarkKind> = z.infer<(typeof schemas)[Kind]>;
+export type RecordKind = keyof typeof schemas;
+export type StoredRecord<Kind extends RecordKind> = z.infer<(typeof schemas)[Kind]>;
 
-export interface MarkName extends Omit<Place, "atMs"> {
-  readonly kind: MarkKind;
+export interface RecordName extends Omit<Place, "atMs"> {
+  readonly kind: RecordKind;
 }
 
 /** Of each kind, for one subscription. In a cluster of NATS servers, each consumer has a consensus group. */
-export const marksMax = 100;
+export const recordsMax = 100;
 
 const nameForm = new RegExp(`^(${Object.keys(schemas).join("|")})_(\\d+)_(\\d+)-(.+)$`);
 
-/** `suffix` names the subscription. Undefined if the consumer is no mark. */
-export function parseMarkName(consumer: string): (MarkName & { readonly suffix: string }) | undefined {
+/** `suffix` names the subscription. Undefined if the consumer is no record. */
+export function parseRecordName(consumer: string): (RecordName & { readonly suffix: string }) | undefined {
   const [, kind, sequence, index, suffix] = nameForm.exec(consumer) ?? [];
   if (suffix === undefined) return undefined;
-  return { kind: kind as MarkKind, sequence: Number(sequence), index: Number(index), suffix };
+  return { kind: kind as RecordKind, sequence: Number(sequence), index: Number(index), suffix };
 }
 
-export function parseMark<Kind extends MarkKind>(
+export function parseRecord<Kind extends RecordKind>(
   kind: Kind,
   consumer: ConsumerInfo | undefined,
-): Mark<Kind> | undefined {
+): StoredRecord<Kind> | undefined {
   try {
-    return schemas[kind].parse(JSON.parse(consumer?.config.description ?? "")) as Mark<Kind>;
+    return schemas[kind].parse(JSON.parse(consumer?.config.description ?? "")) as StoredRecord<Kind>;
   } catch {
     return undefined;
   }
 }
 
-export class Marks {
+export class Records {
   readonly durable: Durable;
   readonly #connection: NatsConnection;
   readonly #suffix: string;
@@ -91,15 +91,15 @@ export class Marks {
     this.#suffix = suffixOf(durable);
   }
 
-  /** A cluster of version 0.5.0 does not permit the list, so nobody could find or count marks. */
+  /** A cluster of version 0.5.0 does not permit the list, so nobody could find or count records. */
   get isRefused(): boolean {
     return this.#isRefused;
   }
 
-  async list(): Promise<readonly MarkName[]> {
+  async list(): Promise<readonly RecordName[]> {
     try {
       const names = this.#isRefused ? [] : await consumerNames(this.#connection, this.durable.stream);
-      return names.flatMap((name) => parseMarkName(name) ?? []).filter(({ suffix }) => suffix === this.#suffix);
+      return names.flatMap((name) => parseRecordName(name) ?? []).filter(({ suffix }) => suffix === this.#suffix);
     } catch (error) {
       if (!(error instanceof NatsError) || error.code !== ErrorCode.PermissionsViolation) throw error;
       this.#isRefused = true;
@@ -107,32 +107,39 @@ export class Marks {
     }
   }
 
-  async read<Kind extends MarkKind>(
+  async read<Kind extends RecordKind>(
     kind: Kind,
     place: Omit<Place, "atMs"> & Partial<Place>,
-  ): Promise<Mark<Kind> | undefined> {
+  ): Promise<StoredRecord<Kind> | undefined> {
     const { manager, stream } = this.durable;
-    const mark = parseMark(kind, await unlessAbsent(manager.consumers.info(stream, this.#nameOf({ ...place, kind }))));
-    return place.atMs === undefined || mark?.atMs === place.atMs ? mark : undefined;
+    const record = parseRecord(
+      kind,
+      await unlessAbsent(manager.consumers.info(stream, this.#nameOf({ ...place, kind }))),
+    );
+    return place.atMs === undefined || record?.atMs === place.atMs ? record : undefined;
   }
 
-  /** Returns false if there is no room for a further mark. */
-  async write<Kind extends MarkKind>(kind: Kind, place: Place, mark: Omit<Mark<Kind>, "atMs">): Promise<boolean> {
+  /** Returns false if there is no room for a further record. */
+  async write<Kind extends RecordKind>(
+    kind: Kind,
+    place: Place,
+    record: Omit<StoredRecord<Kind>, "atMs">,
+  ): Promise<boolean> {
     const { stream } = this.durable;
     const consumer = { name: this.#nameOf({ ...place, kind }), subject: silentSubject(stream) };
-    return await describeConsumer(this.durable, consumer, JSON.stringify({ ...mark, atMs: place.atMs }), async () => {
+    return await describeConsumer(this.durable, consumer, JSON.stringify({ ...record, atMs: place.atMs }), async () => {
       const others = (await this.list()).filter((name) => name.kind === kind);
-      return others.length < marksMax && !this.#isRefused;
+      return others.length < recordsMax && !this.#isRefused;
     });
   }
 
   /** Returns false if there was none. */
-  async remove(name: MarkName): Promise<boolean> {
+  async remove(name: RecordName): Promise<boolean> {
     const { manager, stream } = this.durable;
     return (await unlessAbsent(manager.consumers.delete(stream, this.#nameOf(name)))) ?? false;
   }
 
-  #nameOf({ kind, sequence, index }: MarkName): string {
+  #nameOf({ kind, sequence, index }: RecordName): string {
     return `${kind}_${sequence}_${index}-${this.#suffix}`;
   }
 }
