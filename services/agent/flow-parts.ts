@@ -39,6 +39,7 @@ import { directRouting } from "../../src/host/kernel/ipvs.ts";
 import { SharedListings } from "../../src/host/kernel/shared-listings.ts";
 import { RawIpSocket } from "../../src/host/kernel/sockets/raw-socket.ts";
 import { countTcpSockets } from "../../src/host/kernel/sockets/socket-count.ts";
+import { SynCookies } from "../../src/host/kernel/syn-cookies.ts";
 import { systemClock } from "../../src/runtime/clock.ts";
 import { connectionHost } from "./connection-host.ts";
 import { trackingOf } from "./kernel-events.ts";
@@ -148,6 +149,7 @@ export function watchDrains(
     silence: resources.use(silence),
     timeouts: { eachEntry: (own, visit) => eachEntry(own, visit, closed.signal), entryTimeouts },
     ends: resources.use(new EndWatch("inet baton_ends", log)),
+    synCookies: new SynCookies(systemClock),
     opened: (address) => observer.opened(address),
     flows: (address) => observer.countOf(address),
     mute: (link, sockets) => kernel.changeSets([muteSockets(link, sockets)]),

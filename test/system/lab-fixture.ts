@@ -35,6 +35,7 @@ const cleanUpTimeoutMs = 30_000;
 export class LabFixture implements AsyncDisposable {
   readonly lab: OpenLab;
   readonly #cleanUp: AsyncDisposableStack;
+  readonly #servers: AsyncDisposable[] = [];
 
   private constructor(lab: OpenLab, cleanUp: AsyncDisposableStack) {
     this.lab = lab;
@@ -76,7 +77,12 @@ export class LabFixture implements AsyncDisposable {
 
   /** Starts a test server that sends the host's name as its greeting. */
   async server(host: string): Promise<void> {
-    this.#cleanUp.use(await startServer(this.#withPriority(host), host));
+    this.#servers.push(this.#cleanUp.use(await startServer(this.#withPriority(host), host)));
+  }
+
+  /** For a suite with servers of its own. The test servers have TCP and UDP ports. */
+  async stopServers(): Promise<void> {
+    for (const server of this.#servers.splice(0)) await server[Symbol.asyncDispose]();
   }
 
   client(host = "client1"): Client {

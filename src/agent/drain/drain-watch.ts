@@ -21,6 +21,7 @@ import { KernelError } from "../../host/kernel/kernel-error.ts";
 import { type SharedListings, sharedFrom } from "../../host/kernel/shared-listings.ts";
 import type { TcpSocket } from "../../host/kernel/sockets/sock-diag-codec.ts";
 import type { SocketList } from "../../host/kernel/sockets/socket-list.ts";
+import type { SynCookies } from "../../host/kernel/syn-cookies.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
@@ -41,6 +42,7 @@ export interface DrainWatchParts {
   readonly silence: Pick<SilenceWatch, "watch" | "longestMs">;
   readonly timeouts: TimeoutsParts;
   readonly ends: Ends;
+  readonly synCookies: Pick<SynCookies, "areValid">;
   /** Connections opened here since the address has had its current generation. */
   opened(address: IpAddress): number;
   /** The number of the address's flows, as the kernel's events show it. */
@@ -70,6 +72,11 @@ const translatedIntervalMs = 2_000;
 /** The time of a listing includes the agent's other work, which must not delay the end of a small drain for longer. */
 const sharedPeriodMaxMs = 3_000;
 
+/** The count of SYN cookies is read this often at rest, so that a drain can tell old cookies from new ones. */
+const synCookiesPeriodMs = 10_000;
+/** The listings of many addresses share one count that is at most this old. */
+const synCookiesAgeMs = 100;
+
 /** From this number of flows on, the time between two listings is long enough to notice. */
 const manyFlows = 1_000;
 const resetSlices = { sliceMs: 10, itemsPerLook: 32 } as const;
@@ -82,6 +89,8 @@ interface Drain {
   /** Set when the first listing has ended. Until then the sockets alone could pass for all connections. */
   isCounted?: boolean;
   atSwitch?: number;
+  /** As of the last listing after the switch that found no connection. */
+  hasSynCookies?: boolean;
   cut: number;
   superseded: number;
   /** Result of the last complete listing; absent before the first one. */
@@ -124,6 +133,7 @@ export class DrainWatch {
   /** Starts the listings that the state asks for and that are due. Returns whether the reports have changed. */
   count(state: AgentState): boolean {
     this.#parts.silence.watch(state);
+    this.#parts.synCookies.areValid(synCookiesPeriodMs);
     const watched = state.addresses.filter(
       ({ watchDrain, follows, egress }) => watchDrain || follows.length > 0 || egress.kind === "relayed",
     );
@@ -170,6 +180,7 @@ export class DrainWatch {
       ...(drain.ends.counts && { ended: drain.ends.counts, interrupted: drain.ends.counts.resetByServer }),
       ...(drain.partial.done.length > 0 && { cutsDone: drain.partial.done }),
       ...(drain.atSwitch !== undefined && { atSwitch: drain.atSwitch }),
+      ...(drain.hasSynCookies !== undefined && { hasSynCookies: drain.hasSynCookies }),
       ...(longestSilenceMs !== undefined && { longestSilenceMs }),
     };
     return [report];
@@ -267,7 +278,9 @@ export class DrainWatch {
     const isCutting = beginsCut || drain.partial.isBusy(address);
     const sockets = await this.#listSockets(address, state, isCutting);
     drain.cutting = address.cut;
-    if (isCutting || clock.monotonicMs() >= drain.translatedDueMs) {
+    // A drain may end a second after the first count of 0, so that count includes nothing from before the switch.
+    const mayBeEmpty = hasSwitched(address.egress) && drain.atSwitch === undefined && sockets.length === 0;
+    if (isCutting || mayBeEmpty || clock.monotonicMs() >= drain.translatedDueMs) {
       const startMs = clock.monotonicMs();
       await this.#listTranslated(address, state, sockets);
       const cutFlows = (keys: readonly FlowKey[]): readonly FlowKey[] => {
@@ -289,7 +302,9 @@ export class DrainWatch {
     const open = sockets.length + drain.translated + drain.datagrams;
     if (hasSwitched(address.egress)) drain.atSwitch ??= open;
     drain.ends.count(ownResetsOf(drain), open === drain.datagrams);
-    if (open === 0) this.#parts.onEmpty(address.address);
+    if (open > 0) return;
+    if (hasSwitched(address.egress)) drain.hasSynCookies = this.#parts.synCookies.areValid(synCookiesAgeMs);
+    this.#parts.onEmpty(address.address);
   }
 
   async #listSockets(address: AgentAddress, state: AgentState, isCutting: boolean): Promise<SocketList> {
@@ -427,6 +442,7 @@ function isSame(left: DrainReport, right: DrainReport | undefined): boolean {
     left.open === right.open &&
     left.opened === right.opened &&
     left.atSwitch === right.atSwitch &&
+    left.hasSynCookies === right.hasSynCookies &&
     left.cut === right.cut &&
     left.superseded === right.superseded &&
     left.unresettable === right.unresettable &&

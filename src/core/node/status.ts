@@ -251,6 +251,8 @@ export interface DrainReport {
   readonly ended?: EndCounts;
   readonly interrupted?: number;
   readonly cutsDone?: readonly number[];
+  /** A SYN cookie that the host has sent may still be valid. Absent from agents of version 0.7.0 and older. */
+  readonly hasSynCookies?: boolean;
 }
 
 export interface ProgressReport extends ProgressCounts {

@@ -2,8 +2,8 @@
  * Draining: the source's connections end by themselves, or are ended. Afterwards finalizing.ts removes what the remap
  * has set up.
  *
- * A drain is complete when three independent counts have been at zero for `lingerMs`: the open connections in the
- * source's kernel, the source's flows in the trackers, and new packets in the channel's counters, which count only
+ * A drain is complete when three independent counts have been at zero for the time of linger.ts: the open connections
+ * in the source's kernel, the source's flows in the trackers, and new packets in the channel's counters, which count only
  * connections that the owner has confirmed. A source with direct return does not reply through the channel, so its
  * packets are counted at the source.
  */
@@ -28,6 +28,7 @@ import {
   ownerReportOf,
   withClosed,
 } from "./figures.ts";
+import { lingerOf } from "./linger.ts";
 import type { RemapState, Wait } from "./record.ts";
 import { noteRetired, retirementWaits } from "./retirement.ts";
 import { answersDirectly } from "./return-path.ts";
@@ -218,8 +219,10 @@ function drainWaits(state: RemapState, cut: boolean, context: Context): readonly
     return onFlowTable(state, [{ node: trackerNode, what, kind: "tracker" }]);
   }
   const quietMs = context.now.monotonicMs - (live.quiet?.sinceMs ?? context.now.monotonicMs);
-  if (quietMs >= record.policy.lingerMs) return [];
-  return [{ node, what: `to have no open connections for ${record.policy.lingerMs / 1000} s`, kind: "node" }];
+  const { ms, reason } = lingerOf(record, drain);
+  if (quietMs >= ms) return [];
+  const because = reason === undefined ? "" : `, because ${reason}`;
+  return [{ node, what: `to have no open connections for ${ms / 1000} s${because}`, kind: "node" }];
 }
 
 /** Says where packets of old connections are lost, and the cause if it is known. This does not delay the end of the drain. */

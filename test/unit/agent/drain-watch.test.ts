@@ -39,6 +39,7 @@ class Rig {
   resets = true;
   listingMs = 1;
   listings = 0;
+  hasSynCookies = false;
   /** The peers' ports of sockets that have just carried data. The others have been silent for a second for each port. */
   readonly speaking = new Set<number>();
   /** For each peer's port that has a connection at the new holder: the address's generation there. */
@@ -100,6 +101,7 @@ class Rig {
       silence: { watch: () => undefined, longestMs: () => undefined },
       timeouts: { eachEntry: async () => undefined, entryTimeouts: () => ({ established: 600, unacknowledged: 300 }) },
       ends: { add: () => undefined, read: () => undefined, forget: () => undefined },
+      synCookies: { areValid: () => this.hasSynCookies },
       opened: () => 0,
       flows: () => this.sockets.length,
       mute: (link, muted) => {
@@ -153,6 +155,15 @@ describe("the drain watch", () => {
     const live = ["ESTABLISHED", "CLOSE_WAIT", "FIN_WAIT1", "FIN_WAIT2", "LAST_ACK", "SYN_RECV"] as const;
     expect(live.filter((state) => !open(state))).toEqual([]);
     expect([open("TIME_WAIT"), open("SYN_SENT"), open("ESTABLISHED", "10.77.0.12")]).toEqual([false, false, false]);
+  });
+
+  test("reports SYN cookies once no connection is left, and again when that changes", async () => {
+    rig.sockets = [socket(1)];
+    expect(await rig.look()).not.toHaveProperty("hasSynCookies");
+    rig.sockets = [];
+    expect(await rig.look()).toMatchObject({ open: 0, hasSynCookies: false });
+    rig.hasSynCookies = true;
+    expect(await rig.look()).toMatchObject({ open: 0, hasSynCookies: true });
   });
 
   test("counts a large drain again as soon as half of its flows have ended", async () => {

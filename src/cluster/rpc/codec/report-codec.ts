@@ -325,6 +325,7 @@ function drainToProto(drain: DrainReport): DrainReportMessage {
     interrupted: BigInt(drain.interrupted ?? 0),
     timedOut: BigInt(drain.timedOut ?? 0),
     cutsDone: [...(drain.cutsDone ?? [])],
+    hasSynCookies: drain.hasSynCookies,
   };
 }
 
@@ -338,6 +339,7 @@ function readDrain(message: DrainReportMessage, field: string): DrainReport {
     cut: readCount(`${field}.cut`, message.cut),
     ...(message.superseded > 0n && { superseded: readCount(`${field}.superseded`, message.superseded) }),
     ...(message.unresettable > 0n && { unresettable: readCount(`${field}.unresettable`, message.unresettable) }),
+    ...(message.hasSynCookies !== undefined && { hasSynCookies: message.hasSynCookies }),
     ...(message.cutsDone.length > 0 && { cutsDone: message.cutsDone.slice(-cutOrdersMax) }),
     ...(message.ended && { ended: readEndCounts(`${field}.ended`, message.ended) }),
     ...(message.interrupted > 0n && { interrupted: readCount(`${field}.interrupted`, message.interrupted) }),

@@ -312,6 +312,13 @@ check("retire", [
 const busy = { a: drainWith(2), b: linkWith() };
 const idle = { a: drainWith(0), b: linkWith() };
 const quietFor = (ms: number): Fields => ({ live: { tracked: 0, quiet: { sinceMs: nowMs - ms, counters: "0 0" } } });
+const withoutCookies = { ...idle, a: drainWith(0, { hasSynCookies: false }) };
+/** The remap belongs to the drain of a host. */
+const ofHost = (quietMs: number, more: Fields = {}): Fields => ({
+  ...quietFor(quietMs),
+  needsServersExcept: [],
+  ...more,
+});
 const due = { drainedMs: 5_000, policy: { deadlineMs: 5_000, onDeadline: "cut", checks } } as const;
 const silentFor = (ms: number, answered = 1): Fields => ({
   live: { silence: { sinceMs: nowMs - ms, counters: `1 ${answered} 0`, probesSent: 4n } },
@@ -355,6 +362,24 @@ check("draining", [
   ],
   ["ends after the linger time", quietFor(2_000), idle, /^finalizing completed/],
   ["lingers until then", quietFor(1_999), idle, /^draining; a to have no open connections for 2 s$/],
+  ["of a host ends after a second", ofHost(1_000), withoutCookies, /^finalizing completed/],
+  ["of a host lingers for that second", ofHost(999), withoutCookies, /no open connections for 1 s$/],
+  ["of a host ends after a second with DNS", ofHost(1_000, { servedPorts: ["udp/53"] }), withoutCookies, /^finalizing/],
+  ["of a host awaits UDP clients", ofHost(1_999, { servedPorts: ["udp/443"] }), withoutCookies, /2 s, .* udp\/443/],
+  [
+    "of a host awaits handshakes with SYN cookies",
+    ofHost(1_999),
+    { ...idle, a: drainWith(0, { hasSynCookies: true }) },
+    /2 s, because a client may still complete a handshake/,
+  ],
+  ["of a host keeps the linger time at an older agent", ofHost(1_999), idle, /2 s, because its agent does not/],
+  [
+    "of a host awaits routers",
+    ofHost(1_999, { edge: { name: "routed", onHost: true } }),
+    withoutCookies,
+    /2 s, because the network may still send/,
+  ],
+  ["keeps the linger time of a user's remap", quietFor(1_999), withoutCookies, /no open connections for 2 s$/],
   ["lingers again after a packet", quietFor(2_000), { ...idle, b: linkWith({ returnedPackets: 1n }) }, /^draining/],
   ["needs the holder's counters", quietFor(2_000), { ...idle, b: {} }, /b to report the packets in the channel to a$/],
   ["asks the trackers", {}, idle, /^draining; count; tracker to count/],

@@ -1014,7 +1014,11 @@ export interface DrainReport {
   /** See interrupted of RemapFlows. */
   interrupted: bigint;
   /** Who has ended connections since the agent started. Includes half-closed ones. */
-  ended: EndCounts | undefined;
+  ended:
+    | EndCounts
+    | undefined;
+  /** A SYN cookie that the host has sent may still be valid. Absent from agents of version 0.7.0 and older. */
+  hasSynCookies?: boolean | undefined;
 }
 
 /** A sample of a source's old TCP connections: up to about 1,000 sockets and 1,000 translated connections. */
@@ -8180,6 +8184,7 @@ function createBaseDrainReport(): DrainReport {
     cutsDone: [],
     interrupted: 0n,
     ended: undefined,
+    hasSynCookies: undefined,
   };
 }
 
@@ -8254,6 +8259,9 @@ export const DrainReport: MessageFns<DrainReport> = {
     }
     if (message.ended !== undefined) {
       EndCounts.encode(message.ended, writer.uint32(106).fork()).join();
+    }
+    if (message.hasSynCookies !== undefined) {
+      writer.uint32(112).bool(message.hasSynCookies);
     }
     return writer;
   },
@@ -8385,6 +8393,14 @@ export const DrainReport: MessageFns<DrainReport> = {
             message.ended = EndCounts.decode(reader, reader.uint32());
             continue;
           }
+          case 14: {
+            if (tag !== 112) {
+              break;
+            }
+
+            message.hasSynCookies = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -8427,6 +8443,7 @@ export const DrainReport: MessageFns<DrainReport> = {
     message.ended = (object.ended !== undefined && object.ended !== null)
       ? EndCounts.fromPartial(object.ended)
       : undefined;
+    message.hasSynCookies = object.hasSynCookies ?? undefined;
     return message;
   },
 };
