@@ -4,6 +4,9 @@ import { agentConfigSchema } from "../../../src/agent/config.ts";
 import { Identity } from "../../../src/cluster/authority/identity.ts";
 import { useIdentity } from "../../../src/cluster/authority/own-identity.ts";
 import { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
+import { CallFailed } from "../../../src/cluster/rpc/client/failover.ts";
+import type { CallOptions } from "../../../src/cluster/rpc/client/leader-calls.ts";
+import { maySettle, settleMs } from "../../../src/cluster/rpc/client/maintenance/host-drain.ts";
 import { type HostContext, HostSteps } from "../../../src/cluster/rpc/client/maintenance/host-steps.ts";
 import { knownEndpoints } from "../../../src/cluster/rpc/known-endpoints.ts";
 import { type Evacuation, isOpen } from "../../../src/core/api/evacuation.ts";
@@ -31,7 +34,7 @@ export async function evacuateSelf(shell: Shell, withinMs: number, options: Floa
   const learnt = identity === undefined ? [] : knownEndpoints(identity).all("coordinators");
   const signal = clock.timeout(withinMs, shell.signal);
   using coordinators = new BatonClient([...learnt, ...named], { signal, requestedBy: name });
-  const request = { source: name, withinMs, idempotencyKey };
+  const ask = ownEvacuation(coordinators, { source: name, withinMs, idempotencyKey }, { clock, signal });
   const shown = new Set<string>();
   const warn = warningPrinter(shell);
   const news = new DrainNews(name, { atShutdown: true });
@@ -40,7 +43,7 @@ export async function evacuateSelf(shell: Shell, withinMs: number, options: Floa
   try {
     do {
       if (evacuation !== undefined) await clock.sleep(pollMs, signal);
-      evacuation = await coordinators.evacuateSelf(request, evacuation ? {} : { timeoutMs: firstAnswerMs });
+      evacuation = await ask(evacuation ? {} : { timeoutMs: firstAnswerMs });
       for (const { address, target, state, error } of evacuation.moves) {
         const line = `${address} to ${target}: ${state}${error ? ` (${error.message})` : ""}`;
         if (!shown.has(line)) terminal.lines([[line]]);
@@ -60,6 +63,28 @@ export async function evacuateSelf(shell: Shell, withinMs: number, options: Floa
   );
   const back = `${name} is evacuated. To bring its addresses back: baton resume ${name}`;
   terminal.lines([[evacuation.moves.length === 0 ? `${name} has no address to evacuate.` : back]]);
+}
+
+/** Returns the call that starts the evacuation, and then reports it. Like any drain, it waits briefly for a remap that is switching. */
+export function ownEvacuation(
+  coordinators: Pick<BatonClient, "evacuateSelf">,
+  request: Parameters<BatonClient["evacuateSelf"]>[0],
+  { clock, signal }: Pick<HostContext, "clock" | "signal">,
+): (options: CallOptions) => Promise<Evacuation> {
+  const startMs = clock.monotonicMs();
+  return async (options) => {
+    for (; ; await clock.sleep(pollMs, signal)) {
+      const spentMs = Math.ceil(clock.monotonicMs() - startMs);
+      try {
+        return await coordinators.evacuateSelf(
+          { ...request, withinMs: Math.max(0, request.withinMs - spentMs) },
+          options,
+        );
+      } catch (error) {
+        if (!(error instanceof CallFailed && maySettle(error) && spentMs < settleMs)) throw error;
+      }
+    }
+  };
 }
 
 /** Nothing prevents a shutdown, so the reasons against it are only for the journal. */

@@ -8,6 +8,7 @@ import {
   drainRefusal,
   hasChangedCordonInVain,
   type MoveOutlook,
+  shutdownCutOf,
 } from "../../core/evacuation/drain.ts";
 import type { EvacuationRecord } from "../../core/evacuation/progress.ts";
 import { type Port, sortedPorts } from "../../core/flow/port.ts";
@@ -74,21 +75,21 @@ export class Drains {
     earlier: readonly EvacuationRecord[],
   ): Promise<Pick<EvacuationRecord, "drain">> {
     const { source, drain, undo, policy, requestedBy } = order;
-    if (drain === undefined) return {};
     const { cluster, remaps } = this.#parts;
+    // A remap refuses the order only if it is ending already, or has not begun to drain.
+    await Promise.all(
+      plan.underWay.map((remap) => {
+        const cutOrder = drain ? cutOrderOf(remap, policy, drain, earlier) : shutdownCutOf(remap, order);
+        return cutOrder && remaps.command(remap.id, cutOrder, requestedBy);
+      }),
+    );
+    if (drain === undefined) return {};
     const changedCordon = cluster.inventory.cordoned.has(source) === (undo === true);
     // The remaps store the ports that matter only with clients.
     const serverPorts = undo ? [] : portsOutside(drain.ignorePorts, this.#serverPortsOf(source, isConfiguredServer));
     // The plan of a resume accepts that the instance lacks ports which only the present holders serve.
     const accepted = undo ? plan.moves.flatMap((move) => this.#outlookOf(move, plan, undefined).lacking) : [];
     const ignorePorts = [...new Set([...drain.ignorePorts, ...accepted])];
-    // A remap refuses the order only if it is ending already.
-    await Promise.all(
-      plan.underWay.map((remap) => {
-        const cutOrder = cutOrderOf(remap, policy, drain, earlier);
-        return cutOrder && remaps.command(remap.id, cutOrder, requestedBy);
-      }),
-    );
     return { drain: { ignorePorts, serverPorts, changedCordon } };
   }
 

@@ -13,6 +13,7 @@ import {
   type EvacuationQuery,
   isOpen,
   movesMax,
+  termsOf,
 } from "../../core/api/evacuation.ts";
 import type { Remap } from "../../core/api/remap.ts";
 import { accept, type Failure, type Result, refuse } from "../../core/api/result.ts";
@@ -54,7 +55,7 @@ import { DrainOrders } from "./drain-orders.ts";
 import { Drains } from "./drains.ts";
 import { EvacuatedHosts } from "./evacuated-hosts.ts";
 import { type FactSources, planFacts, progressFacts, warningsOf } from "./facts.ts";
-import { type FailedTarget, findFailedTargets } from "./target-tests.ts";
+import { type FailedTarget, findFailedTargets, isFailureAt } from "./target-tests.ts";
 
 export interface EvacuationsOptions extends FactSources, Pick<Dependencies, "clock" | "newId"> {
   readonly store: EvacuationStore;
@@ -105,13 +106,20 @@ export class Evacuations {
   }
 
   /** Returns the test connections that fail at the targets of a drain or a resume, for {@link plan} and {@link start}. */
-  async testPorts(query: EvacuationQuery): Promise<readonly FailedTarget[]> {
+  async testPorts(query: EvacuationQuery | EvacuationOrder): Promise<readonly FailedTarget[]> {
     const failedTargets: FailedTarget[] = [];
-    for (let choice = 0; query.drain !== undefined && choice < choicesMax; choice++) {
+    // A host that shuts down follows its evacuation by repeating the order.
+    const key = "idempotencyKey" in query ? query.idempotencyKey : undefined;
+    const terms = this.#recordsOf(query.source).some((one) => one.idempotencyKey === key) ? undefined : termsOf(query);
+    for (let choice = 0; terms !== undefined && choice < choicesMax; choice++) {
       const plan = this.plan(query, failedTargets);
       if (!plan.ok) break;
       const earlier = notUndone(this.#recordsOf(query.source).map((record) => observe(record, this.#facts)));
-      const found = await findFailedTargets(this.#options, this.#drains.portsToTest(plan.value, query.drain, earlier));
+      // At a shutdown, the plan takes a target that has failed if there is no better one.
+      const untested = this.#drains
+        .portsToTest(plan.value, terms, earlier)
+        .filter(({ port, target }) => !failedTargets.some((one) => isFailureAt(one, target, port)));
+      const found = await findFailedTargets(this.#options, untested);
       if (found.length === 0) break;
       failedTargets.push(...found);
     }

@@ -43,6 +43,10 @@ export function portsOf(
   return failedTests.length === 0 ? status : { ...status, failedTests };
 }
 
+export function isFailureAt(failed: FailedTarget, { instance, destination }: Side, port: Port): boolean {
+  return failed.instance === instance && failed.address === destination.address && failed.port === port;
+}
+
 export async function findFailedTargets(parts: Parts, ports: readonly TestedPort[]): Promise<FailedTarget[]> {
   const ofTcp = ports.filter(({ port }) => partsOfPort(port).protocol === "tcp");
   const outcomes = await askAll(parts, ofTcp, "target");

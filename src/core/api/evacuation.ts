@@ -73,6 +73,13 @@ export interface EvacuationQuery {
   readonly undo?: true;
   /** It is a drain, or with `undo` a resume. */
   readonly drain?: DrainTerms;
+  /** The instance shuts down. The targets are those of a drain, but nothing refuses them, and no cordon is set. */
+  readonly atShutdown?: true;
+}
+
+/** The terms by which the targets are chosen. Undefined for `baton evacuate`, which has its own rules. */
+export function termsOf({ drain, atShutdown }: EvacuationQuery): DrainTerms | undefined {
+  return drain ?? (atShutdown && { ignorePorts: [], isOwn: true });
 }
 
 /** An {@link EvacuateRequest} that was validated. */

@@ -4,7 +4,13 @@
  */
 
 import type { DetailedError } from "../api/error.ts";
-import { type DrainTerms, type EvacuationPlan, ownKeyPrefix, type PlannedMove } from "../api/evacuation.ts";
+import {
+  type DrainTerms,
+  type EvacuationPlan,
+  type EvacuationQuery,
+  ownKeyPrefix,
+  type PlannedMove,
+} from "../api/evacuation.ts";
 import type { RemapPolicy } from "../api/policy.ts";
 import type { Remap } from "../api/remap.ts";
 import type { RemapOrder } from "../api/requests.ts";
@@ -79,6 +85,13 @@ export function cutOrderOf(
     ...(closeIdleMs !== undefined && { closeIdleMs }),
   };
   return { kind: "deadline", ...(deadlineMs !== undefined && { deadlineMs }), cuts, replaces };
+}
+
+/** At a shutdown, a remap that began earlier also resets its connections in time. One that has a cut keeps it. */
+export function shutdownCutOf(remap: Remap, { atShutdown, policy }: EvacuationQuery): DeadlineOrder | undefined {
+  if (!atShutdown || (remap.policy.onDeadline === "cut" && remap.policy.deadlineMs !== undefined)) return undefined;
+  const { deadlineMs = 0, cutOverMs = 0 } = policy;
+  return { kind: "deadline", deadlineMs, cuts: { onDeadline: "cut", cutOverMs }, replaces: false };
 }
 
 function hasCuts({ deadlineMs, closeIdleMs }: RemapPolicy): boolean {

@@ -6,6 +6,7 @@ import {
   type EvacuationQuery,
   movesIn,
   type PlannedMove,
+  termsOf,
 } from "../api/evacuation.ts";
 import { policyRefusals } from "../api/policy.ts";
 import type { Remap } from "../api/remap.ts";
@@ -65,11 +66,10 @@ export function planEvacuation(query: EvacuationQuery, facts: PlanFacts): Result
   // An instance that drains may be under evacuation itself, and would be chosen first because it is empty.
   // In a rolling upgrade, instances in service still drain after each resume. So a drain avoids only evacuated ones.
   const evacuations = others.filter(({ undo }) => !undo);
-  const away = query.drain
-    ? evacuations.filter((one) => facts.evacuated?.has(one.source))
-    : [...leaving, ...evacuations];
+  const isDrain = termsOf(query) !== undefined;
+  const away = isDrain ? evacuations.filter((one) => facts.evacuated?.has(one.source)) : [...leaving, ...evacuations];
   const draining = new Set(isChosenHere ? away.map((other) => other.source) : []);
-  const left = query.drain ? facts.evacuated : facts.left;
+  const left = isDrain ? facts.evacuated : facts.left;
   const targets = facts.instances.filter((instance) => isTarget(instance, query));
   const coming = Map.groupBy(
     [

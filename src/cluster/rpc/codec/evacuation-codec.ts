@@ -95,6 +95,7 @@ export function readOwnEvacuation(request: proto.EvacuateSelfRequest): Evacuatio
     source,
     to: [],
     policy: { ...defaultPolicy, ...cut, onDeadline: "cut", lingerMs: ownEvacuation.lingerMs },
+    atShutdown: true,
     parallel: parallelMax,
     confirmed: [],
     idempotencyKey: ownKeyPrefix(source) + readId("idempotency_key", request.idempotencyKey),

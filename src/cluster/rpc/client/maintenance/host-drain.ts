@@ -8,12 +8,17 @@ import { type CallFailed, hasCause } from "../failover.ts";
 import type { Bounds } from "./calls.ts";
 import { failureIn, failureOf, type HostContext, type HostPlan, HostSteps, moveMinMs } from "./host-steps.ts";
 
-/** Within this time an agent reports a server that has just started, and a copy of the store catches up. */
-const settleMs = 3_000;
+/** Within this time an agent reports a server that has just started, a copy of the store catches up, and a remap switches. */
+export const settleMs = 3_000;
 /** From the last reset to the end of the drain. It includes the remaps' linger time. */
 const afterCutMs = 30_000;
 /** How long a reason may stay the same after the last remap has ended. Other reasons end the drain at once. */
 const patienceMs: Partial<Record<Cause, number>> = { shards: 120_000, majority: settleMs, "clients-unserved": 30_000 };
+
+/** Whether a refusal of the plan may end by itself within {@link settleMs}. */
+export function maySettle(refusal: CallFailed): boolean {
+  return hasCause(refusal, "no-server") || hasCause(refusal, "majority") || refusal.code === "REMAP_IN_PROGRESS";
+}
 
 export async function drainHost(context: HostContext, request: DrainHostRequest): Promise<HostReport> {
   const drain = new HostDrain(context, request);
@@ -55,9 +60,7 @@ export class HostDrain {
   /** Changes nothing. */
   async plan(): Promise<HostPlan> {
     using limit = this.#limit(moveMinMs, "the leader has not answered");
-    const waitsFor = (refusal: CallFailed): boolean =>
-      hasCause(refusal, "no-server") || hasCause(refusal, "majority") || refusal.code === "REMAP_IN_PROGRESS";
-    return await this.steps.plan({ endMs: this.#context.clock.monotonicMs() + settleMs, waitsFor }, limit);
+    return await this.steps.plan({ endMs: this.#context.clock.monotonicMs() + settleMs, waitsFor: maySettle }, limit);
   }
 
   /** Returns when new connections of all addresses go to other hosts. */
