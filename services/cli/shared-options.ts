@@ -2,15 +2,8 @@
 import { InvalidArgumentError, Option } from "commander";
 import { type IgnorableCause, ignorableCauses, isIgnorable } from "../../src/core/api/maintenance.ts";
 import { type Prefix, parsePrefix } from "../../src/core/flow/address.ts";
-import { protocols } from "../../src/core/flow/flow.ts";
 import { type Port, portsPerAddressMax, sortedPorts } from "../../src/core/flow/port.ts";
-import {
-  allPorts,
-  intervalsOf,
-  type PortRange,
-  parsePortRange,
-  portRangeForms,
-} from "../../src/core/flow/port-range.ts";
+import { type PortRange, parsePortWord, portsIn, portWordForms } from "../../src/core/flow/port-range.ts";
 import { listOf } from "./repeated-options.ts";
 
 export function yesOption(): Option {
@@ -41,15 +34,9 @@ export function clientArgument(text: string): Prefix {
 /** Both spellings work. The key says under which name the parser stores the value. */
 export const portFlags = { port: "--ports, --port <ports>", ports: "--port, --ports <ports>" } as const;
 
-const portWords: ReadonlyMap<string, PortRange> = new Map([
-  ["all", allPorts],
-  ["tcp", "tcp/1-65535"],
-  ["udp", "udp/1-65535"],
-]);
-
 export function portArgument(text: string): PortRange {
-  const range = portWords.get(text.toLowerCase()) ?? parsePortRange(text);
-  if (range === undefined) throw new InvalidArgumentError(`Expected all, tcp, udp, or ${portRangeForms}.`);
+  const range = parsePortWord(text);
+  if (range === undefined) throw new InvalidArgumentError(`Expected ${portWordForms}.`);
   return range;
 }
 
@@ -60,16 +47,13 @@ export function portRangesOption(flags: string, what: string): Option {
 /** For remaps, which store each port of a range by itself. */
 export function singlePortsOption(what: string): Option {
   return new Option(portFlags.port, `${what}, like 443, tcp/443 or udp/5000-5009`).argParser(
-    (text, earlier: readonly Port[] = []) => sortedPorts([...earlier, ...listOf(portArgument)(text).flatMap(portsIn)]),
+    (text, earlier: readonly Port[] = []) =>
+      sortedPorts([...earlier, ...listOf(portArgument)(text).flatMap(fewPortsIn)]),
   );
 }
 
-function portsIn(range: PortRange): readonly Port[] {
-  const ports = protocols.flatMap((protocol) =>
-    intervalsOf([range], protocol).flatMap(({ from, to }) =>
-      Array.from({ length: to - from + 1 }, (_, index): Port => `${protocol}/${from + index}`),
-    ),
-  );
+function fewPortsIn(range: PortRange): readonly Port[] {
+  const ports = portsIn(range);
   if (ports.length <= portsPerAddressMax) return ports;
   throw new InvalidArgumentError(
     `Expected at most ${portsPerAddressMax} ports, where TCP and UDP count separately. For all ports, leave the option out.`,

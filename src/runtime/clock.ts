@@ -59,13 +59,29 @@ function atPulse(periodMs: number, work: () => void): Disposable {
   };
 }
 
+/** A timer of Node.js with a longer delay, about 25 days, fires at once. */
+const timerMaxMs = 2 ** 31 - 1;
+
+/** Waits with several timers in a row if one is too short. `ms` may be infinite. */
+function startTimer(ms: number, work: () => void, keepsProcess: boolean): Disposable {
+  let timer: NodeJS.Timeout;
+  const wait = (leftMs: number): void => {
+    timer = leftMs > timerMaxMs ? setTimeout(() => wait(leftMs - timerMaxMs), timerMaxMs) : setTimeout(work, leftMs);
+    if (!keepsProcess) timer.unref();
+  };
+  wait(ms);
+  return { [Symbol.dispose]: () => clearTimeout(timer) };
+}
+
 export const systemClock: Clock = {
   nowMs: () => Date.now(),
   monotonicMs: () => performance.now(),
   async sleep(ms, signal) {
     signal.throwIfAborted();
     try {
-      await delay(ms, undefined, { signal });
+      let leftMs = ms;
+      for (; leftMs > timerMaxMs; leftMs -= timerMaxMs) await delay(timerMaxMs, undefined, { signal });
+      await delay(leftMs, undefined, { signal });
     } catch (error) {
       signal.throwIfAborted();
       throw error;
@@ -75,14 +91,11 @@ export const systemClock: Clock = {
   // then never aborts. Here the timer refers to the controller.
   timeout(ms, signal) {
     const controller = new AbortController();
-    setTimeout(() => controller.abort(timeoutError()), ms).unref();
+    if (ms !== Number.POSITIVE_INFINITY) startTimer(ms, () => controller.abort(timeoutError()), false);
     return signal === undefined ? controller.signal : AbortSignal.any([signal, controller.signal]);
   },
   defer: (work) => void setImmediate(work),
-  after(ms, work) {
-    const timer = setTimeout(work, ms);
-    return { [Symbol.dispose]: () => clearTimeout(timer) };
-  },
+  after: (ms, work) => startTimer(ms, work, true),
   every(ms, work) {
     const timer = setInterval(work, ms);
     return { [Symbol.dispose]: () => clearInterval(timer) };

@@ -49,6 +49,7 @@ export const folderOrder = [
   "src/cluster/gossip/io",
   "src/cluster/rpc",
   "src/cluster/rpc/codec",
+  "src/cluster/rpc/options",
   "src/cluster/bus",
   "src/cluster/rpc/client",
   "src/cluster/rpc/server",

@@ -1,8 +1,9 @@
 /** What the drain and the resume of a cluster's instance share: the connection, the request and the output. */
 
 import type { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
-import { isUnknownCall } from "../../../src/cluster/rpc/client/leader-calls.ts";
+import { isUnknownCall, readArgument } from "../../../src/cluster/rpc/client/leader-calls.ts";
 import type { HostContext } from "../../../src/cluster/rpc/client/maintenance/host-steps.ts";
+import { hostRequest } from "../../../src/cluster/rpc/options/host-request.ts";
 import type { DrainHostRequest } from "../../../src/core/api/maintenance.ts";
 import type { DrainNews } from "../../../src/core/maintenance/drain-news.ts";
 import { findEndpoints } from "../../../src/runtime/discovery.ts";
@@ -51,17 +52,12 @@ async function accessOf({ shell, options, isHere }: Unconnected): Promise<Pick<H
 }
 
 export function requestOf({ name, options }: Instance): DrainHostRequest {
-  const { to = [], ignorePorts = [], ignore = [], onDeadline = "fail", dryRun = false } = options;
-  const { deadline, cutOver, closeIdle, check, skipChecks, skipSegmentProof } = options;
-  return {
-    ...{ instance: name, to, ignorePorts, ignore, onDeadline, dryRun },
-    ...(deadline !== undefined && { deadlineMs: deadline }),
-    ...(cutOver !== undefined && { cutOverMs: cutOver }),
-    ...(closeIdle !== undefined && { closeIdleMs: closeIdle }),
-    ...(check && { checks: check }),
-    ...(skipChecks && { skipChecks }),
-    ...(skipSegmentProof && { skipSegmentProof }),
-  };
+  const { to, ignorePorts, ignore, onDeadline, dryRun, skipChecks, skipSegmentProof } = options;
+  const { deadline: deadlineMs, cutOver: cutOverMs, closeIdle: closeIdleMs, check: checks } = options;
+  return readArgument(hostRequest, {
+    ...{ instance: name, to, dryRun, deadlineMs, onDeadline, cutOverMs, closeIdleMs },
+    ...{ checks, ignore, ignorePorts, skipChecks, skipSegmentProof },
+  });
 }
 
 /** @param news for a drain */

@@ -1,6 +1,7 @@
 /** The options of the commands that wait for a host's drain. */
 import { Option } from "commander";
 import { policyRefusals } from "../../../src/core/api/policy.ts";
+import { type UnusedOption, unusedOptions } from "../../../src/core/api/unused-options.ts";
 import { durationArgument } from "../command.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
@@ -33,11 +34,14 @@ export function resetsConnections({ onDeadline, closeIdle }: DrainOptions): bool
   return onDeadline === "cut" || closeIdle !== undefined;
 }
 
+const needs: Readonly<Record<UnusedOption, string>> = {
+  onDeadline: "--on-deadline needs a --deadline",
+  cutOverMs: "--cut-over needs a --deadline and --on-deadline cut",
+};
+
 export function checkDrainOptions({ deadline, onDeadline, cutOver, closeIdle }: DrainOptions): void {
-  if (onDeadline !== undefined && deadline === undefined)
-    throw new CommandFailed(exitCodes.wrongUsage, "--on-deadline needs a --deadline");
-  if (cutOver !== undefined && onDeadline !== "cut")
-    throw new CommandFailed(exitCodes.wrongUsage, "--cut-over needs a --deadline and --on-deadline cut");
+  const [unused] = unusedOptions({ deadlineMs: deadline, onDeadline, cutOverMs: cutOver });
+  if (unused !== undefined) throw new CommandFailed(exitCodes.wrongUsage, needs[unused]);
   const [refusal] = policyRefusals({
     ...(cutOver !== undefined && { cutOverMs: cutOver }),
     ...(closeIdle !== undefined && { closeIdleMs: closeIdle }),

@@ -1,5 +1,5 @@
 /** Ranges of ports, in one protocol or in both. */
-import type { Protocol } from "./flow.ts";
+import { type Protocol, protocols } from "./flow.ts";
 import { type Port, parsePort, partsOfPort } from "./port.ts";
 
 /** "tcp/443" or "udp/5000-5100". Without a protocol it means TCP and UDP. */
@@ -25,6 +25,25 @@ export function parsePortRange(text: string): PortRange | undefined {
   if (from === undefined || to === undefined || from.number > to.number) return undefined;
   const numbers = formatInterval({ from: from.number, to: to.number });
   return isBare ? numbers : `${from.protocol}/${numbers}`;
+}
+
+const portWords = { all: allPorts, tcp: "tcp/1-65535", udp: "udp/1-65535" } as const;
+export type PortWord = keyof typeof portWords;
+
+export const portWordForms = `all, tcp, udp, or ${portRangeForms}`;
+
+/** For an option: a range, or a word for all ports of one protocol or of both. */
+export function parsePortWord(text: string): PortRange | undefined {
+  const word = text.toLowerCase();
+  return Object.hasOwn(portWords, word) ? portWords[word as PortWord] : parsePortRange(text);
+}
+
+export function portsIn(range: PortRange): readonly Port[] {
+  return protocols.flatMap((protocol) =>
+    intervalsOf([range], protocol).flatMap(({ from, to }) =>
+      Array.from({ length: to - from + 1 }, (_, index): Port => `${protocol}/${from + index}`),
+    ),
+  );
 }
 
 export function formatInterval({ from, to }: Interval): `${number}` | `${number}-${number}` {

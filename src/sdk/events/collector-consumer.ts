@@ -7,11 +7,12 @@
 import { randomUUID } from "node:crypto";
 import { AckPolicy, type ConsumerInfo, nanos } from "nats";
 import { afterChange } from "../../cluster/rpc/client/in-doubt.ts";
+import { fields, flag, oneOf, text } from "../../cluster/rpc/options/values.ts";
 import { isConsumerName } from "../../core/api/name.ts";
 import { parseBookmark } from "./bookmark.ts";
 import { connectionTopic } from "./connection-topic.ts";
 import { type Durable, findConsumer, parseConsumer, suffixOf, unlessAbsent } from "./durable.ts";
-import { checkStart, checkSwitches, refuseOption } from "./options.ts";
+import { start } from "./options.ts";
 import { cursorAt, deliveryFrom, type Start } from "./position.ts";
 import { parseRecordName } from "./records.ts";
 import { auditTopic, clusterTopic, remapTopic, type Topic } from "./topics.ts";
@@ -52,13 +53,16 @@ export function ownerOf({ config }: ConsumerInfo): string | undefined {
   return config.description?.startsWith(beforeOwner) ? config.description.slice(beforeOwner.length) : undefined;
 }
 
-function topicOf({ events = "connections", address, from, push }: ConsumerOptions): Topic<unknown> {
-  const words = Object.keys(topics);
-  if (!words.includes(events)) refuseOption("events", events, words.map((word) => `"${word}"`).join(", "));
+const consumerOptions = fields<ConsumerOptions>({
+  events: oneOf(Object.keys(topics) as (keyof typeof topics)[]),
+  address: text,
+  from: start,
+  push: flag,
+});
+
+function topicOf({ events = "connections", address }: ConsumerOptions): Topic<unknown> {
   if (address !== undefined && events !== "connections")
     throw new Error(`only connections have an address, not ${events}`);
-  checkStart(from);
-  checkSwitches({ push });
   return topics[events](address);
 }
 
@@ -66,8 +70,9 @@ function topicOf({ events = "connections", address, from, push }: ConsumerOption
 export async function addCollectorConsumer(
   owned: Omit<Durable, "stream">,
   streams: readonly string[],
-  options: ConsumerOptions,
+  given: ConsumerOptions,
 ): Promise<CollectorConsumer> {
+  const options = consumerOptions("", given);
   const { manager, name, user } = owned;
   const { stream, subject, whenOff } = topicOf(options);
   if (parseConsumer(name) || parseRecordName(suffixOf(owned)))

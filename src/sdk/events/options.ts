@@ -1,12 +1,26 @@
-/** The options of a subscription, and their check for programs without types. */
-import { inspect, types } from "node:util";
+/** The options of a subscription, and their readers (SPEC B12). */
+import { types } from "node:util";
+import {
+  callback,
+  count,
+  fields,
+  flag,
+  isAbsent,
+  listOf,
+  numeric,
+  type Reader,
+  type Readers,
+  refuse,
+  signal,
+  text,
+} from "../../cluster/rpc/options/values.ts";
 import type { Start } from "./position.ts";
 
 export interface SubscribeOptions {
   /**
    * The first message: the next one (`new`, the default), the newest of every remap, action, event or shard (`latest`), or
    * the oldest one that NATS still has (`all`). To continue after an interruption, pass the sequence of the last message
-   * that was handled as `after`. `last` begins that many messages before the end of the stream.
+   * that was handled as `after`, which may be `null` in the first run. `last` begins that many messages before the end of the stream.
    */
   readonly from?: Start;
   /**
@@ -36,34 +50,77 @@ export interface ConnectionsOptions extends SubscribeOptions {
   readonly containing?: readonly string[] | undefined;
 }
 
-const startWords: readonly string[] = ["new", "latest", "all"];
+export interface RemapsOptions extends SubscribeOptions {
+  /** Only the changes of this remap. */
+  readonly id?: string;
+}
+
+export interface FlowsOptions extends SubscribeOptions {
+  /** Only the log of this shard. */
+  readonly shard?: number;
+}
+
+const startWords = ["new", "latest", "all"] as const;
 const startForms = '"new", "latest", "all", { after: sequence }, { last: count } or { since: Date }';
 
-function isStart(from: unknown): boolean {
-  if (typeof from !== "object" || from === null) return startWords.includes(from as string);
-  if ("since" in from) return types.isDate(from.since) && !Number.isNaN(from.since.getTime());
-  if ("after" in from) return Number.isInteger(from.after) && Number(from.after) >= 0;
-  return "last" in from && Number(from.last) >= 0;
+const sequence = numeric("a whole number", Number.isInteger);
+const messages = numeric("a number from 0", (value) => value >= 0);
+
+/** The forms of a start by their field. An absent value is that of a first run, which has stored no position yet. */
+const startReaders: Readonly<Record<string, Reader<Start>>> = {
+  since(field, value) {
+    if (isAbsent(value)) return "all";
+    return types.isDate(value) && !Number.isNaN(value.getTime()) ? { since: value } : refuse(field, "a Date", value);
+  },
+  after: (field, value) => ({ after: Math.max(0, sequence(field, value) ?? 0) }),
+  last: (field, value) => ({ last: messages(field, value) ?? 0 }),
+  // A program passes the last event that it has received.
+  sequence: (field, value) => ({ after: Math.max(0, sequence(field, value) ?? 0) }),
+};
+
+export const start: Reader<Start | undefined> = (field, value) => {
+  if (!value) return undefined;
+  if (typeof value !== "object") return startWords.find((word) => word === value) ?? refuse(field, startForms, value);
+  const forms = Object.entries(startReaders).filter(([name]) => name in value);
+  const [name, read] =
+    forms.find(([one]) => !isAbsent(Reflect.get(value, one))) ?? forms[0] ?? refuse(field, startForms, value);
+  return read(`${field}.${name}`, Reflect.get(value, name));
+};
+
+const commonFields: Readers<SubscribeOptions> = {
+  from: start,
+  durable: text,
+  shared: flag,
+  onNotice: callback,
+  follow: flag,
+  signal,
+};
+
+/** Makes the reader of a subscription's options. It throws an error that names the wrong one. */
+function optionsReader<Options extends SubscribeOptions>(readers: Readers<Options>): (given: unknown) => Options {
+  const read = fields(readers);
+  return (given) => {
+    const options = read("", given);
+    const { shared, durable, from } = options;
+    if (shared && durable === undefined) throw new Error("a shared subscription needs a name: add the option durable");
+    if (shared && from === "latest")
+      throw new Error('a shared subscription has no order, so it can\'t begin at "latest"');
+    return options;
+  };
 }
 
-export function refuseOption(name: string, value: unknown, allowed: string): never {
-  throw new Error(`the option ${name} can't be ${inspect(value)}: use ${allowed}`);
+export const readSubscribeOptions = optionsReader<SubscribeOptions>(commonFields);
+export const readRemapsOptions = optionsReader<RemapsOptions>({ ...commonFields, id: text });
+export const readFlowsOptions = optionsReader<FlowsOptions>({ ...commonFields, shard: count });
+export const readConnectionsOptions = optionsReader<ConnectionsOptions>({
+  ...commonFields,
+  address: text,
+  containing: listOf(text, (one) => [one]),
+});
+
+export interface ListingOptions {
+  /** The subscriptions of everybody, for administrators. */
+  readonly all?: boolean | undefined;
 }
 
-export function checkStart(from: unknown): void {
-  if (from !== undefined && !isStart(from)) refuseOption("from", from, startForms);
-}
-
-/** A word such as "false" or "no" would count as true. */
-export function checkSwitches(switches: Readonly<Record<string, unknown>>): void {
-  for (const [name, value] of Object.entries(switches))
-    if (typeof value === "string" && value !== "" && value !== "true") refuseOption(name, value, "true or false");
-}
-
-export function checkOptions({ from, durable, shared, follow }: SubscribeOptions): void {
-  checkStart(from);
-  checkSwitches({ shared, follow });
-  if (shared && durable === undefined) throw new Error("a shared subscription needs a name: add the option durable");
-  if (shared && from === "latest")
-    throw new Error('a shared subscription has no order, so it can\'t begin at "latest"');
-}
+export const listingOptions = fields<ListingOptions>({ all: flag });

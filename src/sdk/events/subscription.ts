@@ -34,7 +34,18 @@ import { type Durable, userOf } from "./durable.ts";
 import type { AuditMessage, ClusterMessage, ConnectionEvent, RemapMessage } from "./event-types.ts";
 import { discard, setAside } from "./failed-events.ts";
 import { type DurableSubscription, listDurables } from "./listing.ts";
-import { type ConnectionsOptions, checkOptions, checkSwitches, type SubscribeOptions } from "./options.ts";
+import {
+  type ConnectionsOptions,
+  type FlowsOptions,
+  type ListingOptions,
+  listingOptions,
+  type RemapsOptions,
+  readConnectionsOptions,
+  readFlowsOptions,
+  readRemapsOptions,
+  readSubscribeOptions,
+  type SubscribeOptions,
+} from "./options.ts";
 import type { Cursor, Start } from "./position.ts";
 import { presentEnd } from "./present-end.ts";
 import { ReaderLock } from "./reader-lock.ts";
@@ -141,35 +152,38 @@ export class BatonEvents implements AsyncDisposable {
   }
 
   /** An event for each connection that opens or closes, at one address or at all, and a `gap` where some may be missing. */
-  connections(options: ConnectionsOptions = {}): Subscription<ConnectionEvent> {
+  connections(given: ConnectionsOptions = {}): Subscription<ConnectionEvent> {
+    const options = readConnectionsOptions(given);
     // A position within a batch must count all events, because the next run may have other texts.
     const containing = options.durable === undefined ? options.containing : undefined;
     return this.#subscribe(connectionTopic(options.address, containing), options);
   }
 
   /** Changes of remaps, or of the one with this id. */
-  remaps(options: SubscribeOptions & { readonly id?: string } = {}): Subscription<RemapMessage> {
+  remaps(given: RemapsOptions = {}): Subscription<RemapMessage> {
+    const options = readRemapsOptions(given);
     return this.#subscribe(remapTopic(options.id), options);
   }
 
   /** Operators' actions that took effect, and refused calls. */
   audit(options: SubscribeOptions = {}): Subscription<AuditMessage> {
-    return this.#subscribe(auditTopic, options);
+    return this.#subscribe(auditTopic, readSubscribeOptions(options));
   }
 
   /** Changes of members and shards, and moves of floating addresses. Skips events that this version does not know. */
   cluster(options: SubscribeOptions = {}): Subscription<ClusterMessage> {
-    return this.#subscribe(clusterTopic, options);
+    return this.#subscribe(clusterTopic, readSubscribeOptions(options));
   }
 
   /** The trackers' log, of all shards or of one. flow.proto says how to build the table of open connections. */
-  flows(options: SubscribeOptions & { readonly shard?: number } = {}): Subscription<FlowMessage> {
+  flows(given: FlowsOptions = {}): Subscription<FlowMessage> {
+    const options = readFlowsOptions(given);
     return this.#subscribe(flowTopic(options.shard), options);
   }
 
   /** The user's durable subscriptions, and how far behind each is. `all`: those of everybody, for administrators. */
-  async subscriptions({ all = false }: { readonly all?: boolean | undefined } = {}): Promise<DurableSubscription[]> {
-    checkSwitches({ all });
+  async subscriptions(options: ListingOptions = {}): Promise<DurableSubscription[]> {
+    const { all = false } = listingOptions("", options);
     if (all) this.#requireAdministrator("list");
     const manager = await this.#manager();
     const list = (stream: string): Promise<readonly DurableSubscription[]> =>
@@ -254,7 +268,6 @@ export class BatonEvents implements AsyncDisposable {
   }
 
   #subscribe<T>(topic: Topic<T>, options: SubscribeOptions): Subscription<T> {
-    checkOptions(options);
     const { from = options.durable === undefined ? "new" : "all" } = options;
     const start = from === "new" ? presentEnd(this.#connection, topic.stream) : Promise.resolve(from);
     return Object.assign(this.#read(topic, start, options), { ready: start.then(() => undefined) });

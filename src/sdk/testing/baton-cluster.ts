@@ -1,4 +1,6 @@
 /** Describes a cluster in containers, and starts it. */
+import { required, text, timeLimit, count as wholeNumber } from "../../cluster/rpc/options/values.ts";
+import { readOption, startOptions } from "./options.ts";
 import { checkedSpec } from "./plan.ts";
 import type { StartedBatonCluster } from "./types.ts";
 
@@ -17,30 +19,31 @@ export class BatonCluster {
 
   /** `image`: built from baton's Dockerfile, of the same version as this package. Default: that of {@link buildImage}. */
   constructor(image?: string) {
-    this.#image = image;
+    this.#image = readOption(text, image, "image") || undefined;
   }
 
   /** Builds baton's image from this package, unless Docker has it already. Returns its name. */
-  static async buildImage({ signal }: { readonly signal?: AbortSignal } = {}): Promise<string> {
+  static async buildImage(options: { readonly signal?: AbortSignal } = {}): Promise<string> {
+    const { signal } = readOption(startOptions, options);
     await loadTestcontainers();
     const { provideOwnImage } = await import("./image.ts");
     return await provideOwnImage(signal ?? new AbortController().signal);
   }
 
   withNatsServers(count: 1 | 3 | 5): this {
-    this.#natsServers = count;
+    this.#natsServers = readOption(required(wholeNumber), count, "natsServers");
     return this;
   }
 
   /** 1 to 16. */
   withTrackers(count: number): this {
-    this.#trackers = count;
+    this.#trackers = readOption(required(wholeNumber), count, "trackers");
     return this;
   }
 
   /** 1 to 5. */
   withCoordinators(count: number): this {
-    this.#coordinators = count;
+    this.#coordinators = readOption(required(wholeNumber), count, "coordinators");
     return this;
   }
 
@@ -64,16 +67,13 @@ export class BatonCluster {
 
   /** How long the services may take to become ready. Default: two minutes. */
   withStartupTimeout(timeoutMs: number): this {
-    this.#startupTimeoutMs = timeoutMs;
+    this.#startupTimeoutMs = readOption(timeLimit, timeoutMs, "timeoutMs") ?? defaultStartupTimeoutMs;
     return this;
   }
 
   /** Resolves when the public addresses are reachable and can move. Removes what it has created if it fails. */
-  async start({
-    signal = new AbortController().signal,
-  }: {
-    readonly signal?: AbortSignal;
-  } = {}): Promise<StartedBatonCluster> {
+  async start(options: { readonly signal?: AbortSignal } = {}): Promise<StartedBatonCluster> {
+    const { signal = new AbortController().signal } = readOption(startOptions, options);
     const spec = checkedSpec({
       natsServers: this.#natsServers,
       trackers: this.#trackers,

@@ -3,14 +3,14 @@
 import { BatonClient } from "../../cluster/rpc/client/baton-client.ts";
 import { afterChange } from "../../cluster/rpc/client/in-doubt.ts";
 import type { CallOptions } from "../../cluster/rpc/client/leader-calls.ts";
-import { checkWords, type RequestKind } from "../../cluster/rpc/client/option-words.ts";
-import { decode } from "../../cluster/rpc/codec/fields.ts";
+import { count, listOf, required, text } from "../../cluster/rpc/options/values.ts";
 import type { Remap } from "../../core/api/remap.ts";
 import { BatonEvents } from "../events/subscription.ts";
 import { startApplication } from "./application.ts";
 import { allSettled, type Engine } from "./engine.ts";
 import { Forwarder } from "./forwarding/forwarder.ts";
 import type { HostContainer, MachineContainers } from "./machine.ts";
+import { forwardOptions, readOption, remapOptions, waitOptions } from "./options.ts";
 import { cutBetween } from "./partition.ts";
 import { type ClusterPlan, checkPublicPort, type ServiceKind } from "./plan.ts";
 import { leaderSeesAll, serviceIsReady, together, untilPassed } from "./readiness.ts";
@@ -92,8 +92,9 @@ export class RunningCluster implements StartedBatonCluster {
     return this.#parts.fabricName;
   }
 
-  async forwardPort(address: string, port: number, { protocol = "tcp" }: ForwardOptions = {}): Promise<ForwardedPort> {
-    refuseUnknownWords("port", { protocol });
+  async forwardPort(address: string, givenPort: number, options: ForwardOptions = {}): Promise<ForwardedPort> {
+    const { protocol = "tcp" } = readOption(forwardOptions, options);
+    const port = readOption(required(count), givenPort, "port");
     checkPublicPort(this.#parts.plan, address, port);
     return await this.#forwarder.forward(this.#parts.outsideHost, { protocol, address, port });
   }
@@ -121,8 +122,7 @@ export class RunningCluster implements StartedBatonCluster {
   }
 
   async remap(address: string, target: string, options: RemapOptions = {}): Promise<Remap> {
-    const { policy = {}, wait = "draining", ...call } = options;
-    refuseUnknownWords("wait", { wait });
+    const { policy = {}, wait = "draining", ...call } = readOption(remapOptions, options);
     await this.#forwarder.untilOpened(call.signal);
     const { id } = await this.#client.createRemap({ address, target, policy }, call);
     return await afterChange(async () => {
@@ -135,9 +135,13 @@ export class RunningCluster implements StartedBatonCluster {
 
   async partition(names: readonly string[], others?: readonly string[]): Promise<Partition> {
     const { machines } = this.#parts;
-    const one = [...new Set(names)].map((name) => named(name, "host", machines));
+    const group = (field: string, given: unknown): MachineContainers[] | undefined => {
+      const listed = readOption(listOf(text), given, field);
+      return listed && [...new Set(listed)].map((name) => named(name, "host", machines));
+    };
+    const one = group("names", names) ?? [];
     const rest = machines.filter((machine) => !one.includes(machine));
-    const other = others === undefined ? rest : [...new Set(others)].map((name) => named(name, "host", machines));
+    const other = group("others", others) ?? rest;
     if (one.length === 0 || other.length === 0 || other.some((machine) => one.includes(machine)))
       throw new RangeError("a partition needs two groups that are not empty and have no host in common");
     const cut = await cutBetween(one, other);
@@ -149,7 +153,7 @@ export class RunningCluster implements StartedBatonCluster {
 
   async waitUntilReady(options: CallOptions = {}): Promise<void> {
     const { machines, startupTimeoutMs } = this.#parts;
-    const { timeoutMs = startupTimeoutMs, signal = new AbortController().signal } = options;
+    const { timeoutMs = startupTimeoutMs, signal = new AbortController().signal } = readOption(waitOptions, options);
     const checks = [together(machines.map(serviceIsReady)), leaderSeesAll(this.#client, machines, [])];
     await untilPassed(checks, { timeoutMs, signal });
   }
@@ -170,12 +174,6 @@ export class RunningCluster implements StartedBatonCluster {
   #published(kind: "nats" | "coordinator"): readonly string[] {
     return this.#running(kind).map((machine) => machine.publishedEndpoint());
   }
-}
-
-/** This module refuses its own arguments with a RangeError. */
-function refuseUnknownWords(kind: RequestKind, options: object): void {
-  const checked = decode(() => checkWords(kind, options));
-  if (!checked.ok) throw new RangeError(checked.error);
 }
 
 function named(name: string, what: string, machines: readonly MachineContainers[]): MachineContainers {

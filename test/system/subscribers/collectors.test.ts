@@ -74,7 +74,7 @@ describe.each(servers)("a collector at %s nats-server", (_name, program) => {
     await expect(events.addConsumer("vector")).rejects.toThrow("belongs to logs");
     await expect(events.addConsumer("position-audit")).rejects.toThrow("choose another");
     await expect(events.addConsumer("a", { events: "flows" as "audit" })).rejects.toThrow(
-      'use "connections", "remaps"',
+      "events: expected one of connections, remaps",
     );
     await (await collector.jetstreamManager()).consumers.add(stream, {
       durable_name: "own:1",

@@ -26,6 +26,21 @@ describe.each([
     expect(clock.timeout(1, AbortSignal.abort("earlier")).reason).toBe("earlier");
   });
 
+  it.each([30 * 86_400_000, Number.POSITIVE_INFINITY])("does not end a wait of %d ms early", async (ms) => {
+    const ended: string[] = [];
+    const end = new AbortController();
+    const sleeping = clock.sleep(ms, end.signal).then(
+      () => ended.push("sleep"),
+      () => undefined,
+    );
+    using _timer = clock.after(ms, () => ended.push("after"));
+    clock.timeout(ms).addEventListener("abort", () => ended.push("timeout"));
+    await finish(clock.sleep(5, signal));
+    end.abort();
+    await sleeping;
+    expect(ended).toEqual([]);
+  });
+
   it("runs deferred work in order, after the promise callbacks", async () => {
     const ran: string[] = [];
     for (const name of ["first", "second"]) clock.defer(() => ran.push(name));

@@ -1,43 +1,11 @@
 /** The parts of `baton/events` that need no server. */
 import type { JsMsg } from "nats";
-import { describe, expect, it } from "vitest";
+import { expect, it } from "vitest";
 import { encodeFlowEventBatch } from "../../../src/cluster/rpc/codec/flow-event-codec.ts";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
 import type { FlowEvent, FlowEventBatch } from "../../../src/core/flow/events.ts";
 import { retryDelayMs } from "../../../src/sdk/events/attempt.ts";
-import { checkOptions, type SubscribeOptions } from "../../../src/sdk/events/options.ts";
 import { flowTopic } from "../../../src/sdk/events/topics.ts";
-
-describe("the options of a subscription", () => {
-  it.each([
-    "oldest",
-    "All",
-    "",
-    5,
-    null,
-    {},
-    { after: "5" },
-    { after: -1 },
-    { last: "few" },
-    { since: "1h" },
-    { since: new Date("") },
-  ])("refuse the start %j, and name the allowed ones", (from) =>
-    expect(() => checkOptions({ from } as SubscribeOptions)).toThrow(
-      /from can't be .*: use "new", "latest", "all", \{ after/,
-    ),
-  );
-
-  it.each(["shared", "follow"])("refuse a word for %s that would count as true", (name) => {
-    expect(() => checkOptions({ durable: "audit", [name]: "false" })).toThrow(
-      `${name} can't be 'false': use true or false`,
-    );
-  });
-
-  it.each([undefined, "latest", { after: 0 }, { last: Number.POSITIVE_INFINITY }, { since: new Date(0) }])(
-    "accept the start %j",
-    (from) => expect(() => checkOptions({ from } as SubscribeOptions)).not.toThrow(),
-  );
-});
 
 it("the delay after a failure doubles from a second to a minute", () => {
   expect([1, 2, 3, 7, 5_000].map(retryDelayMs)).toEqual([1_000, 2_000, 4_000, 60_000, 60_000]);

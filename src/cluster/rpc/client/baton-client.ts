@@ -31,6 +31,7 @@ import type {
   RemapRequest,
 } from "../../../core/api/requests.ts";
 import type { ControlStatus } from "../../../core/api/status.ts";
+import { withUnusedOptions } from "../../../core/api/unused-options.ts";
 import type {
   AddressView,
   BucketsSet,
@@ -43,6 +44,7 @@ import type {
 } from "../../../core/api/views.ts";
 import { parseIpAddress, sortedIpAddresses } from "../../../core/flow/address.ts";
 import type { Flow } from "../../../core/flow/flow.ts";
+import type { PortRange, PortWord } from "../../../core/flow/port-range.ts";
 import { systemClock } from "../../../runtime/clock.ts";
 import { findIdentityFile, isServerList, namedEndpoints, type ServerList } from "../../../runtime/discovery.ts";
 import { Identity } from "../../authority/identity.ts";
@@ -52,7 +54,7 @@ import { InventoryServiceClient } from "../../gen/baton/v1/inventory.ts";
 import { RemapServiceClient } from "../../gen/baton/v1/remap.ts";
 import { TrackerServiceClient } from "../../gen/baton/v1/tracker.ts";
 import { drainToProto, evacuationFromProto, planFromProto, queryToProto } from "../codec/evacuation-codec.ts";
-import { decode, readId, readList, readName, readPresent, writeDuration } from "../codec/fields.ts";
+import { decode, readList, readName, readPresent } from "../codec/fields.ts";
 import { readFlow } from "../codec/flow-codec.ts";
 import {
   addressFromProto,
@@ -66,20 +68,23 @@ import { previewFromProto, remapFromProto } from "../codec/remap-codec.ts";
 import { foundCoordinators } from "../found-cluster.ts";
 import { knownEndpoints } from "../known-endpoints.ts";
 import { nodesMax, remapsPerPageMax } from "../limits.ts";
+import { hostRequest } from "../options/host-request.ts";
+import * as requests from "../options/requests.ts";
+import * as values from "../options/values.ts";
 import type { TlsOptions } from "./client.ts";
 import type { ConnectionEnds } from "./connection-ends.ts";
 import { CallFailed, Failover } from "./failover.ts";
 import { afterChange } from "./in-doubt.ts";
 import {
   type CallOptions,
-  checked,
+  callOptions,
   expectKnownOptions,
-  expectWords,
   isRefusedRepeat,
   isUnknownCall,
   LeaderCalls,
   type ListOptions,
   lackOfOption,
+  readArgument,
   removed,
   throwFailedChange,
   throwInDoubt,
@@ -104,6 +109,19 @@ export interface ClientOptions {
   readonly identity?: string;
 }
 
+const clientOptions = values.fields<ClientOptions>({
+  requestedBy: values.text,
+  endpointTimeoutMs: values.timeLimit,
+  signal: values.signal,
+  onWaiting: values.callback,
+  // Node.js checks the certificates. `true` has none, and so asks for the defaults.
+  tls: values.optional((_field, value): TlsOptions => Object(value)),
+  identity: values.text,
+});
+
+/** A week is as good as no limit. A gRPC server ends a call at once if its deadline is about 25 days away or more. */
+const endpointTimeoutMaxMs = 7 * 24 * 3_600_000;
+
 /** Addresses or instances that one call asks for. */
 const itemsPerPage = 1_000;
 
@@ -113,6 +131,16 @@ export interface EdgeOptions {
   /** The network checks source addresses, so every channel must be a tunnel. */
   readonly tunnel?: boolean;
 }
+
+const edgeOptions = callOptions<EdgeOptions>({ edge: values.text, tunnel: values.flag });
+const abortOptions = callOptions<{ readonly cut?: boolean }>({ cut: values.flag });
+const shareOptions = callOptions<{ readonly rampMs?: number }>({ rampMs: values.duration });
+const listOptions = callOptions<Omit<ListOptions, keyof CallOptions>>({ onBehind: values.callback });
+
+/** As in the command, `ignorePorts` may also have the words "all", "tcp" and "udp". */
+type WithPortWords<Request> = Omit<Request, "ignorePorts"> & {
+  readonly ignorePorts?: readonly (PortRange | PortWord)[];
+};
 
 /**
  * A connection to a baton cluster. Methods have the names of the gRPC calls. They throw {@link CallFailed} if the cluster
@@ -141,7 +169,7 @@ export class BatonClient implements Disposable {
   constructor(first?: ServerList | ClientOptions, second: ClientOptions = {}) {
     const { env } = process;
     const isNamed = isServerList(first);
-    const options = isNamed ? second : (first ?? second);
+    const options = readArgument(clientOptions, isNamed ? second : first || second);
     const file = options.identity ?? (isNamed || options.tls ? undefined : findIdentityFile(env));
     const named = isNamed ? namedEndpoints(env, first) : foundCoordinators(env, file);
     const identity = file === undefined ? undefined : Identity.follow(file);
@@ -152,7 +180,9 @@ export class BatonClient implements Disposable {
     ];
     this.#learning = learner && new PersonEndpoints(learner, all);
     const failover = new Failover(all, {
-      ...(options.endpointTimeoutMs !== undefined && { timeoutMs: options.endpointTimeoutMs }),
+      ...(options.endpointTimeoutMs !== undefined && {
+        timeoutMs: Math.min(options.endpointTimeoutMs, endpointTimeoutMaxMs),
+      }),
       ...(options.onWaiting !== undefined && { onWaiting: options.onWaiting }),
       onCall: () => void this.#learning?.begin(),
       security: identity ?? options.tls,
@@ -172,16 +202,18 @@ export class BatonClient implements Disposable {
     this.close();
   }
 
-  async createRemap(request: CreateRemapRequest, options?: CallOptions): Promise<Remap> {
-    if (optionsToConfirm(request.policy ?? {}).length > 0) await this.previewRemap(request, options);
+  async createRemap(given: CreateRemapRequest, options?: CallOptions): Promise<Remap> {
+    const request = readArgument(requests.createRemapRequest, given);
+    if (optionsToConfirm(request.policy ?? {}).length > 0) await this.#preview(request, options);
     const message = { ...this.#messageOf(request), ...this.#originOf(request) };
     return valid(remapFromProto(await this.#calls.change(RemapServiceClient, "createRemap", message, options)));
   }
 
   /** Starts all remaps or none. If one is refused, `received.details.address` of the error names it. */
-  async createRemaps(request: CreateRemapsRequest, options?: CallOptions): Promise<Remap[]> {
+  async createRemaps(given: CreateRemapsRequest, options?: CallOptions): Promise<Remap[]> {
+    const request = readArgument(requests.createRemapsRequest, given);
     for (const one of request.remaps)
-      if (optionsToConfirm(one.policy ?? {}).length > 0) await this.previewRemap(one, options);
+      if (optionsToConfirm(one.policy ?? {}).length > 0) await this.#preview(one, options);
     const message = { remaps: request.remaps.map((one) => this.#messageOf(one)), ...this.#originOf(request) };
     const { remaps } = await this.#calls.change(RemapServiceClient, "createRemaps", message, options);
     return remaps.map((remap) => valid(remapFromProto(remap)));
@@ -189,6 +221,10 @@ export class BatonClient implements Disposable {
 
   /** Returns what a remap would do, and changes nothing. */
   async previewRemap(request: RemapRequest, options?: CallOptions): Promise<RemapPreview> {
+    return await this.#preview(readArgument(requests.remapRequest, request), options);
+  }
+
+  async #preview(request: RemapRequest, options: CallOptions | undefined): Promise<RemapPreview> {
     const answer = await this.#calls.ask(RemapServiceClient, "previewRemap", this.#messageOf(request), options);
     const preview = valid(previewFromProto(answer));
     expectKnownOptions(request.policy, preview.policy);
@@ -196,13 +232,12 @@ export class BatonClient implements Disposable {
   }
 
   async getRemap(id: string, options?: CallOptions): Promise<Remap> {
-    return valid(remapFromProto(await this.#calls.ask(RemapServiceClient, "getRemap", { id }, options)));
+    return valid(remapFromProto(await this.#calls.ask(RemapServiceClient, "getRemap", readNames({ id }), options)));
   }
 
   /** Newest first: the newest 1,000, or as many as `limit` says. */
   async listRemaps(filter: RemapFilter = {}, options?: CallOptions): Promise<Remap[]> {
-    expectWords("list", filter);
-    const { address = "", openOnly = false, limit = remapsPerPageMax } = filter;
+    const { address = "", openOnly = false, limit = remapsPerPageMax } = readArgument(requests.remapFilter, filter);
     const found: Remap[] = [];
     for (let pageToken = ""; ; ) {
       // Without a page size, the leader answers with the newest remaps and does not read the history.
@@ -221,7 +256,7 @@ export class BatonClient implements Disposable {
    */
   async *watchRemap(id: string, options?: CallOptions): AsyncGenerator<Remap, void, undefined> {
     const bounds = { ...options, resumable: true };
-    for await (const remap of this.#calls.stream(RemapServiceClient, "watchRemap", { id }, bounds))
+    for await (const remap of this.#calls.stream(RemapServiceClient, "watchRemap", readNames({ id }), bounds))
       yield valid(remapFromProto(remap));
   }
 
@@ -230,20 +265,21 @@ export class BatonClient implements Disposable {
    * (`completed`). An aborted remap resolves too: check `phase`, `outcome` and `returned`.
    */
   async waitForRemap(id: string, goal: RemapGoal = "completed", options?: CallOptions): Promise<Remap> {
-    expectWords("wait", { goal });
-    for await (const remap of this.watchRemap(id, options)) if (hasReached(remap, goal)) return remap;
+    const wanted = readArgument(requests.goal, goal, "goal") ?? "completed";
+    for await (const remap of this.watchRemap(id, options)) if (hasReached(remap, wanted)) return remap;
     throw new Error(`the coordinator ended the watch of remap ${id} before the remap had ended; get it again`);
   }
 
   /** `cut`: the remap back to the source resets the target's connections instead of following them. */
-  async abortRemap(id: string, { cut, ...options }: CallOptions & { readonly cut?: boolean } = {}): Promise<Remap> {
-    expectWords("abort", { cut });
+  async abortRemap(id: string, options: CallOptions & { readonly cut?: boolean } = {}): Promise<Remap> {
+    const { cut } = abortOptions(options);
     return await this.#order("abort", id, options, cut === true ? "abortAndCutRemap" : "abortRemap");
   }
 
   /** Resets the source's connections of a client (an address or a prefix), of some ports, or both. The drain continues. */
-  async cutConnections(id: string, { client = "", ports = [] }: FlowSelection, options?: CallOptions): Promise<Remap> {
-    const request = { id, client, ports: [...ports], requestedBy: this.#requestedBy };
+  async cutConnections(id: string, selection: FlowSelection, options?: CallOptions): Promise<Remap> {
+    const { client = "", ports = [] } = readArgument(requests.flowSelection, selection);
+    const request = { ...readNames({ id }), client, ports: [...ports], requestedBy: this.#requestedBy };
     return valid(remapFromProto(await this.#calls.change(RemapServiceClient, "cutConnections", request, options)));
   }
 
@@ -253,10 +289,11 @@ export class BatonClient implements Disposable {
     percent: number,
     options: CallOptions & { readonly rampMs?: number } = {},
   ): Promise<Remap> {
-    if (!Number.isInteger(percent) || percent < 0 || percent > 100)
+    const share = decode(() => values.required(values.count)("percent", percent));
+    if (!share.ok || share.value > 100)
       throw new RangeError(`a share must be a whole number from 0 to 100, not ${percent}`);
-    const rampMs = checked(() => writeDuration("rampMs", options.rampMs ?? 0));
-    const request = { id, percent, rampMs, requestedBy: this.#requestedBy };
+    const rampMs = BigInt(shareOptions(options).rampMs ?? 0);
+    const request = { ...readNames({ id }), percent: share.value, rampMs, requestedBy: this.#requestedBy };
     return valid(remapFromProto(await this.#calls.change(RemapServiceClient, "setShare", request, options)));
   }
 
@@ -270,15 +307,19 @@ export class BatonClient implements Disposable {
 
   /** `deadlineMs`: milliseconds from now. Without it, the deadline is removed. */
   async setDeadline(id: string, deadlineMs?: number, options?: CallOptions): Promise<Remap> {
-    const deadline = deadlineMs === undefined ? undefined : checked(() => writeDuration("deadlineMs", deadlineMs));
-    const request = { id, deadlineMs: deadline, requestedBy: this.#requestedBy };
+    const ms = readArgument(values.duration, deadlineMs, "deadlineMs");
+    const deadline = ms === undefined ? undefined : BigInt(ms);
+    const request = { ...readNames({ id }), deadlineMs: deadline, requestedBy: this.#requestedBy };
     return valid(remapFromProto(await this.#calls.change(RemapServiceClient, "setDeadline", request, options)));
   }
 
   /** Returns which instance would get which address, and changes nothing. */
   async planEvacuation(request: EvacuationRequest, options?: CallOptions): Promise<EvacuationPlan> {
-    expectWords("evacuation", request);
-    const query = checked(() => queryToProto(request));
+    return await this.#plan(readArgument(requests.evacuationRequest, request), options);
+  }
+
+  async #plan(request: EvacuationRequest, options: CallOptions | undefined): Promise<EvacuationPlan> {
+    const query = queryToProto(request);
     const answer = await this.#calls.ask(EvacuationServiceClient, "planEvacuation", query, options);
     const plan = valid(planFromProto(answer));
     expectKnownOptions(request.policy, plan.policy);
@@ -287,13 +328,12 @@ export class BatonClient implements Disposable {
   }
 
   /** Resolves once the evacuation is stored. The coordinators then start its remaps, with or without this client. */
-  async evacuate(request: EvacuateRequest, options?: CallOptions): Promise<Evacuation> {
-    expectWords("evacuation", request);
-    if (request.undo === true || optionsToConfirm(request.policy ?? {}).length > 0)
-      await this.planEvacuation(request, options);
+  async evacuate(given: EvacuateRequest, options?: CallOptions): Promise<Evacuation> {
+    const request = readArgument(requests.evacuateRequest, given);
+    if (request.undo === true || optionsToConfirm(request.policy ?? {}).length > 0) await this.#plan(request, options);
     const { parallel = 0, confirmed = [] } = request;
     const message = {
-      ...checked(() => queryToProto(request)),
+      ...queryToProto(request),
       parallel,
       confirmed: [...confirmed],
       ...this.#originOf(request),
@@ -302,26 +342,24 @@ export class BatonClient implements Disposable {
   }
 
   /** For an agent whose host shuts down. A call with the same key returns the evacuation's present state. */
-  async evacuateSelf(
-    request: { readonly source: string; readonly withinMs: number; readonly idempotencyKey: string },
-    options?: CallOptions,
-  ): Promise<Evacuation> {
-    const message = { ...request, ...this.#originOf(request) };
+  async evacuateSelf(request: requests.OwnEvacuationRequest, options?: CallOptions): Promise<Evacuation> {
+    const message = { ...readArgument(requests.ownEvacuationRequest, request), requestedBy: this.#requestedBy };
     return valid(
       evacuationFromProto(await this.#calls.change(EvacuationServiceClient, "evacuateSelf", message, options)),
     );
   }
 
   /** Does what `baton drain` does. Resolves when the instance's host may be switched off. */
-  async drainHost(request: DrainHostRequest, options?: CallOptions): Promise<HostReport> {
-    expectWords("host", request);
+  async drainHost(given: WithPortWords<DrainHostRequest>, options?: CallOptions): Promise<HostReport> {
+    const request = readArgument(hostRequest, given);
     const { drainHost } = await import("./maintenance/host-drain.ts");
-    return await drainHost({ calls: this, clock: systemClock, signal: this.#calls.bounded(options) }, request);
+    const report = await drainHost({ calls: this, clock: systemClock, signal: this.#calls.bounded(options) }, request);
+    return withUnusedOptions(request, report);
   }
 
   /** Does what `baton resume` does. Resolves when the instance is in service. */
-  async resumeHost(request: ResumeHostRequest, options?: CallOptions): Promise<HostReport> {
-    expectWords("host", request);
+  async resumeHost(given: WithPortWords<ResumeHostRequest>, options?: CallOptions): Promise<HostReport> {
+    const request = readArgument(hostRequest, given);
     const { resumeHost } = await import("./maintenance/host-resume.ts");
     return await resumeHost({ calls: this, clock: systemClock, signal: this.#calls.bounded(options) }, request);
   }
@@ -332,26 +370,27 @@ export class BatonClient implements Disposable {
   }
 
   /** Returns the moves of {@link drain}, or throws its refusal, and changes nothing. */
-  async planDrain(request: DrainRequest, options?: CallOptions): Promise<EvacuationPlan> {
-    expectWords("drain", request);
-    const query = checked(() => drainToProto(request));
+  async planDrain(request: WithPortWords<DrainRequest>, options?: CallOptions): Promise<EvacuationPlan> {
+    const query = drainToProto(readArgument(requests.drainQuery, request));
     return valid(planFromProto(await this.#calls.ask(EvacuationServiceClient, "planDrain", query, options)));
   }
 
   /** Cordons and evacuates the instance, unless a target lacks a server. Resolves once the evacuation is stored. */
-  async drain(request: DrainRequest, options?: CallOptions): Promise<Evacuation> {
-    expectWords("drain", request);
-    const message = { ...checked(() => drainToProto(request)), ...this.#originOf(request) };
+  async drain(given: WithPortWords<DrainRequest>, options?: CallOptions): Promise<Evacuation> {
+    const request = readArgument(requests.drainRequest, given);
+    const message = { ...drainToProto(request), ...this.#originOf(request) };
     return valid(evacuationFromProto(await this.#calls.change(EvacuationServiceClient, "drain", message, options)));
   }
 
   async getEvacuation(id: string, options?: CallOptions): Promise<Evacuation> {
-    return valid(evacuationFromProto(await this.#calls.ask(EvacuationServiceClient, "getEvacuation", { id }, options)));
+    return valid(
+      evacuationFromProto(await this.#calls.ask(EvacuationServiceClient, "getEvacuation", readNames({ id }), options)),
+    );
   }
 
   /** Newest first. */
-  async listEvacuations({ openOnly = false }: EvacuationFilter = {}, options?: CallOptions): Promise<Evacuation[]> {
-    expectWords("list", { openOnly });
+  async listEvacuations(filter: EvacuationFilter = {}, options?: CallOptions): Promise<Evacuation[]> {
+    const { openOnly = false } = readArgument(requests.evacuationFilter, filter);
     const { evacuations } = await this.#calls.ask(EvacuationServiceClient, "listEvacuations", { openOnly }, options);
     return evacuations.map((evacuation) => valid(evacuationFromProto(evacuation)));
   }
@@ -359,22 +398,25 @@ export class BatonClient implements Disposable {
   /** Like {@link watchRemap}. */
   async *watchEvacuation(id: string, options?: CallOptions): AsyncGenerator<Evacuation, void, undefined> {
     const bounds = { ...options, resumable: true };
-    for await (const message of this.#calls.stream(EvacuationServiceClient, "watchEvacuation", { id }, bounds))
+    for await (const message of this.#calls.stream(
+      EvacuationServiceClient,
+      "watchEvacuation",
+      readNames({ id }),
+      bounds,
+    ))
       yield valid(evacuationFromProto(message));
   }
 
   /** No further remap starts. Those that have started continue. */
   async stopEvacuation(id: string, options?: CallOptions): Promise<Evacuation> {
-    const request = { id, requestedBy: this.#requestedBy };
+    const request = { ...readNames({ id }), requestedBy: this.#requestedBy };
     const answer = await this.#calls.change(EvacuationServiceClient, "stopEvacuation", request, options);
     return valid(evacuationFromProto(answer));
   }
 
   /** In the order of their numbers. `instance`: only addresses of this instance. */
-  async listAddresses(
-    { instance = "" }: { readonly instance?: string } = {},
-    options?: CallOptions,
-  ): Promise<AddressView[]> {
+  async listAddresses(filter: { readonly instance?: string } = {}, options?: CallOptions): Promise<AddressView[]> {
+    const { instance = "" } = readArgument(requests.instanceFilter, filter);
     const found: AddressView[] = [];
     for (let pageToken = ""; ; ) {
       const request = { instance, pageSize: itemsPerPage, pageToken };
@@ -398,11 +440,14 @@ export class BatonClient implements Disposable {
     address: string,
     instance: string,
     privateAddress?: string,
-    { edge = gatewaysEdge, tunnel = false, ...options }: CallOptions & EdgeOptions = {},
+    options: CallOptions & EdgeOptions = {},
   ): Promise<AddressView> {
-    expectWords("address", { tunnel });
-    const place = { instance, privateAddress: privateAddress ?? "" };
-    const request = { address, ...place, edge, tunnel, requestedBy: this.#requestedBy };
+    const { edge = gatewaysEdge, tunnel = false } = edgeOptions(options);
+    const place = {
+      ...readNames({ address, instance }),
+      privateAddress: readArgument(values.text, privateAddress, "privateAddress") ?? "",
+    };
+    const request = { ...place, edge, tunnel, requestedBy: this.#requestedBy };
     try {
       const added = valid(
         addressFromProto(await this.#calls.change(InventoryServiceClient, "addAddress", request, options)),
@@ -414,21 +459,22 @@ export class BatonClient implements Disposable {
     } catch (error) {
       if (!isRefusedRepeat(error, "ADDRESS_EXISTS")) throw error;
       const held = await this.listAddresses({ instance }, options).catch(throwInDoubt);
-      const added = held.find((view) => view.address === parseIpAddress(address));
-      if (added === undefined || (privateAddress && added.private !== parseIpAddress(privateAddress))) throw error;
+      const added = held.find((view) => view.address === parseIpAddress(place.address));
+      if (added === undefined || (place.privateAddress && added.private !== parseIpAddress(place.privateAddress)))
+        throw error;
       return added;
     }
   }
 
   /** Changes the group, the standbys or the checks. An absent field stays as it is, and an empty one is removed. */
   async updateAddress(address: string, update: AddressUpdate, options?: CallOptions): Promise<AddressView> {
-    expectWords("address", update);
-    const request = { address, ...updateToProto(update), requestedBy: this.#requestedBy };
+    const fields = updateToProto(readArgument(requests.addressUpdate, update));
+    const request = { ...readNames({ address }), ...fields, requestedBy: this.#requestedBy };
     return valid(addressFromProto(await this.#calls.change(InventoryServiceClient, "updateAddress", request, options)));
   }
 
   async removeAddress(address: string, options?: CallOptions): Promise<void> {
-    const request = { address, requestedBy: this.#requestedBy };
+    const request = { ...readNames({ address }), requestedBy: this.#requestedBy };
     await removed(this.#calls.change(InventoryServiceClient, "removeAddress", request, options), "UNKNOWN_ADDRESS");
   }
 
@@ -437,9 +483,10 @@ export class BatonClient implements Disposable {
    * A coordinator of an earlier version knows none.
    */
   async listFloatingAddresses(
-    { instance = "" }: { readonly instance?: string } = {},
+    filter: { readonly instance?: string } = {},
     options?: CallOptions,
   ): Promise<FloatingAddressView[]> {
+    const { instance = "" } = readArgument(requests.instanceFilter, filter);
     try {
       const answer = await this.#calls.ask(InventoryServiceClient, "listFloatingAddresses", { instance }, options);
       return answer.addresses.map((address) => valid(floatingFromProto(address)));
@@ -466,14 +513,14 @@ export class BatonClient implements Disposable {
   }
 
   async removeInstance(name: string, options?: CallOptions): Promise<void> {
-    const request = { name, requestedBy: this.#requestedBy };
+    const request = { ...readNames({ name }), requestedBy: this.#requestedBy };
     await removed(this.#calls.change(InventoryServiceClient, "removeInstance", request, options), "UNKNOWN_INSTANCE");
   }
 
   /** Keeps evacuations and failovers from choosing the instance. With `cordoned` false they may choose it again. */
   async cordonInstance(name: string, cordoned = true, options?: CallOptions): Promise<InstanceView> {
-    expectWords("cordon", { cordoned });
-    const request = { name, cordoned, requestedBy: this.#requestedBy };
+    const isCordoned = readArgument(values.required(values.flag), cordoned, "cordoned");
+    const request = { ...readNames({ name }), cordoned: isCordoned, requestedBy: this.#requestedBy };
     return valid(
       instanceFromProto(await this.#calls.change(InventoryServiceClient, "cordonInstance", request, options)),
     );
@@ -485,7 +532,7 @@ export class BatonClient implements Disposable {
   }
 
   async removeGateway(name: string, options?: CallOptions): Promise<void> {
-    const request = { name, requestedBy: this.#requestedBy };
+    const request = { ...readNames({ name }), requestedBy: this.#requestedBy };
     await removed(this.#calls.change(InventoryServiceClient, "removeGateway", request, options), "UNKNOWN_GATEWAY");
   }
 
@@ -508,7 +555,8 @@ export class BatonClient implements Disposable {
 
   /** Yields pages as they arrive. */
   async *listFlows(filter: FlowFilter, options?: ListOptions): AsyncGenerator<Flow[], void, undefined> {
-    const { address, owner, peer, limit } = filter;
+    const { address, owner, peer, limit } = readArgument(requests.flowFilter, filter);
+    const { onBehind } = listOptions(options);
     const request = { address, owner: owner ?? "", peer: peer ?? "", limit: limit ?? 0, atLeast: [], of: undefined };
     const bounds = { ...options, resumable: false };
     for await (const page of this.#calls.stream(
@@ -517,14 +565,15 @@ export class BatonClient implements Disposable {
       { ...request, notices: true },
       bounds,
     )) {
-      if (page.behind !== undefined) options?.onBehind?.(page.behind);
+      if (page.behind !== undefined) onBehind?.(page.behind);
       if (page.flows.length > 0) yield page.flows.map((flow) => valid(decode(() => readFlow("flow", flow))));
     }
   }
 
   /** The numbers of flows by address and owner, of one address or of all. */
   async countFlows(address = "", options?: CallOptions): Promise<Pick<FlowCounts, "counts" | "complete">> {
-    const request = { address, atLeast: [], shards: [], of: undefined, buckets: 0 };
+    const only = readArgument(values.text, address, "address") ?? "";
+    const request = { address: only, atLeast: [], shards: [], of: undefined, buckets: 0 };
     const answer = await this.#calls.ask(TrackerServiceClient, "countFlows", request, options);
     const { readCounts } = await import("./shard-client.ts");
     const { counts, complete } = valid(decode(() => readCounts(answer, new Set())));
@@ -565,20 +614,29 @@ export class BatonClient implements Disposable {
   /** Returns the epoch in which the address has this number of buckets, and its layout. */
   async setBuckets(address: string, buckets: number, options?: CallOptions): Promise<BucketsSet> {
     const { readLayout } = await import("../codec/layout-codec.ts");
-    const request = { address, buckets, requestedBy: this.#requestedBy };
+    const request = {
+      ...readNames({ address }),
+      buckets: readCount("buckets", buckets),
+      requestedBy: this.#requestedBy,
+    };
     const { epoch, layout } = await this.#calls.once(ClusterServiceClient, "setBuckets", request, options);
     return valid(decode(() => ({ epoch, layout: readLayout("layout", readPresent("layout", layout)) })));
   }
 
   /** Returns the epoch in which `to` is the shard's primary. */
   async moveShard(shard: number, to: string, options?: CallOptions): Promise<bigint> {
-    const request = { shard, to, unpin: false, requestedBy: this.#requestedBy };
+    const request = {
+      shard: readCount("shard", shard),
+      ...readNames({ to }),
+      unpin: false,
+      requestedBy: this.#requestedBy,
+    };
     return (await this.#calls.once(ClusterServiceClient, "moveShard", request, options)).epoch;
   }
 
   /** Returns the epoch from which coordinators may move the shard again. */
   async unpinShard(shard: number, options?: CallOptions): Promise<bigint> {
-    const request = { shard, to: "", unpin: true, requestedBy: this.#requestedBy };
+    const request = { shard: readCount("shard", shard), to: "", unpin: true, requestedBy: this.#requestedBy };
     return (await this.#calls.once(ClusterServiceClient, "moveShard", request, options)).epoch;
   }
 
@@ -588,7 +646,7 @@ export class BatonClient implements Disposable {
     options: CallOptions | undefined,
     call: `${EndingOrder | "abortAndCut"}Remap` = `${order}Remap`,
   ): Promise<Remap> {
-    const request = { id, requestedBy: this.#requestedBy };
+    const request = { ...readNames({ id }), requestedBy: this.#requestedBy };
     try {
       return valid(remapFromProto(await this.#calls.change(RemapServiceClient, call, request, options)));
     } catch (error) {
@@ -607,17 +665,22 @@ export class BatonClient implements Disposable {
   }
 
   #originOf({ idempotencyKey = randomUUID() }: { readonly idempotencyKey?: string }) {
-    // A coordinator would take an empty key for none, and execute this client's repetition too.
-    return {
-      idempotencyKey: checked(() => readId("idempotencyKey", String(idempotencyKey ?? ""))),
-      requestedBy: this.#requestedBy,
-    };
+    return { idempotencyKey, requestedBy: this.#requestedBy };
   }
 
   #messageOf({ address, target, policy }: RemapRequest) {
-    expectWords("remap", { policy });
-    return { address, target, policy: checked(() => policyRequestToProto(policy ?? {})) };
+    return { address, target, policy: policyRequestToProto(policy ?? {}) };
   }
+}
+
+/** Reads arguments that are addresses, names or ids, by their names. */
+function readNames<Name extends string>(given: Readonly<Record<Name, string>>): Record<Name, string> {
+  const read = Object.entries(given).map(([name, value]) => [name, readArgument(requests.name, value, name)]);
+  return Object.fromEntries(read);
+}
+
+function readCount(name: string, value: number): number {
+  return readArgument(values.required(values.count), value, name);
 }
 
 /** Most commands read neither members nor shards, and start sooner without this code. */

@@ -7,11 +7,11 @@ import type { Result } from "../../../core/api/result.ts";
 import { systemClock } from "../../../runtime/clock.ts";
 import { fromServiceError, toServiceError } from "../codec/errors.ts";
 import { decode } from "../codec/fields.ts";
+import { fields, type Reader, type Readers, signal, timeLimit } from "../options/values.ts";
 import type { ClientConstructor, StreamMethodName, StreamTypes, UnaryMethodName, UnaryTypes } from "./client.ts";
 import { CallFailed, type Failover, type StreamKind, withUnknownOutcome } from "./failover.ts";
 import { markInDoubt } from "./in-doubt.ts";
 import { withJsonForm } from "./json-form.ts";
-import { checkWords, type RequestKind } from "./option-words.ts";
 
 export interface CallOptions {
   /** Aborts this call or watch. The method then throws the signal's reason. `isInDoubt` says whether it may have changed something. */
@@ -53,7 +53,8 @@ export class LeaderCalls implements Disposable {
   }
 
   /** The signal that ends a call with these options. */
-  bounded({ signal, timeoutMs }: CallOptions = {}): AbortSignal {
+  bounded(options?: CallOptions): AbortSignal {
+    const { signal, timeoutMs } = commonOptions(options);
     if (signal === undefined && timeoutMs === undefined) return this.#signal;
     const timeout = timeoutMs === undefined ? [] : [systemClock.timeout(timeoutMs)];
     return AbortSignal.any([this.#signal, ...(signal === undefined ? [] : [signal]), ...timeout]);
@@ -150,10 +151,21 @@ export function checked<T>(write: () => T): T {
   throw refused("INVALID_ARGUMENT", written.error);
 }
 
-/** Refuses an unknown word in the options, before anything is sent. */
-export function expectWords(kind: RequestKind, options: object): void {
-  checked(() => checkWords(kind, options));
+/** Returns what a caller's argument means, or refuses it before anything is sent. `name` is for an argument that is no object. */
+export function readArgument<T>(read: Reader<T>, value: unknown, name = ""): T {
+  return checked(() => read(name, value));
 }
+
+/**
+ * Makes the reader of a method's last argument, which has the options of every call and those of `own`. It ignores an argument
+ * that is no object, such as the index that `Array.map` passes.
+ */
+export function callOptions<Own>(own: Readers<Own>): (value: unknown) => Own & CallOptions {
+  const read = fields({ ...own, signal, timeoutMs: timeLimit } as Readers<Own & CallOptions>);
+  return (value) => readArgument(read, typeof value === "object" ? value : undefined);
+}
+
+const commonOptions = callOptions({});
 
 /** `understood`: the policy in the coordinator's answer. */
 export function expectKnownOptions(requested: Partial<RemapPolicy> | undefined, understood: RemapPolicy): void {

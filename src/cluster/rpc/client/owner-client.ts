@@ -7,13 +7,16 @@ import { InventoryServiceClient } from "../../gen/baton/v1/inventory.ts";
 import { OwnerServiceClient } from "../../gen/baton/v1/owner.ts";
 import { decode } from "../codec/fields.ts";
 import { type OwnerQuery, ownerQueryToProto, readOwners } from "../codec/owner-codec.ts";
+import { flag } from "../options/values.ts";
 import { type ConnectionEnds, flowKey } from "./connection-ends.ts";
-import { type CallOptions, expectWords, isUnknownCall, type LeaderCalls, refused, valid } from "./leader-calls.ts";
+import { type CallOptions, callOptions, isUnknownCall, type LeaderCalls, refused, valid } from "./leader-calls.ts";
 
 export interface OwnerOptions extends CallOptions {
   /** `false` asks the trackers, which may not know the newest connections yet. Default: the agents read their kernels. */
   readonly fresh?: boolean | undefined;
 }
+
+const ownerOptions = callOptions<Omit<OwnerOptions, keyof CallOptions>>({ fresh: flag });
 
 /** Other clients wait for a call in proportion to its keys. */
 const keysPerCall = 100;
@@ -30,8 +33,8 @@ export class OwnerClient {
     this.#isClosed = isClosed;
   }
 
-  async lookUp(ends: ConnectionEnds, { fresh = true, ...options }: OwnerOptions = {}): Promise<Ownership> {
-    expectWords("lookup", { fresh });
+  async lookUp(ends: ConnectionEnds, given?: OwnerOptions): Promise<Ownership> {
+    const { fresh = true, ...options } = ownerOptions(given);
     const key = flowKey(ends);
     const batches = fresh ? this.#fresh : this.#tracked;
     if (batches.waiting >= waitingMax)

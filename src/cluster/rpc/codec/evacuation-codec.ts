@@ -25,7 +25,7 @@ import { defaultPolicy } from "../../../core/api/policy.ts";
 import { receivedCause } from "../../../core/api/released-phrases.ts";
 import type { Result } from "../../../core/api/result.ts";
 import { cutWithin } from "../../../core/evacuation/time-limit.ts";
-import { type PortRange, parsePortRange, portRangeForms } from "../../../core/flow/port-range.ts";
+import { type PortRange, parsePortWord, portWordForms } from "../../../core/flow/port-range.ts";
 import * as proto from "../../gen/baton/v1/evacuation.ts";
 import { nodesMax } from "../limits.ts";
 import { readEnum } from "./enums.ts";
@@ -144,8 +144,8 @@ export function readDrainOrder(request: proto.DrainRequest, isOwn: boolean): Eva
 }
 
 function readPortRange(text: string, field: string): PortRange {
-  const range = parsePortRange(text);
-  if (range === undefined) throw new FieldFault(field, portRangeForms, JSON.stringify(text));
+  const range = parsePortWord(text);
+  if (range === undefined) throw new FieldFault(field, portWordForms, JSON.stringify(text));
   return range;
 }
 

@@ -105,7 +105,7 @@ export function readDuration(field: string, ms: bigint): number {
 
 /** Throws a {@link FieldFault} for a duration that a message can't hold. The receiver checks the upper limit. */
 export function writeDuration(field: string, ms: number): bigint {
-  if (!Number.isInteger(Number(ms)) || ms < 0) throw new FieldFault(field, "whole milliseconds from 0", ms);
+  if (!Number.isInteger(ms) || ms < 0) throw new FieldFault(field, "whole milliseconds from 0", ms);
   return BigInt(ms);
 }
 

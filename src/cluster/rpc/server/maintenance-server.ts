@@ -1,7 +1,9 @@
 /** MaintenanceService: runs the library's drain and resume inside the leader, for callers that have only gRPC. */
-import { type DrainHostRequest, type HostReport, ignorableCauses } from "../../../core/api/maintenance.ts";
+import { drainPolicyOptions } from "../../../core/api/evacuation.ts";
+import type { DrainHostRequest, HostReport } from "../../../core/api/maintenance.ts";
 import { accept, type Result, reject } from "../../../core/api/result.ts";
 import type { ControlStatus } from "../../../core/api/status.ts";
+import { withUnusedOptions } from "../../../core/api/unused-options.ts";
 import type { Clock } from "../../../runtime/clock.ts";
 import { type MaintenanceRequest, MaintenanceServiceService } from "../../gen/baton/v1/maintenance.ts";
 import { CallFailed } from "../client/failover.ts";
@@ -10,8 +12,9 @@ import { callFailed, type HostCalls } from "../client/maintenance/calls.ts";
 import { drainHost } from "../client/maintenance/host-drain.ts";
 import { resumeHost } from "../client/maintenance/host-resume.ts";
 import { drainToProto, readDrainOrder, readDrainQuery } from "../codec/evacuation-codec.ts";
-import { readOneOf, readText } from "../codec/fields.ts";
+import { readText } from "../codec/fields.ts";
 import { readPolicy } from "../codec/policy-codec.ts";
+import { hostRequest } from "../options/host-request.ts";
 import type { CoordinatorApi } from "./coordinator-server.ts";
 import { handlers, type OnBug, Refusal } from "./handler.ts";
 import type { Service } from "./server.ts";
@@ -31,7 +34,8 @@ export function maintenanceService(parts: MaintenanceParts, onBug: OnBug): Servi
       }),
       async ({ request, by }, signal): Promise<Result<HostReport>> => {
         try {
-          return accept(await run({ calls: localCalls(parts, by), clock: parts.clock, signal }, request));
+          const report = await run({ calls: localCalls(parts, by), clock: parts.clock, signal }, request);
+          return accept(resume ? report : withUnusedOptions(request, report));
         } catch (error) {
           if (error instanceof CallFailed) return reject(error.received);
           if (signal.aborted)
@@ -50,16 +54,15 @@ export function maintenanceService(parts: MaintenanceParts, onBug: OnBug): Servi
 /** Throws a FieldFault. */
 function readRequest(message: MaintenanceRequest, resume: boolean): DrainHostRequest {
   const policy = message.policy && { ...message.policy, ...(resume && { deadlineMs: undefined }) };
-  const query = readDrainQuery({ ...message, source: message.instance, resume, policy, idempotencyKey: "" }, false);
-  return {
-    ...readPolicy(message.policy),
-    ...(!message.policy?.onDeadline && { onDeadline: "fail" }),
-    instance: query.source,
-    to: query.to,
-    ignorePorts: query.drain?.ignorePorts ?? [],
-    ignore: message.ignore.map((word) => readOneOf("ignore", ignorableCauses, word)),
-    dryRun: message.dryRun,
-  };
+  // It refuses the options of a remap that a drain does not have, and texts and lists that exceed their limits.
+  readDrainQuery({ ...message, source: message.instance, resume, policy, idempotencyKey: "" }, false);
+  const given = readPolicy(message.policy);
+  const { instance, to, ignorePorts, ignore, dryRun } = message;
+  return hostRequest("", {
+    ...Object.fromEntries(drainPolicyOptions.map((name) => [name, given[name]])),
+    ...(!message.policy?.onDeadline && { onDeadline: undefined }),
+    ...{ instance, to, ignorePorts, ignore, dryRun },
+  });
 }
 
 export function localCalls({ api, status }: MaintenanceParts, requestedBy: string): HostCalls {

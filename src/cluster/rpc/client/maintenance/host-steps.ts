@@ -15,10 +15,8 @@ import type { HostFacts } from "../../../../core/maintenance/facts.ts";
 import { isInService, mayBeSwitchedOff, reasonTo } from "../../../../core/maintenance/verdict.ts";
 import { factsOfInstance } from "../../../../core/status/instance-facts.ts";
 import type { Clock } from "../../../../runtime/clock.ts";
-import { writeDuration } from "../../codec/fields.ts";
 import { CallFailed } from "../failover.ts";
 import { markInDoubt } from "../in-doubt.ts";
-import { checked } from "../leader-calls.ts";
 import { type Bounds, callFailed, type HostCalls, readLists } from "./calls.ts";
 
 export interface HostContext extends Bounds {
@@ -67,8 +65,7 @@ export class HostSteps {
 
   /** `moves`: what the request of the evacuation has besides the options of both steps. */
   constructor(context: HostContext, request: ResumeHostRequest, moves: Omit<DrainRequest, "source">) {
-    const { instance, ignorePorts = [], deadlineMs = 0, checks, skipChecks, skipSegmentProof } = request;
-    checked(() => writeDuration("deadlineMs", deadlineMs));
+    const { instance, ignorePorts = [], checks, skipChecks, skipSegmentProof } = request;
     const skips = { ...(skipChecks && { skipChecks }), ...(skipSegmentProof && { skipSegmentProof }) };
     this.#moves = {
       ...moves,
