@@ -1,5 +1,5 @@
 /** Tells in advance that the drain at shutdown would refuse. */
-import { moverOf } from "../../../src/floating/handover/handover.ts";
+import { moverOf } from "../../../src/floating/handover/host.ts";
 import { readFloating } from "../floating/host-config.ts";
 import type { Shell } from "../shell.ts";
 

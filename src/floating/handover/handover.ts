@@ -3,31 +3,21 @@
 import type { ClientEvidence } from "../../core/api/maintenance.ts";
 import { familyOf, type IpAddress } from "../../core/flow/address.ts";
 import type { FlowKey } from "../../core/flow/flow.ts";
+import type { Fault } from "../../core/maintenance/facts.ts";
 import { type FloatingAddress, peersOf, sharedWith } from "../../host/dataplane/floating/layout.ts";
-import { justFailedMs, type PriorityFloor } from "../../host/dataplane/floating/vrrp-rules.ts";
-import { listDevices } from "../../host/kernel/devices/device.ts";
-import { FrameSocket } from "../../host/kernel/sockets/frame-socket.ts";
+import { justFailedMs, type PriorityFloor, type PriorityHold } from "../../host/dataplane/floating/vrrp-rules.ts";
 import type { Clock } from "../../runtime/clock.ts";
-import { runsVrrp } from "../keepalived/presence.ts";
-import { FloatingKernelReader } from "../kernel-reader.ts";
-import { commandMover } from "../movers/commands.ts";
-import { keepalivedMover, setVrrpRules } from "../movers/keepalived.ts";
 import type { Mover } from "../movers/mover.ts";
 import type { Trouble } from "../peer-paths.ts";
 import { DrainRequestFile, prioritiesPort, type Service, servicesMax } from "../planned/drain-request.ts";
 import { type Inquiry, InquiryFile } from "../planned/inquiry.ts";
-import { type Advertised, floorsOf } from "../planned/priorities.ts";
+import { type Advertised, floorsOf, withoutHolds } from "../planned/priorities.ts";
 import { answerOf } from "../planned/questions.ts";
-import { type PeerReadiness, readReadiness } from "../planned/readiness.ts";
-import { findQuietClients, type UdpWatch } from "../quiet-clients/quiet-clients.ts";
-import { announceHeld } from "./announce-held.ts";
-import { Checks } from "./checks.ts";
-import { readClients } from "./client-facts.ts";
-import { findStoppedPeersMover } from "./mover-facts.ts";
-import { floorsInForce } from "./own-servers.ts";
+import type { PeerReadiness } from "../planned/readiness.ts";
+import type { UdpWatch } from "../quiet-clients/quiet-clients.ts";
+import { HoldFile } from "./hold-file.ts";
+import { type HandoverContext, type HandoverHost, openHandoverHost } from "./host.ts";
 import { HandoverFile } from "./record.ts";
-import { RecordedServers } from "./recorded-servers.ts";
-import { findServices, watchUnsurePorts, withConnections } from "./services.ts";
 import type { HandoverSettings } from "./settings.ts";
 import {
   asIfPrepared,
@@ -38,14 +28,6 @@ import {
   unconfirmedText,
   warningsOf,
 } from "./verdict.ts";
-
-export const moverOf = ({ mover, stateDirectory }: HandoverSettings): Mover =>
-  mover === undefined ? keepalivedMover() : commandMover(mover, stateDirectory);
-
-interface Context {
-  readonly clock: Clock;
-  readonly signal: AbortSignal;
-}
 
 const pollMs = 100;
 /** How long after the move a server has to bind the address, and its agent to say so. */
@@ -68,13 +50,15 @@ const resumed: Trouble = { found: "another command has ended the drain", next: "
 export class Handover implements Disposable {
   readonly file: HandoverFile;
   readonly mover: Mover;
-  readonly checks: Checks;
-  readonly servers: RecordedServers;
+  readonly checks: HandoverHost["checks"];
+  readonly servers: HandoverHost["servers"];
   readonly clock: Clock;
-  readonly #kernelReader = new FloatingKernelReader();
+  readonly #host: HandoverHost;
+  readonly #kernelReader: HandoverHost["kernel"];
+  readonly #holds: HoldFile;
   readonly #drainRequests: DrainRequestFile;
   readonly #addresses: readonly FloatingAddress[];
-  readonly #context: Context;
+  readonly #context: HandoverContext;
   readonly #atShutdown: boolean;
   readonly #outlastsBoot: boolean;
   readonly #settings: HandoverSettings;
@@ -85,18 +69,25 @@ export class Handover implements Disposable {
   #late: readonly Service[] = [];
   #advertised: readonly Advertised[] = [];
 
-  constructor(settings: HandoverSettings, context: Context) {
+  constructor(
+    settings: HandoverSettings,
+    context: HandoverContext,
+    host: HandoverHost = openHandoverHost(settings, context),
+  ) {
+    this.#host = host;
+    this.#kernelReader = host.kernel;
+    this.#holds = new HoldFile(settings);
     this.file = new HandoverFile(settings);
-    this.mover = moverOf(settings);
+    this.mover = host.mover;
     this.#atShutdown = settings.atShutdown === true;
     this.#outlastsBoot = settings.outlastsBoot === true;
     this.#drainRequests = new DrainRequestFile(settings);
     this.#addresses = settings.served;
     this.#context = context;
     this.clock = context.clock;
-    this.servers = new RecordedServers(this.#kernelReader, settings, context.clock);
+    this.servers = host.servers;
     this.#settings = settings;
-    this.checks = new Checks(this.#kernelReader, settings, context);
+    this.checks = host.checks;
   }
 
   /** A later command has repeated the drain, so its options count. A shutdown keeps its own. */
@@ -105,18 +96,26 @@ export class Handover implements Disposable {
     return !this.#atShutdown && this.#ticket !== undefined && phase === "leaving" && ticket !== this.#ticket;
   }
 
+  get isAtShutdown(): boolean {
+    return this.#atShutdown;
+  }
+
   has(address: IpAddress): boolean {
     return this.#kernelReader.holds(address);
   }
 
-  /** The addresses that this host held before its last drain. */
+  /** The addresses that this host held before its last drain, and those that {@link undo} has claimed. */
   given(): FloatingAddress[] {
     const given = this.#drainRequests.read()?.held ?? [];
     return this.#addresses.filter(({ address }) => given.includes(address));
   }
 
   clients(): ClientEvidence[] {
-    return readClients(this.#kernelReader, this.#settings);
+    return this.#host.clients();
+  }
+
+  moverFault(): Promise<Fault | undefined> {
+    return this.#host.moverFault();
   }
 
   /**
@@ -138,8 +137,7 @@ export class Handover implements Disposable {
 
   /** Returns the clients that {@link announce} could not find in the kernel's tables. */
   watchPorts(): Promise<FlowKey[]> {
-    const held = this.#atShutdown ? [] : this.held();
-    return watchUnsurePorts(this.#kernelReader, held, this.#settings.ignorePorts ?? [], this.#context);
+    return this.#host.watchPorts(this.#atShutdown ? [] : this.held());
   }
 
   /** Tells the peers that this host wants to drain. */
@@ -148,11 +146,7 @@ export class Handover implements Disposable {
     const asked = new Set(peersOf(this.#addresses).flatMap((peer) => sharedWith(peer, this.#addresses).slice(0, 1)));
     const services = [
       ...Array.from(asked, (address): Service => ({ address, protocol: "tcp", port: prioritiesPort })),
-      ...findServices(this.#kernelReader, held, {
-        ignored: this.#settings.ignorePorts ?? [],
-        onlyServers: this.#atShutdown,
-        watched,
-      }),
+      ...this.#host.services(held, watched),
     ];
     if (services.length > servicesMax)
       warn(
@@ -182,7 +176,7 @@ export class Handover implements Disposable {
   async untilPeersMoverRuns(): Promise<Trouble | undefined> {
     const { clock, signal } = this.#context;
     for (const endMs = clock.monotonicMs() + moverStartMs; ; await clock.sleep(pollMs, signal)) {
-      const fault = findStoppedPeersMover(this.#kernelReader, this.#settings);
+      const fault = this.#host.peersMoverFault();
       if (fault === undefined || clock.monotonicMs() >= endMs) return fault;
     }
   }
@@ -196,12 +190,12 @@ export class Handover implements Disposable {
     for (;;) {
       const asked = this.#inquiry ?? this.#drainRequests.read();
       if (asked === undefined || ("phase" in asked && asked.phase !== "leaving")) return resumed;
-      const answers = readReadiness(this.#kernelReader, this.#addresses, asked, this.servers.controlOf);
+      const answers = this.#host.readiness(asked);
       const readiness = this.#inquiry ? asIfPrepared(answers, clock.monotonicMs() - beganMs) : answers;
       // A shutdown moves the addresses anyway, so one missing port is no reason to break the connections of the others.
       const lacksTooMuch = (peer: PeerReadiness): boolean => {
         if (!this.#atShutdown) return true;
-        inUse ??= withConnections(this.#kernelReader, asked.services);
+        inUse ??= this.#host.withConnections(asked.services);
         return inUse.length > 0 && lacksAll(readiness, peer, inUse);
       };
       wasHealthy ||= hasHealthyPeers(readiness);
@@ -215,7 +209,7 @@ export class Handover implements Disposable {
 
   /** Call it after {@link untilReady}. Returns what remains to be watched. */
   findQuietClients(): UdpWatch {
-    return findQuietClients(this.#kernelReader, this.held(), this.#settings);
+    return this.#host.quietClients(this.held());
   }
 
   /** Lets the rules note UDP flows for this time, or until the addresses have left. Returns why the drain has ended meanwhile. */
@@ -236,13 +230,13 @@ export class Handover implements Disposable {
     const outlastsBoot = this.#outlastsBoot || this.file.read()?.outlastsBoot === true;
     this.file.update({
       mover: this.mover.kind,
-      ...(runsVrrp() && { ranVrrp: true }),
+      ...(this.#host.runsVrrp() && { ranVrrp: true }),
       floors,
       outlastsBoot,
       ...servers,
     });
     if (outlastsBoot || this.mover.kind === "commands") this.#drainRequests.keepAcrossBoots();
-    await this.mover.drain(this.#context.signal, floorsInForce(this.#kernelReader, this.file.read()));
+    await this.mover.drain(this.#context.signal, this.#host.floorsInForce(this.file.read()));
     return await this.#untilNone(
       () => {
         unproven = unproven.filter(
@@ -306,23 +300,42 @@ export class Handover implements Disposable {
 
   /**
    * Lets this host hold its addresses again. Repeating the call is harmless.
+   * @param claimed addresses that shall come here too, although this drain has not moved them
    * @throws Error if the mover fails; the host then still counts as drained
    */
-  async undo(): Promise<void> {
+  async undo(claimed: readonly string[] = []): Promise<void> {
     await this.#endOverlap();
     const record = this.file.read();
     // The agent would restore keepalived's rules while the file names that mover.
     if (record?.mover === "keepalived") this.file.update({ mover: undefined });
     else if (record?.mover !== undefined) await this.mover.resume();
-    setVrrpRules(false);
-    this.#drainRequests.withdraw();
+    this.#host.removeVrrpRules();
+    this.#drainRequests.withdraw(this.#addresses.flatMap(({ address }) => (claimed.includes(address) ? address : [])));
     this.file.remove();
+  }
+
+  /** Keeps these instances' addresses here although the mover prefers a peer. Earlier holds of other instances stay. */
+  hold(holds: readonly PriorityHold[]): void {
+    const byInstance = new Map(
+      [...this.#holds.read(), ...holds].map((hold) => [`${hold.routerId} ${hold.advertised}`, hold]),
+    );
+    this.#setHolds([...byInstance.values()]);
+  }
+
+  /** Returns to the mover's ordinary election. Call it when the peers have served the clients. */
+  release(): void {
+    if (this.#holds.read().length > 0) this.#setHolds([]);
+  }
+
+  /** The agent restores the rules from the file, so the file changes first. */
+  #setHolds(holds: readonly PriorityHold[]): void {
+    this.#holds.write(holds);
+    this.mover.hold(holds);
   }
 
   [Symbol.dispose](): void {
     this.#inquiry?.[Symbol.dispose]();
-    this.servers[Symbol.dispose]();
-    this.#kernelReader[Symbol.dispose]();
+    this.#host[Symbol.dispose]();
   }
 
   /**
@@ -333,10 +346,7 @@ export class Handover implements Disposable {
     const waitMs = this.mover.overlapMs();
     if (waitMs > 0) await this.#context.clock.sleep(waitMs, new AbortController().signal);
     if (waitMs === 0 || this.mover.overlapMs() === 0) return;
-    using socket = new FrameSocket();
-    const held = this.held().map(({ address }) => address);
-    const devices = listDevices(this.#kernelReader.routes);
-    await announceHeld(held, { socket, devices, rates: this.#settings, clock: this.clock });
+    await this.#host.announce(this.held().map(({ address }) => address));
   }
 
   /**
@@ -354,7 +364,7 @@ export class Handover implements Disposable {
         const entry = this.#addresses.find(({ address }) => advertised.includes(address)) ?? this.#addresses[0];
         return entry?.peers.flatMap((peer) => answers.get(peer) ?? []) ?? [];
       },
-      this.#advertised,
+      withoutHolds(this.#advertised, this.#holds.read()),
     );
     if (unknown.length > 0)
       warn(

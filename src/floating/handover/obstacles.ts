@@ -7,7 +7,7 @@ import { entryOf } from "../draining.ts";
 import type { FloatingKernelReader } from "../kernel-reader.ts";
 import type { Mover, Obstacle } from "../movers/mover.ts";
 import type { Trouble } from "../peer-paths.ts";
-import { moverOf } from "./handover.ts";
+import { moverOf } from "./host.ts";
 import type { HandoverSettings } from "./settings.ts";
 
 export type { Obstacle };

@@ -16,13 +16,28 @@ export function returnMsOf(instances: readonly Pick<Instance, "intervalMs">[]): 
   return preemptionIntervals * Math.max(1_000, ...instances.map(({ intervalMs }) => intervalMs)) + marginMs;
 }
 
-/** Brings the addresses back, also without preemption. Returns those that have not come. */
-export async function reclaim(handover: Handover): Promise<IpAddress[]> {
+export interface Reclaimed {
+  /** The addresses that have not come. */
+  readonly absent: readonly IpAddress[];
+  /** The mover prefers a peer, and this host now keeps the addresses against it. */
+  readonly isHeld: boolean;
+}
+
+/**
+ * Brings the addresses back, also without preemption.
+ * @param hasPeerFailed a peer has failed the clients, so it must not get the addresses again by its higher priority
+ */
+export async function reclaim(handover: Handover, hasPeerFailed: boolean): Promise<Reclaimed> {
   const addresses = handover.given().map(({ address }) => address);
+  if (addresses.length === 0 || (!hasPeerFailed && addresses.every((address) => handover.has(address))))
+    return { absent: [], isHeld: false };
   const reclaimMs = Math.max(reclaimMinMs, returnMsOf(handover.mover.instances()));
-  using _preference = handover.mover.prefer(addresses, reclaimMs);
+  using preference = handover.mover.prefer(addresses, reclaimMs);
   // Clients fail meanwhile, so neither Ctrl-C nor a deadline ends this wait.
-  return await untilBack(handover, reclaimMs, new AbortController().signal);
+  const absent = await untilBack(handover, reclaimMs, new AbortController().signal);
+  const outranked = (hasPeerFailed && preference?.outranked()) || [];
+  if (outranked.length > 0) handover.hold(outranked);
+  return { absent, isHeld: outranked.length > 0 };
 }
 
 /** Returns the addresses that have not come back in time. */

@@ -1,6 +1,7 @@
 /** The order of a drain's steps, and what is undone if one of them fails. The steps gather facts, and the verdict decides. */
 
 import type { IgnorableCause } from "../../core/api/maintenance.ts";
+import { isFailing } from "../../core/clients/judgement.ts";
 import type { HostFacts } from "../../core/maintenance/facts.ts";
 import { areMany, subjectOf } from "../../core/maintenance/many-addresses.ts";
 import { mayBeSwitchedOff, reasonTo } from "../../core/maintenance/verdict.ts";
@@ -83,6 +84,8 @@ export async function drainHost(handover: Handover, caller: DrainCaller): Promis
   // Somebody may be working on a host that is drained already. Only a failed peer is a reason to undo that earlier drain.
   let staysDrained = handover.file.read()?.mover !== undefined;
   let harmsClients = false;
+  /** The addresses whose clients this host has served, and a peer fails. An earlier command may have moved them. */
+  let failing: readonly string[] = [];
   let hasFailedPeer = false;
   const expectPeers = (facts: PairFacts): void => {
     const refusal = findRefusal(facts, caller);
@@ -92,6 +95,7 @@ export async function drainHost(handover: Handover, caller: DrainCaller): Promis
   };
   const expectServed = (facts: PairFacts): PairFacts => {
     harmsClients = findRefusal(facts, caller) !== undefined;
+    failing = (facts.clients ?? []).flatMap(({ address, outcome }) => (isFailing(outcome) ? address : []));
     expectPeers(facts);
     return facts;
   };
@@ -116,12 +120,13 @@ export async function drainHost(handover: Handover, caller: DrainCaller): Promis
       expectPeers({ handover: await handover.check() });
       return expectServed({ clients: handover.clients() });
     });
+    handover.release();
   } catch (error) {
     // A mover that falls back leaves no address without a holder, so undoing the drain would only bring clients to the stopped server.
     staysDrained ||= (handover.mover.fallsBack || harmsClients) && (await handover.servers.unserved()) !== undefined;
     if (handover.isSuperseded && !hasFailedPeer) caller.note("A newer command has taken the drain over.");
     else if (staysDrained) caller.note(drainedText(handover));
-    else caller.note(harmsClients ? await bringBack(handover) : await takeBack(handover));
+    else caller.note(await undoDrain(handover, harmsClients ? failing : undefined));
     throw error;
   }
 }
@@ -134,14 +139,24 @@ function takeoverTexts(handover: Handover, held: readonly FloatingAddress[]): st
   return groups.map(([peers, own]) => `${peers} has taken ${subjectOf(own.map(({ address }) => address))} over.`);
 }
 
-/** Like {@link takeBack}, but does not leave it to the mover whether the addresses return. */
-async function bringBack(handover: Handover): Promise<string> {
-  const text = await takeBack(handover);
-  if (handover.file.read() !== undefined || handover.given().length === 0) return text;
-  const absent = await reclaim(handover);
-  return absent.length === 0
-    ? "baton has undone the drain: this host holds its addresses again."
-    : `${text} But it has not got ${areMany(absent) ? subjectOf(absent) : absent.join(", ")} back yet.`;
+/**
+ * Brings each address to the host that has last served its clients, and returns a sentence about the result.
+ * @param failing the addresses whose clients fail at a peer. Undefined: the drain ends for another reason.
+ */
+async function undoDrain(handover: Handover, failing: readonly string[] | undefined): Promise<string> {
+  const hasGivenUp = handover.file.read()?.mover !== undefined;
+  const text = await takeBack(handover, "baton resume", failing);
+  // A host that shuts down must not pull the addresses to itself.
+  if (!hasGivenUp || handover.file.read() !== undefined || handover.isAtShutdown) return text;
+  const { absent, isHeld } = await reclaim(handover, failing !== undefined);
+  if (absent.length > 0)
+    return `baton could not undo the drain: this host is not drained, but has not got ${subjectOf(absent)} back.
+Check that its mover runs, or drain the peer.`;
+  if (handover.given().length === 0) return "baton has undone the drain, which had moved no address.";
+  const undone = "baton has undone the drain: this host holds its addresses again.";
+  return isHeld
+    ? `${undone}\nkeepalived prefers the peer, so baton keeps them here until a drain of this host succeeds, or the host reboots.`
+    : undone;
 }
 
 function drainedText({ mover }: Handover): string {
@@ -152,13 +167,17 @@ function drainedText({ mover }: Handover): string {
 To wait again: baton drain. To undo it: baton resume`;
 }
 
-/** Returns a sentence about the host's state afterwards. */
-export async function takeBack(handover: Handover, retry = "baton resume"): Promise<string> {
+/** Ends the drain, and leaves it to the mover where the addresses go. Returns a sentence about the host's state afterwards. */
+export async function takeBack(
+  handover: Handover,
+  retry = "baton resume",
+  claimed: readonly string[] = [],
+): Promise<string> {
   const hasGivenUp = handover.file.read()?.mover !== undefined;
   try {
-    await handover.undo();
+    await handover.undo(claimed);
     return hasGivenUp
-      ? "baton has undone the drain: this host may hold its addresses again."
+      ? "baton has ended the drain: this host may hold its addresses again."
       : "This host is not drained.";
   } catch (error) {
     return `baton could not undo the drain, so an address may have no holder: ${error instanceof Error ? error.message : error}

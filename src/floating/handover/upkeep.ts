@@ -1,11 +1,12 @@
 /** The agent's part in a handover. */
 
 import type { HostSockets } from "../../host/connections/listeners.ts";
-import { areInForce, haveFloors, vrrpTable } from "../../host/dataplane/floating/vrrp-rules.ts";
+import { areInForce, haveFloors, holdTable, vrrpTable } from "../../host/dataplane/floating/vrrp-rules.ts";
 import { listObjects } from "../../host/kernel/nftables/nft-objects.ts";
 import type { Logger } from "../../runtime/log.ts";
-import { failedCheck, readElection, setVrrpRules } from "../movers/keepalived.ts";
+import { failedCheck, readElection, setHoldRules, setVrrpRules } from "../movers/keepalived.ts";
 import { DrainRequestFile } from "../planned/drain-request.ts";
+import { HoldFile } from "./hold-file.ts";
 import { floorsInForce } from "./own-servers.ts";
 import { HandoverFile, isOfThisBoot } from "./record.ts";
 
@@ -19,6 +20,7 @@ export function keepHandover(directory: Directory, sockets: HostSockets): boolea
   const file = new HandoverFile(directory);
   const found = file.read();
   if (found !== undefined && found.mover !== "commands" && !found.outlastsBoot && !isOfThisBoot(found)) file.remove();
+  keepHolds(directory, sockets);
   const { chains } = listObjects(sockets.netfilter, vrrpTable);
   let hasRules = areInForce(chains);
   let hasFloors = hasRules && haveFloors(chains);
@@ -34,6 +36,12 @@ export function keepHandover(directory: Directory, sockets: HostSockets): boolea
     hasRules = needsRules;
     hasFloors = needsFloors;
   }
+}
+
+function keepHolds(directory: Directory, sockets: HostSockets): void {
+  const { chains } = listObjects(sockets.netfilter, holdTable);
+  const holds = new HoldFile(directory).read();
+  if (holds.length > 0 ? !areInForce(chains) : chains.length > 0) setHoldRules(holds);
 }
 
 /**

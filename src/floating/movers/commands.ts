@@ -26,6 +26,7 @@ export function commandMover(commands: MoverCommands, lock: string): Mover {
     drain: (signal) => run("drain", signal),
     takeoverMs: () => takeoverMaxMs,
     prefer: () => undefined,
+    hold: () => undefined,
     overlapMs: () => 0,
     // Ctrl-C must not stop this command, because the addresses may have no holder.
     resume: () => run("resume", new AbortController().signal),

@@ -8,7 +8,7 @@ import type { KeepalivedAddresses } from "../keepalived/addresses.ts";
 import { ownerPriority } from "../keepalived/instances.ts";
 import { authenticationHeader, rawProtocols } from "../keepalived/presence.ts";
 import type { Trouble } from "../peer-paths.ts";
-import { type Advertised, advertisedOf, gainOf } from "../planned/priorities.ts";
+import { type Advertised, advertisedOf } from "../planned/priorities.ts";
 import type { Inspection, Obstacle } from "./mover.ts";
 
 const commands = "set mover.drain and mover.resume in the agent's configuration";
@@ -57,14 +57,14 @@ export function keepalivedObstacles({ instances, faults }: KeepalivedAddresses, 
 
 /**
  * keepalived may run with another configuration than its files have now. This waits for a packet if the files are not readable, and
- * for one of each instance whose checks raise its priority.
+ * for one of each instance whose checks have weights.
  */
 export function inspectAdvertisements(config: KeepalivedAddresses, floating: readonly IpAddress[]): Inspection {
   using routes = openRouteSocket();
   const own = new Set(listAddresses(routes).map(({ address }) => address));
   const isUnknown = config.faults.length > 0 || config.instances.length === 0;
   const waitMs = rawProtocols().includes(vrrpProtocol) ? advertisementWaitMs : 0;
-  const raised = config.instances.filter((instance) => gainOf(instance) > 0);
+  const weighted = config.instances.filter(({ healthyPriority }) => healthyPriority !== undefined);
   const advertised: Advertised[] = [];
   const socket = new VrrpSocket();
   return {
@@ -82,7 +82,7 @@ export function inspectAdvertisements(config: KeepalivedAddresses, floating: rea
           if (isSigned) return signs(`keepalived at ${source}`);
           if (priority === ownerPriority && own.has(source)) return owns("an instance of the running keepalived");
         }
-        const isComplete = isUnknown ? seen.length > 0 : raised.every((each) => advertisedOf(each, advertised));
+        const isComplete = isUnknown ? seen.length > 0 : weighted.every((each) => advertisedOf(each, advertised));
         if (isComplete || clock.monotonicMs() - beganMs >= waitMs) return undefined;
         await clock.sleep(pollMs, signal);
       }

@@ -3,10 +3,16 @@
  * virtual servers, may restart, and takes the addresses back if the peers fail.
  */
 import {
+  holdRules,
+  holdTable,
   type InstanceSet,
   intervalMsOf,
+  outrankedOf,
   type PriorityFloor,
+  type PriorityHold,
   reclaimRules,
+  reclaimTable,
+  removeHoldTable,
   removeReclaimTable,
   removeVrrpTable,
   sentSet,
@@ -16,6 +22,7 @@ import {
 } from "../../host/dataplane/floating/vrrp-rules.ts";
 import { openConntrack } from "../../host/kernel/conntrack/conntrack.ts";
 import { KernelError } from "../../host/kernel/kernel-error.ts";
+import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
 import { Nftables } from "../../host/kernel/nftables/nftables.ts";
 import { commit } from "../../host/kernel/nftables/set-changes.ts";
 import { streamSetKeys } from "../../host/kernel/nftables/set-elements.ts";
@@ -83,8 +90,15 @@ export function keepalivedMover(): Mover {
         ({ name, routerId }) => names.includes(name) && Number.isInteger(routerId),
       );
       applyRules(removeReclaimTable + reclaimRules(instances, limitMs));
-      return { [Symbol.dispose]: () => applyRules(removeReclaimTable) };
+      return {
+        outranked() {
+          using netfilter = openConntrack();
+          return outrankedOf(instances, (set) => keysIn(netfilter, reclaimTable, set));
+        },
+        [Symbol.dispose]: () => applyRules(removeReclaimTable),
+      };
     },
+    hold: setHoldRules,
   };
 }
 
@@ -96,14 +110,33 @@ function applyRules(text: string): void {
 /** @throws Error with nft's message */
 export function setVrrpRules(isWanted: boolean, floors: readonly PriorityFloor[] = []): void {
   applyRules(removeVrrpTable + (isWanted ? vrrpRules(floors) : ""));
-  if (!isWanted) return;
+  if (isWanted) disableSavedCopies(vrrpTable);
+}
+
+/** @throws Error with nft's message */
+export function setHoldRules(holds: readonly PriorityHold[]): void {
+  applyRules(removeHoldTable + (holds.length > 0 ? holdRules(holds) : ""));
+  if (holds.length > 0) disableSavedCopies(holdTable);
+}
+
+function disableSavedCopies(table: string): void {
   using netfilter = openConntrack();
   try {
-    const renames = bypassRenames(netfilter, vrrpTable);
+    const renames = bypassRenames(netfilter, table);
     if (renames.length > 0) commit(netfilter, renames, "rename the chains for keepalived");
   } catch (error) {
     // The agent and a command may both set the rules, and a firewall may remove them.
     if (!(error instanceof KernelError && (error.errno === "ENOENT" || error.errno === "EEXIST"))) throw error;
+  }
+}
+
+/** None if the table is missing. */
+function keysIn(netfilter: NetlinkSocket, table: string, set: string): Uint8Array[] {
+  try {
+    return Array.from(streamSetKeys(netfilter, table, set), (key) => key.slice());
+  } catch (error) {
+    if (error instanceof KernelError && error.errno === "ENOENT") return [];
+    throw error;
   }
 }
 
@@ -120,14 +153,7 @@ interface Election {
 
 export function readElection(): Election {
   using netfilter = openConntrack();
-  const keysOf = (set: string): Uint8Array[] => {
-    try {
-      return Array.from(streamSetKeys(netfilter, vrrpTable, set), (key) => key.slice());
-    } catch (error) {
-      if (error instanceof KernelError && error.errno === "ENOENT") return [];
-      throw error;
-    }
-  };
+  const keysOf = (set: string): Uint8Array[] => keysIn(netfilter, vrrpTable, set);
   const instancesIn = (set: InstanceSet): string[] => keysOf(set).map(String);
   const heard = instancesIn("heard");
   const age = (): Election["failure"] => (instancesIn("just_failed").length > 0 ? "recent" : "old");

@@ -1,6 +1,6 @@
 /** A mover is the program that decides which host holds the floating addresses. */
 import type { IpAddress } from "../../core/flow/address.ts";
-import type { PriorityFloor } from "../../host/dataplane/floating/vrrp-rules.ts";
+import type { PriorityFloor, PriorityHold } from "../../host/dataplane/floating/vrrp-rules.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Instance } from "../keepalived/instances.ts";
 import type { Trouble } from "../peer-paths.ts";
@@ -20,6 +20,12 @@ export interface Inspection extends Disposable {
   finish(context: { readonly clock: Clock; readonly signal: AbortSignal }): Promise<Trouble | undefined>;
   /** What {@link finish} has seen. */
   readonly advertised: readonly Advertised[];
+}
+
+/** Lasts until it is disposed. */
+export interface Preference extends Disposable {
+  /** The instances in which a peer has shown a higher priority than this host's own, and so would take the addresses again. */
+  outranked(): PriorityHold[];
 }
 
 export interface Mover {
@@ -49,5 +55,7 @@ export interface Mover {
   /** Undoes {@link drain}, also one that has failed. It may be repeated. */
   resume(): Promise<void>;
   /** After {@link resume}, makes the mover prefer this host for these addresses until the result is disposed. Undefined if it can't. */
-  prefer(addresses: readonly IpAddress[], limitMs: number): Disposable | undefined;
+  prefer(addresses: readonly IpAddress[], limitMs: number): Preference | undefined;
+  /** Keeps peers from preempting these instances. It replaces the earlier list, and does not hinder {@link drain}. */
+  hold(holds: readonly PriorityHold[]): void;
 }

@@ -115,9 +115,12 @@ export class DrainRequestFile {
       this.#write({ ...drainRequest, hookOrder: randomUUID() });
   }
 
-  withdraw(): void {
+  /** @param claimed further addresses for whose return the hosts stay prepared */
+  withdraw(claimed: readonly IpAddress[] = []): void {
     const drainRequest = this.read();
-    if (drainRequest?.phase === "leaving") this.#write({ ...drainRequest, phase: "returning", services: [] });
+    if (drainRequest?.phase !== "leaving") return;
+    const held = [...new Set([...drainRequest.held, ...claimed])];
+    this.#write({ ...drainRequest, phase: "returning", held, services: [] });
   }
 
   #write(fields: Omit<DrainRequest, "since" | "boot">): DrainRequest {

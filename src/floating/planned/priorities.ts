@@ -5,7 +5,7 @@
 
 import type { IpAddress } from "../../core/flow/address.ts";
 import { fnv1a32 } from "../../core/flow/shard.ts";
-import type { PriorityFloor } from "../../host/dataplane/floating/vrrp-rules.ts";
+import type { PriorityFloor, PriorityHold } from "../../host/dataplane/floating/vrrp-rules.ts";
 import { type Instance, ownerPriority } from "../keepalived/instances.ts";
 
 type Standing = Pick<Instance, "healthyPriority" | "preempts">;
@@ -40,22 +40,25 @@ export interface Advertised {
   readonly isOwn: boolean;
 }
 
-/** What the configuration adds to the priority for succeeding checks. */
-export const gainOf = ({ priority, healthyPriority = priority }: Instance): number =>
-  Math.max(0, healthyPriority - priority) || 0;
+/** Replaces the priorities that this host's holds have raised by keepalived's own. */
+export function withoutHolds(seen: readonly Advertised[], holds: readonly PriorityHold[]): Advertised[] {
+  return seen.map((one) => {
+    const hold = holds.find(({ advertised }) => one.isOwn && one.addresses.toSorted().join() === advertised.join());
+    return hold === undefined ? one : { ...one, priority: Math.min(one.priority, hold.priority) };
+  });
+}
 
 export const advertisedOf = ({ advertised }: Instance, seen: readonly Advertised[]): Advertised | undefined =>
   seen.findLast(({ addresses }) => addresses.toSorted().join() === advertised.join());
 
 /**
- * keepalived disables a check whose program is missing or insecure, and never adds its weight. So a peer need not have a gain that
- * the master lacks while it serves the clients.
+ * How far the master's priority is below the one for succeeding checks. A check may always have failed, or keepalived may have
+ * disabled it. The master serves the clients all the same, so a peer may lack as much.
  */
-function missingGainOf(instance: Instance, peersPriority: number, seen: readonly Advertised[]): number {
+function shortfallOf(instance: Instance, peersPriority: number, seen: readonly Advertised[]): number {
   const master = advertisedOf(instance, seen);
-  if (master === undefined || gainOf(instance) === 0) return 0;
-  const expected = master.isOwn ? instance.priority + gainOf(instance) : peersPriority;
-  return Math.min(gainOf(instance), Math.max(0, expected - master.priority));
+  if (master === undefined || instance.healthyPriority === undefined) return 0;
+  return Math.max(0, (master.isOwn ? instance.healthyPriority : peersPriority) - master.priority) || 0;
 }
 
 /** @param answersFor the answers of each peer that may take part in an instance */
@@ -70,7 +73,7 @@ export function floorsOf(
     const standings = answersFor(instance).map((answers) => standingIn(answers, instance));
     if (standings.includes(undefined) && instance.healthyPriority !== undefined) unknown.push(instance.name);
     const configured = Math.min(...standings.map((standing) => standing?.healthyPriority ?? 0));
-    const priority = configured - missingGainOf(instance, configured, seen);
+    const priority = configured - shortfallOf(instance, configured, seen);
     if (priority <= 1 || standings.length === 0) continue;
     const ofPair = standings[0]?.preempts ? "one-preempting" : "one";
     const { routerId, advertised } = instance;

@@ -113,10 +113,11 @@ it("takes the lowest priority of several peers, and names an instance of which a
 it.each([
   ["this host has the gain", "2", { isOwn: true, priority: 152 }, 102],
   ["this host lacks the gain", "2", { isOwn: true, priority: 150 }, 100],
-  ["this host lacks more than the gain", "2", { isOwn: true, priority: 120 }, 100],
   ["the peer is the master without the gain", "2", { isOwn: false, priority: 100 }, 100],
-  ["a check has lowered this host's priority", "-20", { isOwn: true, priority: 130 }, 100],
-])("expects of a peer only the gain that the master has, if %s (Z17)", (_, weight, master, floor) => {
+  ["this host's check succeeds", "-20", { isOwn: true, priority: 150 }, 100],
+  ["this host's check fails too", "-20", { isOwn: true, priority: 130 }, 80],
+  ["the peer is the master with a failed check", "-20", { isOwn: false, priority: 80 }, 80],
+])("expects of a peer only the checks that succeed at the master, if %s (Z17)", (_, weight, master, floor) => {
   const instances = (more: string) => read(`${more}\n${tracks}`, script(weight)).instances;
   const answers = new Set(instances("").map(priorityAnswerOf));
   const { floors } = floorsOf(instances("priority 150"), () => [answers], [{ ...master, addresses: [address] }]);

@@ -97,8 +97,11 @@ function ruleOf({ mask, value, flip }: BitChange): string {
 
 const chain = (name: string, ...rules: string[]): string => [`chain ${name} {`, ...rules, "}"].join("\n");
 
-function atHook(hook: string, ...rules: string[]): string {
-  const type = `type filter hook ${hook} priority mangle`;
+/** The order of the tables at a hook. Each sees the priority that the earlier ones have written. */
+const ranks = { noting: "mangle - 2", holding: "mangle - 1", electing: "mangle" } as const;
+
+function atHook(hook: string, rank: keyof typeof ranks, ...rules: string[]): string {
+  const type = `type filter hook ${hook} priority ${ranks[rank]}`;
   const bypass = bypassOf({ name: hook });
   return [
     chain(bypass.name, type, ...bypass.rules),
@@ -162,6 +165,7 @@ export function vrrpRules(floors: readonly PriorityFloor[]): string {
     ),
     atHook(
       "output",
+      "electing",
       ...vrrpVersions.map((version) => `@th,0,8 0x${version}1 add @${sentSet(version)} { @th,32,16 }`),
       `add @mastered { ${outgoing} }`,
       // keepalived stops, or has a fault.
@@ -175,6 +179,7 @@ export function vrrpRules(floors: readonly PriorityFloor[]): string {
     ),
     atHook(
       "input",
+      "electing",
       ...floors.flatMap((floor) => matchesOf(floor).map((match) => `${match} ${isBelow(floor)} goto below_floor`)),
       `${incoming} @failed accept`,
       // A new master advertises before it has the address. This rule drops that first advertisement, so this host keeps the address
@@ -187,8 +192,15 @@ export function vrrpRules(floors: readonly PriorityFloor[]): string {
   ].join("\n");
 }
 
-const reclaimTable = "inet baton_reclaim";
+export const reclaimTable = "inet baton_reclaim";
 export const removeReclaimTable = `add table ${reclaimTable}\ndelete table ${reclaimTable}\n`;
+
+/** The priorities that keepalived has really advertised during a reclaim: at this host, and at the peers. */
+const notedSets = { output: "own", input: "others" } as const;
+/** An element is the address family, the bytes with the version and the router id, and those with the priority and the count. */
+const noted = { key: "meta nfproto . th sport . th dport", offsets: { family: 0, routerId: 5, priority: 8 } } as const;
+/** The values of `meta nfproto`. */
+const familyNumbers = { 4: 2, 6: 10 } as const;
 
 /**
  * The reverse of {@link vrrpRules}: this host wins the elections of these instances, even without preemption. The rules lose their
@@ -200,17 +212,61 @@ export function reclaimRules(instances: readonly InstanceId[], lastingMs: number
   const rewrite = (hook: string, value: number): string =>
     chain(
       hook,
-      `type filter hook ${hook} priority mangle`,
+      `type filter hook ${hook} priority ${ranks.electing}`,
       ...matches.map((match) => `meta l4proto @lasting ${match} ${priority} > 0 goto priority_${value}`),
     );
   return [
     `table ${reclaimTable} {`,
     `set lasting { type inet_proto; flags timeout; elements = { ${vrrpProtocol} timeout ${lastingMs}ms }; }`,
     ...priorityChains([0, 255]),
+    ...Object.entries(notedSets).flatMap(([hook, set]) => [
+      `set ${set} { type nf_proto . inet_service . inet_service; size 4096; flags dynamic; }`,
+      chain(
+        `note_${set}`,
+        `type filter hook ${hook} priority ${ranks.noting}`,
+        `meta l4proto @lasting ${priority} > 0 add @${set} { ${noted.key} }`,
+      ),
+    ]),
     rewrite("input", 0),
     rewrite("output", 255),
     "}\n",
   ].join("\n");
+}
+
+/** An instance that stays at this host while keepalived gives it at least this priority. */
+export type PriorityHold = Pick<PriorityFloor, "routerId" | "advertised" | "priority">;
+
+/**
+ * The instances in which a peer has advertised more than this host during a reclaim, each with this host's priority.
+ * @param keysOf returns the elements of a set of {@link reclaimTable}
+ */
+export function outrankedOf(instances: readonly InstanceId[], keysOf: (set: string) => Uint8Array[]): PriorityHold[] {
+  const { offsets } = noted;
+  const [own, others] = [keysOf(notedSets.output), keysOf(notedSets.input)];
+  return instances.flatMap(({ routerId, advertised }) => {
+    const families: number[] = advertised.map((address) => familyNumbers[familyOf(address)]);
+    const highestIn = (keys: readonly Uint8Array[]): number =>
+      keys
+        .filter((key) => key[offsets.routerId] === routerId)
+        .filter((key) => families.length === 0 || families.includes(key[offsets.family] ?? 0))
+        .reduce((highest, key) => Math.max(highest, key[offsets.priority] ?? 0), 0);
+    const priority = highestIn(own);
+    return priority > 0 && highestIn(others) > priority ? { routerId, advertised, priority } : [];
+  });
+}
+
+export const holdTable = "inet baton_hold";
+export const removeHoldTable = `add table ${holdTable}\ndelete table ${holdTable}\n`;
+
+/**
+ * This host advertises 254 in these instances, so no peer preempts. If a check lowers its priority, that leaves unchanged, and the
+ * ordinary election applies.
+ */
+export function holdRules(holds: readonly PriorityHold[]): string {
+  const rules = holds.flatMap((hold) =>
+    matchesOf(hold).map((match) => `${match} ${priority} >= ${hold.priority} goto priority_254`),
+  );
+  return [`table ${holdTable} {`, ...priorityChains([254]), atHook("output", "holding", ...rules), "}\n"].join("\n");
 }
 
 /** The time between advertisements, from an element of {@link sentSet}. */
