@@ -1,5 +1,6 @@
 /** Configuration of an agent for floating addresses. It needs no cluster. */
 import { z } from "zod";
+import { checkForms, checksMax, parseCheck } from "../core/api/check.ts";
 import { familyOf, isLinkScoped } from "../core/flow/address.ts";
 import { portsPerAddressMax } from "../core/flow/port.ts";
 import {
@@ -15,6 +16,11 @@ import { addressField, listenField, nameField, portRangeField } from "../runtime
 import { logLevels } from "../runtime/log.ts";
 import { channelSettingKeys, settingsOf } from "./peer-paths.ts";
 
+const checkField = z
+  .string()
+  .refine((text) => parseCheck(text) !== undefined, { error: checkForms })
+  .overwrite((text) => parseCheck(text) ?? text);
+
 const entry = z.strictObject({
   address: addressField,
   peers: z.array(addressField).min(1).max(peersMax),
@@ -26,6 +32,7 @@ const entry = z.strictObject({
   except: z.array(portRangeField).max(portsPerAddressMax).optional(),
   affinity: z.enum(["client"]).optional(),
   keep: z.enum(["all", "planned"]).optional(),
+  checks: z.array(checkField).max(checksMax).optional(),
 });
 
 /** Program and arguments, run without a shell. */

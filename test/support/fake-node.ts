@@ -92,6 +92,8 @@ export class FakeNode {
   /** Watched hosts that do not answer this node. */
   readonly silentHosts = new Set<IpAddress>();
   failsChecks = false;
+  /** Undefined: its checks don't say, like those of version 0.7.0. */
+  isCertificateExpired: boolean | undefined;
   deferral: "deferred" | "overdue" | undefined;
   /** Ids of the cut orders that it reports as done. */
   cutsDone: readonly number[] = [];
@@ -233,6 +235,7 @@ export class FakeNode {
           address,
           passing: !this.failsChecks,
           message: "said",
+          ...(this.isCertificateExpired !== undefined && { isCertificateExpired: this.isCertificateExpired }),
           ...(this.deferral && { passing: false, [this.deferral]: true }),
         })),
       }),

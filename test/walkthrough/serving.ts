@@ -43,6 +43,7 @@ const keepalived = (priority: number, peer: string): Step[] => [
 ];
 
 const initPair = run("baton floating init --yes", /^tcp\/80 +haproxy +yes/m);
+const storeCheck = run("baton floating init --check http:80/ --yes", /^The agent runs\.$/m);
 const drain = run("baton drain --deadline 10m --on-deadline cut");
 const resume = run("baton resume");
 
@@ -52,6 +53,7 @@ const pair: readonly Step[] = [
   ...on("lb1", shown("docs/installing.md", run("baton doctor"))),
   ...on("lb1", shown(floatingPage, initPair, { command: "baton floating init" })),
   ...on("lb2", initPair),
+  ...["lb1", "lb2"].flatMap((host) => on(host, storeCheck)),
   ...whileConnected("lb1", "lb2", [
     ...on("lb1", shown(floatingPage, retry("baton floating", /this host +1 +\S+ ok$/m))),
     ...on("lb1", run("baton drain --dry-run"), shown(floatingPage, drain)),
@@ -87,7 +89,11 @@ const lan: readonly Step[] = [
     ...on("vm-a", shown(lanPage, retry("baton flows 10.0.1.100", / 80 +vm-a +open /))),
     ...on("vm-a", shown(lanPage, run("baton remap 10.0.1.100 --to vm-b --wait completed"))),
   ]),
-  ...on("vm-a", shown(lanPage, retry("baton status", /healthy/))),
+  ...on(
+    "vm-a",
+    shown(lanPage, retry("baton status", /healthy/)),
+    run("baton addresses set 10.0.1.100 --check http:80/"),
+  ),
   ...whileConnected("vm-b", "vm-a", [
     ...on("vm-a", shown(drainPage, retry("baton drain vm-b --dry-run")), shown(drainPage, run("baton drain vm-b"))),
   ]),

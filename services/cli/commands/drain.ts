@@ -68,7 +68,7 @@ function addShared(command: Command, host: Host, run: "drainHost" | "resumeHost"
     .addOption(ignorePortsOption())
     .addOption(ignoreOption())
     .addOption(checkOption("a check that must pass at the host that gets the clients"))
-    .option("--skip-checks", "in a cluster, leave out the checks that the addresses have from `baton addresses set`")
+    .option("--skip-checks", "leave out the checks that are stored with the addresses")
     .option("--skip-segment-proof", "in a cluster, leave out the test that the target is on the address's LAN")
     .option("--dry-run", "only show the plan")
     .addOption(new Option("--directory <directory>", "where this host's configuration is").env("BATON_DIRECTORY"))

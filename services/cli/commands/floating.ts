@@ -13,7 +13,7 @@ import { includeOption, type PortDefaults, portOptions } from "../floating/port-
 import type { RemoveOptions } from "../floating/remove.ts";
 import type { WaitOptions } from "../floating/wait.ts";
 import { type OptionGroups, withOptionGroups } from "../option-groups.ts";
-import { choice } from "../policy-options.ts";
+import { checkOption, choice } from "../policy-options.ts";
 import { yesOption } from "../shared-options.ts";
 import { limitArgument } from "../shutdown/limit.ts";
 import { withShutdownLimit } from "../shutdown/option.ts";
@@ -22,6 +22,7 @@ import { registerHandover } from "./floating-drain.ts";
 /** The headings that `init` and `add` share. */
 const setUpGroups: OptionGroups = {
   "Which connections are kept": ["--ports", "--except", "--keep", "--affinity"],
+  "Checks of each drain and resume": ["--check", "--no-check"],
   "Reading keepalived's configuration": ["--from", "--file", "--config-id"],
   "Forwarding between the hosts": ["--channel", "--return", "--local"],
 };
@@ -84,6 +85,7 @@ function registerSetUp(command: (text: CommandText) => Command, host: Host): voi
     examples: [
       { command: "baton floating init", what: "on each host, while your servers run" },
       { command: "baton floating init --peer lb1,lb2", what: "name the hosts yourself" },
+      { command: "baton floating init --check http:80/", what: "move the address only to a proxy that works" },
       { command: "baton floating init --include tcp/8080", what: "also keep this port" },
     ],
   })
@@ -155,6 +157,8 @@ function withAddOptions(command: Command, defaults: PortDefaults): Command {
     .option("--file <file>", "the program's configuration (default: the one that keepalived uses)")
     .option("--config-id <name>", "the name in that file's conditions (default: the one that keepalived uses)")
     .option("--dry-run", "show the result, and change nothing")
+    .addOption(checkOption("a check that the host which gets the address must pass"))
+    .option("--no-check", "remove the checks")
     .addOption(
       choice("--channel <kind>", "how packets reach the peers (default: direct on one segment, otherwise vxlan)", [
         "auto",

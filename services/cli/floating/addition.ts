@@ -4,6 +4,7 @@ import { randomBytes } from "node:crypto";
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
+import type { Check } from "../../../src/core/api/check.ts";
 import type { JsonObject } from "../../../src/core/api/json.ts";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { AddressStateFiles } from "../../../src/floating/address-state.ts";
@@ -30,7 +31,12 @@ import { findWanted, type PeerFinder, type Wanted, type WantedOptions } from "./
 
 export type AddOptions = WantedOptions &
   ChannelSettings &
-  PortOptions & { readonly dryRun?: true; readonly drainAtShutdown?: ShutdownLimit };
+  PortOptions & {
+    readonly dryRun?: true;
+    readonly drainAtShutdown?: ShutdownLimit;
+    /** Replaces the stored checks. False removes them. */
+    readonly check?: readonly Check[] | false;
+  };
 
 const keyFileOf = ({ directory }: FloatingOptions): string => join(hostFiles(directory).configuration, "floating.key");
 
@@ -101,13 +107,10 @@ export async function planAddition(
     entry.peers.map((peer) => {
       const way = pathToPeer(peer, all, host);
       if (!way.ok) throw new CommandFailed(exitCodes.refused, way.error.found, way.error.next);
-      return commandAtPeer(
-        way.value,
-        entry,
-        settingsOf(peer, all),
-        options.drainAtShutdown,
-        command.argumentsAtPeer(entry),
-      );
+      return commandAtPeer(way.value, entry, settingsOf(peer, all), options.drainAtShutdown, [
+        ...command.argumentsAtPeer(entry),
+        ...checkArguments(entry, options),
+      ]);
     }),
   );
   const heard = wanted.flatMap(({ isHeard, peers }) => (isHeard ? peers : []));
@@ -122,6 +125,12 @@ export async function planAddition(
     .map((peer) => `${peer} is no longer a peer. To keep it, list all peers with --peer.`);
   const changed = entries.some((entry) => !isDeepStrictEqual(entry, entryOf(entry.address, config?.floating ?? [])));
   return { config, entries, floating: all, text, changed, notes, nextSteps: [...dropped, ...steps] };
+}
+
+/** The options that give a peer the same checks. */
+function checkArguments({ checks = [] }: FloatingAddress, { check }: AddOptions): string[] {
+  const quoted = (one: Check): string => (/^[\w:/.-]+$/.test(one) ? one : `'${one.replaceAll("'", "'\\''")}'`);
+  return check === false ? ["--no-check"] : checks.map((one) => `--check ${quoted(one)}`);
 }
 
 interface Extras {
@@ -179,11 +188,14 @@ function entryFor(
       "give --peer the other host's own address",
     );
   const { channel, local } = options;
+  const { checks: stored, ...earlier } = entryOf(address, known) ?? {};
+  const checks = options.check ?? stored;
   const entry: FloatingAddress = {
     address,
     ...(channel === "wireguard" && { keyFile: keyFileOf(options) }),
-    ...entryOf(address, known),
+    ...earlier,
     peers,
+    ...(checks && { checks }),
     ...(channel && { channel }),
     ...(options.return && { return: options.return }),
     ...(local && { local }),

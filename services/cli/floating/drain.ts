@@ -53,6 +53,7 @@ export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
     ignorePorts: options.ignorePorts,
     ignoreChecks: options.ignoreChecks,
     check: options.check,
+    skipChecks: options.skipChecks,
     dryRun: options.dryRun,
   };
   const caller = callerOf(shell, options);

@@ -1,10 +1,9 @@
 /** Repeats the checks that remaps and failovers ask for. A single deviating result does not change the report. */
 
-import { isFailing, stateOfCheck } from "../../core/api/check.ts";
+import { type Finding, isFailing, needsOldHost, stateOfCheck } from "../../core/api/check.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { CheckRequest } from "../../core/node/state.ts";
 import type { CheckReport } from "../../core/node/status.ts";
-import type { Finding } from "../../host/checks/probes.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { isAbort } from "../../runtime/retry.ts";
@@ -73,13 +72,13 @@ export class CheckRunner implements Disposable {
     const { check, address } = request;
     const deferral = new Deferral();
     for (let others = 0; ; ) {
-      const found = await this.#parts
+      const found: Finding = await this.#parts
         .probe(request, signal)
         .then((probed) => deferral.judge(probed, running.report, this.#parts.has(address), clock.monotonicMs()))
         .catch((error: unknown) => ({ passing: false, message: String(error) }));
       signal.throwIfAborted();
       const known = running.report;
-      others = known !== undefined && stateOfCheck(found) === stateOfCheck(known) ? 0 : others + 1;
+      others = known !== undefined && isSameResult(found, known) ? 0 : others + 1;
       if (others >= neededInARow(found, known)) {
         others = 0;
         running.report = { check, address, ...found };
@@ -89,6 +88,10 @@ export class CheckRunner implements Disposable {
       await clock.sleep(others > 0 ? doubtMs : intervalMs, signal);
     }
   }
+}
+
+function isSameResult(found: Finding, known: Finding): boolean {
+  return stateOfCheck(found) === stateOfCheck(known) && needsOldHost(found) === needsOldHost(known);
 }
 
 function neededInARow(found: Finding, known: Finding | undefined): number {

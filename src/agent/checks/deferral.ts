@@ -1,6 +1,5 @@
 /** Limits how long one check stays deferred once its host has the address (SPEC R29). Pure. */
-import { deferralMs } from "../../core/api/check.ts";
-import type { Finding } from "../../host/checks/probes.ts";
+import { deferralMs, type Finding } from "../../core/api/check.ts";
 
 export class Deferral {
   /** Since when the host has had the address, monotonic milliseconds. */

@@ -260,14 +260,15 @@ export class RemapSteps {
   }
 
   /**
-   * A change in memory alone does not change any node's desired state, except `bypass`, `segmentNeighbours` and `linksUp`: gateways are asked for proofs
-   * once both ends of the channels are up.
+   * A change in memory alone does not change any node's desired state, except `bypass`, `segmentNeighbours`, `checksSource` and
+   * `linksUp`: gateways are asked for proofs once both ends of the channels are up.
    */
   #commitIfChanged(before: RemapState, state: RemapState): void {
     if (before.record === state.record && isDeepStrictEqual(before.live, state.live)) return;
     if (
       before.record === state.record &&
       before.live.linksUp === state.live.linksUp &&
+      before.live.checksSource === state.live.checksSource &&
       before.live.bypass === state.live.bypass &&
       before.live.segmentNeighbours === state.live.segmentNeighbours
     ) {

@@ -20,6 +20,26 @@ export interface CheckResult {
   readonly overdue?: boolean;
 }
 
+/** What one run of a check has found at one host. */
+export interface Finding extends Omit<CheckResult, "check"> {
+  /** Whether the server's certificate has expired. Absent: the check has got no answer through TLS, or the agent is of version 0.7.0 or older. */
+  readonly isCertificateExpired?: boolean;
+}
+
+/** Whether the result depends on the same check at the old host. See {@link comparedWithOldHost}. */
+export function needsOldHost(found: Finding): boolean {
+  return found.isCertificateExpired === true && !isFailing(found);
+}
+
+/**
+ * An expired certificate fails a check if the host that has the clients now passes it with a valid one. Otherwise the move makes
+ * nothing worse. So a certificate that expires on all hosts blocks no drain and no failover.
+ */
+export function comparedWithOldHost(found: Finding, atOldHost: Finding | undefined): Finding {
+  if (!needsOldHost(found) || !atOldHost?.passing || atOldHost.isCertificateExpired !== false) return found;
+  return { passing: false, message: "the certificate has expired, and that of the old host has not" };
+}
+
 /** How long after the address has arrived a deferred check has to pass. A script may have to restart the server. */
 export const deferralMs = 30_000;
 
@@ -51,9 +71,13 @@ export function partsOfCheck(text: string): CheckParts | undefined {
   return { kind, port, path: path ?? "/", ...(host !== undefined && { host: host.toLowerCase() }) };
 }
 
+export function isTlsCheck(check: Check): boolean {
+  return check.startsWith("https:");
+}
+
 /** It has HTTPS or a host name, which version 0.3.0 can't read. */
 export function isUrlCheck(check: Check): boolean {
-  return check.startsWith("https:") || check.startsWith("http://");
+  return isTlsCheck(check) || check.startsWith("http://");
 }
 
 /** The canonical form; undefined if the text is no check. */

@@ -4,7 +4,7 @@
  */
 
 import type { TroubleLists } from "../api/cause.ts";
-import type { CheckResult } from "../api/check.ts";
+import type { Check, Finding } from "../api/check.ts";
 import type { DrainStatus, FlowGroups, SideCounts } from "../api/drain.ts";
 import type { ErrorCode } from "../api/error.ts";
 import type { ChannelKind } from "../api/policy.ts";
@@ -142,7 +142,8 @@ export interface TrackingReport {
   readonly trackedPorts: readonly Port[];
 }
 
-export interface CheckReport extends CheckResult {
+export interface CheckReport extends Finding {
+  readonly check: Check;
   readonly address: IpAddress;
 }
 

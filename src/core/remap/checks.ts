@@ -1,6 +1,17 @@
 /** The checks of a remap: what the target's agent is asked to run, what it has found, and what the remap then waits for. */
 
-import { type Check, type CheckResult, checksMax, isUrlCheck, partsOfCheck, portOfCheck } from "../api/check.ts";
+import {
+  type Check,
+  type CheckResult,
+  checksMax,
+  comparedWithOldHost,
+  type Finding,
+  isTlsCheck,
+  isUrlCheck,
+  needsOldHost,
+  partsOfCheck,
+  portOfCheck,
+} from "../api/check.ts";
 import { isAgentEdge } from "../api/edge.ts";
 import type { BatonError } from "../api/error.ts";
 import type { RemapPolicy } from "../api/policy.ts";
@@ -17,35 +28,55 @@ import { type AgentFacts, lackOf, type World } from "./world.ts";
 
 export function checkRequests(name: string, { pending, flipped: [newest] }: AddressRemaps): CheckRequest[] {
   return [pending, newest].flatMap((state) => {
-    if (state?.record.target !== name || hasEnded(state.record)) return [];
-    const { policy, address, targetPrivate, edge } = state.record;
-    return (policy.checks ?? []).map((check) => ({
-      check,
-      address,
-      private: targetPrivate,
-      onHost: edge?.onHost === true,
-    }));
+    if (state === undefined || hasEnded(state.record)) return [];
+    const { policy, address, source, sourcePrivate, target, targetPrivate, edge } = state.record;
+    const { checks = [] } = policy;
+    const at = (own: IpAddress, some: readonly Check[]): CheckRequest[] =>
+      some.map((check) => ({ check, address, private: own, onHost: edge?.onHost === true }));
+    if (name === target) return at(targetPrivate, checks);
+    return name === source && state.live.checksSource ? at(sourcePrivate, checks.filter(isTlsCheck)) : [];
   });
 }
 
-/** Leaves out checks without a result. An agent that is not connected has none. */
-export function resultsAt(agent: AgentFacts | undefined, address: IpAddress, checks: readonly Check[]): CheckResult[] {
+/** An agent that is not connected has none. */
+function findingAt(agent: AgentFacts | undefined, address: IpAddress, check: Check): Finding | undefined {
   const reports = (agent?.connected === true && agent.status.checks) || [];
+  return reports.find((one) => one.address === address && one.check === check);
+}
+
+function resultOf(check: Check, { passing, message, deferred, overdue }: Finding): CheckResult {
+  return { check, passing, message, ...(deferred && { deferred }), ...(overdue && { overdue }) };
+}
+
+/** Leaves out checks without a result. */
+export function resultsAt(agent: AgentFacts | undefined, address: IpAddress, checks: readonly Check[]): CheckResult[] {
   return checks.flatMap((check) => {
-    const report = reports.find((one) => one.address === address && one.check === check);
-    if (report === undefined) return [];
-    const { address: _address, ...result } = report;
-    return [result];
+    const found = findingAt(agent, address, check);
+    return found === undefined ? [] : resultOf(check, found);
   });
 }
 
-/** The checks end when a later remap has moved the address on. */
+/**
+ * The checks end when a later remap has moved the address on. Before the flip, a check that meets an expired certificate has no result
+ * until the source has run it too.
+ */
 export function noteChecks<S extends RemapState>(state: S, { world, later }: View): S {
-  const { policy, target, address } = state.record;
+  const { policy, source, target, address } = state.record;
   if (policy.checks === undefined) return state;
-  return amend(state, {
-    checks: later.exists ? undefined : resultsAt(world.agents.get(target), address, policy.checks),
+  if (later.exists) return amend(state, { checks: undefined, checksSource: undefined });
+  const old = world.agents.get(source);
+  const canCompare =
+    isPending(state.record) && old?.connected === true && lackOf("url-checks", [source], world).length === 0;
+  let checksSource: true | undefined;
+  const checks = policy.checks.flatMap((check) => {
+    const found = findingAt(world.agents.get(target), address, check);
+    if (found === undefined) return [];
+    if (!canCompare || !needsOldHost(found)) return resultOf(check, found);
+    checksSource = true;
+    const atSource = findingAt(old, address, check);
+    return atSource === undefined ? [] : resultOf(check, comparedWithOldHost(found, atSource));
   });
+  return amend(state, { checks, checksSource });
 }
 
 /** Call {@link noteChecks} first. A deferred check lets the address flip. */

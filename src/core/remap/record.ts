@@ -285,6 +285,8 @@ export interface RemapLive {
   /** Fault that a node reports after the flip. */
   readonly trouble?: BatonError;
   readonly checks?: readonly CheckResult[] | undefined;
+  /** The source runs the HTTPS checks too, because a certificate of the target has expired. */
+  readonly checksSource?: true | undefined;
   readonly bypass?: Bypass | undefined;
   readonly unserved?: readonly UnservedPort[];
   /** Since when servers of the target have yet to bind the address, monotonic milliseconds, and the ports that the drain waits for. */

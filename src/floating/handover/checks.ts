@@ -2,12 +2,19 @@
  * Runs an operator's checks for the host that gets the addresses. The command makes each connection itself, because the peers' packets
  * are not authenticated and must not tell an agent what to request. A peer's agent runs only the checks of its own configuration.
  */
-import { type Check, partsOfCheck } from "../../core/api/check.ts";
+import {
+  type Check,
+  comparedWithOldHost,
+  type Finding,
+  isTlsCheck,
+  needsOldHost,
+  partsOfCheck,
+} from "../../core/api/check.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import { familyOf } from "../../core/flow/address.ts";
 import type { Fault } from "../../core/maintenance/facts.ts";
 import { loopbackOf } from "../../host/checks/check-routes.ts";
-import { type CheckCommand, type Finding, probeAt, runCommand } from "../../host/checks/probes.ts";
+import { type CheckCommand, probeAt, runCommand } from "../../host/checks/probes.ts";
 import { listensAt, listListeners } from "../../host/connections/listeners.ts";
 import type { FloatingAddress } from "../../host/dataplane/floating/layout.ts";
 import type { Clock } from "../../runtime/clock.ts";
@@ -22,8 +29,12 @@ import { surveyPeers } from "../survey.ts";
 export interface CheckSettings {
   readonly stateDirectory: string;
   readonly served: readonly FloatingAddress[];
-  /** What the operator has asked for. */
+  /** What the operator has asked for, besides the checks that are stored with the addresses. */
   readonly check?: readonly Check[] | undefined;
+  /** Leaves out the stored checks. */
+  readonly skipChecks?: boolean | undefined;
+  /** A shutdown leaves them out too, because it moves the addresses anyway. */
+  readonly atShutdown?: boolean | undefined;
   /** The commands in this host's configuration. */
   readonly checks?: readonly CheckCommand[] | undefined;
 }
@@ -52,12 +63,20 @@ export class Checks {
   readonly #kernelReader: FloatingKernelReader;
   readonly #settings: CheckSettings;
   readonly #context: Context;
+  /** The addresses to which each check applies. */
+  readonly #checks = new Map<Check, FloatingAddress[]>();
+  /** What the HTTPS checks have found at the floating addresses before the move. */
+  readonly #atOldHost = new Map<string, Finding>();
   #deferred: readonly Run[] = [];
 
   constructor(kernelReader: FloatingKernelReader, settings: CheckSettings, context: Context) {
     this.#kernelReader = kernelReader;
     this.#settings = settings;
     this.#context = context;
+    const { served, check: given = [], skipChecks, atShutdown } = settings;
+    for (const entry of served)
+      for (const check of new Set([...given, ...(skipChecks || atShutdown ? [] : (entry.checks ?? []))]))
+        this.#checks.set(check, [...(this.#checks.get(check) ?? []), entry]);
   }
 
   /** Names the checks that have been left to {@link afterMove}. */
@@ -71,9 +90,9 @@ export class Checks {
 
   /** Checks each peer that may get an address. */
   async atPeers(): Promise<Fault | undefined> {
-    if (!this.#settings.check?.length) return undefined;
+    if (this.#checks.size === 0) return undefined;
     const views = surveyPeers(this.#kernelReader, this.#settings.served);
-    const runs = this.#plan(({ address, peers }) => {
+    const runs = await this.#plan(({ address, peers }) => {
       const staying = peers.filter((peer) => !this.#kernelReader.ofPeer("leaves", peer)?.size);
       const alive = staying.filter((peer) => !views.get(address)?.find((view) => view.address === peer)?.isSilent);
       return alive.length > 0 ? alive : staying;
@@ -82,9 +101,9 @@ export class Checks {
   }
 
   async atThisHost(): Promise<Fault | undefined> {
-    if (!this.#settings.check?.length) return undefined;
+    if (this.#checks.size === 0) return undefined;
     const network = readHostNetwork(this.#kernelReader.routes);
-    const runs = this.#plan(({ address, peers }) => {
+    const runs = await this.#plan(({ address, peers }) => {
       const paths = peers.map((peer) => pathToPeer(peer, this.#settings.served, network));
       return [paths.find((path) => path.ok)?.value.local ?? loopbackOf(familyOf(address))];
     });
@@ -110,11 +129,10 @@ export class Checks {
   }
 
   /** Returns what can run before the move. This host's listeners tell which addresses a port serves. */
-  #plan(hostsOf: (entry: FloatingAddress) => readonly IpAddress[]): Run[] {
-    const { served, check: checks = [] } = this.#settings;
+  async #plan(hostsOf: (entry: FloatingAddress) => readonly IpAddress[]): Promise<Run[]> {
     const listeners = listListeners(this.#kernelReader).filter(({ protocol }) => protocol === "tcp");
     const deferred: Run[] = [];
-    const runs = checks.flatMap((check) => {
+    const runs = [...this.#checks].flatMap(([check, served]) => {
       const parts = partsOfCheck(check);
       const ofPort = listeners.filter(({ port }) => parts?.kind !== "command" && port === parts?.port);
       const runsOf = (entries: readonly FloatingAddress[]): Run[] =>
@@ -125,16 +143,29 @@ export class Checks {
       return runsOf((reached.length > 0 ? reached : served).filter((entry) => !bound.includes(entry)));
     });
     this.#deferred = deferred;
+    // After the move, the floating address no longer leads to the old host.
+    await Promise.all(deferred.filter(({ check }) => isTlsCheck(check)).map((run) => this.#findAtOldHost(run)));
     return runs;
   }
 
   async #runHere(runs: readonly Run[]): Promise<Fault | undefined> {
     for (const run of runs) {
-      const { passing, message } = await this.#runOnce(run);
+      const found = await this.#runOnce(run);
+      const { passing, message } = needsOldHost(found)
+        ? comparedWithOldHost(found, await this.#findAtOldHost(run))
+        : found;
       this.#context.signal.throwIfAborted();
       if (!passing) return faultOf(run, message);
     }
     return undefined;
+  }
+
+  /** The first call counts, and must come before the move. */
+  async #findAtOldHost(run: Run): Promise<Finding> {
+    const key = `${run.check} ${run.address}`;
+    const found = this.#atOldHost.get(key) ?? (await this.#runOnce({ ...run, host: run.address }));
+    this.#atOldHost.set(key, found);
+    return found;
   }
 
   #runOnce({ check, address, host }: Run): Promise<Finding> {
@@ -167,6 +198,7 @@ export class Checks {
   }
 }
 
-function faultOf({ check, host }: Run, message: string): Fault {
-  return { found: `the check ${check} fails at ${host}: ${message}`, next: "repair that host, or leave out --check" };
+function faultOf({ check, address, host }: Run, message: string): Fault {
+  const where = host === address ? `the host that has got ${address}` : host;
+  return { found: `the check ${check} fails at ${where}: ${message}`, next: "repair that host, or correct the check" };
 }

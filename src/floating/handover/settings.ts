@@ -16,6 +16,7 @@ export interface Overrides {
   readonly ignoreChecks?: boolean | undefined;
   readonly ignore?: readonly IgnorableCause[] | undefined;
   readonly check?: readonly Check[] | undefined;
+  readonly skipChecks?: boolean | undefined;
 }
 
 export interface HandoverSettings extends LanRates, Overrides, TestConnectionSettings, CheckSettings, QuietSettings {

@@ -1,7 +1,8 @@
 /** Runs one check once. */
 
 import { connect, isIP } from "node:net";
-import { type CheckParts, type CheckResult, partsOfCheck } from "../../core/api/check.ts";
+import type { TLSSocket } from "node:tls";
+import { type CheckParts, type Finding, partsOfCheck } from "../../core/api/check.ts";
 import { familyOf, type IpAddress } from "../../core/flow/address.ts";
 import type { CheckRequest } from "../../core/node/state.ts";
 import { systemClock } from "../../runtime/clock.ts";
@@ -9,8 +10,6 @@ import { get } from "../../runtime/http.ts";
 import { failureText, runProgram } from "../../runtime/program.ts";
 import { type CheckedHost, checkEndOf } from "./check-end.ts";
 import { loopbackOf } from "./check-routes.ts";
-
-export type Finding = Omit<CheckResult, "check">;
 
 export interface CheckCommand {
   readonly name: string;
@@ -49,7 +48,7 @@ export async function probe(request: CheckRequest, host: ProbeHost, signal: Abor
   const ends = { host: end.host, port: end.port, ...(end.isPublic && { localAddress: loopbackOf(familyOf(address)) }) };
   const found = await probeAt(parts, ends, address, signal);
   if (!found.passing || !end.isUnbound) return found;
-  return { passing: false, deferred: true, message: `a server listens at ${own}, but none at ${address}` };
+  return { ...found, passing: false, deferred: true, message: `a server listens at ${own}, but none at ${address}` };
 }
 
 /** @param address what clients connect to. A request names it, unless the check has a host name. */
@@ -96,10 +95,15 @@ function ask(
     const request = isTls ? process.getBuiltinModule("node:https").get : get;
     request({ ...endpoint, ...tls, path: parts.path, headers, agent: false }, (response) => {
       const { statusCode = 0 } = response;
-      resolve({ passing: statusCode >= 200 && statusCode < 400, message: `HTTP status ${statusCode}` });
+      const certificate = isTls && { isCertificateExpired: isCertificateExpired(response.socket as TLSSocket) };
+      resolve({ passing: statusCode >= 200 && statusCode < 400, message: `HTTP status ${statusCode}`, ...certificate });
       response.on("error", reject).destroy();
     }).on("error", reject);
   });
+}
+
+function isCertificateExpired(socket: TLSSocket): boolean {
+  return Date.parse(socket.getPeerCertificate().valid_to) < systemClock.nowMs();
 }
 
 export async function runCommand(

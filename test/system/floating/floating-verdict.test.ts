@@ -1,6 +1,7 @@
 /** What `baton drain`, `baton resume` and `baton status` conclude in a pair. Each test continues the one before. */
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { beforeAll, expect, it, vi } from "vitest";
+import { serverCertificate } from "../../support/server-certificate.ts";
 import { hasVariants } from "../../support/variants.ts";
 import { configure, failure, startDrain, startPair } from "./draining.ts";
 import { Lan } from "./lan.ts";
@@ -16,12 +17,22 @@ const run = (host: string, line: string) =>
 const statusFile = (host: string): string => `${lan.directory(host)}.status`;
 const answerWith = (host: string, status: number): void => writeFileSync(statusFile(host), `${status}`);
 
-/** Port 80 listens at all addresses, and port 81 only at the floating one. */
+const pemFile = (host: string): string => `${lan.directory(host)}.pem`;
+const certify = async (host: string, state: "valid" | "expired"): Promise<void> =>
+  writeFileSync(pemFile(host), await serverCertificate(state));
+const store = (host: string, peer: string, option: string) =>
+  run(host, `floating add ${lan.address} --peer ${lan.own(peer)} ${option}`);
+
+/** The ports 80 and 443 listen at all addresses, and 81 and 444 only at the floating one. Each handshake reads the certificate. */
 async function startWeb(host: string): Promise<void> {
   answerWith(host, 200);
+  await certify(host, "valid");
   lan.sh(host, "sysctl -qw net.ipv4.ip_nonlocal_bind=1");
-  const script = `const serve = () => http.createServer((_, reply) => reply.writeHead(+fs.readFileSync("${statusFile(host)}")).end());
-    serve().listen(80, () => serve().listen(81, "${lan.address}", () => console.log("ready")))`;
+  const script = `const answer = (_, reply) => reply.writeHead(+fs.readFileSync("${statusFile(host)}")).end();
+    const pem = () => fs.readFileSync("${pemFile(host)}");
+    const SNICallback = (_, done) => done(null, tls.createSecureContext({ key: pem(), cert: pem() }));
+    const listen = (port, host) => events.once((port < 443 ? http : https).createServer({ SNICallback }, answer).listen(port, host), "listening");
+    Promise.all([listen(80), listen(443), listen(81, "${lan.address}"), listen(444, "${lan.address}")]).then(() => console.log("ready"))`;
   lan.start(`web-${host}`, host, process.execPath, "-e", script);
   await vi.waitFor(() => expect(lan.log(`web-${host}`)).toContain("ready"), patiently);
 }
@@ -43,14 +54,32 @@ it("a dry run finds a missing server and a failing check, and the peer does not 
   expect(lan.log("agent-lb2")).not.toContain("preparing for a planned drain");
 });
 
-it("brings the address back without preemption if a bound server fails its check (Z26, Z27)", async () => {
-  expect(await run("lb1", "drain --check http:81/")).toMatchObject(
-    failure(1, /holds its addresses again.*status 503/s),
-  );
+it("brings the address back without preemption if a bound server fails its stored check (Z26, Z27)", async () => {
+  expect(await store("lb1", "lb2", "--check http:81")).toMatchObject({
+    code: 0,
+    stdout: expect.stringContaining("--check http:81/"),
+  });
+  expect(await run("lb1", "drain")).toMatchObject(failure(1, /holds its addresses again.*status 503/s));
   expect(lan.hosts.filter((host) => lan.holds(host))).toEqual(["lb1"]);
   expect(lan.sh("lb1", "nft list tables")).not.toMatch(/baton_(vrrp|reclaim)/);
   await traffic.expectProgress();
   answerWith("lb2", 200);
+});
+
+it("a stored HTTPS check fails at an expired certificate, unless this host's has expired too (Z26)", async () => {
+  expect(await store("lb1", "lb2", "--check https://www.test/")).toMatchObject({ code: 0 });
+  await certify("lb2", "expired");
+  expect(await run("lb1", "drain --dry-run")).toMatchObject(failure(3, /at 10.0.1.12: the certificate has expired/));
+  if (hasVariants) {
+    expect(await run("lb1", "drain --dry-run --skip-checks")).toMatchObject({ code: 0 });
+    expect(await run("lb1", "drain --skip-checks --check https://www.test:444/")).toMatchObject(
+      failure(1, /holds its addresses again.*the certificate has expired/s),
+    );
+  }
+  await certify("lb1", "expired");
+  expect(await run("lb1", "drain --dry-run")).toMatchObject({ code: 0 });
+  expect(await store("lb1", "lb2", "--no-check")).toMatchObject({ code: 0 });
+  expect(readFileSync(`${lan.directory("lb1")}/agent.yaml`, "utf8")).not.toContain("checks");
 });
 
 if (hasVariants)
@@ -80,13 +109,14 @@ it("an earlier command cuts nothing after a newer one, and a closed pipe is no s
   await traffic.close("old");
 });
 
-it("a resume waits for keepalived, for the end of its fault, and for a check (Z25, Z26)", async () => {
+it("a resume waits for keepalived, for the end of its fault, and for a stored check (Z25, Z26)", async () => {
   await lan.kill("keepalived-lb1", "SIGTERM");
   expect(await run("lb1", "resume --dry-run")).toMatchObject(failure(3, /keepalived does not run.*--ignore mover/s));
   expect(await run("lb1", "status")).toMatchObject({ code: 1, stdout: expect.stringContaining("keepalived does not") });
   writeFileSync(lan.sickFile("lb1"), "");
   answerWith("lb1", 503);
-  const resume = startDrain(lan, "lb1", ["resume", "--check=http:80/"]);
+  expect(await store("lb1", "lb2", "--check http:80/")).toMatchObject({ code: 0 });
+  const resume = startDrain(lan, "lb1", ["resume"]);
   lan.startKeepalived("lb1", 150, "nopreempt");
   await resume.prints(/in the state FAULT/);
   rmSync(lan.sickFile("lb1"));

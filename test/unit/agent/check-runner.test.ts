@@ -30,6 +30,19 @@ test.each([
   expect(runner.reports()).toEqual([]);
 });
 
+test("a renewed certificate changes the report of a check that passes", async () => {
+  using clock = new SimulatedClock();
+  let isCertificateExpired = true;
+  const probe = async () => ({ passing: true, message: "", isCertificateExpired });
+  using runner = new CheckRunner({ probe, has: () => false, onChange: () => undefined, clock, log: quietLog });
+  runner.sync([request]);
+  await clock.advance(2_000);
+  expect(runner.reports()).toMatchObject([{ isCertificateExpired: true }]);
+  isCertificateExpired = false;
+  await clock.advance(2_000);
+  expect(runner.reports()).toMatchObject([{ isCertificateExpired: false }]);
+});
+
 // Each step lasts 20 s. "d": only the host's own address answers. "!": the host has the public address.
 test.each([
   ["d d d", "deferred"],

@@ -1,11 +1,12 @@
 /** HTTP checks against real servers on the loopback address. */
-import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { createServer, type Server } from "node:http";
 import { createServer as createTlsServer } from "node:https";
 import type { AddressInfo } from "node:net";
 import { expect, onTestFinished, test } from "vitest";
-import { type Finding, probe } from "../../../src/host/checks/probes.ts";
+import type { Finding } from "../../../src/core/api/check.ts";
+import { probe } from "../../../src/host/checks/probes.ts";
+import { serverCertificate } from "../../support/server-certificate.ts";
 import { ip } from "../cluster/rpc/remap-samples.ts";
 
 async function check(form: string, server: Server): Promise<Finding> {
@@ -29,15 +30,20 @@ test.each([
   ["https://www.example.com:PORT/up", /^www.example.com www.example.com:\d+ \/up$/],
   ["https:PORT", /^false 203.0.113.10:\d+ \/$/],
 ])("%s asks this host, and names the server in TLS and in HTTP", async (form, expected) => {
-  const words = "req -x509 -newkey ed25519 -nodes -subj /CN=other -keyout -".split(" ");
-  const pem = execFileSync("openssl", words, { stdio: "pipe" });
+  const pem = await serverCertificate("valid");
   let seen = "";
   const server = createTlsServer({ key: pem, cert: pem }, ({ socket, headers, url }, response) => {
     seen = `${Reflect.get(socket, "servername")} ${headers.host} ${url}`;
     response.end();
   });
-  expect(await check(form, server)).toEqual({ passing: true, message: "HTTP status 200" });
+  expect(await check(form, server)).toEqual({ passing: true, message: "HTTP status 200", isCertificateExpired: false });
   expect(seen).toMatch(expected);
+});
+
+test("an HTTPS check reports an expired certificate, and leaves the verdict to the comparison (R22)", async () => {
+  const pem = await serverCertificate("expired");
+  const server = createTlsServer({ key: pem, cert: pem }, (_, response) => response.end());
+  expect(await check("https:PORT", server)).toMatchObject({ passing: true, isCertificateExpired: true });
 });
 
 test("an HTTPS check of a plain server fails with one line", async () => {

@@ -28,7 +28,11 @@ type Field =
 export function serviceReportsToProto(status: NodeStatus): Pick<proto.NodeStatus, Field> {
   const { checks = [], listeners, latePorts, censuses = [], sides = [], hosts = [] } = status;
   return {
-    checks: checks.map(({ address, ...result }) => ({ address, result })),
+    checks: checks.map(({ address, isCertificateExpired, ...result }) => ({
+      address,
+      result,
+      certificateExpired: isCertificateExpired,
+    })),
     listeners: listeners && {
       listeners: listeners.map((each) => ({ directRouting: false, ...each, clientsAt: [...(each.clientsAt ?? [])] })),
       late: latePorts && { ports: [...latePorts] },
@@ -53,6 +57,7 @@ export function readServiceReports(message: proto.NodeStatus): Pick<NodeStatus, 
   const checks = readList("checks", message.checks, requestsMax, (report, field) => ({
     ...addressOf(report, field),
     ...readCheckResult(readPresent(`${field}.result`, report.result), field),
+    ...(report.certificateExpired !== undefined && { isCertificateExpired: report.certificateExpired }),
   }));
   const listeners = readList("listeners", message.listeners?.listeners ?? [], listenersMax, (report, field) => ({
     ...addressOf(report, field),

@@ -1,5 +1,6 @@
 /** What the rules for floating addresses are rendered from, and the names of their objects in the kernel. */
 
+import type { Check } from "../../../core/api/check.ts";
 import { type AddressFamily, familyOf, type IpAddress } from "../../../core/flow/address.ts";
 import type { Port } from "../../../core/flow/port.ts";
 import type { PortRange } from "../../../core/flow/port-range.ts";
@@ -39,6 +40,8 @@ export interface FloatingAddress extends ChannelSettings {
   readonly affinity?: "client" | undefined;
   /** `planned`: baton follows only the moves of a planned drain. If absent, baton follows all moves. */
   readonly keep?: "all" | "planned" | undefined;
+  /** In each drain and resume, the host that gets the address must pass these. The rules don't depend on them. */
+  readonly checks?: readonly Check[] | undefined;
 }
 
 /** The way from this host to a peer. */

@@ -45,6 +45,22 @@ describe("a check (R22)", () => {
     expect(await holders(cluster)).toEqual(["vm-a", "vm-a"]);
   });
 
+  it.each([
+    ["valid", { isCertificateExpired: false }, "vm-a"],
+    ["expired too", { isCertificateExpired: true }, "vm-b"],
+    ["not reported", {}, "vm-b"],
+    ["valid, but its check fails", { isCertificateExpired: false, failsChecks: true }, "vm-b"],
+  ])("meets an expired certificate, and that of the source is %s", async (_, atSource, holder) => {
+    const cluster = await twoAddresses();
+    Object.assign(cluster.node("vm-a"), atSource);
+    cluster.node("vm-b").isCertificateExpired = true;
+    await start(cluster, { checks: ["https:443/"] });
+    const [remap] = await remapsAfter(cluster, 60_000);
+    expect(await holders(cluster)).toEqual([holder, "vm-a"]);
+    if (holder === "vm-a") expect(remap?.error?.message).toContain("the certificate has expired");
+    expect(cluster.node("vm-a").agentState?.checks).toBeUndefined();
+  });
+
   it("that fails keeps the source from being taken offline, also at the next leader", async () => {
     const cluster = await twoAddresses();
     await cluster.ask((leader) => leader.removeAddress(publicB, "ops"));

@@ -854,6 +854,8 @@ export interface TrackingReport {
 export interface CheckReport {
   result: CheckResult | undefined;
   address: string;
+  /** Of a server that has answered through TLS. It does not affect `result`: the leader compares a remap's target with its source. */
+  certificateExpired?: boolean | undefined;
 }
 
 /** Sockets and IPVS services that wait for clients. */
@@ -6899,7 +6901,7 @@ export const TrackingReport: MessageFns<TrackingReport> = {
 };
 
 function createBaseCheckReport(): CheckReport {
-  return { result: undefined, address: "" };
+  return { result: undefined, address: "", certificateExpired: undefined };
 }
 
 export const CheckReport: MessageFns<CheckReport> = {
@@ -6909,6 +6911,9 @@ export const CheckReport: MessageFns<CheckReport> = {
     }
     if (message.address !== "") {
       writer.uint32(18).string(message.address);
+    }
+    if (message.certificateExpired !== undefined) {
+      writer.uint32(24).bool(message.certificateExpired);
     }
     return writer;
   },
@@ -6942,6 +6947,14 @@ export const CheckReport: MessageFns<CheckReport> = {
             message.address = reader.string();
             continue;
           }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.certificateExpired = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -6963,6 +6976,7 @@ export const CheckReport: MessageFns<CheckReport> = {
       ? CheckResult.fromPartial(object.result)
       : undefined;
     message.address = object.address ?? "";
+    message.certificateExpired = object.certificateExpired ?? undefined;
     return message;
   },
 };
