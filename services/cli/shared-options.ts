@@ -1,6 +1,5 @@
 /** Options that commands of pairs and of clusters share. Each has the same names and values everywhere. */
 import { InvalidArgumentError, Option } from "commander";
-import { type IgnorableCause, ignorableCauses, isIgnorable } from "../../src/core/api/maintenance.ts";
 import { type Prefix, parsePrefix } from "../../src/core/flow/address.ts";
 import { type Port, portsPerAddressMax, sortedPorts } from "../../src/core/flow/port.ts";
 import { type PortRange, parsePortWord, portsIn, portWordForms } from "../../src/core/flow/port-range.ts";
@@ -57,16 +56,5 @@ function fewPortsIn(range: PortRange): readonly Port[] {
   if (ports.length <= portsPerAddressMax) return ports;
   throw new InvalidArgumentError(
     `Expected at most ${portsPerAddressMax} ports, where TCP and UDP count separately. For all ports, leave the option out.`,
-  );
-}
-
-export function ignoreOption(): Option {
-  const allowed = ignorableCauses.join(", ");
-  return new Option("--ignore <causes>", `go on in spite of these causes, separated by commas: ${allowed}`).argParser(
-    (text, earlier: readonly IgnorableCause[] = []) => {
-      const words = text.split(",").map((word) => word.trim().toLowerCase());
-      if (!words.every(isIgnorable)) throw new InvalidArgumentError(`Expected one or more of ${allowed}.`);
-      return [...earlier, ...words];
-    },
   );
 }

@@ -1,24 +1,23 @@
 /** `baton drain` and `baton resume`: take a host of a pair or a cluster out of service, and bring it back. */
 import { type Command, Option } from "commander";
+import { withOverrides } from "../../../src/core/api/overrides.ts";
 import { catalogue } from "../catalogue.ts";
 import { action, addCommand, durationArgument, type Host } from "../command.ts";
-import type { HostOptions } from "../drain/options.ts";
+import { addOverrideOptions, type HostOptions } from "../drain/options.ts";
 import { drainOptions } from "../floating/drain-options.ts";
-import { ignorePortsOption } from "../floating/port-options.ts";
 import { type OptionGroups, withOptionGroups } from "../option-groups.ts";
 import { checkOption } from "../policy-options.ts";
 import { failAtClosedPipe } from "../process-end.ts";
-import { ignoreOption } from "../shared-options.ts";
 
 const drainGroups: OptionGroups = {
   "Common options": ["--dry-run", "--deadline", "--on-deadline", "--to", "--check"],
   "The end of old connections": ["--close-idle", "--cut-over"],
-  "Overriding a refusal": ["--ignore-ports", "--ignore", "--ignore-checks", "--skip-checks", "--skip-segment-proof"],
+  "Overriding a refusal": ["--ignore"],
 };
 
 const resumeGroups: OptionGroups = {
   "Common options": ["--dry-run", "--deadline", "--check"],
-  "Overriding a refusal": ["--ignore-ports", "--ignore", "--skip-checks", "--skip-segment-proof"],
+  "Overriding a refusal": ["--ignore"],
 };
 
 export function registerDrain(program: Command, host: Host): void {
@@ -39,9 +38,7 @@ export function registerDrain(program: Command, host: Host): void {
     ],
   });
   for (const option of drainOptions()) drain.addOption(option);
-  drain
-    .option("--to <instance...>", "in a cluster, the possible targets (default: all other instances)")
-    .option("--ignore-checks", "in a pair, drain although a check of keepalived has lowered the peer's priority");
+  drain.option("--to <instance...>", "in a cluster, the possible targets (default: all other instances)");
   addShared(drain, host, "drainHost");
   withOptionGroups(drain, drainGroups);
 
@@ -63,19 +60,15 @@ export function registerDrain(program: Command, host: Host): void {
 }
 
 function addShared(command: Command, host: Host, run: "drainHost" | "resumeHost"): void {
-  command
+  addOverrideOptions(command)
     .argument("[instance]", "an instance of the cluster (default: this host)")
-    .addOption(ignorePortsOption())
-    .addOption(ignoreOption())
     .addOption(checkOption("a check that must pass at the host that gets the clients"))
-    .option("--skip-checks", "leave out the checks that are stored with the addresses")
-    .option("--skip-segment-proof", "in a cluster, leave out the test that the target is on the address's LAN")
     .option("--dry-run", "only show the plan")
     .addOption(new Option("--directory <directory>", "where this host's configuration is").env("BATON_DIRECTORY"))
     .hook("preAction", failAtClosedPipe)
     .action(
       action(host, async (instance: string | undefined, options: HostOptions) =>
-        (await import("../drain/host.ts"))[run](host.shell, instance, options),
+        (await import("../drain/host.ts"))[run](host.shell, instance, withOverrides(options)),
       ),
     );
 }

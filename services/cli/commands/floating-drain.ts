@@ -1,16 +1,16 @@
 /** The parts of `baton floating` with which this host gives up its addresses. */
 import type { Command } from "commander";
+import { type GivenOverrides, withOverrides } from "../../../src/core/api/overrides.ts";
 import { action, type CommandText, durationArgument, type Host } from "../command.ts";
+import { addOverrideOptions } from "../drain/options.ts";
 import { type DrainOptions, drainOptions } from "../floating/drain-options.ts";
 import type { FloatingOptions } from "../floating/host-config.ts";
-import { ignorePortsOption } from "../floating/port-options.ts";
 import { type OptionGroups, withOptionGroups } from "../option-groups.ts";
-import { ignoreOption } from "../shared-options.ts";
 
 const drainGroups: OptionGroups = {
   "Common options": ["--dry-run", "--deadline", "--on-deadline"],
   "The end of old connections": ["--close-idle", "--cut-over"],
-  "Overriding a refusal": ["--ignore-ports", "--ignore", "--ignore-checks"],
+  "Overriding a refusal": ["--ignore"],
 };
 
 export function registerHandover(command: (text: CommandText) => Command, host: Host): void {
@@ -27,17 +27,13 @@ export function registerHandover(command: (text: CommandText) => Command, host: 
       { command: "baton floating drain --deadline 10m --on-deadline cut", what: "before an upgrade" },
     ],
   }).action(
-    action(host, async (options: DrainOptions & FloatingOptions) =>
-      (await import("../floating/drain.ts")).drain(host.shell, { ...options, endsAtReboot: true }),
+    action(host, async (options: DrainOptions & FloatingOptions & GivenOverrides) =>
+      (await import("../floating/drain.ts")).drain(host.shell, { ...withOverrides(options), endsAtReboot: true }),
     ),
   );
   drain.option("--dry-run", "only say what the drain would keep and break");
   for (const option of drainOptions()) drain.addOption(option);
-  drain
-    .addOption(ignorePortsOption())
-    .addOption(ignoreOption())
-    .option("--ignore-checks", "drain although a check of keepalived has lowered a peer's priority");
-  withOptionGroups(drain, drainGroups);
+  withOptionGroups(addOverrideOptions(drain), drainGroups);
 
   command({
     usage: "resume",

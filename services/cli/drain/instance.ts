@@ -3,8 +3,9 @@
 import type { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
 import { isUnknownCall, readArgument } from "../../../src/cluster/rpc/client/leader-calls.ts";
 import type { HostContext } from "../../../src/cluster/rpc/client/maintenance/host-steps.ts";
-import { hostRequest } from "../../../src/cluster/rpc/options/host-request.ts";
+import { hostRequest, withoutPairOverrides } from "../../../src/cluster/rpc/options/host-request.ts";
 import type { DrainHostRequest } from "../../../src/core/api/maintenance.ts";
+import { overridesOf } from "../../../src/core/api/overrides.ts";
 import type { DrainNews } from "../../../src/core/maintenance/drain-news.ts";
 import { findEndpoints } from "../../../src/runtime/discovery.ts";
 import { coordinatorSocket, hostFiles } from "../../../src/runtime/host-paths.ts";
@@ -52,11 +53,11 @@ async function accessOf({ shell, options, isHere }: Unconnected): Promise<Pick<H
 }
 
 export function requestOf({ name, options }: Instance): DrainHostRequest {
-  const { to, ignorePorts, ignore, onDeadline, dryRun, skipChecks, skipSegmentProof } = options;
+  const { to, onDeadline, dryRun } = options;
   const { deadline: deadlineMs, cutOver: cutOverMs, closeIdle: closeIdleMs, check: checks } = options;
   return readArgument(hostRequest, {
-    ...{ instance: name, to, dryRun, deadlineMs, onDeadline, cutOverMs, closeIdleMs },
-    ...{ checks, ignore, ignorePorts, skipChecks, skipSegmentProof },
+    ...{ instance: name, to, dryRun, deadlineMs, onDeadline, cutOverMs, closeIdleMs, checks },
+    ...withoutPairOverrides(overridesOf(options)),
   });
 }
 

@@ -1,5 +1,6 @@
 /** Drains this host's floating addresses. */
 
+import { overridesOf } from "../../../src/core/api/overrides.ts";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { findDatabaseWarnings } from "../../../src/floating/databases.ts";
 import { Handover } from "../../../src/floating/handover/handover.ts";
@@ -50,10 +51,8 @@ export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
     ...config,
     atShutdown: options.atShutdown,
     outlastsBoot: !options.atShutdown && !options.endsAtReboot,
-    ignorePorts: options.ignorePorts,
-    ignoreChecks: options.ignoreChecks,
+    ...overridesOf(options),
     check: options.check,
-    skipChecks: options.skipChecks,
     dryRun: options.dryRun,
   };
   const caller = callerOf(shell, options);

@@ -36,12 +36,6 @@ export function portOptions(defaults: PortDefaults): Option[] {
   ];
 }
 
-export const ignorePortsOption = (): Option =>
-  portRangesOption(
-    "--ignore-ports <ports>",
-    "continue although no server listens at these ports, like tcp/9100, or all",
-  );
-
 function exceptArgument(text: string, earlier?: readonly PortRange[]): readonly PortRange[] {
   const parse = listOf((word) => (word === "none" ? undefined : portArgument(word)));
   return parse(text, earlier).filter((range) => range !== undefined);

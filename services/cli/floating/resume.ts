@@ -1,4 +1,5 @@
 /** Ends the drain of this host's floating addresses. */
+import { overridesOf } from "../../../src/core/api/overrides.ts";
 import { Handover } from "../../../src/floating/handover/handover.ts";
 import { findWithoutPeer } from "../../../src/floating/handover/healthy-peers.ts";
 import { type ResumeCaller, type Resumed, resumeHost } from "../../../src/floating/handover/resume-steps.ts";
@@ -10,17 +11,15 @@ import type { Shell } from "../shell.ts";
 import { callerOf, resumeIfKilled } from "./drain-caller.ts";
 import { type FloatingOptions, type HostConfig, requireConfig } from "./host-config.ts";
 
-export type ResumeOptions = FloatingOptions &
-  Omit<Overrides, "ignoreChecks"> &
-  Pick<ResumeCaller, "waitMs" | "dryRun" | "onlyUndoes">;
+export type ResumeOptions = FloatingOptions & Overrides & Pick<ResumeCaller, "waitMs" | "dryRun" | "onlyUndoes">;
 
 /** @throws CommandFailed if the host can't serve after `waitMs`, or fails its clients. It then stays drained. */
 export async function resume(shell: Shell, options: ResumeOptions): Promise<ExitCode> {
   const { terminal, clock, signal } = shell;
-  const { waitMs, dryRun, onlyUndoes, ignorePorts, check } = options;
-  const config = await requireConfig(options);
+  const { waitMs, dryRun, onlyUndoes, check } = options;
+  const config = { ...(await requireConfig(options)), ...overridesOf(options) };
   const portsOf = ({ stoppedPorts }: Resumed): Partial<Resumed> => (stoppedPorts.length > 0 ? { stoppedPorts } : {});
-  using handover = new Handover({ ...config, ignorePorts, check }, shell);
+  using handover = new Handover({ ...config, check }, shell);
   const resumed = await resumeHost(handover, {
     ...callerOf(shell, options),
     ...{ signal, waitMs, dryRun, onlyUndoes },
@@ -29,8 +28,7 @@ export async function resume(shell: Shell, options: ResumeOptions): Promise<Exit
     },
     untilPeersAnswer: (endMs) => untilPeersAnswer(shell, config, onlyUndoes ? undefined : endMs),
     guard: () => resumeIfKilled(options),
-    openUndo: () =>
-      new Handover({ ...config, ignorePorts, outlastsBoot: true }, { clock, signal: new AbortController().signal }),
+    openUndo: () => new Handover({ ...config, outlastsBoot: true }, { clock, signal: new AbortController().signal }),
   });
   const text = dryRun
     ? "This host is drained, and would take its addresses back. This dry run has changed nothing."

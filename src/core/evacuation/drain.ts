@@ -135,7 +135,7 @@ function withoutServer(message: string, target: string, ports: readonly Port[]):
     code: "INSTANCE_DOWN",
     cause: "no-server",
     message,
-    details: { next: `start the server on ${target}. If no client needs these ports: --ignore-ports ${ports.join()}` },
+    details: { next: `start the server on ${target}. If no client needs these ports: --ignore ${ports.join()}` },
   });
 }
 

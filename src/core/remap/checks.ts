@@ -115,7 +115,7 @@ export function withOwnChecks(
 /** A caller can only name a command. The agent's own configuration says what it is. */
 export function checkRefusals(checks: readonly Check[], instance: string, world: World): BatonError[] {
   if (checks.length > checksMax) {
-    const message = `with those of the address there are ${checks.length} checks, but at most ${checksMax} are possible: name fewer, or add --skip-checks`;
+    const message = `with those of the address there are ${checks.length} checks, but at most ${checksMax} are possible: name fewer, or remove some from the address`;
     return [{ code: "INVALID_ARGUMENT", message }];
   }
   const hello = world.agents.get(instance)?.hello;

@@ -97,8 +97,8 @@ export function judgeSegment(state: RemapState, view: View): SegmentVerdict {
   const evidence = evidenceAgainst(report, ofSource.report, record, view.remaps);
   if (evidence === undefined)
     return { waits: [], remark: `${silent}, and may be cut off itself: nothing proves that clients reach ${target}` };
-  const remedy =
-    "Check the cable, the VLAN and the subnet of that interface. To move the address anyway, add --skip-segment-proof";
+  const option = record.needsServersExcept === undefined ? "--skip-segment-proof" : "--ignore segment-proof";
+  const remedy = `Check the cable, the VLAN and the subnet of that interface. To move the address anyway, add ${option}`;
   const message = `${target} is not on the clients' segment: ${silent}, and ${evidence}. ${remedy}`;
   return { waits: [], failure: { code: "NODE_FAILED", message } };
 }

@@ -32,7 +32,7 @@ export interface CheckSettings {
   /** What the operator has asked for, besides the checks that are stored with the addresses. */
   readonly check?: readonly Check[] | undefined;
   /** Leaves out the stored checks. */
-  readonly skipChecks?: boolean | undefined;
+  readonly skipChecks?: boolean;
   /** A shutdown leaves them out too, because it moves the addresses anyway. */
   readonly atShutdown?: boolean | undefined;
   /** The commands in this host's configuration. */

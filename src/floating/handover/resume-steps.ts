@@ -74,7 +74,7 @@ async function untilFit(
   for (let told = ""; ; ) {
     const unserved = await handover.servers.unserved();
     const stoppedPorts = unserved?.ports ?? [];
-    const next = `start the server and try again, or run  baton resume --ignore-ports ${stoppedPorts.join(",")}`;
+    const next = `start the server and try again, or run  baton resume --ignore ${stoppedPorts.join(",")}`;
     const facts: PairFacts =
       unserved !== undefined || caller.onlyUndoes
         ? { servers: unserved && { found: unserved.found, next } }

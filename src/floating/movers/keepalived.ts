@@ -47,7 +47,7 @@ const retreatMs = 250;
 
 export const failedCheck: Trouble = {
   found: "a check of keepalived has failed at the peer, which advertises a lower priority",
-  next: "repair that peer, or drain with --ignore-checks",
+  next: "repair that peer, or drain with --ignore peer-priority",
 };
 
 /** The returned mover reads keepalived's configuration at most once. */
@@ -60,7 +60,9 @@ export function keepalivedMover(): Mover {
     fallsBack: true,
     get remedy() {
       const remedy = "check that keepalived runs at the peer, and that its track scripts succeed there";
-      return awaitsPreemption ? `${remedy}; --ignore-checks accepts a priority that a check has lowered` : remedy;
+      return awaitsPreemption
+        ? `${remedy}; --ignore peer-priority accepts a priority that a check has lowered`
+        : remedy;
     },
     obstacles: (holdsAny) => keepalivedObstacles(config(), holdsAny),
     inspect: (floating) => inspectAdvertisements(config(), floating),

@@ -22,7 +22,7 @@ it("keeps the address although a peer without preemption has a failed check and 
   await lan.untilHeldBy("lb1");
   await traffic.close("old");
   expect(lan.log("keepalived-lb1")).not.toMatch(/Entering MASTER.*Entering BACKUP/s);
-  expect(await lan.floating("lb1", "drain", "--ignore-checks")).toMatchObject({ code: 0 });
+  expect(await lan.floating("lb1", "drain", "--ignore", "peer-priority")).toMatchObject({ code: 0 });
   expect(lan.holds("lb1")).toBe(false);
 });
 

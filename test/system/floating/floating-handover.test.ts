@@ -27,8 +27,8 @@ it("refuses while the peer does not listen at a port of this host, unless the op
   const script = `require("node:net").createServer().listen(443, "${lan.address}", () => dgram.createSocket("udp4").bind(53, () => console.log("ready")))`;
   lan.start("extra", "lb1", process.execPath, "-e", script);
   await expect.poll(() => lan.log("extra"), { timeout: withinMs }).toContain("ready");
-  expect(await lan.floating("lb1", "drain")).toMatchObject(failure(3, /--ignore-ports udp\/53,tcp\/443$/m));
-  expect(await lan.floating("lb1", "drain", "--ignore-ports", "udp/53")).toMatchObject(
+  expect(await lan.floating("lb1", "drain")).toMatchObject(failure(3, /--ignore udp\/53,tcp\/443$/m));
+  expect(await lan.floating("lb1", "drain", "--ignore", "udp/53")).toMatchObject(
     failure(3, /10.0.1.12 does not listen at tcp\/443 of/),
   );
   expect(lan.holds("lb1")).toBe(true);
@@ -47,7 +47,7 @@ it("refuses the priority 255, as doctor says (Z16)", async () => {
 it("gives no address to a peer with a failed check, and ends the drain if one fails later (Z17)", async () => {
   await setCheck(lan, "lb2", "down");
   const earlier = lan.log("keepalived-lb2").length;
-  expect(await lan.floating("lb1", "drain")).toMatchObject(failure(1, /has undone.*--ignore-checks/s));
+  expect(await lan.floating("lb1", "drain")).toMatchObject(failure(1, /has undone.*--ignore peer-priority/s));
   expect(lan.log("keepalived-lb2").slice(earlier)).not.toContain("Entering MASTER");
   await setCheck(lan, "lb2", "up");
   const drain = await handOver(lan, "lb1");

@@ -71,7 +71,7 @@ it("a stored HTTPS check fails at an expired certificate, unless this host's has
   await certify("lb2", "expired");
   expect(await run("lb1", "drain --dry-run")).toMatchObject(failure(3, /at 10.0.1.12: the certificate has expired/));
   if (hasVariants) {
-    expect(await run("lb1", "drain --dry-run --skip-checks")).toMatchObject({ code: 0 });
+    expect(await run("lb1", "drain --dry-run --ignore address-checks")).toMatchObject({ code: 0 });
     expect(await run("lb1", "drain --skip-checks --check https://www.test:444/")).toMatchObject(
       failure(1, /holds its addresses again.*the certificate has expired/s),
     );

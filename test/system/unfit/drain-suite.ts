@@ -171,7 +171,7 @@ class Operator {
     expect(text).not.toContain("You can switch it off");
     expect(await this.#ask(), text).toBe(step === "drain" ? site.source : site.target);
     if (!isHidden) expect(failuresIn(visits), text).toEqual([]);
-    const override = /(--ignore(?:-ports)?) ([\w/,-]+)/.exec(text)?.slice(1) ?? [];
+    const override = /(--ignore) ([\w/,-]+)/.exec(text)?.slice(1) ?? [];
     expect(override, text).toHaveLength(2);
     const overridden = await this.#run(step, "--dry-run", ...override);
     expect(overridden.code, overridden.text).toBe(0);

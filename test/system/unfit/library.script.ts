@@ -12,7 +12,6 @@ const { values, positionals } = parseArgs({
     deadline: word,
     "on-deadline": word,
     ignore: word,
-    "ignore-ports": word,
     "dry-run": { type: "boolean" },
   },
 });
@@ -23,7 +22,6 @@ const request = {
   deadlineMs: values.deadline && parseDuration(values.deadline),
   onDeadline: values["on-deadline"],
   ignore: values.ignore?.split(","),
-  ignorePorts: values["ignore-ports"]?.split(","),
   dryRun: values["dry-run"],
 } as DrainHostRequest;
 

@@ -18,6 +18,7 @@ import type {
 import { hasReached, type RemapGoal } from "../../../core/api/goal.ts";
 import type { DrainHostRequest, HostReport, ResumeHostRequest } from "../../../core/api/maintenance.ts";
 import { type EndingOrder, remapBack, showsEffect } from "../../../core/api/order-effect.ts";
+import type { IgnoreWord } from "../../../core/api/overrides.ts";
 import type { Ownership } from "../../../core/api/owner.ts";
 import { optionsToConfirm } from "../../../core/api/policy.ts";
 import type { Remap, RemapPreview } from "../../../core/api/remap.ts";
@@ -68,7 +69,6 @@ import { previewFromProto, remapFromProto } from "../codec/remap-codec.ts";
 import { foundCoordinators } from "../found-cluster.ts";
 import { knownEndpoints } from "../known-endpoints.ts";
 import { nodesMax, remapsPerPageMax } from "../limits.ts";
-import { hostRequest } from "../options/host-request.ts";
 import * as requests from "../options/requests.ts";
 import * as values from "../options/values.ts";
 import type { TlsOptions } from "./client.ts";
@@ -141,6 +141,9 @@ const listOptions = callOptions<Omit<ListOptions, keyof CallOptions>>({ onBehind
 type WithPortWords<Request> = Omit<Request, "ignorePorts"> & {
   readonly ignorePorts?: readonly (PortRange | PortWord)[];
 };
+
+/** `ignore` takes what `--ignore` takes. */
+type WithIgnoreWords<Request> = Omit<WithPortWords<Request>, "ignore"> & { readonly ignore?: readonly IgnoreWord[] };
 
 /**
  * A connection to a baton cluster. Methods have the names of the gRPC calls. They throw {@link CallFailed} if the cluster
@@ -350,16 +353,16 @@ export class BatonClient implements Disposable {
   }
 
   /** Does what `baton drain` does. Resolves when the instance's host may be switched off. */
-  async drainHost(given: WithPortWords<DrainHostRequest>, options?: CallOptions): Promise<HostReport> {
-    const request = readArgument(hostRequest, given);
+  async drainHost(given: WithIgnoreWords<DrainHostRequest>, options?: CallOptions): Promise<HostReport> {
+    const request = readArgument((await import("../options/host-request.ts")).hostRequest, given);
     const { drainHost } = await import("./maintenance/host-drain.ts");
     const report = await drainHost({ calls: this, clock: systemClock, signal: this.#calls.bounded(options) }, request);
     return withUnusedOptions(request, report);
   }
 
   /** Does what `baton resume` does. Resolves when the instance is in service. */
-  async resumeHost(given: WithPortWords<ResumeHostRequest>, options?: CallOptions): Promise<HostReport> {
-    const request = readArgument(hostRequest, given);
+  async resumeHost(given: WithIgnoreWords<ResumeHostRequest>, options?: CallOptions): Promise<HostReport> {
+    const request = readArgument((await import("../options/host-request.ts")).hostRequest, given);
     const { resumeHost } = await import("./maintenance/host-resume.ts");
     return await resumeHost({ calls: this, clock: systemClock, signal: this.#calls.bounded(options) }, request);
   }

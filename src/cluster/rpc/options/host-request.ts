@@ -1,13 +1,30 @@
 /** Reads the options of a drain or a resume. The command, the library and gRPC all pass theirs through this reader. */
-import { type DrainHostRequest, deadlineActions, ignorableCauses } from "../../../core/api/maintenance.ts";
+import { type DrainHostRequest, deadlineActions } from "../../../core/api/maintenance.ts";
+import {
+  type IgnoreWord,
+  ignoreWordForms,
+  type Overrides,
+  parseIgnoreWord,
+  withOverrides,
+} from "../../../core/api/overrides.ts";
 import { checks, policyFlag, portRanges } from "./policy.ts";
-import { duration, flag, guardedFields, listOf, oneOf, type Reader, required, text } from "./values.ts";
+import { duration, flag, guardedFields, listOf, oneOf, type Reader, refuse, required, text } from "./values.ts";
+
+type Given = Omit<DrainHostRequest, "ignore"> & { readonly ignore?: readonly IgnoreWord[] };
+
+export const hostRequest: Reader<DrainHostRequest> = (field, value) =>
+  withoutPairOverrides(withOverrides(givenRequest(field, value)));
+
+/** An instance's drain takes the words of a pair too, because one command may drain both. */
+export function withoutPairOverrides<T extends Overrides>({ ignoreChecks: _, ...rest }: T): Omit<T, "ignoreChecks"> {
+  return rest;
+}
 
 /**
  * A resume takes the options of a drain too, so that a program can give both the same object. Every other name is refused: a
  * misspelt `dryRun` would drain the host.
  */
-export const hostRequest: Reader<DrainHostRequest> = guardedFields<DrainHostRequest>(
+const givenRequest: Reader<Given> = guardedFields<Given>(
   {
     instance: required(text),
     to: listOf(text),
@@ -18,7 +35,9 @@ export const hostRequest: Reader<DrainHostRequest> = guardedFields<DrainHostRequ
     checks,
     skipChecks: policyFlag,
     skipSegmentProof: policyFlag,
-    ignore: listOf(oneOf(ignorableCauses)),
+    ignore: listOf(
+      (field, value) => parseIgnoreWord(text(field, value) ?? "") ?? refuse(field, ignoreWordForms, value),
+    ),
     ignorePorts: portRanges,
     dryRun: flag,
   },

@@ -2,6 +2,7 @@
 import { afterAll, expect, it } from "vitest";
 import { hostRequest } from "../../../../src/cluster/rpc/options/host-request.ts";
 import { policy as policyReader } from "../../../../src/cluster/rpc/options/policy.ts";
+import { ignoreWordForms } from "../../../../src/core/api/overrides.ts";
 import { optionEntries } from "../../../../src/core/api/policy.ts";
 import { portWordForms } from "../../../../src/core/flow/port-range.ts";
 import { systemClock } from "../../../../src/runtime/clock.ts";
@@ -32,7 +33,7 @@ type ArgumentPaths<Method, Name extends string> = Method extends (...args: infer
 type Method = keyof BatonClient & string;
 
 const [flag, policy] = ["one of true, false", "one of cut, wait, keep"];
-const ignorable = "one of clients-unserved, clients-at-source, shards, majority, control-service, mover";
+const ignorable = ignoreWordForms;
 
 /** The allowed words, by the method, the number of its argument, and the option. For a policy, those of `onDeadline`. */
 const allowed: Record<{ [Name in Method]: ArgumentPaths<BatonClient[Name], Name> }[Method], string> = {
@@ -183,6 +184,10 @@ it.each([
   [{ to: "vm-b" }, { to: ["vm-b"] }],
   [{ to: new Set(["vm-b", 7]) }, { to: ["vm-b", "7"] }],
   [{ ignore: "shards,majority" }, { ignore: ["shards", "majority"] }],
+  [
+    { ignore: ["address-checks", "segment-proof", "peer-priority", 9100, "mover"], ignorePorts: "udp/53" },
+    { ignore: ["mover"], ignorePorts: ["udp/53", "9100"], skipChecks: true, skipSegmentProof: true },
+  ],
   [{ ignorePorts: ["all", 443, "UDP"] }, { ignorePorts: ["1-65535", "443", "udp/1-65535"] }],
   [{ to: null, deadlineMs: null, onDeadline: false, dryRun: 1 }, { dryRun: true }],
 ])("reads the drain's options %o (B12)", (given, meant) =>

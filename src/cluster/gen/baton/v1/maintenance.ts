@@ -28,7 +28,10 @@ export interface MaintenanceRequest {
   /** As in DrainRequest. */
   to: string[];
   ignorePorts: string[];
-  /** Causes to accept: "clients-unserved", "clients-at-source", "shards", "majority", "control-service" or "mover". */
+  /**
+   * What `baton drain --ignore` takes: causes such as "no-server", "address-checks" or "majority", and ports such as
+   * "tcp/9100". Version 0.7.0 takes no ports, and none of "no-server", "address-checks" and "segment-proof".
+   */
   ignore: string[];
   /** As in DrainRequest. But without `on_deadline` the call fails at `deadline_ms`, which ResumeHost takes too. */
   policy:
