@@ -13,6 +13,8 @@ import { Worker } from "./worker.ts";
 
 const defaultPaths = [
   ...["flow", "remap", "placement", "failover", "evacuation", "serving"].map((name) => `src/core/${name}/`),
+  "src/cluster/rpc/client/maintenance/",
+  "src/coordinator/evacuations/",
   "src/tracker/",
   "src/cluster/gossip/",
 ];

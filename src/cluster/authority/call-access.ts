@@ -42,6 +42,7 @@ export const callAccess: Readonly<Record<string, readonly CallerRole[]>> = {
   "baton.v1.EvacuationService/EvacuateSelf": ["agent"],
   "baton.v1.EvacuationService/PlanDrain": drainReaders,
   "baton.v1.EvacuationService/Drain": ["coordinator", "agent", "operate", "administer"],
+  "baton.v1.EvacuationService/UndoDrain": ["coordinator", "agent", "operate", "administer"],
   "baton.v1.EvacuationService/GetEvacuation": people,
   "baton.v1.EvacuationService/ListEvacuations": people,
   "baton.v1.EvacuationService/WatchEvacuation": drainReaders,

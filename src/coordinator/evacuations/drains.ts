@@ -5,6 +5,7 @@ import type { Failure } from "../../core/api/result.ts";
 import {
   cordoningOf,
   cutOrderOf,
+  type DrainPlan,
   drainRefusal,
   hasChangedCordonInVain,
   type MoveOutlook,
@@ -12,7 +13,7 @@ import {
 } from "../../core/evacuation/drain.ts";
 import type { EvacuationRecord } from "../../core/evacuation/progress.ts";
 import { type Port, sortedPorts } from "../../core/flow/port.ts";
-import { portsOutside } from "../../core/flow/port-range.ts";
+import { type PortRange, portsOutside } from "../../core/flow/port-range.ts";
 import { destinationOf, judge, servedPorts } from "../../core/serving/judge.ts";
 import { isConfiguredServer } from "../../core/serving/server-ports.ts";
 import type { RemapRequests } from "../requests/remap-requests.ts";
@@ -32,7 +33,7 @@ export class Drains {
 
   /** `earlier`: the instance's evacuations that are not undone, oldest first. */
   refusalOf(
-    plan: EvacuationPlan,
+    plan: DrainPlan,
     terms: DrainTerms,
     earlier: readonly EvacuationRecord[],
     failed: readonly FailedTarget[],
@@ -53,10 +54,10 @@ export class Drains {
   }
 
   /** The ports that the targets must serve. A standby that resumes must serve those at which it listened before its drain. */
-  portsToTest(plan: EvacuationPlan, { ignorePorts }: DrainTerms, earlier: readonly EvacuationRecord[]): TestedPort[] {
+  portsToTest(plan: DrainPlan, { ignorePorts }: DrainTerms, earlier: readonly EvacuationRecord[]): TestedPort[] {
     const waysOut = waysOutOf(plan, earlier);
     const before = cordoningOf(earlier)?.drain?.serverPorts ?? [];
-    const failovers = new Set(plan.undo ? this.#failoversTo(plan) : []);
+    const failovers = new Set(plan.undo && !plan.isInverse ? this.#failoversTo(plan) : []);
     return [...plan.moves, ...failovers].flatMap((move) => {
       const { ports, remap } = this.#previewOf(move, plan, waysOut.get(move.address));
       const { source, sourcePrivate, targetPrivate, edge } = remap;
@@ -87,10 +88,16 @@ export class Drains {
     const changedCordon = cluster.inventory.cordoned.has(source) === (undo === true);
     // The remaps store the ports that matter only with clients.
     const serverPorts = undo ? [] : portsOutside(drain.ignorePorts, this.#serverPortsOf(source, isConfiguredServer));
-    // The plan of a resume accepts that the instance lacks ports which only the present holders serve.
-    const accepted = undo ? plan.moves.flatMap((move) => this.#outlookOf(move, plan, undefined).lacking) : [];
-    const ignorePorts = [...new Set([...drain.ignorePorts, ...accepted])];
+    const ignorePorts = this.portsToIgnore(plan, drain);
     return { drain: { ignorePorts, serverPorts, changedCordon } };
+  }
+
+  /** The plan of a way back accepts that a target lacks ports which only the present holder serves. */
+  portsToIgnore(plan: DrainPlan, { ignorePorts }: DrainTerms): PortRange[] {
+    const accepted = isWayBack(plan)
+      ? plan.moves.flatMap((move) => this.#outlookOf(move, plan, undefined).lacking)
+      : [];
+    return [...new Set([...ignorePorts, ...accepted])];
   }
 
   /** Restores the cordon if no address has moved. Returns the same object if it changes nothing. */
@@ -148,8 +155,12 @@ export class Drains {
   }
 }
 
-/** For a resume, the ids of the remaps with which the addresses have left, by address. */
-function waysOutOf({ undo }: EvacuationPlan, earlier: readonly EvacuationRecord[]): ReadonlyMap<string, string> {
-  const moves = undo ? earlier.flatMap((one) => one.moves) : [];
+function isWayBack({ undo, isInverse }: DrainPlan): boolean {
+  return undo === true || isInverse === true;
+}
+
+/** For a way back, the ids of the remaps with which the addresses have left, by address. */
+function waysOutOf(plan: DrainPlan, earlier: readonly EvacuationRecord[]): ReadonlyMap<string, string> {
+  const moves = isWayBack(plan) ? earlier.flatMap((one) => one.moves) : [];
   return new Map(moves.flatMap(({ address, remap }) => (remap === undefined ? [] : [[address, remap]])));
 }

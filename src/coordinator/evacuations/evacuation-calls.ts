@@ -8,7 +8,7 @@ import { accept, type Failure, type Result } from "../../core/api/result.ts";
 import { impossible } from "../../core/evacuation/plan.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Leader } from "../leader.ts";
-import { type AwaitedNodes, nodesOfEvacuation } from "../nodes/arrivals.ts";
+import { type AwaitedNodes, nodesOfEvacuation, nodesOfList } from "../nodes/arrivals.ts";
 
 export interface LeaderAccess {
   leader(): Leader | undefined;
@@ -39,6 +39,12 @@ export function evacuationCalls(access: LeaderAccess): EvacuationApi {
         // A cordon ends the instance's turns as a standby.
         if (order.drain !== undefined && access.leader() === leader) leader.failovers.refresh();
         return started;
+      }),
+    undo: (order) =>
+      access.ledWith(nodesOfList("agents"), async (leader) => {
+        const undone = await leader.evacuations.undo(order);
+        if (access.leader() === leader) leader.failovers.refresh();
+        return undone;
       }),
     get: (id) => access.ledWith(noNodes, async ({ evacuations }) => evacuations.get(id)),
     list: (openOnly) => access.ledWith(noNodes, async ({ evacuations }) => accept(evacuations.list(openOnly))),

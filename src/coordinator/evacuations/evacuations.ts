@@ -6,6 +6,7 @@
 
 import type { Cause } from "../../core/api/cause.ts";
 import {
+  type DrainUndo,
   type Evacuation,
   type EvacuationMove,
   type EvacuationOrder,
@@ -13,13 +14,16 @@ import {
   type EvacuationQuery,
   isOpen,
   movesMax,
+  parallelOfDrain,
   termsOf,
+  type UndoOrder,
 } from "../../core/api/evacuation.ts";
 import type { Remap } from "../../core/api/remap.ts";
 import { accept, type Failure, type Result, refuse } from "../../core/api/result.ts";
 import { useCause } from "../../core/api/use.ts";
 import { cordoningOf, mayLackCordon } from "../../core/evacuation/drain.ts";
-import { currentDrainOf } from "../../core/evacuation/drain-view.ts";
+import { currentDrainAt, currentDrainOf } from "../../core/evacuation/drain-view.ts";
+import { repetitionsOf } from "../../core/evacuation/inverse.ts";
 import { confirmPlan, planEvacuation } from "../../core/evacuation/plan.ts";
 import {
   beginEvacuation,
@@ -43,7 +47,7 @@ import {
   withMoves,
   withoutRemap,
 } from "../../core/evacuation/progress.ts";
-import { notUndone, planUndo } from "../../core/evacuation/undo.ts";
+import { hasMovedAll, notUndone, planUndo } from "../../core/evacuation/undo.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { Audit, Dependencies, EvacuationStore } from "../dependencies.ts";
 import { nodesOfRemap, reasonToWait } from "../nodes/arrivals.ts";
@@ -55,7 +59,8 @@ import { DrainOrders } from "./drain-orders.ts";
 import { Drains } from "./drains.ts";
 import { EvacuatedHosts } from "./evacuated-hosts.ts";
 import { type FactSources, planFacts, progressFacts, warningsOf } from "./facts.ts";
-import { type FailedTarget, findFailedTargets, isFailureAt } from "./target-tests.ts";
+import { type FailedTarget, findFailedTargets, isFailureAt, type TestedPort } from "./target-tests.ts";
+import { Undos } from "./undos.ts";
 
 export interface EvacuationsOptions extends FactSources, Pick<Dependencies, "clock" | "newId"> {
   readonly store: EvacuationStore;
@@ -77,6 +82,7 @@ export class Evacuations {
   readonly #hosts: EvacuatedHosts;
   readonly #orders: DrainOrders;
   readonly #drains: Drains;
+  readonly #undos: Undos;
   readonly #turns = new SerialQueue();
   /** Oldest first. */
   readonly #records = new Map<string, EvacuationRecord>();
@@ -97,6 +103,13 @@ export class Evacuations {
     this.#hosts = new EvacuatedHosts(options.cluster);
     this.#orders = new DrainOrders(options.cluster, options.clock);
     this.#drains = new Drains(options);
+    this.#undos = new Undos({
+      ...options,
+      drains: this.#drains,
+      facts: this.#facts,
+      recordsOf: (source) => this.#observed(source),
+      plan: (query, failedTargets) => this.plan(query, failedTargets),
+    });
     for (const record of stored) this.#keep(record);
     for (const record of this.#open()) {
       const reason = reasonNotToResume(observe(record, this.#facts), stored, options.clock.nowMs(), this.#facts);
@@ -106,24 +119,14 @@ export class Evacuations {
   }
 
   /** Returns the test connections that fail at the targets of a drain or a resume, for {@link plan} and {@link start}. */
-  async testPorts(query: EvacuationQuery | EvacuationOrder): Promise<readonly FailedTarget[]> {
-    const failedTargets: FailedTarget[] = [];
+  testPorts(query: EvacuationQuery | EvacuationOrder): Promise<readonly FailedTarget[]> {
     // A host that shuts down follows its evacuation by repeating the order.
-    const key = "idempotencyKey" in query ? query.idempotencyKey : undefined;
-    const terms = this.#recordsOf(query.source).some((one) => one.idempotencyKey === key) ? undefined : termsOf(query);
-    for (let choice = 0; terms !== undefined && choice < choicesMax; choice++) {
+    const terms = "idempotencyKey" in query && this.#recordWith(query.idempotencyKey) ? undefined : termsOf(query);
+    return this.#findFailed((failedTargets) => {
+      if (terms === undefined) return [];
       const plan = this.plan(query, failedTargets);
-      if (!plan.ok) break;
-      const earlier = notUndone(this.#recordsOf(query.source).map((record) => observe(record, this.#facts)));
-      // At a shutdown, the plan takes a target that has failed if there is no better one.
-      const untested = this.#drains
-        .portsToTest(plan.value, terms, earlier)
-        .filter(({ port, target }) => !failedTargets.some((one) => isFailureAt(one, target, port)));
-      const found = await findFailedTargets(this.#options, untested);
-      if (found.length === 0) break;
-      failedTargets.push(...found);
-    }
-    return failedTargets;
+      return plan.ok ? this.#drains.portsToTest(plan.value, terms, notUndone(this.#observed(query.source))) : [];
+    });
   }
 
   plan(query: EvacuationQuery, failedTargets: readonly FailedTarget[] = []): Result<EvacuationPlan> {
@@ -134,7 +137,7 @@ export class Evacuations {
     const facts = planFacts(this.#options, query.source, open, query.policy, query.drain?.ignorePorts, failedTargets);
     const bySource = Map.groupBy(this.#records.values(), ({ source }) => source);
     const evacuated = new Set([...bySource].flatMap(([source, all]) => (notUndone(all).length > 0 ? source : [])));
-    const own = (bySource.get(query.source) ?? []).map((record) => observe(record, this.#facts));
+    const own = this.#observed(query.source);
     const plan = query.undo
       ? planUndo(query, own, facts, this.#facts.address)
       : planEvacuation(query, { ...facts, evacuated });
@@ -144,33 +147,46 @@ export class Evacuations {
 
   start(order: EvacuationOrder, failedTargets: readonly FailedTarget[] = []): Promise<Result<Evacuation>> {
     return this.#turns.take(async () => {
-      const { source, idempotencyKey, requestedBy: by } = order;
-      const earlier = [...this.#records.values()].find((record) => record.idempotencyKey === idempotencyKey);
+      const { source, idempotencyKey } = order;
+      const earlier = this.#recordWith(idempotencyKey);
       if (earlier !== undefined) return isRepeatOf(earlier, order) ? this.get(earlier.id) : usedKey(earlier);
       const planned = this.plan(order, failedTargets);
       const plan = planned.ok ? confirmPlan(planned.value, order.confirmed) : planned;
       if (!plan.ok) return plan;
-      const running = this.#open().find((record) => record.source === source && hasWaitingMoves(record));
+      const running = this.#runningAt(source);
       if (running !== undefined && covers(running, order, plan.value)) return this.get(running.id);
-      const { newId, clock } = this.#options;
-      const parallel = parallelOf(order, plan.value, this.#facts);
-      const record = beginEvacuation({ ...order, parallel }, plan.value, newId().replace(/^r?/, "e"), clock.nowMs());
-      if (record.moves.length > movesMax || this.#open().length >= openMax) return beyondLimits;
-      const entry = { by, evacuation: record.id, instance: source, addresses: record.moves.length };
-      const ofDrain = await this.#drains.begin(order, plan.value, notUndone(this.#recordsOf(source)));
-      const first = {
-        ...record,
-        ...ofDrain,
-        ...(ofDrain.drain?.changedCordon && { phase: "moving" as const }),
-        ...this.#hosts.fieldsOf(source),
-        ...(running && { replaces: running.id }),
-      };
-      const stored = await this.#store(first, { action: order.undo ? "evacuation-undo" : "evacuation-start", entry });
-      const begun = stored.ok && first.drain?.changedCordon ? await this.#changeCordon(record.id) : stored;
-      if (!begun.ok) return begun;
-      if (running !== undefined) await this.#stop(running, replacedBy(record), by);
-      this.#advanceLater([record]);
-      return begun;
+      const earlierOnes = notUndone(this.#recordsOf(source));
+      return await this.#add(order, plan.value, () => this.#drains.begin(order, plan.value, earlierOnes));
+    });
+  }
+
+  /** Stops a drain or a resume, and stores its inverse, in one turn (SPEC V50). */
+  async undo(order: UndoOrder): Promise<Result<DrainUndo>> {
+    const { id, source, idempotencyKey, requestedBy: by } = order;
+    const failedTargets = await this.#findFailed((found) => {
+      const records = repetitionsOf(order, this.#observed(source), this.#facts);
+      const undo = records.ok ? this.#undos.plan(order, records.value, found) : records;
+      return undo.ok ? this.#undos.portsToTest(undo.value) : [];
+    });
+    return await this.#turns.take(async () => {
+      const own = this.#observed(source);
+      const isAlive = (one: EvacuationRecord): boolean => one.phase === "moving" || hasMovedAll(one);
+      const earlier =
+        this.#recordWith(idempotencyKey) ?? own.find((one) => one.inverseOf?.includes(id) && isAlive(one));
+      if (earlier !== undefined) return earlier.inverseOf?.includes(id) ? this.#undoOf(earlier) : usedKey(earlier);
+      const records = repetitionsOf(order, own, this.#facts);
+      if (!records.ok) return records;
+      const undo = this.#undos.plan(order, records.value, failedTargets);
+      if (!undo.ok) {
+        // The caller has seen clients fail, so no further address may follow them.
+        const running = this.#runningAt(source);
+        if (running !== undefined) await this.#stop(running, `${by} has tried to undo it`, by);
+        return undo;
+      }
+      const { query, plan } = undo.value;
+      const inverse = { ...query, parallel: parallelOfDrain, confirmed: [], idempotencyKey, requestedBy: by };
+      const begun = await this.#add(inverse, plan, async () => this.#undos.fieldsOf(undo.value, records.value));
+      return begun.ok ? this.#undoOf({ ...begun.value, ...undo.value }) : begun;
     });
   }
 
@@ -211,15 +227,66 @@ export class Evacuations {
 
   /** Advances every open evacuation. The leader calls this at intervals. */
   advanceAll(): void {
+    const { cluster, clock } = this.#options;
+    for (const [name, drain] of cluster.drains) cluster.drains.set(name, currentDrainAt(clock.nowMs(), drain));
     this.#hosts.review();
     this.#orders.review();
     this.#advanceLater(this.#open());
   }
 
   /** Lets the next remap start as soon as one has passed its switch. */
-  noteRemap({ source, phase }: Remap): void {
+  noteRemap({ source, target, phase }: Remap): void {
     if (phase !== "draining" && phase !== "completed" && phase !== "aborted") return;
-    this.#advanceLater(this.#open().filter((record) => record.source === source));
+    this.#advanceLater(this.#open().filter((one) => one.source === source || (one.inverseOf && one.source === target)));
+  }
+
+  /** Stores a new evacuation, which replaces the running one of its instance. `fieldsOf` is called once the limits allow it. */
+  async #add(
+    order: EvacuationOrder,
+    plan: EvacuationPlan,
+    fieldsOf: () => Promise<Partial<EvacuationRecord>>,
+  ): Promise<Result<Evacuation>> {
+    const { source, requestedBy: by } = order;
+    const { newId, clock } = this.#options;
+    const running = this.#runningAt(source);
+    const parallel = parallelOf(order, plan, this.#facts);
+    const record = beginEvacuation({ ...order, parallel }, plan, newId().replace(/^r?/, "e"), clock.nowMs());
+    if (record.moves.length > movesMax || this.#open().length >= openMax) return beyondLimits;
+    const entry = { by, evacuation: record.id, instance: source, addresses: record.moves.length };
+    const fields = await fieldsOf();
+    const first = {
+      ...record,
+      ...fields,
+      ...(fields.drain?.changedCordon && { phase: "moving" as const }),
+      ...this.#hosts.fieldsOf(source),
+      ...(running && { replaces: running.id }),
+    };
+    const stored = await this.#store(first, { action: order.undo ? "evacuation-undo" : "evacuation-start", entry });
+    const begun = stored.ok && first.drain?.changedCordon ? await this.#changeCordon(record.id) : stored;
+    if (!begun.ok) return begun;
+    if (running !== undefined) await this.#stop(running, replacedBy(record), by);
+    this.#advanceLater([record]);
+    return begun;
+  }
+
+  /** `portsOf`: the ports to test once these have failed. A failure may lead to other targets, whose ports are tested next. */
+  async #findFailed(portsOf: (found: readonly FailedTarget[]) => readonly TestedPort[]): Promise<FailedTarget[]> {
+    const failedTargets: FailedTarget[] = [];
+    for (let choice = 0; choice < choicesMax; choice++) {
+      // At a shutdown, the plan takes a target that has failed if there is no better one.
+      const untested = portsOf(failedTargets).filter(
+        ({ port, target }) => !failedTargets.some((one) => isFailureAt(one, target, port)),
+      );
+      const found = await findFailedTargets(this.#options, untested);
+      if (found.length === 0) break;
+      failedTargets.push(...found);
+    }
+    return failedTargets;
+  }
+
+  #undoOf({ id, obstacle }: Pick<EvacuationRecord, "id" | "obstacle">): Result<DrainUndo> {
+    const found = this.get(id);
+    return found.ok ? accept({ evacuation: found.value, ...(obstacle !== undefined && { obstacle }) }) : found;
   }
 
   /** The second write of a drain or a resume. Its record stays `moving` until then, so that a new leader can repeat this. */
@@ -235,6 +302,19 @@ export class Evacuations {
   /** Oldest first. */
   #recordsOf(source: string): readonly EvacuationRecord[] {
     return [...this.#records.values()].filter((record) => record.source === source);
+  }
+
+  /** The same, with the present state of their remaps. */
+  #observed(source: string): readonly EvacuationRecord[] {
+    return this.#recordsOf(source).map((record) => observe(record, this.#facts));
+  }
+
+  #recordWith(idempotencyKey: string): EvacuationRecord | undefined {
+    return [...this.#records.values()].find((record) => record.idempotencyKey === idempotencyKey);
+  }
+
+  #runningAt(source: string): EvacuationRecord | undefined {
+    return this.#open().find((record) => record.source === source && hasWaitingMoves(record));
   }
 
   #open(): readonly EvacuationRecord[] {
@@ -264,6 +344,7 @@ export class Evacuations {
 
   async #advance(before: EvacuationRecord): Promise<void> {
     const { reconciler, clock } = this.#options;
+    if (before.inverseOf !== undefined) await this.#undos.abortRemapsBefore(before);
     let record = observe(before, this.#facts);
     let hasRefusal = false;
     // Each round ends the wait of at least one move. A move that starts no remap makes room for the next.
@@ -342,7 +423,7 @@ export class Evacuations {
     if (!this.#options.reconciler.stopped) this.#orders.note(record.source, own);
     const drain = currentDrainOf(own);
     if (drain === undefined) drains.delete(record.source);
-    else drains.set(record.source, drain);
+    else drains.set(record.source, currentDrainAt(this.#options.clock.nowMs(), drain));
     for (const watcher of this.#watchers) watcher(record.id);
   }
 }

@@ -54,6 +54,8 @@ const evacuationRecord: CompleteSchema<EvacuationRecord> = complete(
     idempotencyKey: text,
     replaces: z.exactOptional(text),
     hostingBoot: z.exactOptional(text),
+    inverseOf: z.exactOptional(z.array(text)),
+    obstacle: z.exactOptional(z.string()),
     drain: z.exactOptional(
       z.object({
         ignorePorts: z.array(portRange),

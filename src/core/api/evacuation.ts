@@ -35,7 +35,16 @@ export interface EvacuateRequest extends EvacuationRequest {
   readonly idempotencyKey?: string;
 }
 
-export const resumePolicyOptions = ["checks", "skipChecks", "skipSegmentProof"] as const;
+/** The options of a policy that leave out a test of the target. An undo inherits them all. */
+export const skipOptions = ["skipChecks", "skipSegmentProof"] as const;
+export type Skips = Partial<Pick<RemapPolicy, (typeof skipOptions)[number]>>;
+
+/** The tests that any of these skips. */
+export function skipsIn(...all: readonly Skips[]): Skips {
+  return Object.fromEntries(skipOptions.flatMap((name) => (all.some((one) => one[name]) ? [[name, true]] : [])));
+}
+
+export const resumePolicyOptions = ["checks", ...skipOptions] as const;
 export const drainPolicyOptions = [
   ...resumePolicyOptions,
   "deadlineMs",
@@ -52,6 +61,29 @@ export interface DrainRequest extends Pick<EvacuateRequest, "source" | "to" | "i
   readonly ignorePorts?: readonly PortRange[];
   /** A resume takes no deadline and no cuts. They replace those of remaps from the instance that drain already. */
   readonly policy?: Partial<Pick<RemapPolicy, (typeof drainPolicyOptions)[number]>>;
+}
+
+/** Takes back a drain or a resume, together with its repetitions. */
+export interface UndoDrainRequest extends Pick<EvacuateRequest, "source" | "idempotencyKey"> {
+  /** Id of its evacuation. */
+  readonly id: string;
+  /** Addresses whose new clients fail. Each returns to the host that had it before, also if another command has moved it. */
+  readonly failing?: readonly string[];
+}
+
+/** An {@link UndoDrainRequest} that was validated. */
+export interface UndoOrder extends Pick<EvacuationOrder, "source" | "idempotencyKey" | "requestedBy"> {
+  readonly id: string;
+  readonly failing: readonly IpAddress[];
+  /** The instance asks for itself, with its agent's certificate. */
+  readonly isOwn: boolean;
+}
+
+export interface DrainUndo {
+  /** It moves the addresses back. */
+  readonly evacuation: Evacuation;
+  /** Why the addresses of a resume can't return to their earlier holders. The evacuation then has other targets. */
+  readonly obstacle?: string;
 }
 
 export interface DrainTerms {
@@ -158,6 +190,12 @@ export function isOpen({ phase }: Pick<Evacuation, "phase">): boolean {
 
 export function movesIn(state: MoveState, { moves }: Pick<Evacuation, "moves">): readonly EvacuationMove[] {
   return moves.filter((move) => move.state === state);
+}
+
+/** Why an address has not moved. */
+export function failureIn(evacuation: Evacuation): string | undefined {
+  const [failed] = movesIn("failed", evacuation);
+  return failed === undefined ? evacuation.stopReason : (failed.error?.message ?? `remap ${failed.remap} was aborted`);
 }
 
 export function evacuationToJson(evacuation: Evacuation): JsonObject {

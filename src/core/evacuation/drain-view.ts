@@ -1,8 +1,9 @@
 /** What the view of an instance says about its drain or its resume. */
 
-import { isOpen } from "../api/evacuation.ts";
+import { type EvacuationMove, isOpen } from "../api/evacuation.ts";
 import type { ClientEvidence } from "../api/maintenance.ts";
 import type { InstanceView } from "../api/views.ts";
+import { isFailing } from "../clients/judgement.ts";
 import type { IpAddress } from "../flow/address.ts";
 import { type PortRange, portsOutside } from "../flow/port-range.ts";
 import type { AddressRemaps } from "../remap/address-remaps.ts";
@@ -15,20 +16,39 @@ import { notUndone } from "./undo.ts";
 export interface CurrentDrain {
   /** A drain of the instance has not been undone. */
   readonly isDrain: boolean;
-  /** The addresses that it or an open resume has moved, each with the id of its last such remap. */
-  readonly remaps: ReadonlyMap<IpAddress, string>;
+  /** The addresses that it or the resume after it has moved, each with those moves. */
+  readonly moves: ReadonlyMap<IpAddress, readonly EvacuationMove[]>;
   readonly ignorePorts: readonly PortRange[];
+  /** The instance is resumed, and the moves have ended. This is when its command has read their outcome, by the wall clock. */
+  readonly overAtMs?: number;
+  /** That time has passed. Only clients that still fail concern a repeated resume. */
+  readonly isOver?: true;
 }
+
+/** A command may ask for the outcome of a resume this long after the last remap has ended. */
+const readingMs = 10_000;
 
 /** `own`: the instance's evacuations, oldest first. */
 export function currentDrainOf(own: readonly EvacuationRecord[]): CurrentDrain | undefined {
   const drains = notUndone(own).filter(({ drain }) => drain !== undefined);
-  const records = [...drains, ...own.slice(-1).filter((one) => one.undo && one.drain !== undefined && isOpen(one))];
+  // A repeated resume moves nothing, so it is judged by the moves of the first one.
+  const resumes = own.slice(own.findLastIndex((one) => !one.undo || one.drain === undefined) + 1);
+  const records = [...drains, ...resumes];
   const newest = records.at(-1)?.drain;
   if (newest === undefined) return undefined;
-  const moved = records.flatMap(({ moves }) => moves).filter(({ state }) => state !== "failed");
-  const remaps = new Map(moved.flatMap(({ address, remap }) => (remap === undefined ? [] : [[address, remap]])));
-  return { isDrain: drains.length > 0, remaps, ignorePorts: newest.ignorePorts };
+  const all = records.flatMap((one) => one.moves);
+  const moves = Map.groupBy(all, ({ address }) => address);
+  const isDrain = drains.length > 0;
+  // A resume stores the ports that only the former holders served. Its repetition does not find them again.
+  const ignorePorts = [...newest.ignorePorts, ...resumes.flatMap(({ drain }) => drain?.ignorePorts ?? [])];
+  const hasEnded = !isDrain && !resumes.some(isOpen);
+  const lastMs = Math.max(0, ...resumes.flatMap((one) => (one.moves.length > 0 ? one.storedAtMs : [])));
+  return { isDrain, moves, ignorePorts, ...(hasEnded && { overAtMs: lastMs + readingMs }) };
+}
+
+/** Returns the same object if nothing has changed. */
+export function currentDrainAt(nowMs: number, drain: CurrentDrain): CurrentDrain {
+  return drain.isOver || drain.overAtMs === undefined || nowMs < drain.overAtMs ? drain : { ...drain, isOver: true };
 }
 
 /** A drain, or the evacuation at a shutdown. Its repetitions belong to it. */
@@ -38,9 +58,12 @@ export interface HostDrain {
   readonly isShutdown: boolean;
 }
 
-/** Undefined from the start of a resume on. `own`: the instance's evacuations, oldest first. */
+/** Undefined from the start of a resume or an inverse on. `own`: the instance's evacuations, oldest first. */
 export function hostDrainOf(own: readonly EvacuationRecord[]): HostDrain | undefined {
-  const records = notUndone(own).filter((one) => one.drain !== undefined || isOwnRequest(one));
+  const sinceInverse = own.slice(own.findLastIndex(({ inverseOf, undo }) => inverseOf !== undefined && !undo) + 1);
+  const records = notUndone(own).filter(
+    (one) => sinceInverse.includes(one) && (one.drain !== undefined || isOwnRequest(one)),
+  );
   const beginsAnew = ({ drain, moves }: EvacuationRecord): boolean =>
     drain?.changedCordon === true || moves.some(({ adopted }) => !adopted);
   const current = records.slice(Math.max(0, records.findLastIndex(beginsAnew)));
@@ -53,14 +76,18 @@ export function hostDrainOf(own: readonly EvacuationRecord[]): HostDrain | undef
 export type DrainView = Pick<InstanceView, "drained" | "movedClients" | "drainStatus">;
 
 export function drainViewOf(
-  { isDrain, remaps, ignorePorts }: CurrentDrain,
+  { isDrain, moves, ignorePorts, isOver }: CurrentDrain,
   isCordoned: boolean,
   cluster: { readonly world: World; addressRemaps(address: IpAddress): AddressRemaps | undefined },
 ): DrainView {
-  const movedClients = [...remaps].flatMap(([address, id]): ClientEvidence[] => {
+  const movedClients = [...moves].flatMap(([address, own]): ClientEvidence[] => {
     const last = cluster.addressRemaps(address)?.flipped[0];
-    if (last?.record.id !== id) return [];
+    if (last === undefined || !own.some(({ remap }) => remap === last.record.id)) return [];
+    // A repeated resume has no move to wait for, and no client is judged before the switch is complete.
+    if (last.record.phase.kind === "switching")
+      return [{ address, target: last.record.target, outcome: "pending", ports: [] }];
     const evidence = clientEvidenceOf(last, cluster.world);
+    if (isOver && !isFailing(evidence.outcome)) return [];
     const ports = portsOutside(ignorePorts, evidence.ports);
     return ports.length === 0 && evidence.ports.length > 0 ? [] : [{ ...evidence, ports }];
   });

@@ -24,6 +24,11 @@ import { type FailedTest, failedTestsText } from "../serving/test-connections.ts
 import { impossible } from "./plan.ts";
 import type { EvacuationRecord } from "./progress.ts";
 
+export interface DrainPlan extends EvacuationPlan {
+  /** Its targets are the earlier holders of an undone drain or resume. See inverse.ts. */
+  readonly isInverse?: true;
+}
+
 export interface MoveOutlook {
   /** Why its remap would be refused. */
   readonly refusal: DetailedError | undefined;

@@ -37,6 +37,10 @@ export interface EvacuationRecord extends Omit<Evacuation, "warnings" | "inUseCa
   readonly replaces?: string;
   /** Boot id of the source's agent, if that hosted a tracker when the evacuation began. */
   readonly hostingBoot?: string;
+  /** Ids of the drain or the resume that this evacuation undoes, and of its repetitions. See inverse.ts. */
+  readonly inverseOf?: readonly string[];
+  /** Why the targets of this inverse are not the earlier holders. */
+  readonly obstacle?: string;
   /** It is a drain or a resume. */
   readonly drain?: {
     /** The targets need not listen at these. */
@@ -109,6 +113,8 @@ export function evacuationOf(record: EvacuationRecord): Evacuation {
     replaces: _replaces,
     hostingBoot: _boot,
     drain: _drain,
+    inverseOf: _inverseOf,
+    obstacle: _obstacle,
     ...evacuation
   } = record;
   return evacuation;
@@ -181,7 +187,8 @@ export function withMoves(record: EvacuationRecord, moves: readonly EvacuationMo
 
 /** The last record of an evacuation whose moves have all ended. A move has failed if its address has gone back since. */
 export function concluded(record: EvacuationRecord, facts: ProgressFacts): EvacuationRecord {
-  if (isOpen(record) || record.phase === "stopped") return record;
+  // An inverse has done its work when the addresses have arrived. Later moves don't bring the undone step back.
+  if (isOpen(record) || record.phase === "stopped" || record.inverseOf !== undefined) return record;
   const uses = record.undo ? [] : facts.usesOf(record.source);
   const faultOf = ({ address }: PlannedMove): string | undefined => {
     const holder = facts.address(address)?.instance ?? record.source;
@@ -197,11 +204,17 @@ export function concluded(record: EvacuationRecord, facts: ProgressFacts): Evacu
 }
 
 /** The waiting moves whose turn has come. They begin in batches, so that they take their steps together (SPEC V40). */
-export function dueMoves(record: Evacuation, facts: ProgressFacts): readonly EvacuationMove[] {
+export function dueMoves(record: EvacuationRecord, facts: ProgressFacts): readonly EvacuationMove[] {
   if (record.phase !== "moving" || isThrottled(record, facts)) return [];
-  const waiting = movesIn("waiting", record);
+  // The remaps that an inverse takes back must first abort, or finish their switch.
+  const waiting = movesIn("waiting", record).filter(({ address }) => !record.inverseOf || !isUnderWay(address, facts));
   const free = Math.max(0, record.parallel - movesIn("switching", record).length);
   return free >= Math.min(waiting.length, record.parallel / 2) ? waiting.slice(0, free) : [];
+}
+
+/** Whether a remap of the address has begun, and neither drains nor has ended. */
+export function isUnderWay(address: IpAddress, facts: ProgressFacts): boolean {
+  return facts.openRemapsOf(address).some(({ phase }) => stateInPhase[phase] === "switching");
 }
 
 /**

@@ -26,6 +26,18 @@ export function planUndo(
     const next = `wait until it drains, or stop it: baton evacuations stop ${running.id}`;
     return impossible("ADDRESS_BUSY", `evacuation ${running.id} is still moving addresses away from ${source}`, next);
   }
+  // The plan would leave out an address that is still here, and its remap would take it away after the undo.
+  const leaving = undone
+    .flatMap((one) => movesIn("switching", one))
+    .find(({ address, adopted }) => !adopted && addressOf(address)?.instance === source);
+  if (leaving !== undefined) {
+    const next = `wait until it drains, or abort it: baton remaps abort ${leaving.remap}`;
+    return impossible(
+      "ADDRESS_BUSY",
+      `remap ${leaving.remap} is still moving ${leaving.address} away from ${source}`,
+      next,
+    );
+  }
   const moves = movedBy(undone)
     .filter((address) => (addressOf(address)?.instance ?? source) !== source)
     .map((address) => ({ address, target: source }));
@@ -35,10 +47,18 @@ export function planUndo(
 }
 
 /** Those of one instance's evacuations, oldest first, that an undo would take back. */
-export function notUndone<E extends Evacuation>(own: readonly E[]): readonly E[] {
-  const isDone = ({ undo, phase }: Evacuation): boolean =>
-    undo === true && (phase === "completed" || phase === "draining");
-  return own.slice(own.findLastIndex(isDone) + 1).filter(({ undo }) => undo !== true);
+export function notUndone<E extends Undoable>(own: readonly E[]): readonly E[] {
+  // An inverse takes back only the drains that it names.
+  const inverted = new Set(own.flatMap((one) => (one.undo && hasMovedAll(one) ? (one.inverseOf ?? []) : [])));
+  const last = own.findLastIndex((one) => one.undo && hasMovedAll(one) && one.inverseOf === undefined);
+  return own.slice(last + 1).filter(({ undo, id }) => undo !== true && !inverted.has(id));
+}
+
+type Undoable = Evacuation & { readonly inverseOf?: readonly string[] };
+
+export function hasMovedAll(evacuation: Evacuation): boolean {
+  const { phase } = evacuation;
+  return (phase === "completed" || phase === "draining") && movesIn("failed", evacuation).length === 0;
 }
 
 export function movedBy(evacuations: readonly Evacuation[]): readonly IpAddress[] {

@@ -57,6 +57,8 @@ export interface HostFacts {
   // Only in a cluster.
   /** The leader has no connection to its agent. */
   readonly isOffline?: boolean | undefined;
+  /** The addresses that its drain has moved to a host whose agent is not connected. */
+  readonly atOfflineHosts?: readonly Pick<ClientEvidence, "address" | "target">[] | undefined;
   /** A floating address of the host, if the drain does not run there. */
   readonly remoteFloating?: string | undefined;
   /** Addresses of which it is a standby, and which no standby is ready to take over. */

@@ -66,6 +66,16 @@ export function pendingClients({ clients = [] }: HostFacts): Reason[] {
     }));
 }
 
+/** A host whose agent has stopped may still serve, so nothing moves back by itself, and the operator may ignore this. */
+export function offlineHolders({ host, atOfflineHosts = [] }: HostFacts): Reason[] {
+  return atOfflineHosts.map(({ address, target }) => ({
+    cause: "clients-unserved",
+    action: "wait",
+    text: `baton can't tell whether ${target} serves ${address}, because its agent is not connected`,
+    next: `start that agent. If ${target} is down, run  baton remap ${address} --to ${host} --no-follow`,
+  }));
+}
+
 export function leavingShards({ host, shards }: HostFacts): Reason[] {
   if (shards === undefined || shards.leaving === 0) return [];
   const text = `${host} has yet to hand over ${counted(shards.leaving, "shard")}`;

@@ -17,9 +17,18 @@ export function factsOfInstance(instance: InstanceView, lists: ClusterLists): Ho
     drainStatus,
     isDrained: cordoned,
     isOffline: !connected,
+    atOfflineHosts: atOfflineHosts(instance, lists.instances),
     uncovered: uncoveredBy(name, lists),
     ...dutiesIn(lists)(instance),
   };
+}
+
+export function atOfflineHosts(
+  { name, movedClients = [] }: InstanceView,
+  instances: ClusterLists["instances"],
+): HostFacts["atOfflineHosts"] {
+  const offline = new Set(instances.flatMap((one) => (one.connected || one.name === name ? [] : one.name)));
+  return movedClients.filter(({ target }) => offline.has(target));
 }
 
 /** Only on a LAN does a standby say that it is ready, and only while the address rests at a working holder. */

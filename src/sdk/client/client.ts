@@ -23,6 +23,7 @@ export type {
 export type { BatonError, ErrorCode } from "../../core/api/error.ts";
 export type {
   DrainRequest,
+  DrainUndo,
   EvacuateRequest,
   Evacuation,
   EvacuationFilter,
@@ -32,6 +33,7 @@ export type {
   EvacuationRequest,
   MoveState,
   PlannedMove as Move,
+  UndoDrainRequest,
 } from "../../core/api/evacuation.ts";
 export type { RemapGoal } from "../../core/api/goal.ts";
 export type {

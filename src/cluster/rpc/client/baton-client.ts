@@ -9,11 +9,13 @@ import type { ClusterChange } from "../../../core/api/cluster-change.ts";
 import { gatewaysEdge } from "../../../core/api/edge.ts";
 import type {
   DrainRequest,
+  DrainUndo,
   EvacuateRequest,
   Evacuation,
   EvacuationFilter,
   EvacuationPlan,
   EvacuationRequest,
+  UndoDrainRequest,
 } from "../../../core/api/evacuation.ts";
 import { hasReached, type RemapGoal } from "../../../core/api/goal.ts";
 import type { DrainHostRequest, HostReport, ResumeHostRequest } from "../../../core/api/maintenance.ts";
@@ -66,6 +68,7 @@ import {
 } from "../codec/inventory-codec.ts";
 import { policyRequestToProto } from "../codec/policy-codec.ts";
 import { previewFromProto, remapFromProto } from "../codec/remap-codec.ts";
+import { undoFromProto } from "../codec/undo-codec.ts";
 import { foundCoordinators } from "../found-cluster.ts";
 import { knownEndpoints } from "../known-endpoints.ts";
 import { nodesMax, remapsPerPageMax } from "../limits.ts";
@@ -383,6 +386,14 @@ export class BatonClient implements Disposable {
     const request = readArgument(requests.drainRequest, given);
     const message = { ...drainToProto(request), ...this.#originOf(request) };
     return valid(evacuationFromProto(await this.#calls.change(EvacuationServiceClient, "drain", message, options)));
+  }
+
+  /** Takes back what {@link drain} has started. Resolves once the evacuation that moves the addresses back is stored. */
+  async undoDrain(given: UndoDrainRequest, options?: CallOptions): Promise<DrainUndo> {
+    const request = readArgument(requests.undoDrainRequest, given);
+    const { source, id, failing = [] } = request;
+    const message = { source, id, failing: [...failing], ...this.#originOf(request) };
+    return valid(undoFromProto(await this.#calls.change(EvacuationServiceClient, "undoDrain", message, options)));
   }
 
   async getEvacuation(id: string, options?: CallOptions): Promise<Evacuation> {

@@ -6,6 +6,7 @@ import type {
   EvacuationFilter,
   EvacuationRequest,
   PlannedMove,
+  UndoDrainRequest,
 } from "../../../core/api/evacuation.ts";
 import { remapGoals } from "../../../core/api/goal.ts";
 import type {
@@ -71,6 +72,13 @@ const drainFields = { resume: flag, ...sourceFields, ignorePorts: portRanges };
 
 export const drainQuery = fields<Omit<DrainRequest, "idempotencyKey">>(drainFields);
 export const drainRequest = fields<DrainRequest>({ ...drainFields, idempotencyKey });
+
+export const undoDrainRequest = fields<UndoDrainRequest>({
+  source: name,
+  id: name,
+  failing: listOf(text),
+  idempotencyKey,
+});
 
 export interface OwnEvacuationRequest {
   readonly source: string;

@@ -78,7 +78,7 @@ function claimedNode(message: unknown, { role, name }: Subject): string | undefi
 
 /** Why an agent's evacuation is refused: it would decide for another instance. */
 function claimedSource(call: string, message: unknown, { role, name }: Subject): string | undefined {
-  if (role !== "agent" || !/^baton\.v1\.EvacuationService\/(?:EvacuateSelf|PlanDrain|Drain)$/.test(call))
+  if (role !== "agent" || !/^baton\.v1\.EvacuationService\/(?:EvacuateSelf|PlanDrain|Drain|UndoDrain)$/.test(call))
     return undefined;
   const { source, to = [] } = message as Partial<DrainRequest>;
   if (source !== name) return `${name} may evacuate only itself`;

@@ -1,5 +1,12 @@
 /** EvacuationService: validates requests, calls the coordinator and encodes its answers. */
-import type { Evacuation, EvacuationOrder, EvacuationPlan, EvacuationQuery } from "../../../core/api/evacuation.ts";
+import type {
+  DrainUndo,
+  Evacuation,
+  EvacuationOrder,
+  EvacuationPlan,
+  EvacuationQuery,
+  UndoOrder,
+} from "../../../core/api/evacuation.ts";
 import type { Result } from "../../../core/api/result.ts";
 import {
   type DrainRequest,
@@ -7,6 +14,7 @@ import {
   type GetEvacuationRequest,
   type ListEvacuationsRequest,
   type StopEvacuationRequest,
+  type UndoDrainRequest,
   type WatchEvacuationRequest,
 } from "../../gen/baton/v1/evacuation.ts";
 import {
@@ -19,6 +27,7 @@ import {
   readOwnEvacuation,
 } from "../codec/evacuation-codec.ts";
 import { readId, readText } from "../codec/fields.ts";
+import { readUndoOrder, undoToProto } from "../codec/undo-codec.ts";
 import { handlers, type OnBug, streamHandler } from "./handler.ts";
 import type { Service } from "./server.ts";
 
@@ -26,6 +35,7 @@ import type { Service } from "./server.ts";
 export interface EvacuationApi {
   plan(query: EvacuationQuery): Promise<Result<EvacuationPlan>>;
   start(order: EvacuationOrder): Promise<Result<Evacuation>>;
+  undo(order: UndoOrder): Promise<Result<DrainUndo>>;
   get(id: string): Promise<Result<Evacuation>>;
   list(openOnly: boolean): Promise<Result<readonly Evacuation[]>>;
   /** Yields the evacuation now and after changes, until it has ended. Throws a Refusal. */
@@ -50,6 +60,11 @@ export function evacuationService(api: EvacuationApi, onBug: OnBug): Service {
         (request: DrainRequest, caller) => readDrainOrder(request, caller?.role === "agent"),
         (order) => api.start(order),
         evacuationToProto,
+      ),
+      undoDrain: answer(
+        (request: UndoDrainRequest, caller) => readUndoOrder(request, caller?.role === "agent"),
+        (order) => api.undo(order),
+        undoToProto,
       ),
       getEvacuation: answer(
         ({ id }: GetEvacuationRequest) => readId("id", id),

@@ -14,6 +14,7 @@ import { resumeHost } from "../client/maintenance/host-resume.ts";
 import { drainToProto, readDrainOrder, readDrainQuery } from "../codec/evacuation-codec.ts";
 import { readText } from "../codec/fields.ts";
 import { readPolicy } from "../codec/policy-codec.ts";
+import { readUndoOrder } from "../codec/undo-codec.ts";
 import { hostRequest } from "../options/host-request.ts";
 import type { CoordinatorApi } from "./coordinator-server.ts";
 import { handlers, type OnBug, Refusal } from "./handler.ts";
@@ -73,6 +74,10 @@ export function localCalls({ api, status }: MaintenanceParts, requestedBy: strin
     drain: (request) => {
       const message = { ...drainToProto(request), requestedBy };
       return answerOf(evacuations.start(checked(() => readDrainOrder(message, false))));
+    },
+    undoDrain: ({ source, id, failing = [], idempotencyKey = "" }) => {
+      const message = { source, id, failing: [...failing], idempotencyKey, requestedBy };
+      return answerOf(evacuations.undo(checked(() => readUndoOrder(message, false))));
     },
     watchEvacuation: (id, { signal }) => evacuations.watch(id, signal),
     stopEvacuation: (id) => answerOf(evacuations.stop(id, requestedBy)),

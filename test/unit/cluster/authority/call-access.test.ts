@@ -52,7 +52,7 @@ function reached(definition: ServiceDefinition): Service {
 const answer = Object.assign(new Error("reached"), { code: 12, details: "reached" });
 
 const methods = [...definitions, HealthService as ServiceDefinition].flatMap((definition) => Object.values(definition));
-const { evacuateSelf, planDrain, drain } = EvacuationServiceService;
+const { evacuateSelf, planDrain, drain, undoDrain } = EvacuationServiceService;
 const reflection = Object.keys(callAccess).filter((call) => call.startsWith("grpc.reflection."));
 
 describe("the table of gRPC calls", () => {
@@ -93,9 +93,11 @@ describe("the table of gRPC calls", () => {
       const request = (): Buffer =>
         path === evacuateSelf.path
           ? evacuateSelf.requestSerialize({ source: name, withinMs: 0, idempotencyKey: "", requestedBy: "" })
-          : path.endsWith("Drain")
-            ? drain.requestSerialize(drainToProto({ source: name, ...more }))
-            : Buffer.alloc(0);
+          : path === undoDrain.path
+            ? undoDrain.requestSerialize({ source: name, id: "e1", failing: [], idempotencyKey: "", requestedBy: "" })
+            : path.endsWith("Drain")
+              ? drain.requestSerialize(drainToProto({ source: name, ...more }))
+              : Buffer.alloc(0);
       const stream = client.makeBidiStreamRequest(path, request, (bytes) => bytes, new Metadata());
       stream.once("error", (error) => resolve(fromServiceError(error).code));
       stream.once("data", () => {
@@ -124,13 +126,14 @@ describe("the table of gRPC calls", () => {
       "Connect",
       "EvacuateSelf",
       "Drain",
+      "UndoDrain",
       "Renew",
       "ReportAuthority",
     ]);
   });
 
   it("refuses an agent that evacuates another instance", async () => {
-    for (const { path } of [evacuateSelf, planDrain, drain])
+    for (const { path } of [evacuateSelf, planDrain, drain, undoDrain])
       expect(await call("agent", path, "another")).toBe("ACCESS_DENIED");
     expect(await call("operate", drain.path, "another")).not.toBe("ACCESS_DENIED");
   });

@@ -54,6 +54,7 @@ const changes: Record<string, (options: CallOptions) => Promise<unknown>> = {
   setDeadline: (options) => client.setDeadline("r1", 1, options),
   evacuate: (options) => client.evacuate({ source: "vm-a" }, options),
   drain: (options) => client.drain({ source: "vm-a" }, options),
+  undoDrain: (options) => client.undoDrain({ source: "vm-a", id: "e1" }, options),
   stopEvacuation: (options) => client.stopEvacuation("e1", options),
   addAddress: (options) => client.addAddress(address, "vm-a", undefined, options),
   updateAddress: (options) => client.updateAddress(address, {}, options),

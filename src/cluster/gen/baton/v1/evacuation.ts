@@ -156,6 +156,34 @@ export interface DrainRequest {
   requestedBy: string;
 }
 
+export interface UndoDrainRequest {
+  /** The instance that was drained or resumed. */
+  source: string;
+  /** Id of the evacuation that Drain has returned. */
+  id: string;
+  /**
+   * Addresses whose new clients fail. Each returns to the host that had it before, also if another call has moved it.
+   * It must have left `source` last, or for a resume be at `source`. An agent gets such an address only if its holder
+   * reports the failure.
+   */
+  failing: string[];
+  /** As in EvacuateRequest. */
+  idempotencyKey: string;
+  requestedBy: string;
+}
+
+export interface UndoDrainResponse {
+  /** It moves the addresses back. */
+  evacuation:
+    | Evacuation
+    | undefined;
+  /**
+   * Why the addresses of a resume can't return to their earlier holders. The evacuation then has other targets.
+   * Empty: they return.
+   */
+  obstacle: string;
+}
+
 export interface EvacuationMove {
   address: string;
   target: string;
@@ -865,6 +893,178 @@ export const DrainRequest: MessageFns<DrainRequest> = {
   },
 };
 
+function createBaseUndoDrainRequest(): UndoDrainRequest {
+  return { source: "", id: "", failing: [], idempotencyKey: "", requestedBy: "" };
+}
+
+export const UndoDrainRequest: MessageFns<UndoDrainRequest> = {
+  encode(message: UndoDrainRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.source !== "") {
+      writer.uint32(10).string(message.source);
+    }
+    if (message.id !== "") {
+      writer.uint32(18).string(message.id);
+    }
+    for (const v of message.failing) {
+      writer.uint32(26).string(v!);
+    }
+    if (message.idempotencyKey !== "") {
+      writer.uint32(34).string(message.idempotencyKey);
+    }
+    if (message.requestedBy !== "") {
+      writer.uint32(42).string(message.requestedBy);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): UndoDrainRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseUndoDrainRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.source = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.failing.push(reader.string());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.idempotencyKey = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.requestedBy = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<UndoDrainRequest>, I>>(base?: I): UndoDrainRequest {
+    return UndoDrainRequest.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<UndoDrainRequest>, I>>(object: I): UndoDrainRequest {
+    const message = createBaseUndoDrainRequest();
+    message.source = object.source ?? "";
+    message.id = object.id ?? "";
+    message.failing = object.failing?.map((e) => e) || [];
+    message.idempotencyKey = object.idempotencyKey ?? "";
+    message.requestedBy = object.requestedBy ?? "";
+    return message;
+  },
+};
+
+function createBaseUndoDrainResponse(): UndoDrainResponse {
+  return { evacuation: undefined, obstacle: "" };
+}
+
+export const UndoDrainResponse: MessageFns<UndoDrainResponse> = {
+  encode(message: UndoDrainResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.evacuation !== undefined) {
+      Evacuation.encode(message.evacuation, writer.uint32(10).fork()).join();
+    }
+    if (message.obstacle !== "") {
+      writer.uint32(18).string(message.obstacle);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): UndoDrainResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseUndoDrainResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.evacuation = Evacuation.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.obstacle = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<UndoDrainResponse>, I>>(base?: I): UndoDrainResponse {
+    return UndoDrainResponse.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<UndoDrainResponse>, I>>(object: I): UndoDrainResponse {
+    const message = createBaseUndoDrainResponse();
+    message.evacuation = (object.evacuation !== undefined && object.evacuation !== null)
+      ? Evacuation.fromPartial(object.evacuation)
+      : undefined;
+    message.obstacle = object.obstacle ?? "";
+    return message;
+  },
+};
+
 function createBaseEvacuationMove(): EvacuationMove {
   return { address: "", target: "", state: 0, remap: "", error: undefined, adopted: false };
 }
@@ -1557,6 +1757,21 @@ export const EvacuationServiceService = {
     responseSerialize: (value: Evacuation): Buffer => Buffer.from(Evacuation.encode(value).finish()),
     responseDeserialize: (value: Buffer): Evacuation => Evacuation.decode(value),
   },
+  /**
+   * Takes back a drain or a resume, together with its repetitions. The leader stops it, and stores an evacuation that
+   * returns each address to its earlier holder and restores the cordon. If an undo of it runs or has succeeded, the
+   * call returns that one. WRONG_PHASE: another kind of evacuation of the instance has begun since. If the way back is
+   * refused, the call only stops the moves that have not started. An agent may undo only its own requests.
+   */
+  undoDrain: {
+    path: "/baton.v1.EvacuationService/UndoDrain" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: UndoDrainRequest): Buffer => Buffer.from(UndoDrainRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): UndoDrainRequest => UndoDrainRequest.decode(value),
+    responseSerialize: (value: UndoDrainResponse): Buffer => Buffer.from(UndoDrainResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): UndoDrainResponse => UndoDrainResponse.decode(value),
+  },
   getEvacuation: {
     path: "/baton.v1.EvacuationService/GetEvacuation" as const,
     requestStream: false as const,
@@ -1623,6 +1838,13 @@ export interface EvacuationServiceServer extends UntypedServiceImplementation {
    * what it has drained itself. Only MaintenanceService says when the host may be switched off.
    */
   drain: handleUnaryCall<DrainRequest, Evacuation>;
+  /**
+   * Takes back a drain or a resume, together with its repetitions. The leader stops it, and stores an evacuation that
+   * returns each address to its earlier holder and restores the cordon. If an undo of it runs or has succeeded, the
+   * call returns that one. WRONG_PHASE: another kind of evacuation of the instance has begun since. If the way back is
+   * refused, the call only stops the moves that have not started. An agent may undo only its own requests.
+   */
+  undoDrain: handleUnaryCall<UndoDrainRequest, UndoDrainResponse>;
   getEvacuation: handleUnaryCall<GetEvacuationRequest, Evacuation>;
   listEvacuations: handleUnaryCall<ListEvacuationsRequest, ListEvacuationsResponse>;
   /** Sends the evacuation now, then again after changes, until it has ended. */
@@ -1719,6 +1941,27 @@ export interface EvacuationServiceClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: Evacuation) => void,
+  ): ClientUnaryCall;
+  /**
+   * Takes back a drain or a resume, together with its repetitions. The leader stops it, and stores an evacuation that
+   * returns each address to its earlier holder and restores the cordon. If an undo of it runs or has succeeded, the
+   * call returns that one. WRONG_PHASE: another kind of evacuation of the instance has begun since. If the way back is
+   * refused, the call only stops the moves that have not started. An agent may undo only its own requests.
+   */
+  undoDrain(
+    request: UndoDrainRequest,
+    callback: (error: ServiceError | null, response: UndoDrainResponse) => void,
+  ): ClientUnaryCall;
+  undoDrain(
+    request: UndoDrainRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: UndoDrainResponse) => void,
+  ): ClientUnaryCall;
+  undoDrain(
+    request: UndoDrainRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: UndoDrainResponse) => void,
   ): ClientUnaryCall;
   getEvacuation(
     request: GetEvacuationRequest,

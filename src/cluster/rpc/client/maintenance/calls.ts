@@ -1,11 +1,18 @@
 /** The calls that a drain or a resume makes. A client sends them to the leader, and the leader answers them for itself. */
 import type { DetailedError } from "../../../../core/api/error.ts";
-import type { DrainRequest, Evacuation, EvacuationPlan } from "../../../../core/api/evacuation.ts";
+import type {
+  DrainRequest,
+  DrainUndo,
+  Evacuation,
+  EvacuationPlan,
+  UndoDrainRequest,
+} from "../../../../core/api/evacuation.ts";
 import type { Remap } from "../../../../core/api/remap.ts";
 import type { RemapFilter } from "../../../../core/api/requests.ts";
 import type { ControlStatus } from "../../../../core/api/status.ts";
 import type { AddressView, FloatingAddressView, InstanceView, MemberView } from "../../../../core/api/views.ts";
 import type { ClusterLists } from "../../../../core/status/instance-facts.ts";
+import type { Clock } from "../../../../runtime/clock.ts";
 import { fromServiceError, toServiceError } from "../../codec/errors.ts";
 import { CallFailed } from "../failover.ts";
 
@@ -13,10 +20,11 @@ export interface Bounds {
   readonly signal: AbortSignal;
 }
 
-/** Each throws CallFailed. Version 0.6.0 has them all. */
+/** Each throws CallFailed. Version 0.6.0 has them all, except `undoDrain`, which 0.7.0 lacks too. */
 export interface HostCalls {
   planDrain(request: DrainRequest, bounds: Bounds): Promise<EvacuationPlan>;
   drain(request: DrainRequest, bounds: Bounds): Promise<Evacuation>;
+  undoDrain(request: UndoDrainRequest, bounds: Bounds): Promise<DrainUndo>;
   watchEvacuation(id: string, bounds: Bounds): AsyncIterable<Evacuation>;
   stopEvacuation(id: string, bounds: Bounds): Promise<unknown>;
   cordonInstance(name: string, cordoned: boolean, bounds: Bounds): Promise<unknown>;
@@ -26,6 +34,11 @@ export interface HostCalls {
   listRemaps(filter: RemapFilter, bounds: Bounds): Promise<readonly Remap[]>;
   listMembers(bounds: Bounds): Promise<readonly MemberView[]>;
   getStatus(bounds: Bounds): Promise<ControlStatus>;
+}
+
+export interface CallContext extends Bounds {
+  readonly calls: HostCalls;
+  readonly clock: Clock;
 }
 
 export async function readLists(calls: HostCalls, bounds: Bounds): Promise<ClusterLists> {

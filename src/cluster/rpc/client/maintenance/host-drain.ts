@@ -1,12 +1,12 @@
 /** The drain of a cluster's instance, until its host may be switched off (SPEC V14). The command, the library and gRPC run it. */
 
 import type { Cause } from "../../../../core/api/cause.ts";
-import { type Evacuation, movesIn } from "../../../../core/api/evacuation.ts";
+import { type Evacuation, failureIn, movesIn } from "../../../../core/api/evacuation.ts";
 import type { DrainHostRequest, HostReport, Verdict } from "../../../../core/api/maintenance.ts";
 import { lateAdvice } from "../../../../core/maintenance/drain-news.ts";
 import { type CallFailed, hasCause } from "../failover.ts";
 import type { Bounds } from "./calls.ts";
-import { failureIn, failureOf, type HostContext, type HostPlan, HostSteps, moveMinMs } from "./host-steps.ts";
+import { failureOf, type HostContext, type HostPlan, HostSteps, moveMinMs } from "./host-steps.ts";
 
 /** Within this time an agent reports a server that has just started, a copy of the store catches up, and a remap switches. */
 export const settleMs = 3_000;

@@ -1,5 +1,6 @@
 /** The resume of a cluster's instance, until it is in service (SPEC V14). The command, the library and gRPC run it. */
 import type { ErrorCode } from "../../../../core/api/error.ts";
+import { failureIn } from "../../../../core/api/evacuation.ts";
 import {
   type HostReport,
   type ResumeHostRequest,
@@ -8,7 +9,7 @@ import {
 } from "../../../../core/api/maintenance.ts";
 import type { CallFailed } from "../failover.ts";
 import type { Bounds } from "./calls.ts";
-import { failureIn, failureOf, type HostContext, type HostPlan, HostSteps, moveMinMs } from "./host-steps.ts";
+import { failureOf, type HostContext, type HostPlan, HostSteps, moveMinMs } from "./host-steps.ts";
 
 /** The other refusals may end while the host starts. */
 const lasting: readonly ErrorCode[] = ["ACCESS_DENIED", "UNKNOWN_INSTANCE", "INVALID_ARGUMENT", "UNSUPPORTED"];

@@ -6,22 +6,20 @@ import {
   type Evacuation,
   type EvacuationPlan,
   isOpen,
-  movesIn,
+  skipsIn,
 } from "../../../../core/api/evacuation.ts";
 import type { RemapGoal } from "../../../../core/api/goal.ts";
-import type { Reason, ResumeHostRequest, Verdict } from "../../../../core/api/maintenance.ts";
+import type { ClientEvidence, Reason, ResumeHostRequest, Verdict } from "../../../../core/api/maintenance.ts";
 import type { InstanceView } from "../../../../core/api/views.ts";
 import type { HostFacts } from "../../../../core/maintenance/facts.ts";
 import { isInService, mayBeSwitchedOff, reasonTo } from "../../../../core/maintenance/verdict.ts";
-import { factsOfInstance } from "../../../../core/status/instance-facts.ts";
-import type { Clock } from "../../../../runtime/clock.ts";
+import { atOfflineHosts, factsOfInstance } from "../../../../core/status/instance-facts.ts";
 import { CallFailed } from "../failover.ts";
 import { markInDoubt } from "../in-doubt.ts";
-import { type Bounds, callFailed, type HostCalls, readLists } from "./calls.ts";
+import { type Bounds, type CallContext, callFailed, readLists } from "./calls.ts";
+import { type Harm, undoMoves } from "./host-undo.ts";
 
-export interface HostContext extends Bounds {
-  readonly calls: HostCalls;
-  readonly clock: Clock;
+export interface HostContext extends CallContext {
   /** The caller runs on the host, and drains its floating addresses itself. */
   readonly isInPair?: boolean;
   /** Learns of each new reason to wait. */
@@ -47,6 +45,10 @@ export interface Patience {
 
 /** However short the deadline is, the leader has this long for the plan and the move. */
 export const moveMinMs = 10_000;
+/** An agent that restarts connects again within this time. */
+const offlineMaxMs = 30_000;
+/** How long the waits go on while no coordinator answers, as when the only one restarts. */
+const unreachableMaxMs = 60_000;
 const pollMs = 500;
 /** One timer can't wait for the longest deadline. */
 const deadlinePollMs = 100;
@@ -56,7 +58,7 @@ export class HostSteps {
   readonly #request: ResumeHostRequest;
   readonly #moves: DrainRequest;
   readonly #question: typeof isInService;
-  /** A user had cordoned the instance before its drain. */
+  /** A user had cordoned the instance before its drain. Only the undo at an older leader needs this. */
   #wasCordoned = false;
   #evacuation: Evacuation | undefined;
   /** The leader has accepted an evacuation. It may have been undone since. */
@@ -65,13 +67,12 @@ export class HostSteps {
 
   /** `moves`: what the request of the evacuation has besides the options of both steps. */
   constructor(context: HostContext, request: ResumeHostRequest, moves: Omit<DrainRequest, "source">) {
-    const { instance, ignorePorts = [], checks, skipChecks, skipSegmentProof } = request;
-    const skips = { ...(skipChecks && { skipChecks }), ...(skipSegmentProof && { skipSegmentProof }) };
+    const { instance, ignorePorts = [], checks } = request;
     this.#moves = {
       ...moves,
       source: instance,
       ignorePorts,
-      policy: { ...moves.policy, ...skips, ...(checks && { checks }) },
+      policy: { ...moves.policy, ...skipsIn(request), ...(checks && { checks }) },
     };
     this.#question = moves.resume ? isInService : mayBeSwitchedOff;
     this.#context = context;
@@ -115,7 +116,7 @@ export class HostSteps {
 
   async judge(bounds: Bounds): Promise<Omit<HostPlan, "plan"> & { readonly instance: InstanceView }> {
     const { calls, isInPair } = this.#context;
-    const lists = await readLists(calls, bounds);
+    const lists = await this.#patiently(() => readLists(calls, bounds), bounds);
     const instance = this.#ownOf(lists.instances);
     // The host itself knows better than the leader whether its floating addresses are in use.
     const floating = isInPair ? [] : (lists.floating ?? []);
@@ -162,10 +163,10 @@ export class HostSteps {
     let last = { text: "", cause: "", sinceMs: 0 };
     let told = "";
     for (; ; await clock.sleep(pollMs, bounds.signal)) {
-      const { verdict } = await this.judge(bounds);
+      const { instance, verdict } = await this.judge(bounds);
       const [reason] = verdict.reasons;
       if (reason === undefined) return verdict;
-      if (reason.action === "undo") await this.#undo(reason);
+      if (reason.action === "undo") await this.#undo({ reason, failing: this.#harmAt(instance)?.failing ?? [] });
       // A reason that ends within one round is not worth a line.
       if (reason.cause === last.cause && told !== reason.cause) {
         this.tellWaiting(reason.text);
@@ -182,7 +183,26 @@ export class HostSteps {
   }
 
   async instance(bounds: Bounds): Promise<InstanceView> {
-    return this.#ownOf(await this.#context.calls.listInstances(bounds));
+    return this.#ownOf(await this.#instances(bounds));
+  }
+
+  #instances(bounds: Bounds): Promise<readonly InstanceView[]> {
+    return this.#patiently(() => this.#context.calls.listInstances(bounds), bounds);
+  }
+
+  /** Repeats a question that no coordinator has answered, once the leader has accepted an evacuation. */
+  async #patiently<T>(ask: () => Promise<T>, { signal }: Bounds): Promise<T> {
+    const { clock } = this.#context;
+    for (let endMs: number | undefined; ; await clock.sleep(pollMs, signal)) {
+      try {
+        return await ask();
+      } catch (error) {
+        endMs ??= clock.monotonicMs() + unreachableMaxMs;
+        const isUnanswered = error instanceof CallFailed && error.unreachable;
+        if (!isUnanswered || !this.#hasChanged || clock.monotonicMs() >= endMs) throw error;
+        this.tellWaiting("no leading coordinator answers");
+      }
+    }
   }
 
   #ownOf(instances: readonly InstanceView[]): InstanceView {
@@ -192,62 +212,52 @@ export class HostSteps {
   }
 
   /** If no address has moved, the leader has restored the cordon when this returns. */
-  async #reach(id: string, goal: RemapGoal, bounds: Bounds): Promise<Evacuation> {
-    for await (const evacuation of this.#context.calls.watchEvacuation(id, bounds))
-      if (!isOpen(evacuation) || evacuation.phase === goal) return evacuation;
-    bounds.signal.throwIfAborted();
-    throw new Error(`the coordinator ended the watch of evacuation ${id} too early`);
+  #reach(id: string, goal: RemapGoal, bounds: Bounds): Promise<Evacuation> {
+    const watch = async (): Promise<Evacuation> => {
+      for await (const evacuation of this.#context.calls.watchEvacuation(id, bounds))
+        if (!isOpen(evacuation) || evacuation.phase === goal) return evacuation;
+      bounds.signal.throwIfAborted();
+      throw new Error(`the coordinator ended the watch of evacuation ${id} too early`);
+    };
+    return this.#patiently(watch, bounds);
   }
 
-  #harmAt({ name, movedClients }: InstanceView): Reason | undefined {
-    return reasonTo("undo", this.#question({ host: name, clients: movedClients }, this.#request.ignore));
+  #harmAt({ name, movedClients = [] }: InstanceView): Harm | undefined {
+    const reasonAt = (...clients: ClientEvidence[]): Reason | undefined =>
+      reasonTo("undo", this.#question({ host: name, clients }, this.#request.ignore));
+    const reason = reasonAt(...movedClients);
+    return reason && { reason, failing: movedClients.filter((one) => reasonAt(one) !== undefined) };
   }
 
-  async #untilHarm(bounds: Bounds): Promise<Reason> {
-    for (;;) {
-      await this.#context.clock.sleep(pollMs, bounds.signal);
-      const instance = await this.instance(bounds);
-      this.#context.onStatus?.(instance.drainStatus);
+  /** Throws if a host that has got an address stays offline, because its remap might never end. */
+  async #untilHarm(bounds: Bounds): Promise<Harm> {
+    const { clock, onStatus } = this.#context;
+    for (let onlineMs = clock.monotonicMs(); ; ) {
+      await clock.sleep(pollMs, bounds.signal);
+      const instances = await this.#instances(bounds);
+      const instance = this.#ownOf(instances);
+      onStatus?.(instance.drainStatus);
       const harm = this.#harmAt(instance);
       if (harm !== undefined) return harm;
+      const facts = { host: instance.name, atOfflineHosts: atOfflineHosts(instance, instances) };
+      const [offline] = this.#question(facts, this.#request.ignore).reasons;
+      if (offline === undefined) onlineMs = clock.monotonicMs();
+      else if (clock.monotonicMs() - onlineMs >= offlineMaxMs) throw failureOf("NODE_FAILED", offline);
     }
   }
 
-  /** The leader refuses the way back if that host can't serve the clients either. The deadline does not end this step. */
-  async #undo(harm: Reason): Promise<never> {
-    const { calls, signal } = this.#context;
-    const { source, resume = false, ignorePorts = [], policy: { skipSegmentProof } = {} } = this.#moves;
-    const id = this.#evacuation?.id ?? "";
-    const back = { source, resume: !resume, ignorePorts, policy: { ...(skipSegmentProof && { skipSegmentProof }) } };
-    let obstacle: string | undefined;
-    try {
-      // The leader refuses the stop if all remaps have started, and to an agent.
-      await calls.stopEvacuation(id, { signal }).catch(() => undefined);
-      await this.#untilNoneSwitches(id);
-      obstacle = failureIn(await this.#reach((await calls.drain(back, { signal })).id, "draining", { signal }));
-      if (this.#wasCordoned) await calls.cordonInstance(source, true, { signal });
-    } catch (error) {
-      if (!(error instanceof CallFailed)) throw error;
-      obstacle = error.message;
-    }
-    if (obstacle === undefined) this.#evacuation = undefined;
-    const step = resume ? "resume" : "drain";
-    const outcome = obstacle === undefined ? `has undone the ${step}` : `could not undo the ${step}: ${obstacle}`;
-    throw failureOf("NODE_FAILED", { ...harm, text: `${harm.text}. baton ${outcome}` });
+  /** The deadline does not end this step. */
+  async #undo(harm: Harm): Promise<never> {
+    const { signal } = this.#context;
+    const { isUndone, reason } = await undoMoves(this.#context, harm, {
+      id: this.#evacuation?.id ?? "",
+      request: this.#moves,
+      wasCordoned: this.#wasCordoned,
+      untilMoved: (id) => this.#reach(id, "draining", { signal }),
+    });
+    if (isUndone) this.#evacuation = undefined;
+    throw failureOf("NODE_FAILED", reason);
   }
-
-  /** The remaps of a stopped evacuation continue, and its watch does not follow them. */
-  async #untilNoneSwitches(id: string): Promise<void> {
-    const { clock, signal } = this.#context;
-    while (movesIn("switching", await this.#reach(id, "draining", { signal })).length > 0)
-      await clock.sleep(pollMs, signal);
-  }
-}
-
-/** Why an address has not moved. */
-export function failureIn(evacuation: Evacuation): string | undefined {
-  const [failed] = movesIn("failed", evacuation);
-  return failed === undefined ? evacuation.stopReason : (failed.error?.message ?? `remap ${failed.remap} was aborted`);
 }
 
 export function failureOf(code: ErrorCode, { cause, text, next }: Omit<Reason, "action">): CallFailed {
