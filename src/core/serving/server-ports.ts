@@ -16,6 +16,7 @@ export const lastEphemeralPort = 60_999;
 export const firstRegisteredPort = 1_024;
 /** A service of IPVS with this port takes all ports. */
 export const everyPort = 0;
+const dnsPort = 53;
 
 /** DHCP clients, rpcbind, NTP, SNMP, multicast DNS and LLMNR. */
 const housekeepingPorts: Readonly<Record<Protocol, readonly number[]>> = {
@@ -52,6 +53,8 @@ export interface ListenerFacts {
   readonly via: "socket" | "dnat" | "ipvs";
   /** The length of a TCP socket's accept queue. */
   readonly backlog?: number | undefined;
+  /** See {@link querySocketsAmong}. */
+  readonly isQuery?: boolean | undefined;
 }
 
 /** The clients of one listener at one address. */
@@ -78,6 +81,26 @@ export function usuallyNeedsClients(protocol: Protocol, port: number): boolean {
 
 const expectsOneConnection = ({ backlog = serverBacklogMin }: ListenerFacts): boolean => backlog < serverBacklogMin;
 
+/** A UDP socket without a peer. */
+export interface UdpSocketFacts {
+  readonly localPort: number;
+  readonly isWildcard: boolean;
+  readonly uid: number;
+  readonly cgroup?: bigint | undefined;
+}
+
+/**
+ * The sockets from which a DNS server probably sends its own queries. It chooses their ports itself, also outside the kernel's
+ * range. They are in the cgroup of its port 53, and it opens them after it has given up root's privileges.
+ */
+export function querySocketsAmong<T extends UdpSocketFacts>(sockets: readonly T[]): T[] {
+  const cgroups = new Set(sockets.flatMap(({ localPort, cgroup }) => (localPort === dnsPort ? [cgroup] : [])));
+  return sockets.filter(
+    ({ localPort, isWildcard, uid, cgroup }) =>
+      isWildcard && localPort >= firstRegisteredPort && uid !== 0 && cgroups.has(cgroup),
+  );
+}
+
 /**
  * Returns a test of whether one of a host's listeners counts only with clients.
  * @param isEphemeral whether this host's kernel may have chosen the port
@@ -88,11 +111,11 @@ export function needsClientsAmong(
 ): (listener: ListenerFacts) => boolean {
   const tcpPorts = new Set(listeners.flatMap(({ protocol, port }) => (protocol === "tcp" ? port : [])));
   return (listener) => {
-    const { protocol, port, address, via } = listener;
+    const { protocol, port, address, via, isQuery = false } = listener;
     if (via !== "socket") return false;
     // QUIC, SIP and DNS have a TCP listener with the same number.
     if (protocol === "udp")
-      return usuallyNeedsClients(protocol, port) || (isEphemeral(protocol, port) && !tcpPorts.has(port));
+      return usuallyNeedsClients(protocol, port) || ((isQuery || isEphemeral(protocol, port)) && !tcpPorts.has(port));
     const isWildcard = address === "0.0.0.0" || address === "::";
     if (expectsOneConnection(listener) && !isWildcard && port >= firstRegisteredPort) return true;
     return port > lastEphemeralPort ? isEphemeral(protocol, port) : usuallyNeedsClients(protocol, port);

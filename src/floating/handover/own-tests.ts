@@ -11,7 +11,7 @@ export class OwnTests implements Disposable {
   readonly #controls = new Map<string, TestOutcome | undefined>();
 
   constructor(settings: TestConnectionSettings, clock: Clock) {
-    this.#tester = new PortTester(settings, clock);
+    this.#tester = new PortTester(settings, clock, { hasOneCaller: true });
   }
 
   /** Begins the control if there is none yet. */

@@ -38,10 +38,12 @@ export function readPortUses(sockets: HostSockets, { infers = false } = {}): (ad
     const own = [...listeners.filter((each) => listensAt(each, address)), ...coming].sort((a, b) => a.port - b.port);
     // Proxies and DNS servers send their own queries from such sockets. QUIC has a TCP listener with the same number.
     const isClientSocket = (each: Judged): boolean =>
-      each.isSafe &&
       each.via === "socket" &&
       each.address !== address &&
-      isEphemeral(each.protocol, each.port) &&
+      // A query's socket may have closed before its program was found.
+      (each.isQuery
+        ? each.isSafe || each.isUnidentified === true
+        : each.isSafe && isEphemeral(each.protocol, each.port)) &&
       !own.some(({ protocol, port }) => protocol === "tcp" && port === each.port);
     const servers = own.filter((each) => !isClientSocket(each));
     const uses = Array.from(Map.groupBy(servers, rangeOf), ([port, sharing]) => useOf(port, sharing));

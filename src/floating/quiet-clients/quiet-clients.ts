@@ -7,9 +7,12 @@ import { uptime } from "node:os";
 import { defaultUdpPolicy } from "../../core/api/udp-policy.ts";
 import { familyOf } from "../../core/flow/address.ts";
 import type { Port } from "../../core/flow/port.ts";
-import { listListeners } from "../../host/connections/listeners.ts";
+import { socketOwners } from "../../host/connections/listener-programs.ts";
+import { type HostListener, listListeners } from "../../host/connections/listeners.ts";
 import { type FloatingAddress, familiesOf } from "../../host/dataplane/floating/layout.ts";
+import { listProcesses } from "../../host/kernel/processes.ts";
 import { SharedListings } from "../../host/kernel/shared-listings.ts";
+import { listUnusedUdpSockets } from "../../host/kernel/sockets/sock-diag.ts";
 import type { FloatingKernelReader } from "../kernel-reader.ts";
 import { readLastRest } from "../planned/plans.ts";
 import { sessionServersOf } from "./session-servers.ts";
@@ -43,8 +46,9 @@ export function findQuietClients(
   const nowMs = uptime() * 1_000;
   // An agent of version 0.6.0 notes no rest.
   const rest = readLastRest(settings) ?? { endedUptimeMs: nowMs, datagramUptimeMs: nowMs };
+  const mayHaveClients = clientTestOf(kernelReader);
   const serving = held
-    .map((entry) => ({ entry, servers: sessionServersOf(entry, listeners) }))
+    .map((entry) => ({ entry, servers: sessionServersOf(entry, listeners).filter(mayHaveClients) }))
     .filter(({ servers }) => servers.length > 0);
   const entries = serving.map(({ entry }) => entry);
   const tracked = familiesOf(entries).filter((family) => tracksQuietClients(netfilter, family));
@@ -61,5 +65,17 @@ export function findQuietClients(
   return {
     ports: [...new Set(unknown.map(({ port }): Port => `udp/${port}`))],
     waitMs: unknown.reduce((longest, { waitMs }) => Math.max(longest, waitMs), 0),
+  };
+}
+
+/** A program's socket that has never received a datagram has no client. The test reads the host at its first call. */
+function clientTestOf({ diag }: FloatingKernelReader): (server: HostListener) => boolean {
+  let unused: ReadonlySet<number> | undefined;
+  let ownerOf: ReturnType<typeof socketOwners> | undefined;
+  return (server) => {
+    unused ??= listUnusedUdpSockets(diag);
+    if (server.via !== "socket" || !unused.has(server.inode)) return true;
+    ownerOf ??= socketOwners(listProcesses());
+    return ownerOf(server.inode) === undefined;
   };
 }

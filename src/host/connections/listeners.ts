@@ -10,6 +10,7 @@ import {
   isConfiguredServer,
   lastEphemeralPort,
   needsClientsAmong,
+  querySocketsAmong,
   usuallyNeedsClients,
 } from "../../core/serving/server-ports.ts";
 import { routesDirectly } from "../dataplane/nft/virtual-services.ts";
@@ -32,7 +33,7 @@ export interface ServicePort {
 /** Its address may be one of the {@link wildcards}. Only a service of IPVS has the port {@link everyPort}. */
 export type HostListener = ServicePort &
   (
-    | { readonly via: "socket"; readonly inode: number; readonly backlog?: number | undefined }
+    | { readonly via: "socket"; readonly inode: number; readonly backlog?: number | undefined; readonly isQuery?: true }
     | { readonly via: "dnat"; readonly target: IpAddress; readonly targetPort: number }
     | { readonly via: "ipvs"; readonly directRouting: boolean }
   );
@@ -119,6 +120,7 @@ export function listenersOfSockets(
   protocol: Protocol,
   sockets: readonly TcpListener[],
 ): Extract<HostListener, { via: "socket" }>[] {
+  const queries = new Set(protocol === "udp" ? querySocketsAmong(sockets).map(({ inode }) => inode) : []);
   return sockets
     .filter(({ localPort }) => localPort > 0)
     .flatMap(({ local, localPort, isWildcard, families, inode, backlog }) => {
@@ -130,6 +132,7 @@ export function listenersOfSockets(
         port: localPort,
         inode,
         backlog,
+        ...(queries.has(inode) && { isQuery: true as const }),
       }));
     });
 }

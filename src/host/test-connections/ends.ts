@@ -10,6 +10,8 @@ export interface TestEnd {
   readonly via: "socket" | "dnat";
   readonly host: IpAddress;
   readonly port: number;
+  /** The inodes of the listening sockets. They change when the server restarts. */
+  readonly inodes?: readonly number[];
 }
 
 export interface TestedHost {
@@ -43,5 +45,6 @@ export function testEndsOf({ address, isPublic, port }: TestRequest, host: Teste
   // A connection to the public address would go to its holder.
   if (sockets.length === 0 || (isNamed && isPublic)) return ends;
   const loopback = familyWords[familyOf(address)].loopback as IpAddress;
-  return [...ends, { via: "socket", host: isNamed ? address : loopback, port: number }];
+  const inodes = [...new Set(sockets.flatMap((one) => (one.via === "socket" ? one.inode : [])))].sort();
+  return [...ends, { via: "socket", host: isNamed ? address : loopback, port: number, inodes }];
 }

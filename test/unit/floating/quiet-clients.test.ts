@@ -1,3 +1,5 @@
+import { createSocket } from "node:dgram";
+import { once } from "node:events";
 import { expect, test } from "vitest";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { RestWatch } from "../../../src/floating/quiet-clients/last-rest.ts";
@@ -5,6 +7,7 @@ import { sessionServersOf } from "../../../src/floating/quiet-clients/session-se
 import { knownFromMs, watchLimitMs } from "../../../src/floating/quiet-clients/watch-time.ts";
 import type { HostListener } from "../../../src/host/connections/listeners.ts";
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
+import { listUdpListeners, listUnusedUdpSockets, openSockDiag } from "../../../src/host/kernel/sockets/sock-diag.ts";
 
 const [address, peer, wildcard] = ["10.0.1.100", "10.0.1.12", "0.0.0.0"] as [IpAddress, IpAddress, IpAddress];
 const planned: FloatingAddress = { address, peers: [peer], keep: "planned" };
@@ -58,3 +61,21 @@ test("a new agent, and one whose kernel has no count, assume a datagram just bef
 test("a deadline shortens the watch, and leaves the handover its time", () => {
   expect([undefined, 45_000, 10_000].map(watchLimitMs)).toEqual([Number.POSITIVE_INFINITY, 15_000, 0]);
 });
+
+test.each([0, 1_200, 60_000])(
+  "the kernel still shows that a socket has read datagrams of %i bytes (U9)",
+  async (bytes) => {
+    using diag = openSockDiag();
+    await using server = createSocket("udp4").bind(0, "127.0.0.1");
+    await using client = createSocket("udp4");
+    await once(server, "listening");
+    const { port } = server.address();
+    const inode = listUdpListeners(diag).find(({ localPort }) => localPort === port)?.inode ?? 0;
+    expect(listUnusedUdpSockets(diag).has(inode)).toBe(true);
+    for (let round = 0; round < 5; round++) {
+      client.send(Buffer.alloc(bytes), port, "127.0.0.1");
+      await once(server, "message");
+      expect(listUnusedUdpSockets(diag).has(inode)).toBe(false);
+    }
+  },
+);

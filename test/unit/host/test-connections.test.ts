@@ -67,7 +67,7 @@ async function serve(via: TestEnd["via"], behaviour: Behaviour) {
 }
 
 /** Results age only when the test says so. Each list of ends is one port. */
-function testerOf(ends: TestEnd[][], tryPorts = true) {
+function testerOf(ends: TestEnd[][], tryPorts = true, hasOneCaller = false) {
   const state = { nowMs: 0, limitsMs: [] as number[] };
   const clock: Clock = {
     ...systemClock,
@@ -77,7 +77,7 @@ function testerOf(ends: TestEnd[][], tryPorts = true) {
       return systemClock.after(ms, work);
     },
   };
-  const tester = new PortTester({ tryPorts }, clock, () => ends);
+  const tester = new PortTester({ tryPorts }, clock, { hasOneCaller, endsOf: () => ends });
   const run = (isControl = false) => tester.run({ requests: ends.map(() => web), isControl });
   return Object.assign(state, { run, stop: () => tester[Symbol.dispose]() });
 }
@@ -113,15 +113,29 @@ describe("a test connection (V20)", () => {
     expect(await running).toEqual(["unknown"]);
   });
 
-  test("serves all addresses and callers of its server for two seconds", async () => {
+  test("serves all addresses and callers of its server, until none has asked for two seconds", async () => {
     const server = await serve("socket", "greets");
     const tester = testerOf([[server.end], [server.end]]);
     await Promise.all([tester.run(), tester.run()]);
     server.behaviour = "closes";
     tester.nowMs = 1_999;
     expect([await tester.run(), server.connections.length]).toEqual([["passed", "passed"], 1]);
-    tester.nowMs = 2_000;
+    tester.nowMs += 2_000;
     expect(await tester.run()).toEqual(["closed", "closed"]);
+  });
+
+  test.each([
+    ["an agent that is asked every second", false, 1_000],
+    ["a command with long pauses", true, 60_000],
+  ])("that has passed is repeated by %s only when the listener changes", async (_, hasOneCaller, pauseMs) => {
+    const server = await serve("socket", "greets");
+    const ends = [{ ...server.end, inodes: [1] }];
+    const tester = testerOf([ends], true, hasOneCaller);
+    for (let round = 0; round < 300; round++, tester.nowMs += pauseMs) expect(await tester.run()).toEqual(["passed"]);
+    expect(server.connections).toHaveLength(1);
+    server.behaviour = "closes";
+    ends[0] = { ...server.end, inodes: [2] };
+    expect(await tester.run()).toEqual(["closed"]);
   });
 
   test("is repeated only at the server for which a caller waits, and then waits as long as a control", async () => {

@@ -57,7 +57,7 @@ const udpProtocol = 17;
 const requestBytes = 56;
 /** struct inet_diag_msg */
 export const answerBytes = 72;
-export const attributeNumber = { tcpInfo: 2, ipv6Only: 11, mark: 15, cgroup: 21 } as const;
+export const attributeNumber = { tcpInfo: 2, memory: 7, ipv6Only: 11, mark: 15, cgroup: 21 } as const;
 /** Offsets in struct tcp_info (linux/tcp.h): milliseconds since data and since an acknowledgement last arrived. */
 export const tcpInfoField = { lastDataSent: 44, lastDataReceived: 52, lastAckReceived: 56, end: 60 } as const;
 export const progressField = {
@@ -138,6 +138,27 @@ export function udpListenerRequest(
   const bytes = listRequest(socketFamily, states);
   bytes[requestField.protocol] = udpProtocol;
   return bytes;
+}
+
+/** Requests the UDP sockets without a peer, with the memory that the kernel has charged to each. */
+export function udpMemoryRequest(socketFamily: AddressFamily): Uint8Array {
+  const bytes = udpListenerRequest(socketFamily);
+  bytes[requestField.extensions] = 1 << (attributeNumber.memory - 1);
+  return bytes;
+}
+
+/** Offsets in the array of SK_MEMINFO_* (linux/sock_diag.h). */
+const memoryField = { queued: 0, reserved: 16, drops: 32, end: 36 } as const;
+
+/**
+ * Whether no datagram has ever reached the UDP socket, for an answer to {@link udpMemoryRequest}. Linux reserves memory for the
+ * first one, and keeps a part of it until the socket closes.
+ */
+export function decodeIsUnused(payload: Uint8Array): boolean {
+  const memory = decodeAttributes(payload.subarray(answerBytes))?.bytes(attributeNumber.memory);
+  if (memory === undefined || memory.length < memoryField.end) return false;
+  const { queued, reserved, drops } = memoryField;
+  return [queued, reserved, drops].every((offset) => viewOf(memory).getUint32(offset, true) === 0);
 }
 
 /**

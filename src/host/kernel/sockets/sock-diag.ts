@@ -12,6 +12,7 @@ import { NetlinkSocket, netlinkFamily } from "../netlink/netlink.ts";
 import {
   decodeBacklog,
   decodeCgroup,
+  decodeIsUnused,
   decodeSocket,
   destroyRequest,
   listRequest,
@@ -21,6 +22,7 @@ import {
   type TcpSocket,
   type TcpSocketName,
   udpListenerRequest,
+  udpMemoryRequest,
 } from "./sock-diag-codec.ts";
 
 export type ConnectionState = Exclude<TcpSocketState, "LISTEN">;
@@ -119,6 +121,20 @@ export function listTcpListeners(netlink: NetlinkSocket): TcpListener[] {
 export function listUdpListeners(netlink: NetlinkSocket): TcpListener[] {
   return ([4, 6] as const).flatMap((family) =>
     listenersOf(netlink.stream(sockDiagMessage.byFamily, udpListenerRequest(family), "list UDP sockets")),
+  );
+}
+
+/**
+ * The inodes of the UDP sockets without a peer that have never received a datagram. A tunnel of the kernel, such as WireGuard, takes
+ * its datagrams before they reach its socket, so that socket is always among them. None without the module udp_diag.
+ */
+export function listUnusedUdpSockets(netlink: NetlinkSocket): ReadonlySet<number> {
+  const answers = ([4, 6] as const).flatMap((family) => {
+    const outcome = netlink.tryDump(sockDiagMessage.byFamily, udpMemoryRequest(family), "list UDP sockets");
+    return outcome.ok ? outcome.messages : [];
+  });
+  return new Set(
+    answers.flatMap(({ payload }) => (decodeIsUnused(payload) ? (decodeSocket(payload)?.inode ?? []) : [])),
   );
 }
 

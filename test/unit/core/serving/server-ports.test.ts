@@ -3,7 +3,12 @@ import type { IpAddress } from "../../../../src/core/flow/address.ts";
 import { type Port, partsOfPort } from "../../../../src/core/flow/port.ts";
 import type { Listener } from "../../../../src/core/node/status.ts";
 import { servedPorts } from "../../../../src/core/serving/judge.ts";
-import { type ListenerFacts, needsClientsAmong, withClients } from "../../../../src/core/serving/server-ports.ts";
+import {
+  type ListenerFacts,
+  needsClientsAmong,
+  querySocketsAmong,
+  withClients,
+} from "../../../../src/core/serving/server-ports.ts";
 
 const [any, address, other] = ["0.0.0.0", "10.0.1.100", "10.0.1.101"] as [IpAddress, IpAddress, IpAddress];
 
@@ -17,6 +22,7 @@ describe("the ports that matter (R27)", () => {
     ["a web server", at("tcp/8443"), false, false],
     ["QUIC beside it", at("udp/8443"), false, false],
     ["a low UDP port", at("udp/9842"), false, true],
+    ["a DNS server's query from a low port", at("udp/9842", { isQuery: true }), true, true],
     ["gRPC or rpc.statd", at("tcp/50051"), true, true],
     ["WireGuard or a resolver", at("udp/51820"), true, true],
     ["a published high port", at("tcp/50051", { via: "dnat" }), false, false],
@@ -29,6 +35,18 @@ describe("the ports that matter (R27)", () => {
     const within = (first: number, last: number): boolean =>
       needsClientsAmong([at("tcp/8443"), listener], (_, port) => port >= first && port <= last)(listener);
     expect([within(32_768, 60_999), within(1_024, 65_000)]).toEqual([usual, widened]);
+  });
+
+  it.each([
+    ["a query", {}, true],
+    ["another service's socket", { cgroup: 8n }, false],
+    ["a listener that the server has opened as root", { uid: 0 }, false],
+    ["a socket at one address", { isWildcard: false }, false],
+    ["a well-known port", { localPort: 853 }, false],
+  ])("tells the queries of a DNS server from its listeners: %s", (_, difference, isQuery) => {
+    const dns = { localPort: 53, isWildcard: true, uid: 0, cgroup: 7n };
+    const socket = { ...dns, localPort: 6_892, uid: 999, ...difference };
+    expect([querySocketsAmong([dns, socket]), querySocketsAmong([socket])]).toEqual([isQuery ? [socket] : [], []]);
   });
 
   it.each([
