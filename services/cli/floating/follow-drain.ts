@@ -3,6 +3,7 @@
 import type { IgnorableCause } from "../../../src/core/api/maintenance.ts";
 import { counted } from "../../../src/core/api/units.ts";
 import { DrainNews, lateAdvice } from "../../../src/core/maintenance/drain-news.ts";
+import { returnMaxMs } from "../../../src/core/maintenance/returning-clients.ts";
 import { mayBeSwitchedOff } from "../../../src/core/maintenance/verdict.ts";
 import { CountReader } from "../../../src/floating/counting/count-reader.ts";
 import { Drain } from "../../../src/floating/drain/drain.ts";
@@ -32,6 +33,9 @@ const pollMs = { waiting: 500, cutting: 100 } as const;
 const reportedMs = 60_000;
 /** A short deadline may pass before the move. The clients' evidence then gets this much more time. */
 const evidenceMs = 15_000;
+
+/** A shorter wait for clients to return is not worth a line. */
+const silenceMaxMs = 2_500;
 
 const overdue: Trouble = {
   found: "the deadline has passed, and the command goes on waiting",
@@ -149,19 +153,25 @@ async function untilFree(
       view.clear();
       callerOf(shell, options).say(line);
     }
-    const { reasons, notices } = mayBeSwitchedOff({ ...facts, host: thisHost, uses, drainStatus }, options.ignore);
+    const leftMs = waitsPastDeadline(options) ? Number.POSITIVE_INFINITY : deadlineMs - clock.monotonicMs();
+    // The wait for clients to return ends at a deadline that cuts nothing, and the drain then succeeds.
+    const awaitsReturn = facts !== undefined && !options.atShutdown && (leftMs > 0 || options.onDeadline === "cut");
+    const closings = awaitsReturn && uses.length === 0 ? statuses.closings(drain.moves()) : [];
+    const all = { ...facts, host: thisHost, uses, drainStatus, closings };
+    const { reasons, notices } = mayBeSwitchedOff(all, options.ignore);
     const [reason] = reasons;
-    if (reason === undefined && statuses.awaitsClients && !hasCutAll && !options.atShutdown) {
-      await clock.sleep(pollMs.cutting, signal);
-      continue;
-    }
     if (reason === undefined) {
       view.clear();
       return notices;
     }
-    const leftMs = waitsPastDeadline(options) ? Number.POSITIVE_INFINITY : deadlineMs - clock.monotonicMs();
     if (progress === undefined || uses.length === 0) {
-      if (leftMs + cutOver + evidenceMs <= 0) throw late(`, and ${reason.text}`, reason.next);
+      const patienceMs = evidenceMs + (closings.length > 0 ? returnMaxMs : 0);
+      if (closings.some(({ agoMs }) => agoMs >= silenceMaxMs) && !told.has(reason.cause)) {
+        told.add(reason.cause);
+        view.clear();
+        callerOf(shell, options).say(`Waiting up to ${returnMaxMs / 1_000} s, because ${reason.text}.`);
+      }
+      if (leftMs + cutOver + patienceMs <= 0) throw late(`, and ${reason.text}`, reason.next);
       await clock.sleep(pollMs.cutting, signal);
       continue;
     }

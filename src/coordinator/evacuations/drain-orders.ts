@@ -29,6 +29,8 @@ export class DrainOrders {
     const before = this.#drains.get(instance);
     if (drain === undefined) this.#drains.delete(instance);
     else this.#drains.set(instance, before?.id === drain.id ? { ...before, ...drain } : drain);
+    if (drain === undefined || drain.isShutdown) this.#cluster.awaitingClients.delete(instance);
+    else this.#cluster.awaitingClients.add(instance);
     if (before?.id !== drain?.id) this.#cluster.setHostDrain(instance, undefined);
   }
 

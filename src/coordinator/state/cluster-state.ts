@@ -84,6 +84,8 @@ export class ClusterState implements Holdings {
   readonly #unexplained = new Set<FencedNode>();
   /** Instances that hand over their shards because of an evacuation. */
   readonly #evacuated = new Set<string>();
+  /** See {@link World.awaitingClients}. */
+  readonly awaitingClients: Set<string> = new Set();
   readonly #hostDrains = new Map<string, HostDrainOrder>();
   readonly #hosts = new HostIndex();
   readonly #inventory = emptyInventory();
@@ -143,7 +145,7 @@ export class ClusterState implements Holdings {
   }
 
   get world(): World {
-    return { agents: this.#agents, gateways: this.#gateways, reach: this.reach };
+    return { agents: this.#agents, gateways: this.#gateways, reach: this.reach, awaitingClients: this.awaitingClients };
   }
 
   get claims(): HostClaims {

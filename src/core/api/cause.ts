@@ -27,6 +27,7 @@ export const causes = {
   "awaits-tracker": "The trackers.",
   "awaits-edge": "The edge, such as a provider or a router.",
   "awaits-client": "A client's packet at the target, after the provider has answered.",
+  "awaits-return": "The clients whose connections a drain's hook or cut has closed.",
   "awaits-packets": "The end of a stall.",
   "awaits-check": "A check at the target.",
   "awaits-share": "The target's full share.",

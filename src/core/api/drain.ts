@@ -47,7 +47,11 @@ export const drainHookStates = ["none", "waiting", "running", "done", "failed"] 
 export interface DrainHookReport {
   readonly state: (typeof drainHookStates)[number];
   readonly message: string;
+  /** Ports at which a server listened before the hook, and no longer did after it. Absent: none. */
+  readonly vanishedPorts?: readonly Port[];
 }
+
+export const vanishedPortsMax = 8;
 
 export const activities = ["busy", "idle", "vanished"] as const;
 export type Activity = (typeof activities)[number];

@@ -20,6 +20,14 @@ export function hookNotice({ host, drainStatus }: HostFacts): string[] {
   return state === "failed" ? [`The drainHook of ${host} has failed, and baton goes on without it: ${message}`] : [];
 }
 
+export function vanishedNotice({ host, drainStatus }: HostFacts): string[] {
+  const ports = drainStatus?.hook.vanishedPorts?.join(", ");
+  if (ports === undefined) return [];
+  return [
+    `After the drainHook, a server of ${host} has stopped listening at ${ports}. Its connections have probably broken. Let the hook signal the server itself, and check that the server handles the signal.`,
+  ];
+}
+
 /** Returns the lines of each status that are news. Other numbers alone are none. */
 export class DrainNews {
   readonly #host: string;
@@ -38,6 +46,7 @@ export class DrainNews {
     const kinds = held.map((one) => `${one.program} ${activities.filter((activity) => one[activity] > 0)}`);
     return [
       ...this.#once(hook.state, this.#hookLines(status)),
+      ...vanishedNotice({ host: this.#host, drainStatus: status }).flatMap((line) => this.#once(line, [line])),
       ...this.#once(
         `${hook.state} ${[...new Set(kinds)].sort()}`,
         held.length === 0 ? [] : [...heldLines(this.#host, status), ...(this.#atShutdown ? [] : adviceLines(status))],

@@ -2,6 +2,7 @@
 import type { DrainStatus } from "../api/drain.ts";
 import type { ClientEvidence } from "../api/maintenance.ts";
 import type { Use } from "../api/use.ts";
+import type { Closing } from "./returning-clients.ts";
 
 /** Something that an operator must mend. */
 export interface Fault {
@@ -49,6 +50,8 @@ export interface HostFacts {
   readonly peersMover?: Fault | undefined;
 
   // Only in a pair.
+  /** In a cluster, the remaps stay open for these clients. */
+  readonly closings?: readonly Closing[] | undefined;
   /** Why it can't hand its floating addresses to its peers, or why they can't keep them. */
   readonly handover?: Fault | undefined;
   /** A check of the operator that fails at the host that gets the clients. */

@@ -4,7 +4,7 @@
  */
 
 import { type IgnorableCause, isIgnorable, type Reason, type Verdict } from "../api/maintenance.ts";
-import { hookNotice } from "./drain-news.ts";
+import { hookNotice, vanishedNotice } from "./drain-news.ts";
 import type { HostFacts } from "./facts.ts";
 import { keptShardsNotice, noClientsNotice, offlineNotice, outageNotice } from "./notices.ts";
 import {
@@ -26,6 +26,7 @@ import {
   stoppedControlServices,
   stoppedServers,
 } from "./reasons.ts";
+import { returningClients } from "./returning-clients.ts";
 
 interface Question {
   /** The most urgent one first. */
@@ -44,9 +45,10 @@ const switchOff: Question = {
     offlineHolders,
     inUse,
     pendingClients,
+    returningClients,
     leavingShards,
   ],
-  notices: [outageNotice, keptShardsNotice, offlineNotice, noClientsNotice, hookNotice],
+  notices: [outageNotice, keptShardsNotice, offlineNotice, noClientsNotice, hookNotice, vanishedNotice],
 };
 
 const service: Question = {

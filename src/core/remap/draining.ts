@@ -32,6 +32,7 @@ import { lingerOf } from "./linger.ts";
 import type { RemapState, Wait } from "./record.ts";
 import { noteRetired, retirementWaits } from "./retirement.ts";
 import { answersDirectly } from "./return-path.ts";
+import { returnWaits } from "./returning-clients.ts";
 import { bindingWaits, noteServing } from "./serving.ts";
 import { advanceRamp, noteSides, shareWaits } from "./share.ts";
 import { absenceText, lossOf, noteSilence } from "./source-loss.ts";
@@ -82,6 +83,7 @@ export function observeDraining(state: Draining, _event: EventOf<"observed">, co
     ...ofTarget,
     ...withInterruption(drainWaits(looked, state.record.phase.cut, context), looked, context),
     ...clientWaits(looked, context),
+    ...returnWaits(looked, context),
     ...retirementWaits(looked, context),
     ...remapBackWaits(context),
   ];

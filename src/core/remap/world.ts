@@ -24,6 +24,8 @@ export type GatewayFacts = NodeFacts<GatewayState>;
 export interface World {
   readonly agents: ReadonlyMap<string, AgentFacts>;
   readonly gateways: ReadonlyMap<string, GatewayFacts>;
+  /** The instances in a drain that could still be undone, so that it waits for evidence of clients. A shutdown is none. */
+  readonly awaitingClients?: ReadonlySet<string> | undefined;
   /** Absent until the leader has looked. */
   readonly reach?: Reach | undefined;
 }

@@ -2,18 +2,18 @@
 import type { DrainStatus } from "../../core/api/drain.ts";
 import type { ClientEvidence } from "../../core/api/maintenance.ts";
 import { isHookDue } from "../../core/maintenance/drain-hook.ts";
+import type { Closing } from "../../core/maintenance/returning-clients.ts";
 import { type DrainingAddress, HeldConnectionsWatch } from "../../host/connections/held-connections.ts";
 import type { FloatingAddress } from "../../host/dataplane/floating/layout.ts";
 import { followedPorts } from "../../host/dataplane/floating/ports.ts";
 import { type DrainHookSettings, readDrainHook } from "../../host/hooks/drain-hook.ts";
 import type { Clock } from "../../runtime/clock.ts";
+import type { RecordedMove } from "../history/moves.ts";
 import { FloatingKernelReader } from "../kernel-reader.ts";
 import { handingHolders } from "../new-paths.ts";
 import { DrainRequestFile } from "../planned/drain-request.ts";
+import { closingsOf } from "./closings.ts";
 import type { Progress } from "./progress.ts";
-
-/** The clients that the hook has sent away connect to the peer within this time, and the agents notice if they fail. */
-const reconnectMs = 2_000;
 
 export class DrainStatusWatch implements Disposable {
   readonly #resources = new DisposableStack();
@@ -24,7 +24,7 @@ export class DrainStatusWatch implements Disposable {
   readonly #requests: DrainRequestFile;
   readonly #connections: HeldConnectionsWatch;
   readonly #beganMs: number;
-  /** When the host last had connections after the order. */
+  /** When the host last had connections. */
   #busyMs = Number.NEGATIVE_INFINITY;
 
   /** Create it when the addresses have moved, and the checks have passed. */
@@ -38,9 +38,11 @@ export class DrainStatusWatch implements Disposable {
     this.#connections = this.#resources.use(new HeldConnectionsWatch(clock, () => undefined));
   }
 
-  /** The clients have had no time yet to show whether the peers serve them. */
-  get awaitsClients(): boolean {
-    return this.#clock.monotonicMs() - this.#busyMs < reconnectMs;
+  /** What the hook and the cuts of this drain have closed, also under an earlier command. Call it after {@link look}. */
+  closings(moves: readonly RecordedMove[]): Closing[] {
+    const hasHook = this.#settings.drainHook !== undefined && this.#requests.read()?.hookOrder !== undefined;
+    const idleMs = this.#clock.monotonicMs() - this.#busyMs;
+    return closingsOf(this.#addresses, moves, { hasHook, idleMs, nowMs: this.#clock.nowMs() });
   }
 
   /** @param clients undefined: the caller only waits, and orders nothing */
@@ -49,7 +51,7 @@ export class DrainStatusWatch implements Disposable {
     const isNeeded = this.#settings.drainHook !== undefined && (progress?.remaining ?? 0) > 0;
     if (isNeeded && clients !== undefined && isHookDue(clients, nowMs - this.#beganMs)) this.#requests.orderHook();
     const order = this.#requests.read()?.hookOrder;
-    if (isNeeded && order !== undefined) this.#busyMs = nowMs;
+    if ((progress?.remaining ?? 0) > 0) this.#busyMs = nowMs;
     const draining = this.#addresses.flatMap((entry) => this.#describe(entry, progress));
     return { hook: readDrainHook(this.#settings, order), ...this.#connections.look(draining) };
   }

@@ -9,7 +9,7 @@ import type { CountReader } from "../counting/count-reader.ts";
 import { walkConnections } from "../counting/walk.ts";
 import { cutConnections } from "../cut.ts";
 import { type HistoryFile, lookTime } from "../history/history-file.ts";
-import type { Look } from "../history/moves.ts";
+import type { Look, RecordedMove } from "../history/moves.ts";
 import { holdingPeers } from "../history/recorder.ts";
 import { type Connections, countOf, FloatingKernelReader } from "../kernel-reader.ts";
 import { drainBudget, manyConnections } from "../schedule.ts";
@@ -69,6 +69,10 @@ export class Drain implements Disposable {
       time,
     );
     return this.#progress;
+  }
+
+  moves(): readonly RecordedMove[] {
+    return this.#history.moves();
   }
 
   /** Waits until the agent has noted who ended the last connections. Call it when the host is free. */

@@ -6,10 +6,12 @@
  */
 import { join } from "node:path";
 import { z } from "zod";
-import { type DrainHookReport, drainHookStates } from "../../core/api/drain.ts";
+import { type DrainHookReport, drainHookStates, vanishedPortsMax } from "../../core/api/drain.ts";
+import { type Port, parsePort } from "../../core/flow/port.ts";
 import { ordersToFollow, type Side } from "../../core/maintenance/drain-hook.ts";
 import { readBootFile, writeBootFile } from "../../runtime/boot-file.ts";
 import type { Logger } from "../../runtime/log.ts";
+import { hostListeners, type ListenerSource, ListenerWatch } from "./listener-watch.ts";
 import { failedHook, type Hook, runHook } from "./run.ts";
 
 export interface DrainHookSettings {
@@ -22,6 +24,10 @@ const runSchema = z.object({
   orders: z.array(z.string()).readonly(),
   state: z.enum(drainHookStates),
   message: z.string(),
+  vanishedPorts: z
+    .array(z.custom<Port>((text) => typeof text === "string" && parsePort(text) === text))
+    .readonly()
+    .optional(),
 });
 type Run = z.infer<typeof runSchema>;
 
@@ -37,9 +43,17 @@ export class DrainHook implements Disposable {
   readonly #settings: DrainHookSettings;
   readonly #log: Pick<Logger, "info" | "warn" | "error">;
   readonly #closed = new AbortController();
+  readonly #listeners: ListenerSource;
   #run: Run | undefined;
+  /** Of the last run in this process. */
+  #watch: ListenerWatch | undefined;
 
-  constructor(settings: DrainHookSettings, log: Pick<Logger, "info" | "warn" | "error">) {
+  constructor(
+    settings: DrainHookSettings,
+    log: Pick<Logger, "info" | "warn" | "error">,
+    listeners: ListenerSource = hostListeners,
+  ) {
+    this.#listeners = listeners;
     this.#settings = settings;
     this.#log = log;
     this.#run = readRun(settings);
@@ -51,6 +65,7 @@ export class DrainHook implements Disposable {
   follow(sides: () => readonly Side[]): void {
     const { drainHook } = this.#settings;
     if (drainHook === undefined || this.#run?.state === "running" || this.#closed.signal.aborted) return;
+    this.#lookAtListeners();
     const orders = ordersToFollow(sides(), this.#run?.orders ?? []);
     if (orders.length > 0) void this.#execute(drainHook, orders);
   }
@@ -66,6 +81,7 @@ export class DrainHook implements Disposable {
 
   async #execute(hook: Hook, orders: readonly string[]): Promise<void> {
     const { signal } = this.#closed;
+    this.#watch = new ListenerWatch(this.#listeners);
     this.#note({ orders, state: "running", message: "" });
     this.#log.info({ command: hook.command }, "running the drainHook");
     const report = await runHook(hook, { BATON_INSTANCE: this.#settings.name }, signal).catch(failedHook);
@@ -73,6 +89,13 @@ export class DrainHook implements Disposable {
     const isDone = report.outcome === "done";
     this.#log[isDone ? "info" : "warn"](report, isDone ? "the drainHook has ended" : "the drainHook has failed");
     this.#note({ orders, state: isDone ? "done" : "failed", message: report.message.replaceAll(/\p{Cc}+/gu, " ") });
+  }
+
+  #lookAtListeners(): void {
+    const vanishedPorts = this.#watch?.look().slice(0, vanishedPortsMax) ?? [];
+    if (this.#run === undefined || vanishedPorts.length <= (this.#run.vanishedPorts?.length ?? 0)) return;
+    this.#log.warn({ ports: vanishedPorts }, "a server has stopped listening after the drainHook");
+    this.#note({ ...this.#run, vanishedPorts });
   }
 
   #note(run: Run): void {
@@ -86,7 +109,10 @@ export class DrainHook implements Disposable {
 }
 
 function reportOf({ drainHook }: DrainHookSettings, run: Run | undefined, order: string | undefined): DrainHookReport {
-  if (order !== undefined && run?.orders.includes(order)) return { state: run.state, message: run.message };
+  if (order !== undefined && run?.orders.includes(order)) {
+    const { state, message, vanishedPorts } = run;
+    return { state, message, ...(vanishedPorts && { vanishedPorts }) };
+  }
   return { state: drainHook === undefined ? "none" : "waiting", message: "" };
 }
 

@@ -1,6 +1,6 @@
 /** Converts the addresses, instances and gateways of InventoryService to and from protobuf messages. */
 
-import { type DrainStatus, drainHookStates, heldPortsMax } from "../../../core/api/drain.ts";
+import { type DrainStatus, drainHookStates, heldPortsMax, vanishedPortsMax } from "../../../core/api/drain.ts";
 import type { AddressEdge } from "../../../core/api/edge.ts";
 import { clientOutcomes } from "../../../core/api/maintenance.ts";
 import { type AddressUpdate, standbysMax } from "../../../core/api/requests.ts";
@@ -203,14 +203,18 @@ function readLastSeen(ms: bigint): { readonly lastSeenMs?: number } {
 }
 
 export function drainStatusToProto({ hook, held, isSample }: DrainStatus): DrainStatusMessage {
-  return { hook: hook.state, hookMessage: hook.message, held: [...held], isSample };
+  const { state, message, vanishedPorts = [] } = hook;
+  return { hook: state, hookMessage: message, vanishedPorts: [...vanishedPorts], held: [...held], isSample };
 }
 
-export function readDrainStatus({ hook, hookMessage, held, isSample }: DrainStatusMessage): DrainStatus {
+export function readDrainStatus({ hook, hookMessage, vanishedPorts, held, isSample }: DrainStatusMessage): DrainStatus {
   return {
     hook: {
       state: drainHookStates.find((known) => known === hook) ?? "waiting",
       message: readText("drain_status.hook_message", hookMessage),
+      ...(vanishedPorts.length > 0 && {
+        vanishedPorts: readList("drain_status.vanished_ports", vanishedPorts, vanishedPortsMax, readServicePort),
+      }),
     },
     held: readList("drain_status.held", held, heldPortsMax, ({ port, program, busy, idle, vanished }, field) => ({
       port: readServicePort(port, `${field}.port`),

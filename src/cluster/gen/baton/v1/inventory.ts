@@ -198,6 +198,8 @@ export interface DrainStatus {
   held: HeldConnections[];
   /** The host has more connections than `held` counts. */
   isSample: boolean;
+  /** At most 8 ports, such as "tcp/443", at which a server listened before the hook, and no longer did after it. */
+  vanishedPorts: string[];
 }
 
 export interface HeldConnections {
@@ -1828,7 +1830,7 @@ export const Instance: MessageFns<Instance> = {
 };
 
 function createBaseDrainStatus(): DrainStatus {
-  return { hook: "", hookMessage: "", held: [], isSample: false };
+  return { hook: "", hookMessage: "", held: [], isSample: false, vanishedPorts: [] };
 }
 
 export const DrainStatus: MessageFns<DrainStatus> = {
@@ -1844,6 +1846,9 @@ export const DrainStatus: MessageFns<DrainStatus> = {
     }
     if (message.isSample !== false) {
       writer.uint32(32).bool(message.isSample);
+    }
+    for (const v of message.vanishedPorts) {
+      writer.uint32(42).string(v!);
     }
     return writer;
   },
@@ -1893,6 +1898,14 @@ export const DrainStatus: MessageFns<DrainStatus> = {
             message.isSample = reader.bool();
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.vanishedPorts.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1914,6 +1927,7 @@ export const DrainStatus: MessageFns<DrainStatus> = {
     message.hookMessage = object.hookMessage ?? "";
     message.held = object.held?.map((e) => HeldConnections.fromPartial(e)) || [];
     message.isSample = object.isSample ?? false;
+    message.vanishedPorts = object.vanishedPorts?.map((e) => e) || [];
     return message;
   },
 };
