@@ -14,7 +14,7 @@ export function returnWaits(state: RemapState, { view: { world }, now }: Context
   if (awaited === undefined) return [];
   const clients = `the clients whose connections ${by === "hook" ? "the drainHook" : "a cut"} has closed`;
   const limit = awaited === "first" ? `, for up to ${returnMaxMs / 1_000} s` : "";
-  return [{ node: record.target, what: `to answer ${clients}${limit}`, kind: "node", cause: "awaits-return" }];
+  return [{ node: record.target, what: `to answer ${clients}${limit}`, kind: "node", cause: "awaits-client" }];
 }
 
 function closerOf({ record, live: { flows } }: RemapState, { agents }: World): Closing["by"] | undefined {

@@ -4,6 +4,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import pino from "pino";
 import { describe, expect, onTestFinished, test } from "vitest";
+import { drainStatusToProto, readDrainStatus } from "../../../src/cluster/rpc/codec/inventory-codec.ts";
+import type { Port } from "../../../src/core/flow/port.ts";
+import { DrainNews } from "../../../src/core/maintenance/drain-news.ts";
+import { mayBeSwitchedOff } from "../../../src/core/maintenance/verdict.ts";
 import { DrainHook, readDrainHook } from "../../../src/host/hooks/drain-hook.ts";
 
 function hostWith(script: string, timeoutMs = 30_000) {
@@ -68,4 +72,29 @@ describe("the hook of a drain (V32)", () => {
     order(second, "a");
     expect(second.reportOf("a")).toEqual({ state: "failed", message: expect.stringContaining("restarted") });
   });
+});
+
+test("the report names a listener that has vanished after the hook, and not one that a reload has renewed (V34)", async () => {
+  const host = hostWith("true");
+  const world = { nowMs: 0, ports: ["tcp/22", "tcp/80", "tcp/443"] as Port[] };
+  const listeners = { serverPorts: () => world.ports, monotonicMs: () => world.nowMs };
+  using hook = new DrainHook(host.settings, pino({ level: "silent" }), listeners);
+  const vanishedWith = (afterMs: number, ...ports: Port[]) => {
+    Object.assign(world, { nowMs: world.nowMs + afterMs, ports });
+    order(hook, "a");
+    return readDrainHook(host.settings, "a").vanishedPorts;
+  };
+  order(hook, "a");
+  await untilState(hook, "a", "done");
+  expect(vanishedWith(500, "tcp/22")).toBeUndefined();
+  expect(vanishedWith(500, "tcp/22", "tcp/443")).toEqual(["tcp/80"]);
+  expect(vanishedWith(500, "tcp/22", "tcp/80", "tcp/443")).toEqual(["tcp/80"]);
+  // The operator has begun the maintenance.
+  expect([vanishedWith(60_000), vanishedWith(500)]).toEqual([["tcp/80"], ["tcp/80"]]);
+
+  const drainStatus = readDrainStatus(drainStatusToProto({ hook: hook.reportOf("a"), held: [], isSample: false }));
+  const { notices } = mayBeSwitchedOff({ host: "vm-a", drainStatus });
+  expect(notices).toEqual([expect.stringContaining("stopped listening at tcp/80.")]);
+  const news = new DrainNews("vm-a");
+  expect([news.linesOf(drainStatus).slice(1), news.untold(notices)]).toEqual([notices, []]);
 });
