@@ -23,6 +23,7 @@ const waiting = [
   "test/system/history/stream-room.test.ts",
   "test/system/keep-alive/*.test.ts",
   "test/system/peers/peer-faults.test.ts",
+  "test/system/subscribers/outage.test.ts",
 ];
 
 /** Unit tests that take seconds, because they simulate hours, start processes or wait for real timers. */

@@ -16,6 +16,7 @@ export const releases = {
   "0.4.0": "8daa5462",
   "0.5.0": "09e86b60",
   "0.6.0": "21369ead",
+  "0.7.0": "0ab166eb",
 } as const;
 export type Release = keyof typeof releases;
 export const lastRelease = "0.6.0" satisfies Release;

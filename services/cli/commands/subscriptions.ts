@@ -40,6 +40,12 @@ export function registerSubscriptions(program: Command, host: Host): void {
   );
 }
 
+/** The commands for events that are set aside: name, summary, and the purpose of the example. */
+const asideCommands = [
+  ["redeliver", "let a subscription get events again that are set aside", "after you have mended the subscriber"],
+  ["discard", "forget events that are set aside", "after you have dealt with them"],
+] as const;
+
 function registerFailedEvents(group: Command, host: Host): void {
   const named = (description: Parameters<typeof addCommand>[1]): Command =>
     addCommand(group, description).argument("<name>", "name of the subscription", durableArgument);
@@ -59,20 +65,22 @@ function registerFailedEvents(group: Command, host: Host): void {
   withOwner(setAside, "change").action(
     action(host, (name: string, key: string, options: Options) => run(host, "setAside", options, name, [key])),
   );
-  const discard = named({
-    usage: "discard",
-    summary: "forget events that are set aside",
-    examples: [{ command: "baton subscriptions discard audit --all", what: "after you have dealt with them" }],
-  })
-    .argument("[events...]", "the events' keys in the list of subscriptions")
-    .option("--all", "all events that the subscription has set aside");
-  withOwner(discard, "change").action(
-    action(host, (name: string, keys: readonly string[], options: Options) => {
-      if (keys.length > 0 === (options.all ?? false))
-        throw new CommandFailed(exitCodes.wrongUsage, "name the events, or give --all, but not both");
-      return run(host, "discard", options, name, keys.map(keyArgument));
-    }),
-  );
+  for (const [verb, summary, what] of asideCommands) {
+    const command = named({
+      usage: verb,
+      summary,
+      examples: [{ command: `baton subscriptions ${verb} audit --all`, what }],
+    })
+      .argument("[events...]", "the events' keys in the list of subscriptions")
+      .option("--all", "all events that the subscription has set aside");
+    withOwner(command, "change").action(
+      action(host, (name: string, keys: readonly string[], options: Options) => {
+        if (keys.length > 0 === (options.all ?? false))
+          throw new CommandFailed(exitCodes.wrongUsage, "name the events, or give --all, but not both");
+        return run(host, verb, options, name, keys.map(keyArgument));
+      }),
+    );
+  }
 }
 
 const eventKinds = ["connections", "remaps", "audit", "cluster"] as const;

@@ -35,7 +35,7 @@ export function subscriptionLines(found: readonly DurableSubscription[], isAll: 
 
 function failureLines({ name, user, failedEvents = [] }: DurableSubscription, isAll: boolean, nowMs: number): Line[] {
   if (failedEvents.length === 0) return [];
-  const states = Map.groupBy(failedEvents, ({ state }) => state.replace("-", " "));
+  const states = Map.groupBy(failedEvents, (event) => stateOf(event).replace("-", " "));
   const counts = [...states].map(([state, { length }]) => `${length} ${state}`).join(", ");
   const owner = user === undefined ? " --unowned" : ` --user ${user}`;
   return [
@@ -45,11 +45,15 @@ function failureLines({ name, user, failedEvents = [] }: DurableSubscription, is
   ];
 }
 
+function stateOf({ state, redelivery }: FailedEvent): string {
+  return redelivery && state === "failed" ? "redelivering" : state;
+}
+
 function failedTable(failed: readonly FailedEvent[], nowMs: number): Line[] {
-  const rows = failed.map(({ key, state, attempts, changedAtMs, reason = "-" }) => [
-    ...[key, state, String(attempts)],
-    state === "running" ? "now" : `${formatDuration(Math.max(0, nowMs - changedAtMs))} ago`,
-    reason,
+  const rows = failed.map((event) => [
+    ...[event.key, stateOf(event), String(event.attempts)],
+    event.state === "running" ? "now" : `${formatDuration(Math.max(0, nowMs - event.changedAtMs))} ago`,
+    event.reason ?? "-",
   ]);
   return table(["EVENT", "STATE", "ATTEMPTS", "LAST", "REASON"], rows, ["ATTEMPTS"]);
 }

@@ -1,7 +1,7 @@
 /** What the subcommands of `baton subscriptions` do. */
 import type { Json } from "../../../src/core/api/json.ts";
 import type { ConsumerOptions } from "../../../src/sdk/events/collector-consumer.ts";
-import type { FailedEvent } from "../../../src/sdk/events/failed-events.ts";
+import { EventUnavailable, type FailedEvent } from "../../../src/sdk/events/failed-events.ts";
 import type { BatonEvents } from "../../../src/sdk/events/subscription.ts";
 import type { NatsOptions } from "../event-access.ts";
 import { exitCodes } from "../exit-code.ts";
@@ -72,15 +72,44 @@ export async function setAside({ events, name, keys: [key = ""], options }: Requ
   return { json: { setAside: key }, lines: [[`The subscription ${name} will pass the event ${key}.`]] };
 }
 
+/** The keys that the command names. Refuses one whose event is not among those that `fits` accepts. */
+async function chosenKeys(request: Request, fits: (event: FailedEvent) => boolean): Promise<readonly string[]> {
+  const fitting = (await failedEventsOf(request)).filter(fits).map(({ key }) => key);
+  const keys = request.options.all ? fitting : [...new Set(request.keys)];
+  const unknown = keys.find((key) => !fitting.includes(key));
+  if (unknown !== undefined) throw unknownKey(request.name, unknown, "is set aside");
+  return keys;
+}
+
+function countOf({ length }: readonly string[]): string {
+  return `${length} ${length === 1 ? "event" : "events"}`;
+}
+
 export async function discard(request: Request): Promise<Result> {
   const { events, name, options } = request;
-  const aside = (await failedEventsOf(request)).filter(({ state }) => state === "set-aside").map(({ key }) => key);
-  const keys = options.all ? aside : [...new Set(request.keys)];
-  const unknown = keys.find((key) => !aside.includes(key));
-  if (unknown !== undefined) throw unknownKey(name, unknown, "is set aside");
+  const keys = await chosenKeys(request, ({ state }) => state === "set-aside");
   for (const key of keys) await events.discard(name, key, { user: userIn(options) });
-  const count = `${keys.length} ${keys.length === 1 ? "event" : "events"}`;
-  return { json: { discarded: keys }, lines: [[`Discarded ${count} of the subscription ${name}.`]] };
+  return { json: { discarded: keys }, lines: [[`Discarded ${countOf(keys)} of the subscription ${name}.`]] };
+}
+
+/** An event that is no longer available does not hold up the others. */
+export async function redeliver(request: Request): Promise<Result> {
+  const { events, name, options } = request;
+  const [requested, unavailable]: [string[], string[]] = [[], []];
+  for (const key of await chosenKeys(request, ({ state, redelivery }) => state === "set-aside" || redelivery === true))
+    try {
+      if (await events.redeliver(name, key, { user: userIn(options) })) requested.push(key);
+    } catch (error) {
+      if (!(error instanceof EventUnavailable)) throw error;
+      unavailable.push(key);
+    }
+  const outcome = `subscription ${name} will get ${countOf(requested)} again`;
+  if (unavailable.length === 0) return { json: { redelivering: requested }, lines: [[`The ${outcome}.`]] };
+  throw new CommandFailed(
+    exitCodes.refused,
+    `the ${outcome}, but not ${unavailable.join(", ")}, which NATS has removed`,
+    `see what is left of them with  baton subscriptions show ${name}`,
+  );
 }
 
 export async function add({ events, name, options }: Request): Promise<Result> {

@@ -1,7 +1,8 @@
 /** One pass of the subscriber's loop over one event of a durable subscription, and the records of its result. */
 import { backoffBoundMs } from "../../runtime/retry.ts";
+import { reasonText } from "./reason.ts";
 import { type Answers, type Delivered, delivered, type Offer } from "./received.ts";
-import { type Records, recordsMax, type StoredRecord } from "./records.ts";
+import { type AttemptKind, type Records, recordsMax, type StoredRecord } from "./records.ts";
 
 /** The delay after so many failures. */
 export function retryDelayMs(failures: number): number {
@@ -11,17 +12,7 @@ export function retryDelayMs(failures: number): number {
 /** A process that has not renewed its record `running` for so long counts as dead. */
 export const runningMaxMs = 10_000;
 
-/** A description has at most 4,096 bytes. JSON needs up to 6 for a character. */
-const reasonCharactersMax = 200;
 const copyBytesMax = 2_500;
-
-export function reasonText(reason: unknown): string | undefined {
-  if (reason === undefined) return undefined;
-  // Lists print it, so it is one line without control characters.
-  return String(reason)
-    .replace(/[\s\p{Cc}]+/gu, " ")
-    .slice(0, reasonCharactersMax);
-}
 
 export function eventRecordOf<T>(
   { content }: Offer<T>,
@@ -37,7 +28,7 @@ export function eventRecordOf<T>(
 export function tooManyAside(name: string): Error {
   return new Error(
     `the subscription ${name} has ${recordsMax} events set aside, which is the limit: ` +
-      `make room with  baton subscriptions discard ${name}`,
+      `make room with  baton subscriptions redeliver ${name}  or  baton subscriptions discard ${name}`,
   );
 }
 
@@ -57,6 +48,7 @@ export class Attempt<T> implements Answers {
   /** Another replica may hold the event's batch now. It learns the result from the record. */
   isBatchReleased = false;
   readonly #records: Records;
+  readonly #kind: AttemptKind;
   #answer: { readonly kind: "retry" | "aside"; readonly reason: string | undefined } | undefined;
   #isRecorded: boolean;
   #hasEnded = false;
@@ -66,7 +58,8 @@ export class Attempt<T> implements Answers {
   constructor(offer: Offer<T>, earlier: number, records: Records) {
     this.offer = offer;
     this.number = earlier + 1;
-    this.#isRecorded = earlier > 0;
+    this.#kind = offer.setAsideAtMs === undefined ? "failed" : "redelivery";
+    this.#isRecorded = earlier > 0 || this.#kind === "redelivery";
     this.#records = records;
   }
 
@@ -111,19 +104,31 @@ export class Attempt<T> implements Answers {
       const answer = this.#answer;
       if (answer === undefined ? this.isFinished : answer.kind === "aside") {
         if (this.isBatchReleased) await this.#record("handled");
-        else if (this.#isRecorded)
-          await this.#records.remove({ ...this.offer.place, kind: "failed" }).catch(() => false);
+        else if (this.#isRecorded) await this.#removeRecords().catch(() => undefined);
         return "done";
       }
       if (isStopped && answer === undefined && !this.#isRecorded) return "stopped";
-      const reason = answer === undefined ? "the loop ended at this event" : answer.reason;
-      return (await this.#record("failed", reason)) ? "failed" : "unrecorded";
+      const failure =
+        answer === undefined
+          ? { reason: "the loop ended at this event", hasLoopEnded: true }
+          : { reason: answer.reason };
+      return (await this.#record("failed", failure)) ? "failed" : "unrecorded";
     });
   }
 
-  async #record(state: StoredRecord<"failed">["state"], reason?: string): Promise<boolean> {
-    const record = { ...eventRecordOf(this.offer, this.number, reason), state };
-    const isStored = await this.#records.write("failed", this.offer.place, record).catch(() => false);
+  async #removeRecords(): Promise<void> {
+    const { place } = this.offer;
+    if (this.#kind === "redelivery" && this.#answer === undefined) await this.#records.removeAside(place);
+    await this.#records.remove({ ...place, kind: this.#kind });
+  }
+
+  async #record(
+    state: StoredRecord<"failed">["state"],
+    { reason, hasLoopEnded }: Pick<StoredRecord<"failed">, "reason" | "hasLoopEnded"> = {},
+  ): Promise<boolean> {
+    const { setAsideAtMs } = this.offer;
+    const record = { ...eventRecordOf(this.offer, this.number, reason), state, hasLoopEnded, setAsideAtMs };
+    const isStored = await this.#records.write(this.#kind, this.offer.place, record).catch(() => false);
     this.#isRecorded ||= isStored;
     return isStored;
   }

@@ -6,7 +6,7 @@ import { eventKey } from "./failed-events.ts";
 import { Patience, type Waiting } from "./patience.ts";
 import { nextSequence, type Position } from "./position.ts";
 import type { Delivered, Offer } from "./received.ts";
-import type { Place, RecordName, Records, StoredRecord } from "./records.ts";
+import type { AttemptKind, Place, RecordName, Records, StoredRecord } from "./records.ts";
 
 export interface AttemptsOptions extends Waiting {
   readonly records: Records;
@@ -16,17 +16,19 @@ export interface AttemptsOptions extends Waiting {
 
 /** What the records say of an event that is not done. */
 export interface RetryState {
+  /** How often the subscriber has got it. */
   readonly attempts: number;
   /** Look again after this time. 0: the event is due. */
   readonly waitMs: number;
+  /** The last attempt has ended without a result. */
   readonly hasCrashed: boolean;
 }
 
 const untried: RetryState = { attempts: 0, waitMs: 0, hasCrashed: false };
 /** An attempt gets the record `running` after one to two such periods, and again after each further one. */
 const slowMs = 2_000;
-/** So often a waiting reader looks whether the event has been handled or set aside. */
-const lookMs = 2_000;
+/** So often a waiting reader looks whether the event has been handled or set aside, and any reader for requests. */
+export const lookMs = 2_000;
 
 export class Attempts<T> implements Disposable {
   readonly records: Records;
@@ -51,9 +53,10 @@ export class Attempts<T> implements Disposable {
   /** Learns which events have records. Removes those before `passed`, which have expired, or which version 0.6.0 has handled. */
   async refresh(passed?: Position): Promise<void> {
     const recorded = new Map<number, RecordName[]>();
-    for (const name of await this.#patiently(() => this.records.list())) {
-      if (passed !== undefined && name.kind !== "aside" && name.sequence > 0 && name.sequence < nextSequence(passed))
-        await this.#patiently(() => this.records.remove(name));
+    for (const name of await this.patiently(() => this.records.list())) {
+      const isOfAttempts = name.kind === "failed" || name.kind === "batch";
+      if (passed !== undefined && isOfAttempts && name.sequence > 0 && name.sequence < nextSequence(passed))
+        await this.patiently(() => this.records.remove(name));
       else recorded.set(name.sequence, [...(recorded.get(name.sequence) ?? []), name]);
     }
     this.#recorded = recorded;
@@ -72,30 +75,38 @@ export class Attempts<T> implements Disposable {
 
   /** Undefined if the event is done. */
   async retryState(offer: Offer<T>): Promise<RetryState | undefined> {
-    const { records, isShared, onNotice } = this.#options;
+    const { records, onNotice } = this.#options;
     const { place } = offer;
-    const [aside, failed] = await this.#patiently(() =>
+    const [aside, failed] = await this.patiently(() =>
       Promise.all([records.read("aside", place), records.read("failed", place)]),
     );
     if (aside !== undefined || failed?.state === "handled") {
       if (failed?.state !== "handled")
         onNotice(`the subscription ${records.durable.name} passes the event ${this.#keyOf(offer)}, which is set aside`);
-      await this.#patiently(() => records.remove({ ...place, kind: "failed" }));
+      await this.patiently(() => records.remove({ ...place, kind: "failed" }));
       return undefined;
     }
-    if (failed === undefined) return untried;
-    const { state, attempts, changedAtMs } = failed;
+    return failed === undefined ? untried : await this.stateAfter("failed", place, failed);
+  }
+
+  /** What follows from the record of an event's last attempt. */
+  async stateAfter(kind: AttemptKind, place: Place, record: StoredRecord<AttemptKind>): Promise<RetryState> {
+    const { isShared } = this.#options;
+    const { state, attempts, changedAtMs, hasLoopEnded } = record;
     const ageMs = Math.max(0, Date.now() - changedAtMs);
+    const hasCrashed = state !== "failed";
     // With one reader, the lock shows that the writer has gone.
     if (isShared && state === "running" && ageMs < runningMaxMs) return { attempts, waitMs: lookMs, hasCrashed: false };
+    // Replicas use the delay for other events. One reader has no others, and its program decides when the next loop begins.
+    if (attempts === 0 || (!isShared && (hasCrashed || hasLoopEnded))) return { attempts, waitMs: 0, hasCrashed };
     // The clock of the writer may be ahead. Its record must not delay the event by that difference.
-    if (changedAtMs > Date.now()) await this.#tryToRecord(place, { ...failed, changedAtMs: Date.now() });
-    return { attempts, waitMs: Math.max(0, retryDelayMs(attempts) - ageMs), hasCrashed: state !== "failed" };
+    if (changedAtMs > Date.now()) await this.#tryToRecord(kind, place, { ...record, changedAtMs: Date.now() });
+    return { attempts, waitMs: Math.max(0, retryDelayMs(attempts) - ageMs), hasCrashed };
   }
 
   /** A process has ended at its first attempt. */
   noteCrash(offer: Offer<T>): Promise<void> {
-    return this.#tryToRecord(offer.place, { ...eventRecordOf(offer, 1), state: "crashed" });
+    return this.#tryToRecord("failed", offer.place, { ...eventRecordOf(offer, 1), state: "crashed" });
   }
 
   /** `onSlow` is called each time that a slow attempt has got its record. */
@@ -129,7 +140,7 @@ export class Attempts<T> implements Disposable {
       const waitMs = retryState.attempts < count ? retryDelayMs(count) : retryState.waitMs;
       const hasRecord = retryState.attempts >= count;
       count = Math.max(count, retryState.attempts);
-      // A single failure may be a `break`.
+      // A single failure deserves no notice.
       if (waitMs > 0 && count > Math.max(1, noticed))
         onNotice(
           `the subscription ${records.durable.name} waits at the event ${this.#keyOf(offer)}, which has failed ${count} times; ` +
@@ -153,9 +164,9 @@ export class Attempts<T> implements Disposable {
     this.#isRecording = false;
   }
 
-  async #tryToRecord(place: Place, record: Omit<StoredRecord<"failed">, "atMs">): Promise<void> {
+  async #tryToRecord(kind: AttemptKind, place: Place, record: Omit<StoredRecord<"failed">, "atMs">): Promise<void> {
     await abortable(
-      this.records.write("failed", place, record).catch(() => false),
+      this.records.write(kind, place, record).catch(() => false),
       this.#options.signal,
     );
   }
@@ -164,7 +175,8 @@ export class Attempts<T> implements Disposable {
     return eventKey(this.records.durable.stream, place);
   }
 
-  async #patiently<Result>(request: () => Promise<Result>): Promise<Result> {
+  /** Repeats a request to NATS during an outage. */
+  async patiently<Result>(request: () => Promise<Result>): Promise<Result> {
     const patience = new Patience(this.#options);
     patience.noteSuccess();
     for (;;) {

@@ -1,5 +1,4 @@
 /** Turns the batches of the connection stream into single events, and what can't be read into gaps. */
-import type { JsMsg } from "nats";
 import {
   type ConnectionEvent,
   type ConnectionGap,
@@ -12,7 +11,7 @@ import {
 import { timeText } from "../../core/api/json.ts";
 import { type IpAddress, parseIpAddress } from "../../core/flow/address.ts";
 import { BatchExcerpt } from "./batch-excerpt.ts";
-import { storedAtMs } from "./position.ts";
+import { type StreamMessage, storedAtMs } from "./position.ts";
 import { auditTopic, type Topic } from "./topics.ts";
 
 const knownEvents: readonly string[] = connectionEvent.options.map(({ shape }) => shape.event.value);
@@ -22,13 +21,19 @@ export function connectionTopic(written?: string, containing?: readonly string[]
   if (written !== undefined && address === undefined)
     throw new Error(`${JSON.stringify(written)} is not an IP address`);
   const excerpt = containing && new BatchExcerpt(containing);
+  const subject = address === undefined ? connectionSubjects : connectionSubject(address);
   return {
     stream: connectionStreamName,
     mayHaveEvents: excerpt && (({ data }) => excerpt.mayHaveEvents(data)),
     elder: auditTopic.stream,
-    subject: address === undefined ? connectionSubjects : connectionSubject(address),
+    subject,
     eventsOf: (message) => eventsOf(message, excerpt),
     gapOf: ({ cause, fromMs = 0, toMs }) => gap(cause, fromMs, Math.max(fromMs, toMs)),
+    ofCopy: (copy) => {
+      const { data } = connectionEvent.safeParse(copy);
+      const own = data?.address === undefined ? subject : connectionSubject(data.address as IpAddress, data.instance);
+      return data && { message: data, subject: own, atMs: Date.parse(data.at) };
+    },
     whenOff:
       'connection events are off in this cluster: add "connectionEvents: true" to the configuration of a coordinator ' +
       "(/etc/baton/coordinator.yaml), and restart it",
@@ -36,7 +41,7 @@ export function connectionTopic(written?: string, containing?: readonly string[]
 }
 
 /** Throws nothing, because one bad message would otherwise stop a durable subscription for ever. */
-function eventsOf(message: JsMsg, excerpt: BatchExcerpt | undefined): readonly ConnectionEvent[] {
+function eventsOf(message: StreamMessage, excerpt: BatchExcerpt | undefined): readonly ConnectionEvent[] {
   const entries = entriesOf(message, excerpt)?.filter((entry) => !isOfLaterVersion(entry));
   const events = (entries ?? []).flatMap((entry) => {
     const { data } = connectionEvent.safeParse(entry);
@@ -49,7 +54,7 @@ function eventsOf(message: JsMsg, excerpt: BatchExcerpt | undefined): readonly C
   return [...events, { ...gap("unreadable", atMs, atMs), id: `unreadable-${atMs}-${message.seq}`, ...count }];
 }
 
-function entriesOf(message: JsMsg, excerpt: BatchExcerpt | undefined): readonly unknown[] | undefined {
+function entriesOf(message: StreamMessage, excerpt: BatchExcerpt | undefined): readonly unknown[] | undefined {
   try {
     const { events } = JSON.parse(excerpt?.of(message.data) ?? message.string()) as { readonly events?: unknown };
     return Array.isArray(events) ? events : undefined;

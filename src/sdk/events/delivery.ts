@@ -12,6 +12,7 @@ import { type Cursor, cursorAt, endOf, hasExpired, isPosition, type Start } from
 import type { ReaderLock } from "./reader-lock.ts";
 import type { Delivered } from "./received.ts";
 import type { Records } from "./records.ts";
+import { Redeliveries } from "./redeliveries.ts";
 import { despiteReload } from "./reload.ts";
 import { SharedReader } from "./shared-reader.ts";
 import { type Reading, StreamReader } from "./stream-reader.ts";
@@ -20,8 +21,8 @@ import type { Topic } from "./topics.ts";
 interface DurableParts {
   readonly bookmark: Bookmark;
   readonly records: Records;
-  /** A durable subscription without a lock is shared. */
-  readonly lock: ReaderLock | undefined;
+  readonly lock: ReaderLock;
+  readonly isShared: boolean;
   readonly onNotice: (text: string) => void;
 }
 
@@ -39,11 +40,12 @@ const sameStartMs = 30_000;
 export async function* deliver<T>(topic: Topic<T>, delivery: Delivery): AsyncGenerator<Delivered<T>, void> {
   const { durable, follow, signal } = delivery;
   try {
-    if (durable?.lock) return yield* deliverLocked(topic, delivery, durable, durable.lock);
+    if (durable?.isShared === false) return yield* deliverLocked(topic, delivery, durable);
     const reading = await atStart(() => readingOf(topic, delivery), signal);
     if (durable === undefined) return yield* unnamedEvents({ steps: new StreamReader(reading).steps(), topic, signal });
-    using attempts = new Attempts<T>({ ...reading, ...durable, follow, isShared: true });
-    yield* new SharedReader({ ...reading, ...durable, topic, attempts }).events();
+    using attempts = new Attempts<T>({ ...reading, ...durable, follow });
+    const redeliveries = new Redeliveries({ ...durable, topic, attempts, signal });
+    yield* new SharedReader({ ...reading, ...durable, topic, attempts, redeliveries }).events();
   } catch (error) {
     if (apiCode(error) !== apiCodes.streamNotFound) throw error;
     const missing = `NATS has no stream ${topic.stream}: start a coordinator, which creates it, or check the servers`;
@@ -55,9 +57,8 @@ async function* deliverLocked<T>(
   topic: Topic<T>,
   delivery: Delivery,
   durable: DurableParts,
-  lock: ReaderLock,
 ): AsyncGenerator<Delivered<T>, void> {
-  const { bookmark } = durable;
+  const { bookmark, lock } = durable;
   // Reports a missing stream or a wrong selection before it waits.
   const { isOptional } = await atStart(() => readingOf(topic, delivery), delivery.signal);
   for (;;) {
@@ -67,10 +68,11 @@ async function* deliverLocked<T>(
       // Later replicas then begin at the bookmark, and not at their old acknowledgements.
       await atStart(() => removeConsumer(bookmark.durable, "shared"), signal);
       const reading = await atStart(() => readingOf(topic, { ...delivery, signal }), signal);
-      using attempts = new Attempts<T>({ ...reading, ...durable, follow: delivery.follow, isShared: false });
+      using attempts = new Attempts<T>({ ...reading, ...durable, follow: delivery.follow });
       await attempts.refresh(isPosition(reading.from) ? reading.from : undefined);
       const steps = new StreamReader(reading).steps();
-      return yield* durableEvents({ steps, topic, signal }, bookmark, attempts, reading.storedEnd);
+      const redeliveries = new Redeliveries({ ...durable, topic, attempts, signal, lock: undefined });
+      return yield* durableEvents({ ...reading, steps, topic, bookmark, attempts, redeliveries });
     } catch (error) {
       if (!held.lost.aborted) throw error;
       bookmark.discard();

@@ -19,6 +19,7 @@ export type { FailedEvent } from "./failed-events.ts";
 export type { DurableSubscription } from "./listing.ts";
 export type { ConnectionsOptions, SubscribeOptions } from "./options.ts";
 export type { Delivered, Received } from "./received.ts";
-export type { EventsOptions, Subscription } from "./subscription.ts";
+export type { EventsOptions } from "./subscription.ts";
 export { BatonEvents } from "./subscription.ts";
+export type { BivariantGenerator, BivariantPromise, Subscription } from "./subscription-type.ts";
 export type { FlowMessage } from "./topics.ts";

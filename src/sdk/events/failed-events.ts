@@ -1,13 +1,19 @@
-/** What operators see of the events at which a durable subscription has failed, and how they set one aside or discard it. */
+/** What operators see of the events at which a durable subscription has failed, and how they set one aside, ask for it again, or discard it. */
 import type { ConsumerInfo } from "nats";
-import { reasonText, runningMaxMs, tooManyAside } from "./attempt.ts";
-import { nextSequence, type Position } from "./position.ts";
+import { connectionStreamName } from "../../core/api/connection-events.ts";
+import { runningMaxMs, tooManyAside } from "./attempt.ts";
+import { type Durable, unlessAbsent } from "./durable.ts";
+import { roundingMs } from "./missing.ts";
+import { nextSequence, type Position, type StreamMessage } from "./position.ts";
+import { reasonText } from "./reason.ts";
 import {
+  isRequested,
   type Place,
   parseRecord,
   parseRecordName,
-  type RecordName,
+  type RecordKind,
   type Records,
+  recordsMax,
   type StoredRecord,
 } from "./records.ts";
 
@@ -23,7 +29,12 @@ export interface FailedEvent {
   readonly reason?: string;
   /** The event, in its form as JSON. Absent if that is invalid, or has over 2,500 bytes. */
   readonly message?: unknown;
+  /** It was set aside, and a user has asked for it again. `attempts` then counts from that request. */
+  readonly redelivery?: true;
 }
+
+/** An event that is set aside can't be delivered again. */
+export class EventUnavailable extends Error {}
 
 export function eventKey(stream: string, { sequence, index }: Omit<Place, "atMs">): string {
   return `${stream.replace("BATON_", "").toLowerCase()}-${sequence}-${index}`;
@@ -31,20 +42,27 @@ export function eventKey(stream: string, { sequence, index }: Omit<Place, "atMs"
 
 /** `suffix` names the subscription, and `position` is how far it has handled everything. */
 export function failedEventsOf(consumers: Iterable<ConsumerInfo>, suffix: string, position: Position): FailedEvent[] {
-  const found = new Map<string, FailedEvent>();
+  const byKey = new Map<string, { readonly sequence: number } & Partial<Record<RecordKind, ConsumerInfo>>>();
   for (const consumer of consumers) {
     const name = parseRecordName(consumer.name);
     if (name?.suffix !== suffix) continue;
     const key = eventKey(consumer.stream_name, name);
-    const aside = name.kind === "aside" ? parseRecord("aside", consumer) : undefined;
-    const isAhead = name.sequence === 0 || name.sequence >= nextSequence(position);
-    const failed = name.kind === "failed" && isAhead && !found.has(key) ? parseRecord("failed", consumer) : undefined;
-    if (aside) found.set(key, failedEvent(key, "set-aside", aside));
-    if (failed === undefined || failed.state === "handled") continue;
-    const isRunning = failed.state === "running" && Date.now() - failed.changedAtMs < runningMaxMs;
-    found.set(key, failedEvent(key, isRunning ? "running" : "failed", isRunning ? failed : withCause(failed)));
+    byKey.set(key, { ...byKey.get(key), sequence: name.sequence, [name.kind]: consumer });
   }
-  return [...found.values()].sort((one, other) => one.key.localeCompare(other.key, "en", { numeric: true }));
+  const found = [...byKey].flatMap(([key, own]): FailedEvent[] => {
+    const [aside, request] = [parseRecord("aside", own.aside), parseRecord("redelivery", own.redelivery)];
+    if (aside && isRequested(aside, request)) return [{ ...pendingEvent(key, request), redelivery: true }];
+    if (aside) return [failedEvent(key, "set-aside", aside)];
+    const failed = parseRecord("failed", own.failed);
+    const isAhead = own.sequence === 0 || own.sequence >= nextSequence(position);
+    return failed && isAhead && failed.state !== "handled" ? [pendingEvent(key, failed)] : [];
+  });
+  return found.sort((one, other) => one.key.localeCompare(other.key, "en", { numeric: true }));
+}
+
+function pendingEvent(key: string, record: StoredRecord<"failed">): FailedEvent {
+  const isRunning = record.state === "running" && Date.now() - record.changedAtMs < runningMaxMs;
+  return isRunning ? failedEvent(key, "running", record) : failedEvent(key, "failed", withCause(record));
 }
 
 function withCause(record: StoredRecord<"failed">): StoredRecord<"failed"> {
@@ -58,32 +76,72 @@ function failedEvent(key: string, state: FailedEvent["state"], record: StoredRec
   return { key, state, attempts, changedAtMs, ...(reason && { reason }), ...(message !== undefined && { message }) };
 }
 
-async function recordsWith(records: Records, key: string): Promise<readonly RecordName[]> {
-  return (await records.list()).filter((name) => eventKey(records.durable.stream, name) === key.trim().toLowerCase());
+/** The records of one event. */
+interface EventRecords {
+  readonly name: Omit<Place, "atMs">;
+  readonly failed: StoredRecord<"failed"> | undefined;
+  readonly aside: StoredRecord<"aside"> | undefined;
+  /** Undefined also if it has lapsed. */
+  readonly request: StoredRecord<"redelivery"> | undefined;
+}
+
+async function readEvent(records: Records, key: string): Promise<EventRecords | undefined> {
+  const name = (await records.list()).find((one) => eventKey(records.durable.stream, one) === key.trim().toLowerCase());
+  if (name === undefined) return undefined;
+  const [failed, aside, request] = await Promise.all([
+    records.read("failed", name),
+    records.read("aside", name),
+    records.read("redelivery", name),
+  ]);
+  return { name, failed, aside, request: aside && isRequested(aside, request) ? request : undefined };
 }
 
 /** Returns false if no event with this key has failed. */
 export async function setAside(records: Records, key: string, reason: string | undefined): Promise<boolean> {
-  const names = await recordsWith(records, key);
-  if (names.some(({ kind }) => kind === "aside")) return true;
-  const failed = names[0] && (await records.read("failed", names[0]));
-  if (names[0] === undefined || failed === undefined || failed.state === "handled") return false;
-  const { attempts, message, atMs } = failed;
-  const record = { attempts, message, changedAtMs: Date.now(), reason: reasonText(reason) ?? withCause(failed).reason };
-  if (!(await records.write("aside", { ...names[0], atMs }, record))) throw tooManyAside(records.durable.name);
+  const event = await readEvent(records, key);
+  if (event?.aside && !event.request) return true;
+  const last = event?.request ?? event?.failed;
+  if (event === undefined || last === undefined || last.state === "handled") return false;
+  const { attempts, message, atMs } = last;
+  // The time must differ from the one in the request, so that the request lapses.
+  const changedAtMs = Math.max(Date.now(), (last.setAsideAtMs ?? 0) + 1);
+  const record = { attempts, message, changedAtMs, reason: reasonText(reason) ?? withCause(last).reason };
+  if (!(await records.write("aside", { ...event.name, atMs }, record))) throw tooManyAside(records.durable.name);
+  await records.remove({ ...event.name, kind: "redelivery" });
   return true;
 }
 
 /** Returns false if no event with this key is set aside. */
 export async function discard(records: Records, key: string): Promise<boolean> {
-  const names = await recordsWith(records, key);
-  const aside = names.find(({ kind }) => kind === "aside");
-  if (aside === undefined) return false;
-  // A reader removes the other record when it passes the event. A gap may have been replaced by another one before that.
-  if (aside.sequence === 0) await records.remove({ ...aside, kind: "failed" });
-  else if (names.some(({ kind }) => kind === "failed")) {
-    const failed = await records.read("failed", aside);
-    if (failed) await records.write("failed", { ...aside, atMs: failed.atMs }, { ...failed, state: "handled" });
-  }
-  return await records.remove(aside);
+  const event = await readEvent(records, key);
+  if (event?.aside === undefined || event.request !== undefined) return false;
+  return await records.removeAside(event.name);
+}
+
+/** Leaves a request for the subscription's processes. Returns false if no event with this key is set aside or requested. */
+export async function redeliver(records: Records, key: string): Promise<boolean> {
+  const event = await readEvent(records, key);
+  if (event?.aside === undefined) return false;
+  if (event.request !== undefined) return true;
+  const { durable } = records;
+  const { atMs, changedAtMs: setAsideAtMs, reason, message } = event.aside;
+  const place = { ...event.name, atMs };
+  const hasUsableCopy = durable.stream === connectionStreamName && message !== undefined;
+  if (!hasUsableCopy && (await findMessage(durable, place)) === undefined)
+    throw new EventUnavailable(`NATS has removed the event ${eventKey(durable.stream, place)}, so it can't come again`);
+  const request = { state: "failed", attempts: 0, changedAtMs: Date.now(), setAsideAtMs, reason, message } as const;
+  if (await records.write("redelivery", place, request)) return true;
+  throw new Error(
+    `the subscription ${durable.name} has ${recordsMax} requests for events, which is the limit: start its subscriber`,
+  );
+}
+
+/** Undefined if the stream no longer has the event's message, or has used its sequence again. */
+export async function findMessage({ manager, stream }: Durable, place: Place): Promise<StreamMessage | undefined> {
+  if (place.sequence === 0) return undefined;
+  const stored = await unlessAbsent(manager.streams.getMessage(stream, { seq: place.sequence }));
+  if (stored === undefined || Math.abs(stored.time.getTime() - place.atMs) > roundingMs) return undefined;
+  const { seq, subject, data } = stored;
+  const info = { timestampNanos: place.atMs * 1e6 };
+  return { seq, subject, data, info, string: () => stored.string(), json: () => stored.json() };
 }

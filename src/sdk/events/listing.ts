@@ -48,8 +48,9 @@ export async function listDurables(
   user: string | undefined,
 ): Promise<readonly DurableSubscription[]> {
   const consumers = new Map<string, ConsumerInfo>();
-  for await (const consumer of manager.consumers.list(stream))
-    if (consumer.config.durable_name) consumers.set(consumer.name, consumer);
+  // nats-server 2.9 lists `null` for a consumer that is being removed.
+  for await (const consumer of manager.consumers.list(stream) as AsyncIterable<ConsumerInfo | null>)
+    if (consumer?.config.durable_name) consumers.set(consumer.name, consumer);
   const info = await manager.streams.info(stream);
   const listed: DurableSubscription[] = [];
   for (const consumer of consumers.values()) {
@@ -66,7 +67,8 @@ function subscriptionOf(consumer: ConsumerInfo, all: ReadonlyMap<string, Consume
   if (durable !== undefined && stored !== undefined) {
     if (durable.part !== "position") return undefined;
     const acknowledging = all.get(consumerOf(durable, "shared"));
-    const reader = holderOf(all.get(consumerOf(durable, "lock")));
+    // A replica holds the lock while it gets an event that was set aside.
+    const reader = acknowledging ? undefined : holderOf(all.get(consumerOf(durable, "lock")));
     const sequence = Math.max(
       nextSequence(stored.position) - 1,
       acknowledging ? acknowledgedSequence(acknowledging) : 0,

@@ -20,7 +20,7 @@ export interface Loss<Next extends Cursor> {
 }
 
 /** Two forms of one timestamp differ by their rounding. */
-const roundingMs = 1;
+export const roundingMs = 1;
 
 export function findExpiry(cursor: Cursor, stream: StreamInfo): Loss<Position> | undefined {
   if (typeof cursor === "string" || !hasExpired(cursor, stream, Date.now())) return undefined;

@@ -8,6 +8,7 @@ import { abortable } from "../../runtime/abortable.ts";
 import type { Attempts } from "./attempts.ts";
 import type { Bookmark } from "./bookmark.ts";
 import { type Delivered, delivered, gapOffer, type Offer, offersOf } from "./received.ts";
+import type { Redeliveries } from "./redeliveries.ts";
 import type { Step } from "./stream-reader.ts";
 import type { Topic } from "./topics.ts";
 
@@ -51,17 +52,21 @@ export async function* unnamedEvents<T>({ steps, topic, signal }: Ordered<T>): A
     }
 }
 
-/** `storedEnd`: no earlier run has got a later message. */
-export async function* durableEvents<T>(
-  { steps, topic, signal }: Ordered<T>,
-  bookmark: Bookmark,
-  attempts: Attempts<T>,
-  storedEnd: number,
-): AsyncGenerator<Delivered<T>, void> {
+export interface OrderedDurable<T> extends Ordered<T> {
+  readonly bookmark: Bookmark;
+  readonly attempts: Attempts<T>;
+  readonly redeliveries: Redeliveries<T>;
+  /** No earlier run has got a later message. */
+  readonly storedEnd: number;
+}
+
+export async function* durableEvents<T>(reading: OrderedDurable<T>): AsyncGenerator<Delivered<T>, void> {
+  const { steps, topic, signal, bookmark, attempts, redeliveries, storedEnd } = reading;
   const offers = new Offers(topic);
   const { crashes, trying } = bookmark.lastRun;
   let writesAheadLeft = crashes === 0 ? 0 : writeAheadEvents * writeAheadFactor ** (crashes - 1);
   let hasBegun = false;
+  yield* redeliveries.look();
   for await (const step of steps) {
     for (const offer of offers.of(step)) {
       const { sequence, index, atMs } = offer.place;
@@ -93,5 +98,7 @@ export async function* durableEvents<T>(
       if (sequence > 0) bookmark.note({ sequence, atMs, handled: index + 1 });
     }
     if (step.position !== undefined && !offers.isAfterGap) bookmark.note(step.position);
+    if (redeliveries.isDue) yield* redeliveries.look();
   }
+  yield* redeliveries.untilNoneIsLeft();
 }

@@ -26,7 +26,12 @@ export function isPosition(cursor: Cursor | undefined): cursor is Position {
   return typeof cursor === "object" && "sequence" in cursor;
 }
 
-export function storedAtMs({ info }: JsMsg): number {
+/** A message of a stream, whether a consumer has delivered it or a request has read it. */
+export interface StreamMessage extends Pick<JsMsg, "seq" | "subject" | "data" | "string" | "json"> {
+  readonly info: Pick<JsMsg["info"], "timestampNanos">;
+}
+
+export function storedAtMs({ info }: StreamMessage): number {
   return Math.round(info.timestampNanos / 1e6);
 }
 

@@ -1,12 +1,12 @@
 /**
- * Lets one process at a time read a durable subscription.
+ * Lets one process at a time read a durable subscription. Replicas hold the lock only for events that are delivered again.
  *
  * The lock is a push consumer that delivers nothing, to an inbox of its holder. NATS refuses to change that inbox while
  * somebody subscribes to it, so the lock is free as soon as the holder's connection ends. NATS needs minutes to notice a dead
  * host. Therefore the holder also changes the consumer's description regularly.
  */
 import { hostname } from "node:os";
-import { AckPolicy, type ConsumerInfo, DeliverPolicy, type NatsConnection, nanos } from "nats";
+import { AckPolicy, type ConsumerInfo, DeliverPolicy, type NatsConnection, NatsError, nanos } from "nats";
 import { abortable } from "../../runtime/abortable.ts";
 import { sleep } from "../../runtime/retry.ts";
 import { consumerOf, type Durable, findConsumer, removeConsumer, silentSubject } from "./durable.ts";
@@ -23,7 +23,7 @@ const beforeTime = ", seen at ";
 export interface LockOptions {
   readonly durable: Durable;
   readonly connection: NatsConnection;
-  /** The same for all locks of a connection, so that a program never waits for a loop that it has abandoned. */
+  /** The same for all single readers of a connection, so that a program never waits for a loop that it has abandoned. */
   readonly inbox: string;
   readonly onNotice: (text: string) => void;
 }
@@ -48,22 +48,41 @@ export class ReaderLock {
     this.#inbox = `${options.inbox}.${options.durable.stream}.${options.durable.name}`;
   }
 
-  async acquire(waiting: Waiting): Promise<HeldLock> {
+  acquire(waiting: Waiting): Promise<HeldLock> {
+    return this.#hold(() => this.#wait(waiting), waiting.signal);
+  }
+
+  /** Undefined if another process has the lock, or NATS does not answer. */
+  async acquireIfFree(signal: AbortSignal): Promise<HeldLock | undefined> {
+    let holder: string | undefined;
+    try {
+      return await this.#hold(async () => {
+        holder = await abortable(this.#claim(), signal);
+        if (holder !== undefined) throw new Error(`${holder} has the lock`);
+      }, signal);
+    } catch (error) {
+      if (holder !== undefined || error instanceof NatsError) return undefined;
+      throw error;
+    }
+  }
+
+  /** `take` resolves when this process has the lock. */
+  async #hold(take: () => Promise<void>, signal: AbortSignal): Promise<HeldLock> {
     const subscription = this.#options.connection.subscribe(this.#inbox, { callback: () => undefined });
     const [released, lost] = [new AbortController(), new AbortController()];
     const release = (): void => {
-      waiting.signal.removeEventListener("abort", release);
+      signal.removeEventListener("abort", release);
       released.abort();
       subscription.unsubscribe();
     };
     try {
-      await this.#wait(waiting);
-      waiting.signal.throwIfAborted();
+      await take();
+      signal.throwIfAborted();
     } catch (error) {
       release();
       throw error;
     }
-    waiting.signal.addEventListener("abort", release);
+    signal.addEventListener("abort", release);
     this.#renewUntilLost(released.signal).then(
       () => lost.abort(),
       () => undefined,

@@ -1,7 +1,6 @@
 /** What a subscriber's loop gets, and how the messages of NATS become that. */
-import type { JsMsg } from "nats";
 import type { Missing } from "./missing.ts";
-import { storedAtMs } from "./position.ts";
+import { type StreamMessage, storedAtMs } from "./position.ts";
 import type { Place } from "./records.ts";
 import type { Topic } from "./topics.ts";
 
@@ -25,9 +24,9 @@ export interface Received<T> {
 export interface Delivered<T> extends Received<T> {
   /** 1, and one more each time that the event comes again after a failure. The first crashes at an event may not count. */
   readonly attempt: number;
-  /** The event has failed, and shall come again after a delay. Leaving the loop by an exception or a `break` does the same. */
+  /** The event has failed, and shall come again after a delay. After an exception or a `break`, only replicas have that delay. */
   readonly retry: (reason?: unknown) => void;
-  /** The event shall not come again. `baton subscriptions` lists it until you discard it. If this rejects, the event has failed. */
+  /** The event is bad. It is listed, and comes again only after `redeliver`. If this rejects, the event has failed. */
   readonly setAside: (reason?: unknown) => Promise<void>;
 }
 
@@ -36,11 +35,13 @@ export type Answers = Pick<Delivered<unknown>, "retry" | "setAside">;
 /** An event that the subscriber may get. */
 export interface Offer<T> extends Omit<Received<T>, "message"> {
   readonly place: Place;
+  /** Present if the event was set aside, at this time, and is delivered again. */
+  readonly setAsideAtMs?: number;
   readonly content: { readonly message: T } | { readonly invalid: Error };
 }
 
 /** An invalid message counts as one event. */
-export function offersOf<T>(topic: Topic<T>, stored: JsMsg): readonly Offer<T>[] {
+export function offersOf<T>(topic: Topic<T>, stored: StreamMessage): readonly Offer<T>[] {
   const { seq, subject } = stored;
   const atMs = storedAtMs(stored);
   try {

@@ -27,13 +27,23 @@ const eventRecord = z.object({
   message: z.unknown().optional(),
 });
 
-const schemas = {
+/** Written by the process that handles the event. */
+const attemptRecord = eventRecord.extend({
   /**
-   * Written by the process that tries the event.
-   * - `running`: it still does, if the record is recent.
+   * - `running`: the process is still at the event, if the record is recent.
    * - `handled`: it has succeeded, after it gave the batch to other replicas.
    */
-  failed: eventRecord.extend({ state: z.enum(["running", "failed", "crashed", "handled"]) }),
+  state: z.enum(["running", "failed", "crashed", "handled"]),
+  /** The loop has ended at the event without a call of `retry`. Version 0.7.0 does not store that. */
+  hasLoopEnded: z.boolean().optional(),
+  /** In a `redelivery`: the `changedAtMs` of the record `aside` that it is for. */
+  setAsideAtMs: z.number().optional(),
+});
+
+const schemas = {
+  failed: attemptRecord,
+  /** A user's request for an event that is set aside. It then counts the new attempts, as `failed` has counted the first ones. */
+  redelivery: attemptRecord,
   /** Written by a subscriber or an operator. */
   aside: eventRecord,
   /** Written by the replica that holds the batch. */
@@ -52,6 +62,17 @@ const schemas = {
 export type RecordKind = keyof typeof schemas;
 export type StoredRecord<Kind extends RecordKind> = z.infer<(typeof schemas)[Kind]>;
 
+/** The kinds that count attempts. */
+export type AttemptKind = "failed" | "redelivery";
+
+/** A request lapses when somebody sets its event aside again. A process that is at the event may still rewrite its record then. */
+export function isRequested(
+  aside: StoredRecord<"aside">,
+  request: StoredRecord<"redelivery"> | undefined,
+): request is StoredRecord<"redelivery"> {
+  return request?.setAsideAtMs === aside.changedAtMs;
+}
+
 export interface RecordName extends Omit<Place, "atMs"> {
   readonly kind: RecordKind;
 }
@@ -59,13 +80,21 @@ export interface RecordName extends Omit<Place, "atMs"> {
 /** Of each kind, for one subscription. In a cluster of NATS servers, each consumer has a consensus group. */
 export const recordsMax = 100;
 
-const nameForm = new RegExp(`^(${Object.keys(schemas).join("|")})_(\\d+)_(\\d+)-(.+)$`);
+const nameForm = /^(failed|aside|batch)_(\d+)_(\d+)-(.+)$/;
+/**
+ * A `redelivery` has the name of a `failed`, and this after it. Version 0.7.0 then takes it for a record of another subscription,
+ * and leaves it alone. It would list a name of a new form as a consumer of some NATS client.
+ */
+const redeliveryEnding = "+redelivery";
 
 /** `suffix` names the subscription. Undefined if the consumer is no record. */
 export function parseRecordName(consumer: string): (RecordName & { readonly suffix: string }) | undefined {
   const [, kind, sequence, index, suffix] = nameForm.exec(consumer) ?? [];
   if (suffix === undefined) return undefined;
-  return { kind: kind as RecordKind, sequence: Number(sequence), index: Number(index), suffix };
+  const place = { sequence: Number(sequence), index: Number(index) };
+  if (suffix.endsWith(redeliveryEnding))
+    return { ...place, kind: "redelivery", suffix: suffix.slice(0, -redeliveryEnding.length) };
+  return { ...place, kind: kind as RecordKind, suffix };
 }
 
 export function parseRecord<Kind extends RecordKind>(
@@ -139,8 +168,18 @@ export class Records {
     return (await unlessAbsent(manager.consumers.delete(stream, this.#nameOf(name)))) ?? false;
   }
 
+  /** Forgets an event that is set aside. A reader that has not passed it yet takes it for handled. */
+  async removeAside(place: Omit<Place, "atMs">): Promise<boolean> {
+    const failed = await this.read("failed", place);
+    // A reader removes `failed` when it passes the event. A gap may have been replaced by another one before that.
+    if (place.sequence === 0) await this.remove({ ...place, kind: "failed" });
+    else if (failed) await this.write("failed", { ...place, atMs: failed.atMs }, { ...failed, state: "handled" });
+    return await this.remove({ ...place, kind: "aside" });
+  }
+
   #nameOf({ kind, sequence, index }: RecordName): string {
-    return `${kind}_${sequence}_${index}-${this.#suffix}`;
+    const rest = `${sequence}_${index}-${this.#suffix}`;
+    return kind === "redelivery" ? `failed_${rest}${redeliveryEnding}` : `${kind}_${rest}`;
   }
 }
 

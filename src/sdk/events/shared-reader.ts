@@ -17,6 +17,7 @@ import { Patience } from "./patience.ts";
 import { type Cursor, deliveryFrom, isPosition, nextSequence, type Position } from "./position.ts";
 import { type Delivered, gapOffer, offersOf } from "./received.ts";
 import { recordsMax } from "./records.ts";
+import type { Redeliveries } from "./redeliveries.ts";
 import { type Replica, SharedBatch } from "./shared-batch.ts";
 import type { Reading } from "./stream-reader.ts";
 import { firstMessageFrom, locate } from "./subject-reads.ts";
@@ -26,6 +27,7 @@ export interface SharedReading<T> extends Reading {
   readonly topic: Topic<T>;
   readonly bookmark: Bookmark;
   readonly attempts: Attempts<T>;
+  readonly redeliveries: Redeliveries<T>;
   readonly onNotice: (text: string) => void;
 }
 
@@ -62,7 +64,7 @@ export class SharedReader<T> {
   }
 
   async *events(): AsyncGenerator<Delivered<T>, void> {
-    const { before, until, signal } = this.#reading;
+    const { before, until, redeliveries, signal } = this.#reading;
     await this.#refreshRecords();
     if (before !== undefined) yield* this.#tell(before);
     const patience = new Patience({ ...this.#reading, follow: until === undefined });
@@ -72,7 +74,8 @@ export class SharedReader<T> {
         const consumer = await abortable(this.#consumer(position), signal);
         const handled = await abortable(this.#advance(position, acknowledgedSequence(consumer)), signal);
         patience.noteSuccess();
-        if (until !== undefined && handled >= until) return;
+        if (until !== undefined && handled >= until) return yield* redeliveries.untilNoneIsLeft();
+        if (redeliveries.isDue) yield* redeliveries.look();
         for (const endMs = performance.now() + saveIntervalMs; performance.now() < endMs; )
           if ((yield* this.#fetch(consumer)) === 0) break;
       } catch (error) {

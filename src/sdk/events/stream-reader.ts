@@ -21,7 +21,7 @@ import {
 import { mayBeReload } from "./reload.ts";
 import { addTemporaryConsumer, type Selected } from "./subject-reads.ts";
 
-/** `position`: where to continue after this step. A step without a message only passes those of other subjects. */
+/** `position`: where to continue after this step. A step without a message passes those of other subjects, or says that none has come. */
 export interface Step {
   readonly position?: Position;
   readonly message?: JsMsg;
@@ -94,6 +94,7 @@ export class StreamReader {
         if (delivered.consumer_seq !== this.#delivered || num_pending > 0) return;
         yield* this.#pass(end);
         this.#isDone = until !== undefined;
+        yield {};
       }
       if (until === before.state.last_seq) yield* this.#pass(endOf(before));
     } finally {

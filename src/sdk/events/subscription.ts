@@ -32,7 +32,7 @@ import { connectionTopic } from "./connection-topic.ts";
 import { deliver, streamNames } from "./delivery.ts";
 import { type Durable, userOf } from "./durable.ts";
 import type { AuditMessage, ClusterMessage, ConnectionEvent, RemapMessage } from "./event-types.ts";
-import { discard, setAside } from "./failed-events.ts";
+import { discard, redeliver, setAside } from "./failed-events.ts";
 import { type DurableSubscription, listDurables } from "./listing.ts";
 import {
   type ConnectionsOptions,
@@ -52,16 +52,12 @@ import { ReaderLock } from "./reader-lock.ts";
 import type { Delivered } from "./received.ts";
 import { Records } from "./records.ts";
 import { despiteReload } from "./reload.ts";
+import type { Subscription } from "./subscription-type.ts";
 import { auditTopic, clusterTopic, type FlowMessage, flowTopic, remapTopic, type Topic } from "./topics.ts";
 
 export interface EventsOptions extends Omit<ConnectionOptions, "servers"> {
   /** File with the identity that `baton users add` prints, for a secure cluster. */
   readonly identity?: string | undefined;
-}
-
-export interface Subscription<T> extends AsyncGenerator<Delivered<T>, void> {
-  /** Resolves when the start of a subscription to new messages is fixed, one round trip after the call. Never rejects. */
-  readonly ready: Promise<void>;
 }
 
 interface OfUser {
@@ -224,6 +220,14 @@ export class BatonEvents implements AsyncDisposable {
     return this.#inAnyStream(durable, options, "change", change);
   }
 
+  /**
+   * Lets a subscription get an event again that is set aside. Returns false if there is none with this key. It resolves when NATS
+   * has stored the request, which waits for a process of the subscription. Throws if the event is no longer available.
+   */
+  redeliver(durable: string, key: string, options: OfUser = {}): Promise<boolean> {
+    return this.#inAnyStream(durable, options, "change", (one) => redeliver(new Records(one, this.#connection), key));
+  }
+
   /** Removes an event that is set aside from the subscription's `failedEvents`. Returns false if there is none with this key. */
   discard(durable: string, key: string, options: OfUser = {}): Promise<boolean> {
     return this.#inAnyStream(durable, options, "change", (one) => discard(new Records(one, this.#connection), key));
@@ -285,9 +289,14 @@ export class BatonEvents implements AsyncDisposable {
     const manager = await this.#manager();
     const durable = name === undefined ? undefined : { manager, stream: topic.stream, name, user: this.#user };
     const bookmark = durable && new Bookmark(durable, topic.subject, onNotice);
-    const locking = { connection: this.#connection, inbox: this.#lockInbox, onNotice };
-    const lock = durable && !shared ? new ReaderLock({ ...locking, durable }) : undefined;
-    const parts = durable && bookmark && { bookmark, records: new Records(durable, this.#connection), lock, onNotice };
+    // Replicas of one connection must keep each other out.
+    const inbox = shared ? createInbox(this.#lockInbox) : this.#lockInbox;
+    const parts = durable &&
+      bookmark && {
+        ...{ bookmark, onNotice, isShared: Boolean(shared) },
+        records: new Records(durable, this.#connection),
+        lock: new ReaderLock({ durable, connection: this.#connection, inbox, onNotice }),
+      };
     if (bookmark) this.#bookmarks.add(bookmark);
     try {
       yield* deliver(topic, { manager, durable: parts, from: await abortable(start, signal), follow, signal });

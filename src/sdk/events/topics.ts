@@ -1,5 +1,4 @@
 /** The published streams, and how the messages of each become events. */
-import type { JsMsg } from "nats";
 import type { z } from "zod";
 import {
   type AuditMessage,
@@ -14,20 +13,26 @@ import { type RemapMessage, remapMessage } from "../../core/api/remap-json.ts";
 import { type FlowEventBatch, flowStreamName, flowSubject, flowSubjects } from "../../core/flow/events.ts";
 import type { FlowRow } from "../../core/flow/flow.ts";
 import type { Missing } from "./missing.ts";
+import type { StreamMessage } from "./position.ts";
 
 export interface Topic<T> {
   readonly stream: string;
   readonly subject: string;
   /** Throws if the message is not valid. */
-  eventsOf(message: JsMsg): readonly T[];
+  eventsOf(message: StreamMessage): readonly T[];
   /** Present if the stream has an event for missing messages. */
   gapOf?(missing: Missing): T;
+  /**
+   * Reads the copy of an event that is set aside. Undefined if that is not valid. Any user can write such a copy, so only the
+   * stream of connections, which may keep a message for less than an hour, has this function.
+   */
+  ofCopy?(copy: unknown): { readonly message: T; readonly subject: string; readonly atMs: number } | undefined;
   /** Present if operators can turn the stream off: the error that says so. */
   readonly whenOff?: string;
   /** A stream that is as old as the cluster. If this one is younger, it lacks the time between. */
   readonly elder?: string;
   /** Present in a search, where most messages have no event for the subscriber. */
-  readonly mayHaveEvents?: ((message: JsMsg) => boolean) | undefined;
+  readonly mayHaveEvents?: ((message: StreamMessage) => boolean) | undefined;
 }
 
 /** Rows can be iterated once more: they are decoded on each pass. As JSON they are a list, and each `bigint` is a string. */
@@ -72,6 +77,6 @@ function withRowsAsJson(batch: FlowMessage): FlowMessage {
   return batch;
 }
 
-function json<T>(schema: z.ZodType<T>, message: JsMsg): readonly T[] {
+function json<T>(schema: z.ZodType<T>, message: StreamMessage): readonly T[] {
   return [schema.parse(message.json())];
 }

@@ -58,6 +58,12 @@ function sorted(entries: readonly (readonly [string, Shape])[]): Record<string, 
   return Object.fromEntries(entries.toSorted(([left], [right]) => (left < right ? -1 : 1)));
 }
 
+/** Types of the libraries that differ from a standard one only in that they accept more test doubles. */
+const standardTypes: Readonly<Record<string, string>> = {
+  BivariantPromise: "Promise",
+  BivariantGenerator: "AsyncGenerator",
+};
+
 const isAbsence = ({ flags }: Type): boolean => (flags & (TypeFlags.Undefined | TypeFlags.Null)) !== 0;
 const isForeign = ({ declarations }: TsSymbol): boolean =>
   declarations.some(({ path }) => /node_modules|^bundled:/.test(path));
@@ -82,6 +88,8 @@ class Shapes {
   of(type: Type): Shape {
     if (type.isUnionType() && type.getTypes().some(isAbsence)) return this.#withAbsence(type.getTypes());
     if (!type.isUnionType() && !type.isIntersectionType() && !type.isObjectType()) return this.#text(type);
+    const standard = standardTypes[type.getSymbol()?.name ?? ""];
+    if (standard !== undefined) return { generic: standard, of: this.#argumentsOf(type) };
     const key = this.#keyOf(type);
     const name = this.#names.get(key) ?? (this.#isDeclared(type) ? this.#name(key, this.#text(type)) : undefined);
     if (name === undefined) return this.#partsOf(type);

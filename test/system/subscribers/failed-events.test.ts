@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { join } from "node:path";
 import { connect } from "nats";
 import { describe, it } from "vitest";
+import { exitCodes } from "../../../services/cli/exit-code.ts";
 import { natsConfiguration } from "../../../src/cluster/authority/nats-configuration.ts";
 import {
   BatonEvents,
@@ -81,7 +82,8 @@ describe.concurrent.each(servers)("at %s nats-server", (_name, program) => {
       if (options === single) expect(seen).toBe("a1 b1 b2 b3 c1 d1");
       else expect([seen.replace(" d1", ""), seen.includes("d1")]).toEqual(["a1 b1 c1 b2 b3", true]);
       const [first = 0, second = 0, third = 0] = times;
-      expect([second - first >= 1_000, third - second >= 2_000]).toEqual([true, true]);
+      // One reader waits only after `retry`.
+      expect([options === single || second - first >= 1_000, third - second >= 2_000]).toEqual([true, true]);
       expect(await stored(events, options)).toBe("");
       await source.manager.streams.purge(stream);
       expect(await failedOf(events)).toMatchObject([
@@ -212,6 +214,30 @@ describe.concurrent.each(servers)("at %s nats-server", (_name, program) => {
     expect(await recordsOf(source)).toEqual([]);
   });
 
+  it.for(kinds)("%s gets the events again that version 0.7.0 has set aside (T16)", async ([, options], { expect }) => {
+    using released = unpackLibrary("0.7.0");
+    const library: typeof import("../../../src/sdk/events/events.ts") = await import(
+      join(released.root, "src/sdk/events/events.ts")
+    );
+    await using source = await startEventSource(program);
+    const identity = source.nats.identityFile("view");
+    await using old = await library.BatonEvents.connect(source.nats.server.servers, { identity });
+    const events = await source.as("view");
+    for (const ids of ["ab", "cd"]) await source.publish(ids);
+    await handle(old, options, ({ message, setAside }) => message.id === "a" || setAside("the database is away"));
+    await source.manager.streams.purge(stream, { seq: 2 });
+    for (const key of ["connections-1-1", "connections-2-0"]) expect(await events.redeliver("audit", key)).toBe(true);
+    // That version neither shows the requests nor drops them.
+    expect([await stored(old, options), await old.subscriptions()]).toMatchObject([
+      "",
+      [{ failedEvents: Array(3).fill({ state: "set-aside" }) }],
+    ]);
+    const seen = await handle(events, options, ({ message, attempt, retry }) => {
+      if (message.id === "b" && attempt === 1) retry();
+    });
+    expect([seen, await recordsOf(source)]).toEqual(["b1 c1 b2", ["aside_2_1"]]);
+  });
+
   it("an invalid message ends the loop until it is set aside", async ({ expect }) => {
     await using source = await startEventSource(program);
     const events = await source.as("view");
@@ -287,8 +313,35 @@ it("the commands for a failed event print what the manual shows", async ({ expec
   expect((await baton(["subscriptions"], env)).out).toMatch(
     /^audit .*\n\nEvents of audit: 1 set aside\..*\n.*\nconnections-1-1 +set-aside +2 /m,
   );
+  const requested = await baton(["subscriptions", "redeliver", "audit", "--all"], env);
+  expectShown(
+    { page: "docs/programs/subscribers.md", command: "baton subscriptions redeliver audit --all" },
+    requested.out,
+  );
+  expect((await baton(["subscriptions"], env)).out).toMatch(/^connections-1-1 +redelivering +0 /m);
+  expect((await baton(["subscriptions", "discard", "audit", "--all"], env)).out).toContain("Discarded 0 events");
+  expect((await baton(["subscriptions", "set-aside", "audit", "connections-1-1"], env)).code).toBe(0);
   expect((await baton(["subscriptions", "discard", "audit", "--all"], env)).out).toContain("Discarded 1 event of");
   expect(await stored(events, shared)).toBe("");
+});
+
+it("the command asks for the events that NATS still has, and names the others (T16)", async ({ expect }) => {
+  await using source = await startEventSource();
+  const [events, env] = [await source.as("view"), source.env("view")];
+  await source.manager.streams.add({ name: "BATON_AUDIT", subjects: ["baton.audit.*"] });
+  for (const by of ["ann", "bob"])
+    await source.manager.jetstream().publish("baton.audit.a", JSON.stringify({ action: "a", at: new Date(), by }));
+  for await (const { setAside } of events.audit({ ...single, follow: false })) await setAside();
+  await source.manager.streams.purge("BATON_AUDIT", { seq: 2 });
+  expect(await baton(["subscriptions", "redeliver", "audit", "audit-3-0"], env)).toMatchObject({
+    err: expect.stringContaining("no event audit-3-0 that is set aside"),
+  });
+  const { code, err } = await baton(["subscriptions", "redeliver", "audit", "--all"], env);
+  expect([code, err]).toEqual([exitCodes.refused, expect.stringContaining("1 event again, but not audit-1-0")]);
+  expect(await Array.fromAsync(events.audit({ ...single, follow: false }), ({ message }) => message.by)).toEqual([
+    "bob",
+  ]);
+  expect(await failedOf(events)).toMatchObject([{ key: "audit-1-0", state: "set-aside" }]);
 });
 
 it("an event can be copied, and its functions say when they can't work", async ({ expect }) => {

@@ -120,6 +120,7 @@ describe("the command tree", () => {
       "baton subscriptions list",
       "baton subscriptions show",
       "baton subscriptions set-aside",
+      "baton subscriptions redeliver",
       "baton subscriptions discard",
       "baton subscriptions add",
       "baton subscriptions remove",
