@@ -17,11 +17,15 @@ const defaultPaths = [
   "src/coordinator/evacuations/",
   "src/tracker/",
   "src/cluster/gossip/",
+  "src/sdk/events/",
+  "src/host/hooks/",
+  "src/agent/drain/host-drain-watch.ts",
+  "src/coordinator/evacuations/drain-orders.ts",
 ];
 
 /** The tests of those folders, nearest first. A stage runs only for the mutants that the earlier ones have missed. */
 const defaultStages = [
-  "test/unit/{core/**,tracker,cluster/gossip}/*.test.ts",
+  "test/unit/{{core/**,tracker,cluster/gossip,sdk,sdk/events}/*,host/*hook*}.test.ts",
   "test/{property,unit/{agent,causes,coordinator,floating,cluster/{bus,membership,rpc}}}/*.test.ts",
   "test/{property,unit/{agent,coordinator,tracker,cluster/*}}/slow/*.test.ts",
 ];
