@@ -8,7 +8,7 @@ import { accept, type Failure, type Result } from "../../core/api/result.ts";
 import { impossible } from "../../core/evacuation/plan.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Leader } from "../leader.ts";
-import { type AwaitedNodes, nodesOfEvacuation, nodesOfList } from "../nodes/arrivals.ts";
+import { type AwaitedNodes, nodesOfEvacuation, nodesOfUndo } from "../nodes/arrivals.ts";
 
 export interface LeaderAccess {
   leader(): Leader | undefined;
@@ -41,7 +41,7 @@ export function evacuationCalls(access: LeaderAccess): EvacuationApi {
         return started;
       }),
     undo: (order) =>
-      access.ledWith(nodesOfList("agents"), async (leader) => {
+      access.ledWith(nodesOfUndo(order.source), async (leader) => {
         const undone = await leader.evacuations.undo(order);
         if (access.leader() === leader) leader.failovers.refresh();
         return undone;

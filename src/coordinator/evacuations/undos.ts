@@ -8,6 +8,7 @@ import { isBeforeFlip } from "../../core/evacuation/plan.ts";
 import { type EvacuationRecord, isUnderWay, keyOfMove, type ProgressFacts } from "../../core/evacuation/progress.ts";
 import { notUndone } from "../../core/evacuation/undo.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
+import { emptyStatus } from "../../core/node/status.ts";
 import { clientEvidenceOf } from "../../core/remap/client-evidence.ts";
 import { remapOf } from "../../core/remap/view.ts";
 import type { Reconciler } from "../reconciler.ts";
@@ -31,6 +32,9 @@ export interface UndoPlan extends Pick<Inverse, "query" | "changesCordon"> {
   /** Why the targets are not the earlier holders. */
   readonly obstacle?: string;
 }
+
+/** After a takeover, all agents that work have reported within this time. */
+const firstReportsMs = 10_000;
 
 export class Undos {
   readonly #parts: Parts;
@@ -61,6 +65,8 @@ export class Undos {
     const refusal =
       this.#holderRefusal(inverse.value, records) ?? drains.refusalOf(this.#atRest(plan), query.drain, earlier, failed);
     if (refusal === undefined) return accept({ query, plan, earlier, changesCordon });
+    const unreported = this.#unreported();
+    if (unreported !== undefined) return refuse("NOT_LEADER", `${unreported} has not reported its servers yet: retry`);
     // The clients fail at the resumed instance, so any other host is better.
     const other = undo ? refusal : this.#parts.plan(query, failed);
     if (!other.ok) return refusal;
@@ -109,6 +115,13 @@ export class Undos {
           reconciler.command(id, { kind: "abort", by }, { action: "remap-abort", entry: { by, remap: id } }),
         ),
     );
+  }
+
+  /** An agent that has connected to a new leader seems to have no servers until its first report. */
+  #unreported(): string | undefined {
+    const { cluster, reconciler } = this.#parts;
+    if (reconciler.ledMs >= firstReportsMs) return undefined;
+    return [...cluster.world.agents].find(([, { connected, status }]) => connected && status === emptyStatus)?.[0];
   }
 
   /** An earlier holder whose own evacuation has begun since may be switched off at any time. */

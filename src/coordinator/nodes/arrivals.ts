@@ -87,6 +87,15 @@ export function nodesOfEvacuation({ source, to }: EvacuationQuery): AwaitedNodes
   return { ...nodesOfList("agents"), needed };
 }
 
+/** An undo that is refused leaves clients unserved, so it waits for every node that its moves may need. */
+export function nodesOfUndo(source: string): AwaitedNodes {
+  return {
+    names: ({ world }) => [...world.gateways.keys(), ...world.agents.keys()],
+    needed: ({ world }) => [...world.gateways.keys(), source],
+    graceMaxMs: listGraceMaxMs,
+  };
+}
+
 /** Any agent may report an address that is not mapped as a floating one. */
 export function nodesOfFlows(keys: readonly FlowKey[]): AwaitedNodes {
   const names: Names = (cluster) => {

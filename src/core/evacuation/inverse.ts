@@ -19,6 +19,8 @@ import { cordoningOf, isOwnRequest } from "./drain.ts";
 import { impossible } from "./plan.ts";
 import type { EvacuationRecord, ProgressFacts } from "./progress.ts";
 
+type Remaps = Pick<ProgressFacts, "remap">;
+
 /** What the leader knows. */
 export interface InverseFacts extends Pick<ProgressFacts, "remap" | "address"> {
   /** The instance is cordoned now. */
@@ -50,14 +52,16 @@ export interface Inverse {
 export function repetitionsOf(
   { id, source, isOwn }: UndoOrder,
   own: readonly EvacuationRecord[],
-  facts: Pick<ProgressFacts, "remap">,
+  facts: Remaps,
 ): Result<readonly EvacuationRecord[]> {
   const named = own.find((one) => one.id === id);
   if (named === undefined) return refuse("UNKNOWN_REMAP", `${source} has no evacuation ${id}`);
   if (named.drain === undefined || named.inverseOf !== undefined)
     return refuse("INVALID_ARGUMENT", `evacuation ${id} is neither a drain nor a resume`);
   const steps = own.filter((one) => one === named || !hasChangedNothing(one, facts));
-  const first = steps.findLastIndex((one, index) => index <= steps.indexOf(named) && !repeats(one, steps[index - 1]));
+  const first = steps.findLastIndex(
+    (one, index) => index <= steps.indexOf(named) && !repeats(one, steps[index - 1], facts),
+  );
   const records = steps.slice(first).filter(({ inverseOf }) => !inverseOf?.includes(id));
   const later = records.slice(records.indexOf(named)).find((one) => !isSameKind(one, named));
   if (later !== undefined)
@@ -71,13 +75,13 @@ export function repetitionsOf(
   return refuse("ACCESS_DENIED", `${source} may not undo evacuation ${foreign.id} of ${foreign.requestedBy}`);
 }
 
-function hasChangedNothing({ drain, moves }: EvacuationRecord, facts: Pick<ProgressFacts, "remap">): boolean {
+function hasChangedNothing({ drain, moves }: EvacuationRecord, facts: Remaps): boolean {
   const own = moves.filter(({ adopted }) => !adopted);
   return !drain?.changedCordon && own.length > 0 && own.every((move) => hasFailedBeforeFlip(move, facts));
 }
 
 /** A move also counts as failed if another remap has moved its address, or was about to, when its evacuation ended. */
-function hasFailedBeforeFlip({ state, remap }: EvacuationMove, facts: Pick<ProgressFacts, "remap">): boolean {
+function hasFailedBeforeFlip({ state, remap }: EvacuationMove, facts: Remaps): boolean {
   return state === "failed" && (remap === undefined || facts.remap(remap)?.phase !== "completed");
 }
 
@@ -86,9 +90,11 @@ function isSameKind(one: EvacuationRecord, other: EvacuationRecord): boolean {
 }
 
 /** A step begins anew if it changes the cordon, or moves addresses although the one before it was complete. */
-function repeats(later: EvacuationRecord, earlier: EvacuationRecord | undefined): boolean {
+function repeats(later: EvacuationRecord, earlier: EvacuationRecord | undefined, facts: Remaps): boolean {
   if (earlier === undefined || !isSameKind(later, earlier) || later.drain?.changedCordon) return false;
-  return earlier.phase !== "completed" || later.moves.every(({ adopted }) => adopted);
+  const wasComplete =
+    ["completed", "failed"].includes(earlier.phase) && earlier.moves.every((move) => !hasFailedBeforeFlip(move, facts));
+  return !wasComplete || later.moves.every(({ adopted }) => adopted);
 }
 
 /** @param records the result of {@link repetitionsOf} */
@@ -125,13 +131,13 @@ export function planInverse(
   });
 }
 
-/** For each address that these records move, the host that had it before the first of them. Undefined: it is forgotten. */
+/** For each address that these records move, the host from which they have moved it last. Undefined: it is forgotten. */
 function earlierHolders(records: readonly EvacuationRecord[], facts: InverseFacts): Map<IpAddress, string | undefined> {
   const holders = new Map<IpAddress, string | undefined>();
   for (const { source, undo, moves } of records)
     for (const move of moves) {
       const { address, remap, adopted, state } = move;
-      if (remap === undefined || adopted || hasFailedBeforeFlip(move, facts) || holders.has(address)) continue;
+      if (remap === undefined || adopted || hasFailedBeforeFlip(move, facts)) continue;
       if (!undo) holders.set(address, source);
       // An address that has left the resumed instance again has no clients there.
       else if (state === "switching" || facts.address(address)?.instance === source)

@@ -94,6 +94,19 @@ describe("an undo restores the earlier state (V50)", () => {
     expect([await commands.run("resume"), await state()]).toEqual(["done", "vm-a, vm-a"]);
   });
 
+  test("it returns an address to its last holder, if the first resume's moves were taken away again", async () => {
+    const { cluster, clients, commands, state, remap, begin } = await setUp();
+    await commands.run("drain", { to: ["vm-c"] });
+    cluster.node("vm-c").open(publicA, 1);
+    await begin({ resume: true });
+    await remap(publicB, "vm-b");
+    cluster.node("vm-c").close(publicA);
+    await cluster.clock.advance(15_000);
+    clients["vm-a"] = "refused";
+    expect(await commands.run("resume")).toMatch(undone("resume"));
+    expect(await state()).toBe("vm-a, vm-b");
+  });
+
   test("it leaves an earlier, complete drain as it is", async () => {
     const { clients, commands, state, remap } = await setUp();
     await commands.run("drain", { to: ["vm-c"] });
@@ -204,6 +217,25 @@ describe("an undo restores the earlier state (V50)", () => {
 });
 
 describe("the call", () => {
+  test.each(["gw1", "vm-a"])("waits at a new leader for %s, which is late (V50)", async (late) => {
+    const { cluster, begin, undoOrder, state } = await setUp();
+    const order = undoOrder(await begin());
+    const node = cluster.node(late);
+    const report = node.report.bind(node);
+    if (late === "gw1") cluster.cutOff.add(late);
+    else node.report = () => undefined;
+    cluster.leaders[0]?.crash();
+    const { coordinator } = await cluster.clock.until("a new leader", () => cluster.leaders[0]);
+    cluster.clock.after(1_000, () => cluster.cutOff.clear());
+    const first = await cluster.clock.finish("the answer", coordinator.evacuations.undo(order));
+    expect(first.ok ? "stored" : first.error.code).toBe(late === "gw1" ? "stored" : "NOT_LEADER");
+    node.report = report;
+    await cluster.clock.advance(1_000);
+    await cluster.ask((leader) => leader.evacuations.undo(order));
+    await cluster.clock.advance(3_000);
+    expect(await state()).toBe("vm-a, vm-a");
+  });
+
   test("returns the same inverse when it is repeated, and refuses a used key (V50)", async () => {
     const { begin, undo } = await setUp();
     const first = await begin();
