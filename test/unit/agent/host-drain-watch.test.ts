@@ -66,7 +66,10 @@ it("the report has the hook's state during a drain, and the agent sends it only 
   expect(watch.tick({ state })).toBe(false);
   hook.state = "done";
   expect([watch.tick({ state }), watch.report().drainStatus?.hook.state]).toEqual([true, "done"]);
-  expect([watch.tick({ state: undefined }), watch.report()]).toStrictEqual([true, {}]);
+  for (const ended of [stateOf(undefined), undefined]) {
+    watch.sync(state);
+    expect([watch.tick({ state: ended }), watch.report()]).toStrictEqual([true, {}]);
+  }
 });
 
 it("each drain has its own watch of the connections at the addresses that have left", () => {

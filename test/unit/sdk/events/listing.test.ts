@@ -4,7 +4,7 @@ import type { BatonEvents, ConsumerOptions } from "../../../../src/sdk/events/ev
 import { address, at, bug, Cluster, finish, forbidden, forEver, pass, shared, single, startMs } from "./cluster.ts";
 
 const common = { name: "audit", stream: "BATON_CONNECTIONS", subject: "baton.connections.>", expired: false };
-const list = (events: BatonEvents, all = false) => finish(events.subscriptions({ all }));
+const list = (events: BatonEvents, all = false) => finish(all ? events.subscriptions({ all }) : events.subscriptions());
 const namesIn = async (events: BatonEvents, all = false): Promise<string[]> =>
   (await list(events, all)).map(({ name, user = "-" }) => `${name} ${user}`).sort();
 

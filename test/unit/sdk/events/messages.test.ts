@@ -4,6 +4,7 @@ import { BatchExcerpt } from "../../../../src/sdk/events/batch-excerpt.ts";
 import { connectionTopic } from "../../../../src/sdk/events/connection-topic.ts";
 import type { StreamMessage } from "../../../../src/sdk/events/position.ts";
 import { reasonCharactersMax, reasonText } from "../../../../src/sdk/events/reason.ts";
+import { offersOf } from "../../../../src/sdk/events/received.ts";
 import { auditTopic, clusterTopic, flowTopic } from "../../../../src/sdk/events/topics.ts";
 import { Cluster, finish, opened, otherAddress, pass } from "./cluster.ts";
 import { contentOf } from "./memory-jetstream.ts";
@@ -90,6 +91,14 @@ describe("the other streams", () => {
 
   it("refuse a batch of flows that is not valid", () => {
     expect(() => flowTopic().eventsOf(stored("no batch"))).toThrow(/^(?!Cannot read)/);
+  });
+
+  it("name the cause of an invalid message, whatever its decoder throws", () => {
+    const eventsOf = (): never => {
+      throw "too short";
+    };
+    const [offer] = offersOf({ ...auditTopic, eventsOf }, stored(""));
+    expect(offer?.content).toMatchObject({ invalid: { message: "message 7 of BATON_AUDIT is not valid: too short" } });
   });
 
   it("are selected by a remap's id or a shard", async () => {

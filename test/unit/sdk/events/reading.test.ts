@@ -335,6 +335,12 @@ describe("NATS", () => {
     expect(await finish(cluster.start(all).ended, 100)).toEqual(error());
   });
 
+  it("is asked for the names of its streams only if the subscription's stream may be off", async () => {
+    const cluster = new Cluster();
+    await cluster.readActions(all);
+    expect(cluster.count(/^streams/)).toBe(0);
+  });
+
   it("lacks a stream, and the error says how to get it", async () => {
     const cluster = new Cluster();
     const [running, ofAudit] = [

@@ -196,6 +196,30 @@ describe("a failed event (T15)", () => {
     expect([next.seen, Math.round(next.got[1]?.atSeconds ?? 0)]).toEqual(["c b#2", 1]);
   });
 
+  it("that is due comes after the rest of its batch, and the replica keeps its other batches", async () => {
+    const cluster = new Cluster();
+    cluster.publish("a", "bc");
+    await cluster.run(shared, at("b", bug));
+    await pass(5_000);
+    await cluster.store("failed_4_0-audit", { state: "failed", attempts: 1, atMs: Date.now() + 1, changedAtMs: 0 });
+    cluster.publish("d", "e", "f");
+    expect(await cluster.read(shared)).toBe("c b#2 d e#2 f");
+    expect(answers(cluster).slice(2)).toEqual(["ack 2", "ack 3", "ack 4", "ack 5"]);
+  });
+
+  it("is not delayed further by a replica that stops at another event of its batch", async () => {
+    const cluster = new Cluster();
+    await cluster.run(shared);
+    cluster.publish("ab");
+    await cluster.store("batch_1_0-audit", { atMs: Date.now(), next: 2, open: [0], delivery: 0 });
+    cluster.fail(/^add failed/);
+    await cluster.run(shared, (_event, own) => {
+      own.abort();
+      bug();
+    });
+    expect([answers(cluster), await cluster.read(shared)]).toEqual([["nak 1 0"], "a"]);
+  });
+
   it("keeps its count if the record of its batch is lost, or names events that the batch lacks", async () => {
     const cluster = new Cluster();
     cluster.publish("abc");
@@ -351,6 +375,36 @@ describe("a slow event (T15)", () => {
     ]).toEqual(["a b", ["ack 1"]]);
   });
 
+  it("gives its batch back later if NATS has refused the first record of the batch", async () => {
+    const cluster = new Cluster();
+    cluster.publish("ab");
+    cluster.fail(/^add batch/, 1);
+    cluster.start(shared, forEver);
+    await pass(100);
+    const second = cluster.start(shared);
+    await pass(20_000);
+    expect([second.seen, second.timesOf("b"), cluster.count(/^update batch/)]).toEqual(["b", [5], 4]);
+  });
+
+  it.each(["update failed", "add failed", "update batch", "add batch"])(
+    "that ends during the request `%s` comes only once, like the rest of its batch",
+    async (request) => {
+      const cluster = new Cluster();
+      cluster.publish("ab");
+      const reached = Promise.withResolvers<void>();
+      cluster.server.fault = (made) => void (made.startsWith(request) && reached.resolve());
+      const seen = await cluster.read(
+        shared,
+        at("a", () => reached.promise),
+      );
+      expect([seen, cluster.records(), answers(cluster).length]).toEqual([
+        "a b",
+        [],
+        request.endsWith("batch") ? 2 : 1,
+      ]);
+    },
+  );
+
   it("goes to another replica when its signal has aborted, although the loop's body hangs", async () => {
     const cluster = new Cluster();
     cluster.publish("a", "b", "c");
@@ -424,6 +478,21 @@ describe("a crash (T15)", () => {
     ]);
   });
 
+  it("is suspected of a further batch after five seconds, and a write that fails is not repeated for each event", async () => {
+    const cluster = new Cluster();
+    const replica = cluster.start(shared);
+    const lose = async (ids: string): Promise<void> => {
+      cluster.server.lostDeliveries = 1;
+      cluster.publish(ids);
+      await pass(12_000);
+    };
+    for (const ids of ["ab", "cd"]) await lose(ids);
+    expect(cluster.count(/^add batch/)).toBe(2);
+    cluster.fail(/^add batch/);
+    await lose("efg");
+    expect([replica.seen, cluster.count(/^add batch/)]).toEqual(["a b c d e f g", 3]);
+  });
+
   it("is not suspected of a batch that a replica has given back with a record", async () => {
     const cluster = new Cluster();
     cluster.publish("abcd");
@@ -482,6 +551,20 @@ describe("a gap (T7)", () => {
     cluster.stream.rollBack(1);
     cluster.publish("x");
     expect([await cluster.read(shared), await cluster.read(shared)]).toEqual(["stream-lost x", ""]);
+  });
+
+  it("in another stream stays a flag until the subscriber has handled a message with it", async () => {
+    const cluster = new Cluster();
+    await cluster.readActions(shared);
+    cluster.publishActions("ann", "bob");
+    cluster.audit.expire(1);
+    const flags: unknown[] = [];
+    const loop = async (): Promise<void> => {
+      for await (const { afterGap, attempt, retry } of cluster.events.audit({ ...shared, follow: false }))
+        if (flags.push(afterGap) > 0 && attempt < 3) retry();
+    };
+    await finish(loop());
+    expect([flags, cluster.stored("position-audit", cluster.audit)["sequence"]]).toEqual([[true, true, true], 2]);
   });
 
   it("says that the stream was replaced under a running replica", async () => {

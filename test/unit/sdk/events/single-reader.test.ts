@@ -465,6 +465,33 @@ describe("a crash (T15)", () => {
     expect([reader.seen, cluster.records()]).toEqual(["!#4 d", []]);
   });
 
+  it("counts only for the event after the stored position, and not for one with its index in another batch", async () => {
+    const cluster = new Cluster();
+    cluster.publish("ab", "cd");
+    await cluster.store("position-audit", {
+      sequence: 1,
+      atMs: startMs,
+      handled: 0,
+      subject,
+      crashes: 1,
+      trying: true,
+    });
+    expect(await cluster.read(single)).toBe("a#2 b c d");
+  });
+
+  it("at an event that comes again repeats no event before it", async () => {
+    const cluster = new Cluster();
+    cluster.publish("abc");
+    await cluster.store("position-audit", { sequence: 0, subject });
+    await cluster.store("failed_1_2-audit", { state: "failed", attempts: 1, atMs: startMs, changedAtMs: 0 });
+    cluster.start(
+      single,
+      at("c", (_event, own) => own.crash()),
+    );
+    await pass(100);
+    expect(await cluster.read(single)).toBe("c#3");
+  });
+
   it("does not reset the count of an event that was slow before", async () => {
     const cluster = new Cluster();
     cluster.publish("a");
