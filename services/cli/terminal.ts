@@ -1,6 +1,6 @@
 /** Output of a command, and questions to its user. */
 import type { Json } from "../../src/core/api/json.ts";
-import { type Line, renderLines, type TextStyle } from "./render/text.ts";
+import { type Line, renderLine, type TextStyle } from "./render/text.ts";
 
 export interface Terminal {
   /** Standard output is a terminal. */
@@ -8,6 +8,7 @@ export interface Terminal {
   /** Standard input and output are terminals, so the command can ask questions. */
   readonly interactive: boolean;
   style(): TextStyle;
+  /** A line of one plain string is a sentence, which the terminal wraps. Other lines, such as rows of tables, are cut at its width. */
   lines(lines: readonly Line[]): void;
   json(value: Json): void;
   write(text: string): void;
@@ -40,12 +41,11 @@ export function processTerminal(env: NodeJS.ProcessEnv): Terminal {
       process.stdout.writableLength === 0 && !process.stdout.errored
         ? undefined
         : new Promise((resolve) => process.stdout.write("", (error) => error || resolve())),
-    lines: (lines) =>
-      write(
-        renderLines(lines, style())
-          .map((line) => `${line}\n`)
-          .join(""),
-      ),
+    lines(lines) {
+      const cutting = style();
+      const styleOf = (line: Line): TextStyle => (isSentence(line) ? { ...cutting, width: 0 } : cutting);
+      write(lines.map((line) => `${renderLine(line, styleOf(line))}\n`).join(""));
+    },
     json: (value) => write(`${JSON.stringify(value)}\n`),
     note: (text) => void process.stderr.write(`${text}\n`),
     confirm: async (question, signal) => /^y(es)?$/i.test((await ask(`${question} [y/N]`, signal)) ?? ""),
@@ -53,6 +53,8 @@ export function processTerminal(env: NodeJS.ProcessEnv): Terminal {
     hasInput,
   };
 }
+
+const isSentence = (line: Line): boolean => line.length === 1 && typeof line[0] === "string";
 
 async function ask(question: string, signal: AbortSignal, limitMs?: number): Promise<string | undefined> {
   if (process.stdin.readableEnded) return undefined;

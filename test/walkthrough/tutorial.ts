@@ -27,7 +27,7 @@ const pair: readonly Step[] = [
   run("kill $download; wait $drain"),
   shown("README.md", shown(pairPage, run("cat $dir/drain", /^This host is free\.$/m)), { command: "baton drain" }),
 
-  run("baton lab exec lb1 -- baton resume", /may hold its addresses again/),
+  run("baton lab exec lb1 -- baton resume", /^10\.0\.1\.100 is at this host\.$.*in service again/ms),
   shown(pairPage, retry(askPair, /^lb1$/), { nth: 2 }),
   cleanUp,
 ];

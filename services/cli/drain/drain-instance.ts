@@ -2,7 +2,9 @@
 
 import { HostDrain } from "../../../src/cluster/rpc/client/maintenance/host-drain.ts";
 import { counted } from "../../../src/core/api/units.ts";
-import { DrainNews, hookNotice } from "../../../src/core/maintenance/drain-news.ts";
+import { DrainNews } from "../../../src/core/maintenance/drain-news.ts";
+import { limitSentences, takeoverSentences } from "../../../src/core/maintenance/drain-story.ts";
+import { mayBeSwitchedOff } from "../../../src/core/maintenance/verdict.ts";
 import { previewMoves } from "../evacuation/preview.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
@@ -10,23 +12,26 @@ import type { Alongside } from "../floating/alongside.ts";
 import { outliveTerminal } from "../process-end.ts";
 import { warnOfAwaitedLogin } from "../remap-login.ts";
 import { moveSentences, planJson } from "../render/evacuation.ts";
-import { contextOf, explainOlderLeader, type Instance, requestOf, say } from "./instance.ts";
+import { contextOf, explainOlderLeader, type Instance, requestOf, tellingOf } from "./instance.ts";
 
 /** Shows the plan, and returns the steps that carry it out. Changes nothing. */
 export async function planDrain(instance: Instance): Promise<Alongside> {
-  const { shell, options, coordinators, name } = instance;
-  const news = new DrainNews(name);
-  const drain = new HostDrain(contextOf(instance, news), requestOf(instance));
+  const { shell, options, coordinators, name, isInPair } = instance;
+  const news = new DrainNews(name, options);
+  const { story, remaps } = tellingOf(instance);
+  const drain = new HostDrain(contextOf(instance, { story, remaps, news }), requestOf(instance));
   const { plan, facts, verdict } = await drain.plan().catch(explainOlderLeader(name, "drain"));
   const findings = await previewMoves(coordinators, plan.moves, plan.policy);
   const { leaving = 0, staying = 0 } = facts.shards ?? {};
-  // The wait reports the hook of an earlier command.
-  const meanwhile = verdict.notices.filter((notice) => !hookNotice(facts).includes(notice));
+  // The end of this command says how the drain of an earlier one has gone.
+  const later = mayBeSwitchedOff({ host: name, clients: facts.clients, drainStatus: facts.drainStatus }).notices;
+  const meanwhile = verdict.notices.filter((notice) => options.dryRun || !later.includes(notice));
   if (options.json && options.dryRun)
     shell.terminal.json({ dryRun: true, ...planJson(plan, findings), shards: leaving + staying, meanwhile });
   else {
     const ofShards = leaving > 0 ? [`${name} hands over ${counted(leaving, "shard")}.`] : [];
-    say(instance, [...moveSentences(plan, findings.connections), ...ofShards, ...meanwhile]);
+    const limits = isInPair ? [] : limitSentences(options);
+    story.say([...moveSentences(plan, findings.connections), ...ofShards, ...limits, ...meanwhile]);
     // The remaps of a real drain print their warnings themselves.
     if (options.dryRun) for (const warning of findings.warnings) shell.terminal.note(`warning: ${warning}`);
   }
@@ -36,14 +41,14 @@ export async function planDrain(instance: Instance): Promise<Alongside> {
   const state = `${name} stays drained in the cluster, and serves its open connections.
 To wait again: baton drain ${name}. To undo it: baton resume ${name}`;
   return {
-    move: async () => void (await drain.move()),
+    async move() {
+      await drain.move();
+      story.say(takeoverSentences(remaps.placements));
+    },
     check: () => drain.steps.expectNoHarm({ signal: shell.signal }),
     async untilFree() {
       const { notices } = await drain.untilFree();
-      say(
-        instance,
-        news.untold(notices).filter((notice) => !meanwhile.includes(notice)),
-      );
+      story.say([...news.untold(notices).filter((notice) => !meanwhile.includes(notice)), ...remaps.report()]);
     },
     stateText: () => (drain.isDrained ? state : undefined),
   };

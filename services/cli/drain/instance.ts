@@ -18,6 +18,8 @@ import { CommandFailed } from "../failure.ts";
 import { actAsMember } from "../members/host-identity.ts";
 import { adoptOwnIdentity, type Shell } from "../shell.ts";
 import type { HostOptions } from "./options.ts";
+import { RemapStory } from "./remap-story.ts";
+import { Story } from "./story.ts";
 
 export interface Instance {
   readonly shell: Shell;
@@ -61,22 +63,30 @@ export function requestOf({ name, options }: Instance): DrainHostRequest {
   });
 }
 
-/** @param news for a drain */
-export function contextOf(instance: Instance, news?: DrainNews): HostContext {
+/** The output of one command. */
+export interface Telling {
+  readonly story: Story;
+  /** It sees no remap with --json. */
+  readonly remaps: RemapStory;
+  /** For a drain. */
+  readonly news?: DrainNews;
+}
+
+export function tellingOf({ shell, options }: Instance): Telling {
+  const story = new Story(shell, options);
+  return { story, remaps: new RemapStory(shell, story) };
+}
+
+export function contextOf(instance: Instance, { story, remaps, news }: Telling): HostContext {
   const { shell, options, coordinators, name, isInPair } = instance;
-  const view = new ProgressView(shell, { source: name, json: options.json, lineOf: connectionsLine, sumsUp: true });
+  const view = options.json ? new ProgressView(shell, { source: name, json: true, lineOf: connectionsLine }) : remaps;
   return {
     calls: coordinators,
     clock: shell.clock,
     signal: shell.signal,
     isInPair,
-    onWaiting: (text) => shell.terminal.note(`Waiting, because ${text}`),
-    onStatus(status) {
-      const lines = news?.linesOf(status) ?? [];
-      if (lines.length === 0) return;
-      view.clear();
-      say(instance, lines);
-    },
+    onWaiting: (text) => story.note(`Waiting, because ${text}`),
+    onStatus: (status) => story.say(news?.linesOf(status) ?? []),
     show: (id, goal, signal) => followEvacuation(coordinators, { id, goal }, view, signal),
   };
 }
@@ -91,10 +101,4 @@ export function explainOlderLeader(name: string, command: "drain" | "resume"): (
       `upgrade the control hosts, or run  baton instances ${first} ${name}  and  baton evacuate ${name} ${second}`,
     );
   };
-}
-
-/** With --json, standard output has only JSON. */
-export function say({ shell: { terminal }, options }: Instance, sentences: readonly string[]): void {
-  if (options.json) for (const sentence of sentences) terminal.note(sentence);
-  else terminal.lines(sentences.map((sentence) => [sentence]));
 }

@@ -1,21 +1,33 @@
 /** Shows the resume of a cluster's instance. */
 import { HostResume } from "../../../src/cluster/rpc/client/maintenance/host-resume.ts";
+import { placeSentences } from "../../../src/core/maintenance/drain-story.ts";
+import { firstExceptions } from "../../../src/core/maintenance/many-addresses.ts";
 import { moveSentences, planJson } from "../render/evacuation.ts";
-import { contextOf, explainOlderLeader, type Instance, requestOf, say } from "./instance.ts";
+import { contextOf, explainOlderLeader, type Instance, requestOf, tellingOf } from "./instance.ts";
 
 /** Waits until the instance works, shows the plan, and returns the function that carries it out. */
 export async function planResume(instance: Instance): Promise<() => Promise<void>> {
   const { shell, options, name } = instance;
   const { terminal } = shell;
-  const resume = new HostResume(contextOf(instance), requestOf(instance));
+  const { story, remaps } = tellingOf(instance);
+  const resume = new HostResume(contextOf(instance, { story, remaps }), requestOf(instance));
   const { plan, facts } = await resume.plan().catch(explainOlderLeader(name, "resume"));
   const resumed = plan.moves.length > 0 || facts.isDrained === true;
   if (options.json && options.dryRun)
     terminal.json({ dryRun: true, ...planJson(plan, { warnings: [], refusals: [] }) });
-  else if (resumed || options.dryRun) say(instance, moveSentences(plan));
+  else if (resumed || options.dryRun) story.say(moveSentences(plan));
   return async () => {
-    say(instance, (await resume.untilInService()).notices);
+    const { notices } = await resume.untilInService();
+    story.say([...placeSentences(remaps.placements), ...notices]);
     if (options.json) terminal.json({ resumed });
-    else terminal.lines([[resumed ? `${name} is in service again.` : `${name} is not drained.`]]);
+    else
+      story.say(resumed ? [`${name} is in service again.`] : [`${name} is not drained.`, ...(await hints(instance))]);
   };
+}
+
+/** The operator may have meant another host. */
+async function hints({ shell: { signal }, coordinators }: Instance): Promise<string[]> {
+  const drained = (await coordinators.listInstances({ signal })).filter((one) => one.drained);
+  const lines = drained.map(({ name }) => `${name} is drained. To resume it, run: baton resume ${name}`);
+  return firstExceptions(lines, "baton instances");
 }

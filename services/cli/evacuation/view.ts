@@ -1,24 +1,31 @@
 /** Shows an evacuation's remaps: as one live view on a terminal, and otherwise as a line or a JSON object for each change. */
 
 import type { PlannedMove } from "../../../src/core/api/evacuation.ts";
-import { hasEnded } from "../../../src/core/api/goal.ts";
+import { hasEnded, type RemapGoal } from "../../../src/core/api/goal.ts";
 import type { Remap } from "../../../src/core/api/remap.ts";
 import { remapToJson } from "../../../src/core/api/remap-json.ts";
 import { endedTexts, endNote, phaseText, survivalText } from "../../../src/core/api/report.ts";
-import { areMany, drainedTexts, namedMax, progressText } from "../../../src/core/maintenance/many-addresses.ts";
-import { connectionsLeftText, progressLines, sumOfProgress } from "../render/evacuation.ts";
+import { connectionsLeftText, progressLines } from "../render/evacuation.ts";
 import { Screen } from "../screen.ts";
 import type { Shell } from "../shell.ts";
 import { warningPrinter } from "../watch.ts";
 import type { Progress } from "./follow.ts";
+
+/** Shows the watches of an evacuation. */
+export interface EvacuationView {
+  /** The state of each remap in the last watch. */
+  readonly moves: readonly Progress[];
+  /** Begins a watch that lasts until the remaps have reached the goal. */
+  open(goal: RemapGoal): Disposable | undefined;
+  show(progress: Progress): void;
+  warn(text: string): void;
+}
 
 interface ViewOptions {
   readonly source: string;
   readonly json?: boolean | undefined;
   /** Empty: this state gets no line. */
   lineOf(remap: Remap): string;
-  /** Many addresses get one line of progress, and only the exceptions get their own. */
-  readonly sumsUp?: true;
 }
 
 const redrawMs = 200;
@@ -36,33 +43,14 @@ function survivalNote({ phase, flows, flowsUnknown }: Remap): string {
   return `. ${survivalText(flows.atSwitch, endedTexts(flows))}.`;
 }
 
-/** Leaves out the phases, and counts the connections. */
+/** Leaves out the phases, and counts the connections. A drain with --json prints a remap when this changes. */
 export function connectionsLine(remap: Remap): string {
   if (hasEnded(remap)) return phaseLine(remap);
   const left = connectionsLeftText(remap);
   return left && `${remap.address} → ${remap.target}: ${left} at ${remap.source}`;
 }
 
-function isException(progress: Progress): boolean {
-  if (progress.kind !== "moving") return progress.kind === "refused";
-  return progress.remap.phase === "aborted" || endNote(progress.remap) !== "";
-}
-
-/** The progress of many addresses, or their report when all have ended. */
-function sumTexts(all: readonly Progress[]): string[] {
-  const isOver = all.every((one) => (one.kind === "moving" ? hasEnded(one.remap) : one.kind !== "waiting"));
-  const plain = all.flatMap((one) => (one.kind === "moving" && !isException(one) ? one.remap : []));
-  if (!isOver || plain.length === 0) return [progressText(sumOfProgress(all))];
-  return drainedTexts(
-    plain.map(({ target, flows, flowsUnknown }) => ({
-      ...flows,
-      target,
-      survived: flowsUnknown ? undefined : flows.atSwitch,
-    })),
-  );
-}
-
-export class ProgressView {
+export class ProgressView implements EvacuationView {
   readonly #shell: Shell;
   readonly #options: ViewOptions;
   readonly #isLive: boolean;
@@ -72,10 +60,6 @@ export class ProgressView {
   readonly #printed = new Map<string, { readonly line: string; readonly phase: string; readonly atMs: number }>();
   /** The first line of the live view. */
   #warning: string | undefined;
-  #screen: Screen | undefined;
-  /** The lines about many addresses that were printed last. */
-  #sums = "";
-  readonly #exceptions = new Set<string>();
 
   constructor(shell: Shell, options: ViewOptions) {
     this.#shell = shell;
@@ -102,19 +86,15 @@ export class ProgressView {
   open(): Disposable | undefined {
     this.#moves.clear();
     this.#warning = undefined;
-    if (!this.#isLive) return this.#printSums();
+    if (!this.#isLive) return undefined;
     const screen = new Screen(this.#shell.terminal);
-    this.#screen = screen;
     const draw = (): void => {
       const warnings = this.#warning === undefined ? [] : [[`Warning: ${this.#warning}.`]];
-      screen.draw(
-        this.#moves.size === 0 ? [] : [...warnings, ...progressLines(this.#options.source, this.moves, this.#sumsUp)],
-      );
+      screen.draw(this.#moves.size === 0 ? [] : [...warnings, ...progressLines(this.#options.source, this.moves)]);
     };
     const timer = setInterval(draw, redrawMs);
     return {
       [Symbol.dispose]: () => {
-        this.#screen = undefined;
         clearInterval(timer);
         draw();
         screen[Symbol.dispose]();
@@ -128,7 +108,6 @@ export class ProgressView {
     const { terminal } = this.#shell;
     const { json, source } = this.#options;
     const { address, target } = progress.move;
-    if (this.#sumsUp && !this.#isNamed(progress)) return;
     if (progress.kind === "refused") {
       if (json) terminal.json({ address, target, refused: progress.message });
       else terminal.lines([[`${address} → ${target}: refused, ${progress.message}`]]);
@@ -138,45 +117,9 @@ export class ProgressView {
     if (progress.kind === "moving") this.#print(progress.remap);
   }
 
-  /** Removes the live view until its next frame, so that the caller can print lines that stay. */
-  clear(): void {
-    this.#screen?.draw([]);
-  }
-
   warn(text: string): void {
     if (this.#isLive) this.#warning = text;
     else this.#warn([text]);
-  }
-
-  get #sumsUp(): boolean {
-    return this.#options.sumsUp === true && !this.#options.json && areMany({ length: this.#moves.size });
-  }
-
-  /** Whether an address among many gets a line: it is one of the first exceptions. */
-  #isNamed(progress: Progress): boolean {
-    if (progress.kind === "moving") this.#warn(progress.remap.warnings);
-    if (!isException(progress)) return false;
-    const { address } = progress.move;
-    const isFirst = !this.#exceptions.has(address);
-    this.#exceptions.add(address);
-    if (isFirst && this.#exceptions.size === namedMax + 1)
-      this.#shell.terminal.lines([["More addresses have failed or lost connections: see  baton remaps"]]);
-    return isFirst && this.#exceptions.size <= namedMax;
-  }
-
-  #printSums(): Disposable {
-    const print = (lines: readonly string[]): void => {
-      if (!this.#sumsUp || lines.join() === this.#sums) return;
-      this.#sums = lines.join();
-      this.#shell.terminal.lines(lines.map((line) => [line]));
-    };
-    const timer = this.#shell.clock.every(linePauseMs, () => print(sumTexts(this.moves)));
-    return {
-      [Symbol.dispose]: () => {
-        timer[Symbol.dispose]();
-        print(sumTexts(this.moves));
-      },
-    };
   }
 
   #print(remap: Remap): void {

@@ -8,7 +8,7 @@ import { expectFree, expectFreeSources, warnIfOffline } from "../free.ts";
 import { type Awaited, awaitedOf, warnOfAwaitedLogin } from "../remap-login.ts";
 import type { Shell } from "../shell.ts";
 import { type Followed, type Follower, follow } from "./follow.ts";
-import { ProgressView, phaseLine } from "./view.ts";
+import { type EvacuationView, ProgressView, phaseLine } from "./view.ts";
 
 export type WatchOptions = Followed & {
   readonly source: string;
@@ -57,13 +57,14 @@ function warnOfLogin(shell: Shell, coordinators: BatonClient, options: WatchOpti
 export async function followEvacuation(
   coordinators: BatonClient,
   followed: Followed & { readonly goal: RemapGoal },
-  view: ProgressView,
+  view: EvacuationView,
   signal: AbortSignal,
 ): Promise<void> {
-  using _shown = view.open();
+  using _shown = view.open(followed.goal);
   const follower: Follower = { onProgress: (progress) => view.show(progress), onWarning: (text) => view.warn(text) };
   const stopReason = await follow(coordinators, followed, followed.goal, follower, signal);
   if (stopReason === undefined) return;
-  const message = `the evacuation ended before ${view.count("waiting")} of its ${view.moves.length} remaps had started: ${stopReason}`;
+  const waiting = view.moves.filter(({ kind }) => kind === "waiting");
+  const message = `the evacuation ended before ${waiting.length} of its ${view.moves.length} remaps had started: ${stopReason}`;
   throw new CommandFailed(exitCodes.failed, message, "see all evacuations: baton evacuations");
 }

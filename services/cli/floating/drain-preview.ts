@@ -1,12 +1,12 @@
 /** Says what a drain will do, and afterwards what it has not kept. */
 
-import { formatDuration } from "../../../src/core/api/duration.ts";
 import type { JsonObject } from "../../../src/core/api/json.ts";
 import { quietClientMs } from "../../../src/core/api/udp-policy.ts";
 import { counted, formatCount } from "../../../src/core/api/units.ts";
+import { finishSentences, limitSentences, moveSentence } from "../../../src/core/maintenance/drain-story.ts";
 import { areMany, shortList as shortAddresses, subjectOf } from "../../../src/core/maintenance/many-addresses.ts";
+import { thisHost } from "../../../src/floating/handover/client-facts.ts";
 import { type Forecast, type PortCounts, totalOf } from "../../../src/floating/ports/forecast.ts";
-import type { Line } from "../render/text.ts";
 import type { DrainOptions } from "./drain-options.ts";
 
 /** Each outgoing connection has a port of its own, so there may be thousands. */
@@ -24,8 +24,8 @@ export function previewLines(
   );
   const lines = areMany(forecasts)
     ? summaryLines(forecasts)
-    : forecasts.flatMap((forecast) => addressLines(forecast, forecast.entry.address));
-  return [...lines, ...scripts, ...endLines(options)];
+    : forecasts.flatMap((forecast) => addressLines(forecast, [forecast.entry.address]));
+  return [...lines, ...scripts, ...limitSentences(options)];
 }
 
 export function previewJson(forecasts: readonly Forecast[]): JsonObject[] {
@@ -42,10 +42,10 @@ export function previewJson(forecasts: readonly Forecast[]): JsonObject[] {
   }));
 }
 
-export function notKeptLines(counts: PortCounts): Line[] {
+export function notKeptLines(counts: PortCounts): string[] {
   const total = totalOf(counts);
   if (total === 0) return [];
-  return [[`${counted(total, "connection")} not kept, at ports that are left out: ${portsText(counts)}.`]];
+  return [`${counted(total, "connection")} not kept, at ports that are left out: ${portsText(counts)}.`];
 }
 
 /** Sums up the addresses that go the same way, and names those whose connections break. */
@@ -55,7 +55,7 @@ function summaryLines(forecasts: readonly Forecast[]): string[] {
   return [...ways.values()].flatMap((own) => {
     const breaking = addressesOf(own.filter(({ broken }) => broken.size > 0));
     return [
-      ...addressLines(own.reduce(together), subjectOf(addressesOf(own))),
+      ...addressLines(own.reduce(together), addressesOf(own)),
       ...(breaking.length > 0 ? [`  The connections that break are those of ${shortAddresses(breaking)}.`] : []),
     ];
   });
@@ -76,19 +76,20 @@ function together(one: Forecast, other: Forecast): Forecast {
   };
 }
 
-function addressLines({ entry, moves, kept, broken, udpToLearn, udpLeftOut }: Forecast, subject: string): string[] {
-  const keeps = kept.size > 0 && `This host continues to serve ${countsText(kept)}.`;
+function addressLines(
+  { entry, moves, kept, broken, udpToLearn, udpLeftOut }: Forecast,
+  addresses: readonly string[],
+): string[] {
   const details = [
-    keeps,
     broken.size > 0 && `The move breaks ${countsText(broken)}. baton is not set up to keep these ports.`,
-    moves && kept.size + broken.size === 0 && "No connection is open now.",
     udpToLearn.length > 0 &&
       `A client of ${shortList(udpToLearn)} stays here if it gets an answer at least every ${quiet}. The move may wait that long to find it.`,
     udpLeftOut.length > 0 && `The clients of ${shortList(udpLeftOut)} change to the peer's server at once.`,
   ];
-  const title = moves
-    ? `The drain hands ${subject} to ${entry.peers.join(" or ")}, if that host listens at the same ports. New connections then go there.`
-    : `This host does not hold ${subject}.`;
+  const move = moves
+    ? moveSentence(addresses, entry.peers.join(" or "))
+    : `This host does not hold ${subjectOf(addresses)}.`;
+  const title = [move, ...finishSentences(totalOf(kept), thisHost, portsText(kept))].join(" ");
   return [title, ...details.flatMap((text) => (text === false ? [] : `  ${text}`))];
 }
 
@@ -100,22 +101,6 @@ function unknownOf({ udpToLearn, udpLeftOut }: Forecast): string[] {
     );
   if (udpLeftOut.length > 0) texts.push(`the flows at ${shortList(udpLeftOut)}: they change their server at once`);
   return texts;
-}
-
-function endLines({ deadline, onDeadline, closeIdle }: DrainOptions): string[] {
-  const idle =
-    closeIdle === undefined ? [] : [`The drain resets connections that are idle for ${formatDuration(closeIdle)}.`];
-  if (deadline === undefined)
-    return [...idle, "The drain waits until the last connection has ended, however long that takes."];
-  const waits = "warns, and goes on waiting";
-  const actions = {
-    cut: "resets the remaining connections",
-    fail: "stops waiting, and resets nothing",
-    wait: waits,
-    keep: waits,
-  };
-  const action = actions[onDeadline ?? "fail"];
-  return [...idle, `After ${formatDuration(deadline)} the drain ${action}.`];
 }
 
 function countsText(counts: PortCounts): string {

@@ -1,71 +1,48 @@
-/** Shows a host's drain: as a live view on a terminal, and otherwise as a line or a JSON object for each change. */
+/** Shows what the drain of floating addresses waits for: as part of its story, or as a JSON object for each change. */
 
 import { timeText } from "../../../src/core/api/json.ts";
-import { counted } from "../../../src/core/api/units.ts";
-import { areMany, progressText, shortList } from "../../../src/core/maintenance/many-addresses.ts";
+import type { AddressWait } from "../../../src/core/maintenance/drain-story.ts";
 import type { Busy, Progress } from "../../../src/floating/drain/progress.ts";
+import type { Story } from "../drain/story.ts";
 import { busyRows } from "../render/drain.ts";
 import { progressBar, timeLeftLine } from "../render/live.ts";
 import { labelled } from "../render/remap.ts";
-import type { Line } from "../render/text.ts";
-import { Screen } from "../screen.ts";
 import type { Shell } from "../shell.ts";
 import type { DrainOptions } from "./drain-options.ts";
 import type { FloatingOptions } from "./host-config.ts";
 
-export interface DrainView extends Disposable {
-  /** @param leftMs time until the deadline */
-  show(progress: Progress, leftMs: number): void;
-  clear(): void;
-}
+/** @param leftMs time until the deadline */
+export type ShowProgress = (progress: Progress, leftMs: number) => void;
 
-/** Pauses between lines, which may go to a journal or a slow console. */
-const everyMs = { counts: 2_000, details: 10_000 } as const;
-
-export function openDrainView(shell: Shell, options: DrainOptions & FloatingOptions): DrainView {
-  if (shell.terminal.live && !options.json) return liveView(shell, options);
-  return { show: options.json ? jsonPrinter(shell) : linePrinter(shell), clear: () => {}, [Symbol.dispose]: () => {} };
-}
-
-function liveView({ terminal, clock }: Shell, { onDeadline = "fail" }: DrainOptions): DrainView {
-  const screen = new Screen(terminal);
-  return {
-    show(progress, leftMs) {
-      const { most, remaining } = progress;
-      screen.draw([
-        ...busyTexts(progress).map((text) => [text]),
-        ...progressBar({ atSwitch: most, remaining }),
-        ...detailLines(progress, clock.nowMs()),
-        ...(Number.isFinite(leftMs) ? timeLeftLine(leftMs, onDeadline) : []),
-      ]);
-    },
-    clear: () => screen.draw([]),
-    [Symbol.dispose]: () => screen[Symbol.dispose](),
+export function progressPrinter(shell: Shell, story: Story, options: DrainOptions & FloatingOptions): ShowProgress {
+  if (options.json) return jsonPrinter(shell);
+  return ({ busy, draining, groups, estimate, most, remaining }, leftMs) => {
+    const all = draining.size + busy.filter(({ holdsHere }) => holdsHere).length;
+    const counts = { all, moved: draining.size, drained: all - busy.length, failed: 0 };
+    const rows = busyRows({ busy: groups, ...(estimate && { estimate }) }, shell.clock.nowMs());
+    const deadline = Number.isFinite(leftMs) ? timeLeftLine(leftMs, options.onDeadline ?? "fail") : [];
+    story.wait(
+      { counts, waits: busy.map(waitOf) },
+      {
+        details: rows.map((row) => labelled(...row)),
+        live: [...progressBar({ atSwitch: most, remaining }), ...deadline],
+      },
+    );
   };
 }
 
-function linePrinter({ terminal, clock }: Shell): DrainView["show"] {
-  const printer = (pauseMs: number): ((lines: readonly Line[]) => void) => {
-    const isNew = changes();
-    let dueMs = 0;
-    return (lines) => {
-      if (lines.length === 0 || clock.monotonicMs() < dueMs || !isNew(lines)) return;
-      terminal.lines(lines);
-      dueMs = clock.monotonicMs() + pauseMs;
-    };
-  };
-  const printCounts = printer(everyMs.counts);
-  const printDetails = printer(everyMs.details);
-  return (progress) => {
-    printCounts([[busyTexts(progress).join("; ")]]);
-    printDetails(detailLines(progress, clock.nowMs()));
-  };
+function waitOf({ address, holdsHere, tcp, udp, stillAddressed }: Busy): AddressWait {
+  const wait = { address, connections: tcp, udpFlows: udp };
+  if (holdsHere) return { ...wait, awaited: "this host to give up the address" };
+  return stillAddressed ? { ...wait, awaited: "a neighbour to stop sending to this host" } : wait;
 }
 
-function jsonPrinter({ terminal }: Shell): DrainView["show"] {
-  const isNew = changes();
+function jsonPrinter({ terminal }: Shell): ShowProgress {
+  let last = "";
   return ({ busy, groups, estimate }) => {
-    if (!isNew(busy)) return;
+    const before = last;
+    last = JSON.stringify(busy);
+    if (last === before) return;
     terminal.json({
       free: false,
       busy,
@@ -74,44 +51,4 @@ function jsonPrinter({ terminal }: Shell): DrainView["show"] {
       ...(estimate?.endsAtMs !== undefined && { endsAt: timeText(estimate.endsAtMs) }),
     });
   };
-}
-
-/** Returns a function that tells whether its argument differs from that of its previous call. */
-function changes(): (value: unknown) => boolean {
-  let last = "";
-  return (value) => {
-    const before = last;
-    last = JSON.stringify(value);
-    return last !== before;
-  };
-}
-
-function detailLines({ groups, estimate }: Progress, nowMs: number): Line[] {
-  return busyRows({ busy: groups, ...(estimate && { estimate }) }, nowMs).map((row) => labelled(...row));
-}
-
-/** Of many addresses, names only those that wait for more than their connections, or else the last few. */
-function busyTexts({ busy, draining }: Progress): string[] {
-  const held = busy.filter(({ holdsHere }) => holdsHere);
-  const all = draining.size + held.length;
-  if (!areMany({ length: all })) return busy.map(busyText);
-  const connections = busy.reduce((sum, { tcp, udp }) => sum + tcp + udp, 0);
-  const strays = busy.filter(({ stillAddressed }) => stillAddressed);
-  const naming = (words: string, some: readonly Busy[]): string[] =>
-    some.length === 0 ? [] : [`${words} ${shortList(some.map(({ address }) => address))}`];
-  return [
-    progressText({ all, moved: draining.size, drained: all - busy.length, connections }),
-    ...(areMany(busy)
-      ? [...naming("this host still holds", held), ...naming("a neighbour still sends to this host for", strays)]
-      : busy.map(busyText)),
-  ];
-}
-
-function busyText({ address, holdsHere, tcp, udp, stillAddressed }: Busy): string {
-  const reasons = [
-    ...(holdsHere ? ["this host still holds it"] : []),
-    `${counted(tcp, "connection")} and ${counted(udp, "UDP flow")} here`,
-    ...(stillAddressed ? ["a neighbour still sends to this host"] : []),
-  ];
-  return `${address}: ${reasons.join(", ")}`;
 }

@@ -17,15 +17,15 @@ import { findOwnConnections } from "../../../src/floating/own-connections.ts";
 import type { Trouble } from "../../../src/floating/peer-paths.ts";
 import { type PortCounts, totalOf } from "../../../src/floating/ports/forecast.ts";
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
+import { Story } from "../drain/story.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import { moveJson, moveReports } from "../render/moves.ts";
 import type { Shell } from "../shell.ts";
 import type { Alongside } from "./alongside.ts";
-import { callerOf } from "./drain-caller.ts";
 import { type DrainOptions, waitsPastDeadline } from "./drain-options.ts";
 import { notKeptLines } from "./drain-preview.ts";
-import { openDrainView } from "./drain-view.ts";
+import { progressPrinter } from "./drain-view.ts";
 import type { FloatingOptions, HostConfig } from "./host-config.ts";
 
 const pollMs = { waiting: 500, cutting: 100 } as const;
@@ -33,9 +33,6 @@ const pollMs = { waiting: 500, cutting: 100 } as const;
 const reportedMs = 60_000;
 /** A short deadline may pass before the move. The clients' evidence then gets this much more time. */
 const evidenceMs = 15_000;
-
-/** A shorter wait for clients to return is not worth a line. */
-const silenceMaxMs = 2_500;
 
 const overdue: Trouble = {
   found: "the deadline has passed, and the command goes on waiting",
@@ -113,11 +110,11 @@ export async function followDrain(
       moves: moves.map(moveJson),
     });
   else
-    terminal.lines([
-      ...news.untold(notices).map((notice) => [notice]),
-      ...moveReports(moves).map((text) => [text]),
+    new Story(shell, options).say([
+      ...news.untold(notices),
+      ...moveReports(moves),
       ...(notKept ? notKeptLines(notKept) : []),
-      [`This host is free${ofCut}.`],
+      `This host is free${ofCut}.`,
     ]);
 }
 
@@ -132,7 +129,8 @@ async function untilFree(
   const { clock, signal } = shell;
   const { deadline = Number.POSITIVE_INFINITY, cutOver = 0, closeIdle } = options;
   const deadlineMs = clock.monotonicMs() + deadline;
-  using view = openDrainView(shell, options);
+  using story = new Story(shell, options);
+  const show = progressPrinter(shell, story, options);
   const told = new Set<string>();
   let hasCutAll = false;
   for (;;) {
@@ -142,17 +140,13 @@ async function untilFree(
     const warnings = [...stallWarnings(), ...(isOverdue ? [overdue] : []), ...(mayCut ? [] : [superseded])];
     for (const { found, next } of warnings.filter((doubt) => !told.has(doubt.found))) {
       told.add(found);
-      view.clear();
-      shell.terminal.note(`warning: ${found}\nnext: ${next}`);
+      story.note(`warning: ${found}\nnext: ${next}`);
     }
     // A UDP flow is listed again after its cut if its server still sends.
     const progress = hasCutAll ? undefined : drain.look();
     const uses = usesOfHost(thisHost, progress?.busy ?? []);
     const drainStatus = statuses.look(progress, facts?.clients);
-    for (const line of news.linesOf(drainStatus)) {
-      view.clear();
-      callerOf(shell, options).say(line);
-    }
+    story.say(news.linesOf(drainStatus));
     const leftMs = waitsPastDeadline(options) ? Number.POSITIVE_INFINITY : deadlineMs - clock.monotonicMs();
     // The wait for clients to return ends at a deadline that cuts nothing, and the drain then succeeds.
     const awaitsReturn = facts !== undefined && !options.atShutdown && (leftMs > 0 || options.onDeadline === "cut");
@@ -161,21 +155,17 @@ async function untilFree(
     const { reasons, notices } = mayBeSwitchedOff(all, options.ignore);
     const [reason] = reasons;
     if (reason === undefined) {
-      view.clear();
+      story.endWait();
       return notices;
     }
     if (progress === undefined || uses.length === 0) {
       const patienceMs = evidenceMs + (closings.length > 0 ? returnMaxMs : 0);
-      if (closings.some(({ agoMs }) => agoMs >= silenceMaxMs) && !told.has(reason.cause)) {
-        told.add(reason.cause);
-        view.clear();
-        callerOf(shell, options).say(`Waiting up to ${returnMaxMs / 1_000} s, because ${reason.text}.`);
-      }
       if (leftMs + cutOver + patienceMs <= 0) throw late(`, and ${reason.text}`, reason.next);
+      story.waitBecause(reason.text);
       await clock.sleep(pollMs.cutting, signal);
       continue;
     }
-    view.show(progress, leftMs);
+    show(progress, leftMs);
     if (leftMs <= 0 && !mayCut) throw late("", superseded.next);
     // A shutdown ends the connections anyway, so they get their resets even if that does not free the host.
     if (leftMs <= 0 && !options.atShutdown) expectCutToFree(progress, options);

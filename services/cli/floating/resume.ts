@@ -1,11 +1,15 @@
 /** Ends the drain of this host's floating addresses. */
 import { overridesOf } from "../../../src/core/api/overrides.ts";
+import { placeSentences } from "../../../src/core/maintenance/drain-story.ts";
 import { Handover } from "../../../src/floating/handover/handover.ts";
 import { findWithoutPeer } from "../../../src/floating/handover/healthy-peers.ts";
 import { type ResumeCaller, type Resumed, resumeHost } from "../../../src/floating/handover/resume-steps.ts";
 import type { Overrides } from "../../../src/floating/handover/settings.ts";
+import { placementsOf } from "../../../src/floating/handover/steps.ts";
 import { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
 import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
+import { peersOf } from "../../../src/host/dataplane/floating/layout.ts";
+import { Story } from "../drain/story.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import type { Shell } from "../shell.ts";
 import { callerOf, resumeIfKilled } from "./drain-caller.ts";
@@ -30,12 +34,25 @@ export async function resume(shell: Shell, options: ResumeOptions): Promise<Exit
     guard: () => resumeIfKilled(options),
     openUndo: () => new Handover({ ...config, outlastsBoot: true }, { clock, signal: new AbortController().signal }),
   });
-  const text = dryRun
-    ? "This host is drained, and would take its addresses back. This dry run has changed nothing."
-    : "This host may hold its addresses again.";
-  if (!options.json) terminal.lines([[resumed.wasDrained ? text : "This host is not drained."]]);
-  else if (!dryRun) terminal.json({ resumed: resumed.wasDrained, ...portsOf(resumed) });
+  const story = new Story(shell, options);
+  const { wasDrained, notices } = resumed;
+  if (notices !== undefined) story.say([...placeSentences(placementsOf(handover, config.served)), ...notices]);
+  if (!options.json)
+    story.say(wasDrained ? [verdictOf(resumed, options)] : ["This host is not drained.", ...hints(config)]);
+  else if (!dryRun) terminal.json({ resumed: wasDrained, ...portsOf(resumed) });
   return exitCodes.done;
+}
+
+function verdictOf({ notices }: Resumed, { dryRun }: ResumeOptions): string {
+  if (dryRun) return "This host is drained, and would take its addresses back. This dry run has changed nothing.";
+  return notices === undefined ? "This host may hold its addresses again." : "This host is in service again.";
+}
+
+/** The operator may have meant a peer. */
+function hints({ served }: HostConfig): string[] {
+  using kernelReader = new FloatingKernelReader();
+  const drained = peersOf(served).filter((peer) => kernelReader.ofPeer("leaves", peer)?.size);
+  return drained.map((peer) => `${peer} is drained. To resume it, run  baton resume  there.`);
 }
 
 /** After a boot the agent may still be starting. A dead peer is no reason to stay drained. */

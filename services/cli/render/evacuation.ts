@@ -7,14 +7,8 @@ import { withOptionNames } from "../../../src/core/api/option-names.ts";
 import type { Remap, RemapPhase } from "../../../src/core/api/remap.ts";
 import { endNote } from "../../../src/core/api/report.ts";
 import { counted, formatCount } from "../../../src/core/api/units.ts";
-import {
-  areMany,
-  type ManyProgress,
-  namedMax,
-  progressText,
-  shortList,
-  subjectOf,
-} from "../../../src/core/maintenance/many-addresses.ts";
+import { finishSentences, moveSentence } from "../../../src/core/maintenance/drain-story.ts";
+import { namedMax, shortList } from "../../../src/core/maintenance/many-addresses.ts";
 import type { Progress } from "../evacuation/follow.ts";
 import type { PlanFindings } from "../evacuation/preview.ts";
 import { errorJson, labelled, phasePiece, refusalLines, warningLines } from "./remap.ts";
@@ -71,10 +65,9 @@ export function moveSentences(
   const sentences = Array.from(
     Map.groupBy(moves, ({ target }) => target),
     ([target, own]) => {
-      const verb = `${own.length === 1 ? "moves" : "move"}${undo ? " back" : ""}`;
-      const open = own.reduce((sum, { address }) => sum + (connections?.get(address) ?? Number.NaN), 0);
-      const kept = open > 0 ? ` ${counted(open, "open connection")} will finish at ${source}.` : "";
-      return `${subjectOf(own.map(({ address }) => address))} ${verb} to ${target}.${kept}`;
+      const addresses = own.map(({ address }) => address);
+      const open = addresses.reduce((sum, address) => sum + (connections?.get(address) ?? Number.NaN), 0);
+      return [moveSentence(addresses, target, undo), ...finishSentences(open, source)].join(" ");
     },
   );
   const earlier = shortList(underWay.map(({ address }) => address));
@@ -89,24 +82,8 @@ export function connectionsLeftText({ phase, flows, flowsUnknown }: Remap): stri
   return phase !== "draining" || flowsUnknown ? "" : `${counted(flows.remaining, "connection")} left`;
 }
 
-export function sumOfProgress(all: readonly Progress[]): ManyProgress {
-  const remaps = all.flatMap((one) => (one.kind === "moving" ? one.remap : []));
-  const gone = all.filter(({ kind }) => kind === "gone").length;
-  const moved = remaps.filter(
-    ({ phase, returned }) => !beforeDrain.has(phase) && !isAborted(phase) && returned === undefined,
-  );
-  const failed = remaps.filter(({ phase, returned }) => isAborted(phase) || returned !== undefined);
-  return {
-    all: all.length,
-    moved: moved.length + gone,
-    drained: moved.filter(({ phase }) => phase === "completed").length + gone,
-    failed: failed.length + all.filter(({ kind }) => kind === "refused").length,
-    connections: moved.reduce((sum, { phase, flows }) => sum + (phase === "draining" ? flows.remaining : 0), 0),
-  };
-}
-
-/** One view of all addresses. With `sumsUp`, it names only the exceptions and the last few. */
-export function progressLines(source: string, all: readonly Progress[], sumsUp = false): Line[] {
+/** One view of all addresses. */
+export function progressLines(source: string, all: readonly Progress[]): Line[] {
   const remaps = all.flatMap((one) => (one.kind === "moving" ? one.remap : []));
   const count = (holds: (phase: RemapPhase) => boolean): number =>
     remaps.filter(({ phase, returned }) => holds(phase) && returned === undefined).length;
@@ -122,16 +99,14 @@ export function progressLines(source: string, all: readonly Progress[], sumsUp =
   const text = figures.filter(([number]) => number > 0).map(([number, what]) => `${formatCount(number)} ${what}`);
   const active = all.flatMap((one) => (one.kind === "moving" && beforeDrain.has(one.remap.phase) ? [one] : []));
   const draining = remaps.filter((remap) => connectionsLeftText(remap) !== "");
-  const namesAll = !sumsUp || !areMany({ length: all.length - sumOfProgress(all).drained });
-  const sum = sumsUp ? progressText(sumOfProgress(all)) : `${text.join(", ")} of ${formatCount(all.length)}`;
   return [
-    [paint(source, "bold"), `  ${sum}`],
-    ...(namesAll ? active.slice(0, namedMax) : []).map(({ move, remap }) =>
-      labelled(move.address, [`→ ${move.target}  `, phasePiece(remap)]),
-    ),
-    ...(namesAll ? draining.slice(0, namedMax) : []).map((remap) =>
-      labelled(remap.address, `→ ${remap.target}  ${connectionsLeftText(remap)}`),
-    ),
+    [paint(source, "bold"), `  ${text.join(", ")} of ${formatCount(all.length)}`],
+    ...active
+      .slice(0, namedMax)
+      .map(({ move, remap }) => labelled(move.address, [`→ ${move.target}  `, phasePiece(remap)])),
+    ...draining
+      .slice(0, namedMax)
+      .map((remap) => labelled(remap.address, `→ ${remap.target}  ${connectionsLeftText(remap)}`)),
     ...failed.slice(0, namedMax).map((one) => labelled(one.move.address, paint(whyFailed(one), "red"))),
     ...remaps
       .filter((remap) => endNote(remap) !== "")

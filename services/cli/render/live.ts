@@ -104,7 +104,7 @@ function bytesPerSecond({ remap, samples }: LiveView, nowMs: number): number | u
   return (Number(remap.followed.bytes - oldest.bytes) * 1_000) / (nowMs - oldest.atMs);
 }
 
-function deadlineLine(remap: Remap, nowMs: number): Line[] {
+export function deadlineLine(remap: Remap, nowMs: number): Line[] {
   const { deadlineMs, onDeadline } = remap.policy;
   const startedMs = remap.phaseAtMs.draining;
   if (deadlineMs === undefined || startedMs === undefined || remap.phase !== "draining") return [];

@@ -2,14 +2,15 @@
 
 import { formatDuration } from "../../../src/core/api/duration.ts";
 import { type Json, timeText } from "../../../src/core/api/json.ts";
-import { endedTexts, survivalText } from "../../../src/core/api/report.ts";
-import { counted, formatCount } from "../../../src/core/api/units.ts";
-import { areMany, drainedTexts, firstExceptions } from "../../../src/core/maintenance/many-addresses.ts";
+import { endedTexts } from "../../../src/core/api/report.ts";
+import { formatCount } from "../../../src/core/api/units.ts";
+import { reportSentences } from "../../../src/core/maintenance/drain-story.ts";
 import { closedOf, keptOf, lostOf, type RecordedMove, survivedOf } from "../../../src/floating/history/moves.ts";
 import { table } from "./table.ts";
 import type { Line } from "./text.ts";
 
-const took = ({ atMs, endedAtMs = atMs }: RecordedMove): string => formatDuration(Math.max(0, endedAtMs - atMs));
+const tookMsOf = ({ atMs, endedAtMs = atMs }: RecordedMove): number => Math.max(0, endedAtMs - atMs);
+const took = (move: RecordedMove): string => formatDuration(tookMsOf(move));
 
 const stateTexts: Readonly<Record<RecordedMove["state"], (move: RecordedMove) => string>> = {
   arrived: () => "see the old holder",
@@ -60,20 +61,11 @@ export function moveTable(moves: readonly RecordedMove[]): Line[] {
   return table(["TIME", "ADDRESS", "FROM", "TO", ...counts, "DRAIN"], rows, counts);
 }
 
-/** For a drain that has ended. Of many addresses, names only those whose connections baton has ended. */
+/** For a drain that has ended. */
 export function moveReports(moves: readonly RecordedMove[]): string[] {
-  if (!areMany(moves)) return moves.map(moveReport);
-  const isPlain = ({ cut, letGo }: RecordedMove): boolean => cut + letGo === 0;
-  const plain = moves
-    .filter(isPlain)
-    .map((move) => ({ ...closedOf(move), target: move.peer, survived: survivedOf(move) }));
-  const exceptions = moves.filter((move) => !isPlain(move)).map(moveReport);
-  return [...drainedTexts(plain), ...firstExceptions(exceptions, "baton floating history")];
-}
-
-export function moveReport(move: RecordedMove): string {
-  const { address, peer, cut, letGo } = move;
-  const fates = [...endedTexts(closedOf(move)), ...(cut > 0 ? [`${formatCount(cut)} cut`] : [])];
-  const givenUp = letGo > 0 ? ` baton gave up ${counted(letGo, "other connection")}.` : "";
-  return `${address} ${peer === undefined ? "left this host" : `moved to ${peer}`} and drained in ${took(move)}: ${survivalText(survivedOf(move), fates)}.${givenUp}`;
+  const drained = moves.map((move) => {
+    const { address, peer: target, cut, letGo } = move;
+    return { ...closedOf(move), address, target, cut, letGo, tookMs: tookMsOf(move), survived: survivedOf(move) };
+  });
+  return reportSentences(drained, "baton floating history");
 }

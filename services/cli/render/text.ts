@@ -50,6 +50,12 @@ export function textOf(span: Span): string {
   return typeof span === "string" ? span : span.text;
 }
 
+/** Breaks a sentence at spaces into rows of at most `width` columns. Only a single word can be longer. */
+export function wrap(sentence: string, width: number): string[] {
+  if (!(width > 0)) return [sentence];
+  return sentence.match(new RegExp(`\\S.{0,${width - 1}}(?= |$)|\\S+`, "g")) ?? [];
+}
+
 function cut(text: string, columns: number): string {
   if (text.length <= columns) return text;
   return columns > 0 ? `${text.slice(0, columns - 1)}…` : "";

@@ -2,6 +2,7 @@
 import { activities, type DrainHookReport, type DrainStatus, type HeldConnections } from "../api/drain.ts";
 import { counted, formatCount } from "../api/units.ts";
 import { partsOfPort } from "../flow/port.ts";
+import type { DrainLimits } from "./drain-story.ts";
 import type { HostFacts } from "./facts.ts";
 
 /** A reload makes these programs close their keep-alive connections. Their units have the same names. */
@@ -28,15 +29,19 @@ export function vanishedNotice({ host, drainStatus }: HostFacts): string[] {
   ];
 }
 
+interface NewsOptions extends DrainLimits {
+  /** Nobody can act on advice then. */
+  readonly atShutdown?: boolean | undefined;
+}
+
 /** Returns the lines of each status that are news. Other numbers alone are none. */
 export class DrainNews {
   readonly #host: string;
-  /** Nobody can act on advice then. */
-  readonly #atShutdown: boolean;
+  readonly #options: NewsOptions;
   readonly #topics = new Set<string>();
 
-  constructor(host: string, { atShutdown = false }: { readonly atShutdown?: boolean | undefined } = {}) {
-    this.#atShutdown = atShutdown;
+  constructor(host: string, options: NewsOptions = {}) {
+    this.#options = options;
     this.#host = host;
   }
 
@@ -49,7 +54,7 @@ export class DrainNews {
       ...vanishedNotice({ host: this.#host, drainStatus: status }).flatMap((line) => this.#once(line, [line])),
       ...this.#once(
         `${hook.state} ${[...new Set(kinds)].sort()}`,
-        held.length === 0 ? [] : [...heldLines(this.#host, status), ...(this.#atShutdown ? [] : adviceLines(status))],
+        held.length === 0 ? [] : [...heldLines(this.#host, status), ...adviceLines(status, this.#options)],
       ),
     ];
   }
@@ -84,7 +89,8 @@ function heldLines(host: string, { held, isSample }: DrainStatus): string[] {
 }
 
 /** What harms no client comes first. */
-function adviceLines({ hook, held }: DrainStatus): string[] {
+function adviceLines({ hook, held }: DrainStatus, { atShutdown, onDeadline, closeIdle }: NewsOptions): string[] {
+  if (atShutdown) return [];
   const tcp = held.filter(isTcp);
   const living = tcp.find(({ busy, idle }) => busy + idle > 0);
   return [
@@ -92,9 +98,10 @@ function adviceLines({ hook, held }: DrainStatus): string[] {
     ...(tcp.length < held.length
       ? ["A UDP flow ends when it has been silent for some time, by default two minutes."]
       : []),
-    tcp.some(({ idle, vanished }) => idle + vanished > 0)
-      ? "To reset only idle and vanished clients, add --close-idle 10s. To reset all, add --deadline 1m --on-deadline cut."
-      : "To reset them instead, add --deadline 1m --on-deadline cut.",
+    ...(closeIdle === undefined && tcp.some(({ idle, vanished }) => idle + vanished > 0)
+      ? ["To reset only idle and vanished clients, add --close-idle 10s."]
+      : []),
+    ...(onDeadline === "cut" ? [] : ["To reset them all, add --deadline 1m --on-deadline cut."]),
   ];
 }
 
@@ -111,7 +118,7 @@ function remedyOf(program: string, { state }: DrainHookReport): string {
   const how = reloaded.includes(program)
     ? `: run  systemctl reload ${program}  on that host`
     : ", as in a graceful restart";
-  const advice = `Let ${program || "the server"} close them${how}.`;
+  const advice = `Wait for downloads. If they are keep-alive connections, let ${program || "the server"} close them${how}.`;
   const remedies: Record<DrainHookReport["state"], string> = {
     none: `${advice} The agent's setting drainHook does that in every drain.`,
     waiting: `${advice} The drainHook has not run: it waits until all addresses are served elsewhere, and the agent reads the setting only at its start.`,

@@ -79,11 +79,11 @@ export class Checks {
         this.#checks.set(check, [...(this.#checks.get(check) ?? []), entry]);
   }
 
-  /** Names the checks that have been left to {@link afterMove}. */
+  /** Sentences about the checks that have been left to {@link afterMove}. */
   get deferredTexts(): string[] {
     const texts = this.#deferred.map(
       ({ check, address }) =>
-        `the check ${check} can run only after the move, because its server is bound to ${address}`,
+        `The check ${check} can run only after the move, because its server is bound to ${address}.`,
     );
     return [...new Set(texts)];
   }

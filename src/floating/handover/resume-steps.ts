@@ -2,6 +2,7 @@
 
 import { formatDuration } from "../../core/api/duration.ts";
 import type { Reason, Verdict } from "../../core/api/maintenance.ts";
+import { subjectOf } from "../../core/maintenance/many-addresses.ts";
 import { isInService, reasonTo } from "../../core/maintenance/verdict.ts";
 import { thisHost } from "./client-facts.ts";
 import type { Handover } from "./handover.ts";
@@ -29,10 +30,14 @@ export interface Resumed {
   readonly wasDrained: boolean;
   /** The ports that this host served before its drain, and does not serve now. */
   readonly stoppedPorts: readonly string[];
+  /** Of the verdict that the host is in service. Absent: the command has asked for no verdict. */
+  readonly notices?: readonly string[];
 }
 
 /** `logged`: a server or keepalived logs each look. */
 const pollMs = { plain: 250, logged: 1_000 } as const;
+/** A shorter wait for the first clients is not worth a line. */
+const silentPolls = 4;
 /** However short the deadline is, the return of the addresses and their first clients get this long. */
 const watchMinMs = 15_000;
 
@@ -49,13 +54,12 @@ export async function resumeHost(handover: Handover, caller: ResumeCaller): Prom
     if (waitMs !== undefined) throw caller.errorOf("refused", { found, next: refusal.next });
     caller.note(`warning: ${refusal.text}\nnext: start the server;  baton resume  waits for it`);
   }
-  for (const text of handover.checks.deferredTexts) caller.note(`warning: ${text}`);
-  if (!dryRun) {
-    if (waitMs !== undefined && wasDrained && !isOfThisBoot(record)) await caller.untilPeersAnswer(endMs);
-    await handover.undo();
-    if (!onlyUndoes) await expectServing(handover, caller, endMs, wasDrained);
-  }
-  return { wasDrained, stoppedPorts };
+  for (const text of handover.checks.deferredTexts) caller.say(text);
+  if (dryRun) return { wasDrained, stoppedPorts };
+  if (waitMs !== undefined && wasDrained && !isOfThisBoot(record)) await caller.untilPeersAnswer(endMs);
+  await handover.undo();
+  if (onlyUndoes) return { wasDrained, stoppedPorts };
+  return { wasDrained, stoppedPorts, notices: await expectServing(handover, caller, endMs, wasDrained) };
 }
 
 function judge(facts: PairFacts, { ignore }: ResumeCaller): Verdict {
@@ -93,28 +97,32 @@ async function untilFit(
   }
 }
 
-/** Watches the addresses that the mover returns at once, and drains this host again if it does not serve their clients. */
+/**
+ * Watches the addresses that the mover returns at once, and drains this host again if it does not serve their clients. Returns the
+ * verdict's notices.
+ */
 async function expectServing(
   handover: Handover,
   caller: ResumeCaller,
   deadlineMs: number,
   wasDrained: boolean,
-): Promise<void> {
+): Promise<readonly string[]> {
   const { clock } = handover;
   const { signal } = caller;
   const endMs = Math.max(deadlineMs, clock.monotonicMs() + watchMinMs);
   const warn = (text: string): void => caller.note(`warning: ${text}`);
   const instances = handover.mover.instances();
-  if (wasDrained && instances.every(({ preempts }) => preempts))
-    await untilBack(handover, Math.min(returnMsOf(instances), endMs - clock.monotonicMs()), signal);
+  if (wasDrained && instances.every(({ preempts }) => preempts)) {
+    const limitMs = Math.min(returnMsOf(instances), endMs - clock.monotonicMs());
+    const away = handover.given().flatMap(({ address }) => (handover.has(address) ? [] : address));
+    if (away.length > 0) caller.say(`Waiting up to ${formatDuration(limitMs)} for ${subjectOf(away)} to return.`);
+    await untilBack(handover, limitMs, signal);
+  }
   const checks = await handover.checks.afterMove((address) => handover.has(address), warn, endMs);
-  for (;;) {
+  for (let polls = 0; ; polls++) {
     const { reasons, notices } = judge({ checks, clients: handover.clients() }, caller);
     const [reason] = reasons;
-    if (reason === undefined) {
-      for (const notice of notices) caller.note(notice);
-      return;
-    }
+    if (reason === undefined) return notices;
     const { text, next } = reason;
     if (reason.action !== "wait") {
       if (wasDrained) await drainAgain(caller);
@@ -122,6 +130,7 @@ async function expectServing(
     }
     if (clock.monotonicMs() >= endMs)
       throw caller.errorOf("failed", { found: `the deadline has passed, and ${text}`, next });
+    if (polls === silentPolls) caller.say(`Waiting, because ${text}.`);
     await clock.sleep(pollMs.plain, signal);
   }
 }

@@ -2,8 +2,9 @@
 
 import type { IgnorableCause } from "../../core/api/maintenance.ts";
 import { isFailing } from "../../core/clients/judgement.ts";
+import { type Placement, takeoverSentences } from "../../core/maintenance/drain-story.ts";
 import type { HostFacts } from "../../core/maintenance/facts.ts";
-import { areMany, subjectOf } from "../../core/maintenance/many-addresses.ts";
+import { subjectOf } from "../../core/maintenance/many-addresses.ts";
 import { mayBeSwitchedOff, reasonTo } from "../../core/maintenance/verdict.ts";
 import type { FloatingAddress } from "../../host/dataplane/floating/layout.ts";
 import type { Trouble } from "../peer-paths.ts";
@@ -58,7 +59,8 @@ export async function expectReady(handover: Handover, caller: Caller): Promise<v
   expect({ handover: await handover.untilReady(warn) });
   expect({ peersMover: await handover.untilPeersMoverRuns() });
   expect({ checks: await handover.checks.atPeers() });
-  for (const text of handover.checks.deferredTexts) warn(text);
+  caller.say("The peers are ready.");
+  for (const text of handover.checks.deferredTexts) caller.say(text);
 }
 
 /** Returns when the rules know the quiet UDP clients, and the peers are still ready. */
@@ -103,7 +105,6 @@ export async function drainHost(handover: Handover, caller: DrainCaller): Promis
   try {
     await expectReady(handover, caller);
     await awaitQuietClients(handover, caller);
-    caller.say("The peers are ready. This host gives up its addresses.");
     // A peer's server may stop meanwhile.
     const later = findRefusal(
       { handover: await caller.onReady?.()?.then(() => handover.untilReady(() => undefined)) },
@@ -111,7 +112,7 @@ export async function drainHost(handover: Handover, caller: DrainCaller): Promis
     );
     if (later !== undefined) throw caller.errorOf("failed", later);
     expectPeers({ handover: await handover.giveUp(warn) });
-    for (const text of takeoverTexts(handover, held)) caller.say(text);
+    for (const text of takeoverSentences(placementsOf(handover, held))) caller.say(text);
     expectServed({ handover: await handover.confirm(warn) });
     expectServed({ checks: await handover.checks.afterMove((address) => !handover.has(address), warn) });
     if (caller.outlastsCommand) guard?.[Symbol.dispose]();
@@ -131,12 +132,14 @@ export async function drainHost(handover: Handover, caller: DrainCaller): Promis
   }
 }
 
-function takeoverTexts(handover: Handover, held: readonly FloatingAddress[]): string[] {
-  const holders = (entry: FloatingAddress): string => handover.holdersOf(entry).join(", ");
-  const groups = areMany(held)
-    ? [...Map.groupBy(held, holders)]
-    : held.map((entry) => [holders(entry), [entry]] as const);
-  return groups.map(([peers, own]) => `${peers} has taken ${subjectOf(own.map(({ address }) => address))} over.`);
+/** Where these addresses are. Leaves out those that no host is known to hold. */
+export function placementsOf(handover: Handover, entries: readonly FloatingAddress[]): Placement[] {
+  const here = new Set(handover.held().map(({ address }) => address));
+  return entries.flatMap((entry) => {
+    const { address } = entry;
+    const target = here.has(address) ? thisHost : handover.holdersOf(entry).join(", ");
+    return target === "" ? [] : { address, target };
+  });
 }
 
 /**

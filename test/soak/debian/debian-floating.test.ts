@@ -105,7 +105,7 @@ function asOldHost(family: 4 | 6): void {
 
   it("`baton floating wait` returns when they have ended", async () => {
     const early = await pair.machine.attempt("baton floating wait --deadline 1s");
-    expect(early).toMatchObject({ code: 1, stdout: expect.stringContaining("62 connections and 6 UDP flows here") });
+    expect(early).toMatchObject({ code: 1, stdout: expect.stringContaining("62 connections and 6 UDP flows of") });
     await Promise.all([pair.type(floating.wait), traffic.close("old")]);
   });
 }

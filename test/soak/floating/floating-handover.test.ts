@@ -180,7 +180,7 @@ describe("the drain at shutdown", { timeout: 300_000 }, () => {
     await (await startPair(lan, { keep: "planned" })).close("old");
     await lan.client("near").datagrams({ group: "flows", to: lan.address, count: 3, intervalMs: 100 });
     const { stdout } = await lan.baton("lb1", "drain-at-shutdown", "20s", "--now", "--directory", lan.directory("lb1"));
-    expect(stdout).toContain("3 UDP flows here");
+    expect(stdout).toContain("3 UDP flows of");
   });
 
   it("resets the connections although a neighbour has missed the move", async () => {

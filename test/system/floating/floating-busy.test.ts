@@ -48,7 +48,7 @@ it("the preview and doctor name the size that a small connection table needs, an
     join(repositoryRoot, "bin/baton"),
   );
   expect(stderr).toMatch(/warning: .*has 16,384 entries.*\nnext: .*nf_conntrack_max=65536/);
-  expect(stdout).toContain("continues to serve 20,003 connections");
+  expect(stdout).toContain("20,003 open connections will finish");
   expect(stdout).toMatch(/up to 65536 connections.*\nnet.netfilter.nf_conntrack_max=65536\n$/s);
   expect(readFileSync(limit, "utf8")).toBe("65536\n");
 });

@@ -125,7 +125,9 @@ it("names the operator's login and a notify script, and stays drained when the l
   await startProgram("sshd", "lb1", join(import.meta.dirname, "login.script.ts"), ...command);
   await connectTo(22);
   const session = () => expect.poll(() => lan.log("sshd"), { timeout: withinMs });
-  await session().toMatch(/script "\/bin\/true web".*your own SSH session from 10.0.2.2 .*2 connections and 0 UDP/s);
+  await session().toMatch(
+    /script "\/bin\/true web".*your own SSH session from 10.0.2.2 .*Waiting for 2 connections of/s,
+  );
   const ends = lan
     .sh("lb1", "ss -Htn state established sport = 22")
     .match(/([\d.]+)\]?:(\d+)\s*$/)
@@ -141,7 +143,7 @@ it("names the operator's login and a notify script, and stays drained when the l
 
 it("says that the server has closed the connection of a killed process (Z22)", async () => {
   const wait = startDrain(lan, "lb1", ["floating", "wait"]);
-  await wait.prints(/1 connection and 0 UDP/);
+  await wait.prints(/Waiting for 1 connection of/);
   await lan.kill("web-lb1", "SIGKILL");
   await wait.prints(/2 connections survived the move; then .*closed by the server/);
   const moves = JSON.parse((await lan.floating("lb1", "history", "--json")).stdout);

@@ -41,7 +41,9 @@ it("closes idle connections, spreads the cut, and reports what the clients saw",
   await history("lb1").toMatchObject([{ state: "draining", peer: lan.own("lb2"), remaining: 28 }]);
   await client.close("short");
   const idle = await lan.floating("lb1", "wait", "--close-idle=4s", "--deadline=3s");
-  expect(idle.stdout).toMatch(/^by port +tcp\/\d+: 25\nby network +10\.0\.2\.0\/24: 25$/m);
+  expect(idle.stdout).toMatch(/^Waiting for 25 connections of/);
+  // The details describe the last count, which may follow the first resets.
+  expect(idle.stdout).toMatch(/for (\d+) connections.*\nby port +tcp\/\d+: \1\nby network +10\.0\.2\.0\/24: \1$/m);
   await expect.poll(() => resets("idle"), patiently).toBe(5);
   expect(await resets("long")).toBe(0);
 

@@ -119,14 +119,14 @@ it("a drain says what it will keep and break, does that, and counts both (Z21)",
 
   const drain = await handOver(lan, "lb1");
   await drain.prints(
-    /continues to serve 3 connections: tcp\/7000.*breaks 2 connections: tcp\/7001.*clients of udp\/7003.*Asking.*by port/s,
+    /3 open connections will finish at this host: tcp\/7000.*breaks 2 connections: tcp\/7001.*clients of udp\/7003.*Asking.*by port/s,
   );
   expect(await lan.floating("lb2", "drain", "--dry-run")).toMatchObject(failure(3, /10.0.1.11 is drained/));
   await lan.serve("far");
   const own = lan.client("lb1");
   expect(await beginFlow(lan, "udp")).toBe("EPERM");
   await own.open({ ...common, to: lan.at(2, 2), from: lan.address, group: "outgoing", kind: "echo", count: 1 });
-  await drain.prints(/4 connections and 0 UDP flows here/);
+  await drain.prints(/Waiting for 4 connections of/);
   for (const kind of await client.close("proxied")) expectWhole(kind, "closed", "lb1");
   for (const kind of await own.close("outgoing")) expectWhole(kind, "closed", "far");
   await drain.prints(/4 connections survived.*2 connections not kept, .*tcp\/7001 \(2\).*This host is free/s);

@@ -102,7 +102,7 @@ if (hasVariants)
 
 it("an earlier command cuts nothing after a newer one, and a closed pipe is no success (Z28)", async () => {
   const earlier = startDrain(lan, "lb1", ["drain", "--check=http:81/", "--deadline=25s", "--on-deadline=cut"]);
-  await earlier.prints(/connections and 0 UDP/);
+  await earlier.prints(/Waiting for \d+ connections of/);
   const piped = `set -o pipefail; ${baton} drain --directory ${lan.directory("lb1")} | grep -q Asking`;
   expect(await lan.run("lb1", "bash", "-c", piped)).toMatchObject({ code: 141 });
   await earlier.prints(/this one resets no connection.*the deadline has passed/s);
@@ -123,7 +123,7 @@ it("a resume waits for keepalived, for the end of its fault, and for a stored ch
   await resume.prints(/FAULT.*HTTP status 503/s);
   expect(await lan.listed("lb1")).toMatchObject({ drained: true });
   answerWith("lb1", 200);
-  await resume.prints(/may hold its addresses again/);
+  await resume.prints(/10.0.1.100 is at 10.0.1.12\..*This host is in service again/s);
 });
 
 if (hasVariants)

@@ -72,7 +72,7 @@ describe("the demo with keepalived", { timeout: 180_000 }, () => {
   it("shows that both moves break every connection without baton, and none with it (Z1)", async () => {
     const { code, output } = await demo();
     expect(output).toMatch(
-      /1\d\d connections and 12 UDP flows here.*This host is free.*^PASSED.*: 1\d\d connections survived the move; then (?![^\n]*( cut|gave up))/ms,
+      /1\d\d connections and 12 UDP flows of.*This host is free.*^PASSED.*: 1\d\d connections survived the move; then (?![^\n]*( cut|gave up))/ms,
     );
     expect(output.match(/TCP connections broken +100 of 100 +0 of 100$/gm)).toHaveLength(2);
     expect(output.match(/changed their server +12 of 12 +0 of 12$/gm)).toHaveLength(2);

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { moveJson, moveReport } from "../../../services/cli/render/moves.ts";
+import { moveJson, moveReports } from "../../../services/cli/render/moves.ts";
 import { noEnds } from "../../../src/core/api/end-counts.ts";
 import type { EndCounts } from "../../../src/core/api/remap.ts";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
@@ -83,9 +83,7 @@ it("says who ended the connections that survived, and blames no end for baton's 
     ({ kind: "ended", address, added: { ...noEnds, ...added }, isWatched: true }) as const;
   const reportOf = (...all: Observation[]) => after(here(0), away(1, 10), ...all, away(3_001, 0)).moves;
   const softStop = reportOf(ended({ closedByServer: 4 }), ended({ closedByServer: 6 }));
-  expect(softStop.map(moveReport).join()).toMatch(
-    /: 10 connections survived the move; then 10 closed by the server\.$/,
-  );
+  expect(moveReports(softStop).join()).toMatch(/: 10 connections survived the move; then 10 closed by the server\.$/);
   expect(softStop.map(moveJson)).toMatchObject([{ kept: 10, survived: 10, ended: { closedByServer: 10 } }]);
   expect(softStop.map(moveJson)[0]).not.toHaveProperty("interrupted");
   const own = [
@@ -93,7 +91,7 @@ it("says who ended the connections that survived, and blames no end for baton's 
     { kind: "letGo", address, count: 1 },
   ] as const;
   const mixed = reportOf(...own, ended({ resetByServer: 7, closedByClient: 2 }));
-  expect(mixed.map(moveReport).join()).toContain(
+  expect(moveReports(mixed).join()).toContain(
     "9 connections survived the move; then 2 closed by the client, 4 reset by the server, 1 ended otherwise, 2 cut. baton gave up 1 other connection.",
   );
   expect(mixed.map(moveJson)).toMatchObject([{ kept: 3, interrupted: 4 }]);
@@ -102,5 +100,5 @@ it("says who ended the connections that survived, and blames no end for baton's 
 it("shows the moves that version 0.6.0 has recorded", () => {
   const moves = after(here(0), away(1, 10), away(2, 0)).moves.map((move) => ({ ...move, interrupted: 7 }));
   expect(moves.map(moveJson)).toMatchObject([{ kept: 3, interrupted: 7 }]);
-  expect(moves.map(moveReport).join()).toContain("then 7 ended when the server stopped, 3 ended otherwise");
+  expect(moveReports(moves).join()).toContain("then 7 ended when the server stopped, 3 ended otherwise");
 });

@@ -72,7 +72,7 @@ async function upgrade(
   const onLine = (line: string): void => {
     screen.say(`    ${line}`);
     output.push(line);
-    if (line.startsWith("by port")) counted.resolve();
+    if (line.startsWith("Waiting for")) counted.resolve();
   };
   const draining = runBaton(withBaton.lab, away.from, drainArguments, onLine, signal);
   await together([

@@ -67,6 +67,11 @@ describe("connections that stay (V33)", () => {
     expect(news.linesOf(statusWith(0, 1)).join("\n")).not.toContain("reload");
   });
 
+  it("get no advice to add an option that the drain has", () => {
+    const news = new DrainNews("vm-a", { deadline: 90_000, onDeadline: "cut", closeIdle: 10_000 });
+    expect(news.linesOf(statusWith(6, 1)).slice(2)).toEqual([expect.stringMatching(/^Wait for downloads/)]);
+  });
+
   it("get no advice at a shutdown", () => {
     expect(new DrainNews("vm-a", { atShutdown: true }).linesOf(statusWith(7))).toHaveLength(2);
   });
