@@ -3,12 +3,14 @@
 import type { IgnorableCause } from "../../../src/core/api/maintenance.ts";
 import { counted } from "../../../src/core/api/units.ts";
 import { DrainNews, lateAdvice } from "../../../src/core/maintenance/drain-news.ts";
+import { otherServersNotice } from "../../../src/core/maintenance/notices.ts";
 import { returnMaxMs } from "../../../src/core/maintenance/returning-clients.ts";
 import { mayBeSwitchedOff } from "../../../src/core/maintenance/verdict.ts";
 import { CountReader } from "../../../src/floating/counting/count-reader.ts";
 import { Drain } from "../../../src/floating/drain/drain.ts";
 import { DrainStatusWatch } from "../../../src/floating/drain/drain-status.ts";
 import { type Progress, usesOfHost } from "../../../src/floating/drain/progress.ts";
+import { entryOf } from "../../../src/floating/draining.ts";
 import { thisHost } from "../../../src/floating/handover/client-facts.ts";
 import type { PairFacts } from "../../../src/floating/handover/steps.ts";
 import { HistoryFile } from "../../../src/floating/history/history-file.ts";
@@ -16,7 +18,9 @@ import { recentLosses, recentStallWarnings } from "../../../src/floating/letting
 import { findOwnConnections } from "../../../src/floating/own-connections.ts";
 import type { Trouble } from "../../../src/floating/peer-paths.ts";
 import { type PortCounts, totalOf } from "../../../src/floating/ports/forecast.ts";
+import { findOtherServers } from "../../../src/host/connections/other-servers.ts";
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
+import { KernelError } from "../../../src/host/kernel/kernel-error.ts";
 import { Story } from "../drain/story.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
@@ -90,6 +94,9 @@ export async function followDrain(
     for (const { found, next } of recentLosses(config, addresses)) terminal.note(`warning: ${found}\nnext: ${next}`);
   }
   while (!history.note([])) await clock.sleep(pollMs.cutting, signal);
+  // A cluster's agent finds them itself. A command that only waits does not say that the host may go off.
+  if (watch !== undefined && options.alongside === undefined && !options.atShutdown)
+    notices = [...notices, ...(await findOtherServersNotice(shell, config))];
   const { cut, unanswered } = drain;
   const letGo = recentLosses(config, addresses);
   const all = history.moves();
@@ -116,6 +123,16 @@ export async function followDrain(
       ...(notKept ? notKeptLines(notKept) : []),
       `This host is free${ofCut}.`,
     ]);
+}
+
+async function findOtherServersNotice({ signal }: Shell, { served }: HostConfig): Promise<string[]> {
+  try {
+    const otherServers = await findOtherServers(({ local }) => entryOf(local, served) !== undefined, signal);
+    return otherServersNotice({ host: thisHost, drainStatus: { otherServers } });
+  } catch (error) {
+    if (!(error instanceof KernelError)) throw error;
+    return [`baton can't tell whether other clients use the own addresses of this host: ${error.message}`];
+  }
 }
 
 /** Returns the verdict's notices. */

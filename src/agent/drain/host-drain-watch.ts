@@ -1,4 +1,4 @@
-/** The agent's part in the drain of its whole host: it runs the hook, and reports who holds the connections that stay. */
+/** The agent's part in the drain of its whole host: it runs the hook, and reports who holds the connections that stay, and its other servers. */
 import { isDeepStrictEqual } from "node:util";
 import type { DrainStatus } from "../../core/api/drain.ts";
 import type { Side } from "../../core/maintenance/drain-hook.ts";
@@ -9,6 +9,7 @@ import type { DrainHook } from "../../host/hooks/drain-hook.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { AgentPart, Tick } from "../agent-part.ts";
+import { OtherServersWatch } from "./other-servers-watch.ts";
 import { drainingAddresses } from "./served-addresses.ts";
 
 interface Parts {
@@ -20,9 +21,16 @@ interface Parts {
   readonly log: Logger;
 }
 
+interface Watched {
+  /** Of the drain. */
+  readonly id: string;
+  readonly connections: HeldConnectionsWatch;
+  readonly servers: OtherServersWatch;
+}
+
 export class HostDrainWatch implements AgentPart, Disposable {
   readonly #parts: Parts;
-  #watched: { readonly id: string; readonly connections: HeldConnectionsWatch } | undefined;
+  #watched: Watched | undefined;
   #status: DrainStatus | undefined;
 
   constructor(parts: Parts) {
@@ -40,13 +48,22 @@ export class HostDrainWatch implements AgentPart, Disposable {
     if (id !== this.#watched?.id) {
       this[Symbol.dispose]();
       const onError = (error: unknown): void => log.error({ error }, "could not find out who holds the connections");
-      this.#watched = id === undefined ? undefined : { id, connections: new HeldConnectionsWatch(clock, onError) };
+      this.#watched =
+        id === undefined
+          ? undefined
+          : {
+              id,
+              connections: new HeldConnectionsWatch(clock, onError),
+              servers: new OtherServersWatch(clock, onError),
+            };
     }
     const before = this.#status;
+    const otherServers = (state && this.#watched?.servers.look(state)) ?? [];
     this.#status = state &&
       this.#watched && {
         hook: hook.reportOf(this.#watched.id),
         ...this.#watched.connections.look(this.#draining(state)),
+        ...(otherServers.length > 0 && { otherServers }),
       };
     return !isDeepStrictEqual(before, this.#status);
   }
@@ -57,6 +74,7 @@ export class HostDrainWatch implements AgentPart, Disposable {
 
   [Symbol.dispose](): void {
     this.#watched?.connections[Symbol.dispose]();
+    this.#watched?.servers[Symbol.dispose]();
   }
 
   /** The leader orders the hook only while the host has none of the cluster's addresses. */

@@ -65,10 +65,23 @@ export interface HeldConnections extends Readonly<Record<Activity, number>> {
 
 export const heldPortsMax = 8;
 
+/** A server with clients at the host's own addresses, which no drain moves. */
+export interface OtherServer {
+  readonly port: Port;
+  /** Empty: not known. */
+  readonly program: string;
+  /** Its open connections or UDP flows. 0: its connections are short, and several have just ended. */
+  readonly connections: number;
+}
+
+export const otherServersMax = 8;
+
 export interface DrainStatus {
   readonly hook: DrainHookReport;
   /** Empty while the number of connections falls. The port with the most comes first. */
   readonly held: readonly HeldConnections[];
   /** The host has more connections than `held` counts. */
   readonly isSample: boolean;
+  /** The one with the most connections comes first. Absent: there is none, or the agent is of version 0.7.0. */
+  readonly otherServers?: readonly OtherServer[];
 }

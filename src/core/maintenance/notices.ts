@@ -1,5 +1,7 @@
 /** What an operator should know before switching a host off, although it does not forbid that. */
+import type { DrainStatus } from "../api/drain.ts";
 import { counted } from "../api/units.ts";
+import { partsOfPort } from "../flow/port.ts";
 import type { HostFacts } from "./facts.ts";
 
 export function outageNotice({ host, control }: HostFacts): string[] {
@@ -15,6 +17,23 @@ export function outageNotice({ host, control }: HostFacts): string[] {
 export function keptShardsNotice({ host, shards, control }: HostFacts): string[] {
   if (shards === undefined || shards.staying === 0 || control?.need === "only") return [];
   return [`No other member accepts shards, so ${host} keeps ${counted(shards.staying, "shard")}.`];
+}
+
+export function otherServersNotice({
+  host,
+  drainStatus,
+}: {
+  readonly host: string;
+  readonly drainStatus?: Pick<DrainStatus, "otherServers"> | undefined;
+}): string[] {
+  const servers = (drainStatus?.otherServers ?? []).map(({ program, port, connections }) => {
+    const unit = partsOfPort(port).protocol === "udp" ? "UDP flow" : "connection";
+    return `${program || "a server"} at ${port} (${connections > 0 ? counted(connections, unit) : "short connections"})`;
+  });
+  if (servers.length === 0) return [];
+  return [
+    `Other clients still use the own addresses of ${host}: ${servers.join(", ")}. baton does not wait for them, and they fail when the host goes off.`,
+  ];
 }
 
 /** A host can take an address over without a leader, and only its agent reports that. */

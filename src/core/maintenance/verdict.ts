@@ -6,7 +6,7 @@
 import { type IgnorableCause, isIgnorable, type Reason, type Verdict } from "../api/maintenance.ts";
 import { hookNotice, vanishedNotice } from "./drain-news.ts";
 import type { HostFacts } from "./facts.ts";
-import { keptShardsNotice, noClientsNotice, offlineNotice, outageNotice } from "./notices.ts";
+import { keptShardsNotice, noClientsNotice, offlineNotice, otherServersNotice, outageNotice } from "./notices.ts";
 import {
   drained,
   failedChecks,
@@ -48,7 +48,15 @@ const switchOff: Question = {
     returningClients,
     leavingShards,
   ],
-  notices: [outageNotice, keptShardsNotice, offlineNotice, noClientsNotice, hookNotice, vanishedNotice],
+  notices: [
+    outageNotice,
+    keptShardsNotice,
+    offlineNotice,
+    noClientsNotice,
+    hookNotice,
+    vanishedNotice,
+    otherServersNotice,
+  ],
 };
 
 const service: Question = {

@@ -70,7 +70,7 @@ export function isHousekeepingPort(protocol: Protocol, port: number): boolean {
 }
 
 /** baton's own services and tunnels differ from host to host. */
-function isBatonPort(protocol: Protocol, port: number): boolean {
+export function isBatonPort(protocol: Protocol, port: number): boolean {
   return batonPorts.includes(port) || (protocol === "udp" && port === floatingVxlanPort);
 }
 

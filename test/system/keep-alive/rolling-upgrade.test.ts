@@ -1,7 +1,7 @@
 /** The upgrade of two proxies as users do it: each host in turn is drained without a deadline, switched off and resumed. */
 import { expect, it } from "vitest";
 import { hasVariants } from "../../support/variants.ts";
-import type { Clients } from "./program.ts";
+import { Clients } from "./program.ts";
 import { ProxyHosts } from "./proxy-hosts.ts";
 
 /** Eight connections of the pool ask in turn. */
@@ -25,6 +25,10 @@ async function drainAndUpgrade(hosts: ProxyHosts, host: string, busy: Clients, l
   const other = hosts.otherThan(host);
   await busy.untilServedBy(host, answersInRow);
   expect(hosts.hookRuns(host)).toBe(0);
+  // Only the first host has a client at its own address.
+  await using neighbour =
+    host === site.source ? new Clients(site.inside(other), site.ownAddress(host), "idle") : undefined;
+  await neighbour?.untilServedBy("connected");
   const drain = hosts.begin("drain", host);
   await drain.untilSaid(/The drainHook of .* has run\./);
   await Promise.all([busy.untilServedBy(other, answersInRow), session?.untilServedBy(host)]);
@@ -34,6 +38,9 @@ async function drainAndUpgrade(hosts: ProxyHosts, host: string, busy: Clients, l
   await download.untilSaid(/complete|failed/);
   expect(await drain.exitCode(), drain.text).toBe(0);
   expect(drain.text).not.toMatch(/[1-9]\d* (connections? (was|were) )?(cut|given up|reset|interrupted)/);
+  const named = /own addresses of .*?: (.*)\. baton does not wait.*You can switch it off now/s.exec(drain.text)?.[1];
+  expect(named, drain.text).toEqual(neighbour && expect.stringMatching(/^[\w ]+ at tcp\/80 \(1 connection\)$/));
+  await neighbour?.[Symbol.asyncDispose]();
   expect(download.lines).toEqual([`download ${host}`, "download complete"]);
   expect(session?.lines.filter((line) => line !== `session ${host}`) ?? []).toEqual([]);
   expect(hosts.hookRuns(host)).toBe(1);
@@ -46,7 +53,7 @@ async function drainAndUpgrade(hosts: ProxyHosts, host: string, busy: Clients, l
 }
 
 it.concurrent.each(["pair", "cluster"] as const)(
-  "a %s with busy pools, HTTP/2, a download and a quiet UDP session is upgraded without a failed request (V32)",
+  "a %s with busy pools, HTTP/2, a download and a quiet UDP session is upgraded without a failed request (V32, V39)",
   { timeout: 900_000 },
   async (way) => {
     await using hosts = await ProxyHosts.start(way, "rolling");

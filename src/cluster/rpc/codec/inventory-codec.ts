@@ -1,6 +1,12 @@
 /** Converts the addresses, instances and gateways of InventoryService to and from protobuf messages. */
 
-import { type DrainStatus, drainHookStates, heldPortsMax, vanishedPortsMax } from "../../../core/api/drain.ts";
+import {
+  type DrainStatus,
+  drainHookStates,
+  heldPortsMax,
+  otherServersMax,
+  vanishedPortsMax,
+} from "../../../core/api/drain.ts";
 import type { AddressEdge } from "../../../core/api/edge.ts";
 import { clientOutcomes } from "../../../core/api/maintenance.ts";
 import { type AddressUpdate, standbysMax } from "../../../core/api/requests.ts";
@@ -202,12 +208,25 @@ function readLastSeen(ms: bigint): { readonly lastSeenMs?: number } {
   return ms === 0n ? {} : { lastSeenMs: readCount("last_seen_ms", ms) };
 }
 
-export function drainStatusToProto({ hook, held, isSample }: DrainStatus): DrainStatusMessage {
+export function drainStatusToProto({ hook, held, isSample, otherServers = [] }: DrainStatus): DrainStatusMessage {
   const { state, message, vanishedPorts = [] } = hook;
-  return { hook: state, hookMessage: message, vanishedPorts: [...vanishedPorts], held: [...held], isSample };
+  return {
+    hook: state,
+    hookMessage: message,
+    vanishedPorts: [...vanishedPorts],
+    held: [...held],
+    isSample,
+    otherServers: [...otherServers],
+  };
 }
 
-export function readDrainStatus({ hook, hookMessage, vanishedPorts, held, isSample }: DrainStatusMessage): DrainStatus {
+export function readDrainStatus(message: DrainStatusMessage): DrainStatus {
+  const { hook, hookMessage, vanishedPorts, held, isSample } = message;
+  const otherServers = readList("drain_status.other_servers", message.otherServers, otherServersMax, (one, field) => ({
+    port: readServicePort(one.port, `${field}.port`),
+    program: readText(`${field}.program`, one.program),
+    connections: one.connections,
+  }));
   return {
     hook: {
       state: drainHookStates.find((known) => known === hook) ?? "waiting",
@@ -222,5 +241,6 @@ export function readDrainStatus({ hook, hookMessage, vanishedPorts, held, isSamp
       ...{ busy, idle, vanished },
     })),
     isSample,
+    ...(otherServers.length > 0 && { otherServers }),
   };
 }

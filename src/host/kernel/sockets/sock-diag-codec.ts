@@ -82,6 +82,7 @@ export const answerField = {
   state: 1,
   unanswered: 3,
   ends: 4,
+  expires: 52,
   unread: 56,
   unsent: 60,
   uid: 64,

@@ -86,6 +86,11 @@ export class SocketRow {
     return this.#view.getUint8(this.#start + answerField.unanswered);
   }
 
+  /** Until the socket's timer fires, which ends a socket in TIME_WAIT. */
+  get expiresInMs(): number {
+    return this.#number(answerField.expires);
+  }
+
   /** The peer's FIN counts as a byte. */
   get unreadBytes(): number {
     return this.#number(answerField.unread);

@@ -200,6 +200,18 @@ export interface DrainStatus {
   isSample: boolean;
   /** At most 8 ports, such as "tcp/443", at which a server listened before the hook, and no longer did after it. */
   vanishedPorts: string[];
+  /** At most 8, the one with the most connections first. Agents of version 0.7.0 report none. */
+  otherServers: OtherServer[];
+}
+
+/** A server with clients at the host's own addresses. No drain moves those, or waits for them. */
+export interface OtherServer {
+  /** Such as "tcp/8080". */
+  port: string;
+  /** Empty: not known. */
+  program: string;
+  /** Open connections or UDP flows. 0: its connections are short, and several have just ended. */
+  connections: number;
 }
 
 export interface HeldConnections {
@@ -1830,7 +1842,7 @@ export const Instance: MessageFns<Instance> = {
 };
 
 function createBaseDrainStatus(): DrainStatus {
-  return { hook: "", hookMessage: "", held: [], isSample: false, vanishedPorts: [] };
+  return { hook: "", hookMessage: "", held: [], isSample: false, vanishedPorts: [], otherServers: [] };
 }
 
 export const DrainStatus: MessageFns<DrainStatus> = {
@@ -1849,6 +1861,9 @@ export const DrainStatus: MessageFns<DrainStatus> = {
     }
     for (const v of message.vanishedPorts) {
       writer.uint32(42).string(v!);
+    }
+    for (const v of message.otherServers) {
+      OtherServer.encode(v!, writer.uint32(50).fork()).join();
     }
     return writer;
   },
@@ -1906,6 +1921,14 @@ export const DrainStatus: MessageFns<DrainStatus> = {
             message.vanishedPorts.push(reader.string());
             continue;
           }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.otherServers.push(OtherServer.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1928,6 +1951,86 @@ export const DrainStatus: MessageFns<DrainStatus> = {
     message.held = object.held?.map((e) => HeldConnections.fromPartial(e)) || [];
     message.isSample = object.isSample ?? false;
     message.vanishedPorts = object.vanishedPorts?.map((e) => e) || [];
+    message.otherServers = object.otherServers?.map((e) => OtherServer.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseOtherServer(): OtherServer {
+  return { port: "", program: "", connections: 0 };
+}
+
+export const OtherServer: MessageFns<OtherServer> = {
+  encode(message: OtherServer, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.port !== "") {
+      writer.uint32(10).string(message.port);
+    }
+    if (message.program !== "") {
+      writer.uint32(18).string(message.program);
+    }
+    if (message.connections !== 0) {
+      writer.uint32(24).uint32(message.connections);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): OtherServer {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseOtherServer();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.port = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.program = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.connections = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<OtherServer>, I>>(base?: I): OtherServer {
+    return OtherServer.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<OtherServer>, I>>(object: I): OtherServer {
+    const message = createBaseOtherServer();
+    message.port = object.port ?? "";
+    message.program = object.program ?? "";
+    message.connections = object.connections ?? 0;
     return message;
   },
 };
