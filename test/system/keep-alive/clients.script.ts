@@ -17,12 +17,12 @@ const answerMs = 20_000;
 
 type Say = (outcome: string) => void;
 
-async function keepAsking(say: Say, ask: () => Promise<string>): Promise<never> {
-  for (; ; await delay(pauseMs)) say(await ask().catch((error: unknown) => `failed: ${error}`));
+async function keepAsking(say: Say, ask: () => Promise<string>, betweenMs = pauseMs): Promise<never> {
+  for (; ; await delay(betweenMs)) say(await ask().catch((error: unknown) => `failed: ${error}`));
 }
 
 /** `repeats`: as a browser does, it repeats a request whose reused connection closes before the answer. */
-function pool(say: Say, repeats: boolean): void {
+function pool(say: Say, repeats: boolean, betweenMs = pauseMs): void {
   for (let connection = 0; connection < 8; connection++) {
     const agent = new Agent({ keepAlive: true, maxSockets: 1 });
     const ask = async (): Promise<string> => {
@@ -35,7 +35,7 @@ function pool(say: Say, repeats: boolean): void {
       if (response.statusCode !== 200) throw new Error(`status ${response.statusCode}`);
       return await text(response);
     };
-    void keepAsking(say, ask);
+    void keepAsking(say, ask, betweenMs);
   }
 }
 
@@ -134,6 +134,7 @@ function idle(say: Say): void {
 
 const clients = {
   pool: (say: Say) => pool(say, false),
+  slowPool: (say: Say) => pool(say, false, quietMs),
   browsers: (say: Say) => pool(say, true),
   ...{ http2, download, session, webSocket, grpc, idle },
 } as const;

@@ -4,7 +4,8 @@ import type { Cause } from "../../../../core/api/cause.ts";
 import { type Evacuation, failureIn, movesIn } from "../../../../core/api/evacuation.ts";
 import type { DrainHostRequest, HostReport, Verdict } from "../../../../core/api/maintenance.ts";
 import { lateAdvice } from "../../../../core/maintenance/drain-news.ts";
-import { type CallFailed, hasCause } from "../failover.ts";
+import { returnMaxMs } from "../../../../core/maintenance/returning-clients.ts";
+import { CallFailed, hasCause } from "../failover.ts";
 import type { Bounds } from "./calls.ts";
 import { failureOf, type HostContext, type HostPlan, HostSteps, moveMinMs } from "./host-steps.ts";
 
@@ -84,10 +85,28 @@ export class HostDrain {
   }
 
   async untilFree(): Promise<Verdict> {
-    using limit = this.#limit(0);
-    await this.steps.follow("completed", limit);
+    try {
+      using limit = this.#limit(0);
+      await this.steps.follow("completed", limit);
+    } catch (error) {
+      if (!(error instanceof CallFailed && hasCause(error, "deadline") && (await this.#awaitsOnlyClients())))
+        throw error;
+      using limit = this.#limit(returnMaxMs + moveMinMs);
+      await this.steps.follow("completed", limit);
+    }
     using last = this.#limit(settleMs);
     return await this.steps.conclude(({ cause }) => patienceMs[cause] ?? 0, last);
+  }
+
+  /** The connections have ended in time, and the leader's wait for their clients ends by itself (SPEC V34). */
+  async #awaitsOnlyClients(): Promise<boolean> {
+    using limit = this.#limit(settleMs);
+    const open = await this.#context.calls.listRemaps({ openOnly: true, limit: Number.MAX_SAFE_INTEGER }, limit);
+    const own = open.filter(({ source, phase }) => source === this.#request.instance && phase !== "finalizing");
+    const causes = own.flatMap(({ phase, waitingFor }) =>
+      phase === "draining" ? waitingFor.map(({ cause }) => cause) : "other",
+    );
+    return causes.length > 0 && causes.every((cause) => cause === "awaits-client");
   }
 
   #limit(minMs: number, state = "the drain continues"): Bounds & Disposable {
