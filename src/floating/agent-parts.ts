@@ -34,6 +34,7 @@ import { newPaths } from "./new-paths.ts";
 import { Pace } from "./pace.ts";
 import { hasNewLinkAddress } from "./peers.ts";
 import { AskedTests } from "./planned/asked-tests.ts";
+import { DrainRequestFile } from "./planned/drain-request.ts";
 import { type AnswerSettings, HostAnswers } from "./planned/host-answers.ts";
 import { Plans } from "./planned/plans.ts";
 import { ChangesFile } from "./ports/changes-file.ts";
@@ -122,6 +123,8 @@ export function openAgentParts(config: FloatingSettings, context: AgentContext):
   const tests = new AskedTests(resources.use(new PortTester(config, clock)), clock);
   const answers = resources.use(new HostAnswers(config, clock));
   const budget = new ProcessorBudget(clock);
+  const pace = resources.use(new Pace(events, clock));
+  resources.use(new DrainRequestFile(config).watch(() => pace.stir()));
   resources.defer(() => roles.stopCounting());
   return {
     config,
@@ -140,7 +143,7 @@ export function openAgentParts(config: FloatingSettings, context: AgentContext):
     moves,
     lossLog,
     stallWarnings,
-    pace: resources.use(new Pace(events, clock)),
+    pace,
     kernel: resources.use(new FloatingKernel(config, { kernelReader, roles, sysctls, log, clock })),
     keepAlives: resources.use(new FirewallKeepAlives({ clock, log, account: budget.open(drainBudget.keepAlives) })),
     reporter: resources.use(new Reporter(kernelReader, roles, plans, clock, tests, answers, ports)),

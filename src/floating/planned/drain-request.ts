@@ -1,7 +1,8 @@
 /** The file in which a command tells the agent that this host wants to drain. */
 import { randomInt, randomUUID } from "node:crypto";
+import { watch } from "node:fs";
 import { uptime } from "node:os";
-import { join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { z } from "zod";
 import type { IpAddress } from "../../core/flow/address.ts";
 import { requestIdsMax } from "../../host/dataplane/floating/reports.ts";
@@ -75,6 +76,18 @@ export class DrainRequestFile {
       sinceUptimeMs: 0,
       since: new Date(Date.now() - uptime() * 1_000).toISOString(),
     };
+  }
+
+  /** Calls `onChange` soon after a command has written the file. Without inotify it never does, so the agent also polls. */
+  watch(onChange: () => void): Disposable | undefined {
+    try {
+      const watcher = watch(dirname(this.path), { persistent: false }, (_, name) => {
+        if (name === basename(this.path)) onChange();
+      }).on("error", () => watcher.close());
+      return { [Symbol.dispose]: () => watcher.close() };
+    } catch {
+      return undefined;
+    }
   }
 
   /** @throws RangeError for more than {@link servicesMax} services */

@@ -1,5 +1,6 @@
 /** The steps of a pair's drain and resume, one situation at a time. slow/sequences.test.ts mixes them. */
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { DrainRequestFile } from "../../../src/floating/planned/drain-request.ts";
 import { type PairSetup, SimulatedPair } from "../../support/simulated-pair.ts";
 import { drain, resume, shutDown } from "../../support/simulated-pair-commands.ts";
 
@@ -77,7 +78,7 @@ test.each<[string, Partial<PairSetup>, number, number]>([
   expect([outcome, Math.min(Math.max(tookMs, minMs), maxMs)]).toEqual(["done", tookMs]);
 });
 
-test("a shutdown waits for no client, and pulls no address back (V34)", async () => {
+test("a shutdown waits for no client (V34)", async () => {
   const { pair, first, second } = setUp({ pauseMs: 15_000 });
   second.fault = "firewall";
   const { outcome, tookMs } = await shutDown(pair, first);
@@ -109,4 +110,35 @@ test("a drain is undone if no peer takes over, or if the peer dies (Z13)", async
   pair.clock.after(1_500, () => pair.switchOff(second));
   expect(await drain(pair, first)).toMatchObject(ending("failed", /has undone.*no peer holds/s));
   expect([pair.holder, first.isDrained]).toEqual([first, false]);
+});
+
+test("a shutdown whose drain fails does not pull the address back", async () => {
+  const { pair, first } = setUp({ preempts: false });
+  const { outcome, text } = await drain(pair, first, { atShutdown: true, interruptMs: 500 });
+  expect([outcome, text.includes("has undone"), first.isDrained]).toEqual(["interrupted", false, false]);
+});
+
+test("Ctrl-C during the move brings the address back, and leaves the later elections to keepalived", async () => {
+  const { pair, first, second } = setUp({ preempts: false, clients: "none" });
+  pair.holder = second;
+  await pair.clock.advance(50);
+  const ended = await drain(pair, second, { interruptMs: 975 });
+  expect(ended).toMatchObject(ending("interrupted", /has undone the drain: this host holds its addresses again\.$/));
+  expect([ended.tookMs > 1_500, pair.holder, second.holds, first.holds]).toEqual([true, second, [], []]);
+});
+
+test("a repeated drain that is refused leaves the host drained", async () => {
+  const { pair, first, second } = setUp();
+  await drain(pair, first);
+  pair.switchOff(second);
+  expect(await drain(pair, first)).toMatchObject(ending("refused", /stays drained/));
+  expect(first.isDrained).toBe(true);
+});
+
+test("a new drain request wakes the agent", async () => {
+  const requests = new DrainRequestFile(setUp().first);
+  const onChange = vi.fn();
+  using _watch = requests.watch(onChange);
+  requests.announce({ held: [], services: [] });
+  await vi.waitFor(() => expect(onChange).toHaveBeenCalled(), { timeout: 20_000 });
 });
