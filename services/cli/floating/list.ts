@@ -9,6 +9,7 @@ import { CountReader } from "../../../src/floating/counting/count-reader.ts";
 import { findDatabaseWarnings } from "../../../src/floating/databases.ts";
 import { describeDrains, entryOf } from "../../../src/floating/draining.ts";
 import { readClients, thisHost } from "../../../src/floating/handover/client-facts.ts";
+import { HoldFile } from "../../../src/floating/handover/hold-file.ts";
 import { findStoppedMover, findStoppedPeersMover } from "../../../src/floating/handover/mover-facts.ts";
 import { HandoverFile } from "../../../src/floating/handover/record.ts";
 import { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
@@ -48,6 +49,7 @@ export function describeHost(config: HostConfig | undefined, reader?: CountReade
   const { floating: wanted = [], served: addresses = [] } = config ?? {};
   const losses = config === undefined ? [] : recentLosses(config, addresses);
   const isDrained = config !== undefined && new HandoverFile(config).read()?.mover !== undefined;
+  const isHeld = config !== undefined && new HoldFile(config).read().length > 0;
   using kernelReader = new FloatingKernelReader();
   const resting = addresses.filter((entry) => kernelReader.isResting(entry)).map(({ address }) => address);
   const surveyed = surveyPeers(kernelReader, addresses);
@@ -90,6 +92,11 @@ export function describeHost(config: HostConfig | undefined, reader?: CountReade
   const state = views.some(({ connectionsHere }) => connectionsHere > 0) ? "draining" : "drained";
   const remarks = [
     ...(isDrained ? [`This host is ${state}. To undo the drain: baton resume`] : []),
+    ...(isHeld && !isDrained
+      ? [
+          "A peer has failed the clients, so this host does not let it preempt. Repair the peer, and run  baton drain  here.",
+        ]
+      : []),
     ...leaving.map((peer) => `${peer} is drained. To undo the drain, run  baton resume  there.`),
     ...describeDrains(wanted, addresses),
     ...resting.map(

@@ -51,7 +51,7 @@ describe.each(["pair", ...inSoak("cluster")] as const)("in a %s", { timeout: 600
     await hosts.succeed("resume", first);
     await expectUndone(second);
     await busy.untilServedBy(second, answersInRow);
-    if (way === "pair") await hosts.site.sh(second, "nft delete table inet baton_hold; nft flush ruleset");
+    if (way === "pair") await hosts.site.sh(second, "nft list table inet baton_hold && nft flush ruleset");
     // keepalived would preempt after four advertisements, and these requests take longer.
     const visits = await scene.visit(hosts.site.client);
     await expect.poll(() => visits.length, { timeout: 90_000 }).toBeGreaterThan(24);
