@@ -32,6 +32,8 @@ const unsent = { details: {}, stated: false };
 export class SimulatedCommands {
   /** The leader answers UndoDrain as version 0.7.0 does, which lacks that call. */
   lacksUndo = false;
+  /** Those of all commands. A test may replace one. */
+  readonly calls: HostCalls = this.#calls();
   readonly #cluster: SimulatedCluster;
   #keys = 0;
 
@@ -44,7 +46,7 @@ export class SimulatedCommands {
     const interrupt = new AbortController();
     const waits: string[] = [];
     const command = { result: undefined, waits, pressCtrlC: () => interrupt.abort(new Error("Ctrl-C")) };
-    const context = { calls: this.#calls(), clock: this.#cluster.clock, signal: interrupt.signal };
+    const context = { calls: this.calls, clock: this.#cluster.clock, signal: interrupt.signal };
     const run = name === "drain" ? drainHost : resumeHost;
     void run({ ...context, onWaiting: (text) => waits.push(text) }, { instance: "vm-a", ...request })
       .then(() => "done", textOf)

@@ -13,6 +13,7 @@ import {
   crashAfterRecords,
   evacuationOrder,
   holders,
+  quickPolicy,
   remapRequest,
   twoAddresses,
 } from "../../../support/simulated-requests.ts";
@@ -105,6 +106,19 @@ describe("an undo restores the earlier state (V50)", () => {
     clients["vm-a"] = "refused";
     expect(await commands.run("resume")).toMatch(undone("resume"));
     expect(await state()).toBe("vm-a, vm-b");
+  });
+
+  test("it leaves an evacuation and a remap alone that were under way when its drain began", async () => {
+    const { cluster, begin, undo, state, cordon, failChecks } = await setUp();
+    await cordon();
+    failChecks(true);
+    const policy = { ...quickPolicy, checks: ["tcp:443"] };
+    await cluster.ask((leader) => leader.evacuations.start(evacuationOrder({ policy, to: ["vm-c"] })));
+    await cluster.clock.advance(500);
+    await undo(await begin({}, { ms: 1_000 }));
+    failChecks(false);
+    await cluster.clock.advance(3_000);
+    expect(await state()).toBe("vm-c, vm-a, cordon vm-a");
   });
 
   test("it leaves an earlier, complete drain as it is", async () => {
@@ -250,8 +264,23 @@ describe("the call", () => {
   test("refuses a drain after which the host has begun to shut down (V50)", async () => {
     const { cluster, begin, undo, state } = await setUp();
     const id = await begin();
-    await cluster.ask((leader) => leader.evacuations.start(evacuationOrder()));
+    const shutdown = await cluster.ask((leader) => leader.evacuations.start(evacuationOrder()));
+    expect(await undo(shutdown.id)).toMatch(/^INVALID_ARGUMENT/);
     expect([await undo(id), await state()]).toEqual([expect.stringMatching(/^WRONG_PHASE/), "vm-b, vm-c, cordon vm-a"]);
+  });
+
+  test("stops the moves that have not started, also if it refuses the way back (V50)", async () => {
+    const { cluster, undoOrder, failChecks } = await setUp();
+    const { listeners } = cluster.node("vm-a");
+    const drain = { ignorePorts: [], isOwn: false };
+    failChecks(true);
+    const order = evacuationOrder({ drain, policy: { ...quickPolicy, checks: ["tcp:443"] } });
+    const { id } = await cluster.ask((leader) => leader.evacuations.start(order));
+    cluster.node("vm-a").listeners = listeners?.slice(1);
+    await cluster.clock.advance(1_000);
+    const refused = await answerTo(cluster, (leader) => leader.evacuations.undo(undoOrder(id)));
+    expect(refused).toMatchObject({ error: { cause: "no-server" } });
+    expect(await cluster.ask((leader) => leader.evacuations.get(id))).toMatchObject({ phase: "stopped" });
   });
 
   test("can be repeated after its moves have failed (V50)", async () => {
