@@ -2,6 +2,7 @@
 import type { BatonClient } from "../../src/cluster/rpc/client/baton-client.ts";
 import type { Remap } from "../../src/core/api/remap.ts";
 import { type Use, type UseFacts, usesOf, usesOfSource } from "../../src/core/api/use.ts";
+import { offlineNotice } from "../../src/core/maintenance/notices.ts";
 import { inUse } from "../../src/core/maintenance/reasons.ts";
 import { exitCodes } from "./exit-code.ts";
 import { CommandFailed } from "./failure.ts";
@@ -37,9 +38,15 @@ function expectNone(uses: readonly Use[]): void {
   if (reason !== undefined) throw new CommandFailed(exitCodes.failed, reason.text, reason.next);
 }
 
-/** A host can take an address over without a leader, and only its agent reports that. */
-export async function warnIfOffline({ terminal }: Shell, coordinators: BatonClient, instance: string): Promise<void> {
+export async function warnIfOffline(shell: Shell, coordinators: BatonClient, host: string): Promise<void> {
   const instances = await coordinators.listInstances();
-  if (instances.some(({ name, connected }) => name === instance && !connected))
-    terminal.note(`warning: the agent of ${instance} is offline, so its host may hold an address that baton can't see`);
+  warnOf(
+    shell,
+    offlineNotice({ host, isOffline: instances.some(({ name, connected }) => name === host && !connected) }),
+  );
+}
+
+/** Prints the verdict's sentences in the form of other warnings. */
+export function warnOf({ terminal }: Shell, notices: readonly string[]): void {
+  for (const notice of notices) terminal.note(`warning: ${notice.charAt(0).toLowerCase()}${notice.slice(1, -1)}`);
 }

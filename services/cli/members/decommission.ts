@@ -2,11 +2,12 @@
 import type { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
 import { type Use, useText } from "../../../src/core/api/use.ts";
 import type { InstanceView } from "../../../src/core/api/views.ts";
+import { mayBeSwitchedOff } from "../../../src/core/maintenance/verdict.ts";
 import { listed } from "../../../src/core/status/words.ts";
 import { awaitShards, hostedShards } from "../evacuation/shards.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed, isRefusal } from "../failure.ts";
-import { readUses, warnIfOffline } from "../free.ts";
+import { readUses, warnOf } from "../free.ts";
 import { type CommonOptions, type Shell, withAuthority, withCoordinators } from "../shell.ts";
 import type { Removal } from "./control-hosts.ts";
 import { warnOfOutdatedNats } from "./warnings.ts";
@@ -21,7 +22,7 @@ export function decommissionInstance(shell: Shell, options: CommonOptions, name:
     const instance = (await coordinators.listInstances()).find((one) => one.name === name);
     if (instance === undefined) return [];
     await refuseIfUsed(coordinators, instance);
-    await warnIfOffline(shell, coordinators, name);
+    warnOf(shell, objectionsTo(instance));
     const covered = (await coordinators.listAddresses()).filter(({ standbys }) => standbys?.includes(name));
     await withdraw(shell, options, coordinators, instance);
     await revoke(shell, options, name);
@@ -36,6 +37,23 @@ export function decommissionInstance(shell: Shell, options: CommonOptions, name:
     ];
     return [{ json: { withoutStandby }, lines }];
   });
+}
+
+/**
+ * The verdict's sentences about a host that no address needs. They forbid no removal, because the drain that has moved the
+ * addresses may have ignored them.
+ */
+export function objectionsTo({
+  name,
+  connected,
+  movedClients = [],
+}: Pick<InstanceView, "name" | "connected" | "movedClients">): readonly string[] {
+  const { notices } = mayBeSwitchedOff({ host: name, isOffline: !connected });
+  const { reasons } = mayBeSwitchedOff({ host: name, clients: movedClients });
+  return [
+    ...notices,
+    ...reasons.filter(({ action }) => action === "undo").map(({ text }) => `Since its drain, ${text}.`),
+  ];
 }
 
 async function refuseIfUsed(coordinators: BatonClient, instance: InstanceView): Promise<void> {
@@ -61,7 +79,7 @@ async function withdraw(
 ): Promise<void> {
   const { name, connected } = instance;
   const shards = connected ? await hostedShards(coordinators, name) : undefined;
-  if (shards !== undefined && shards.count > 0 && !shards.canMove)
+  if (shards !== undefined && shards.staying > 0)
     throw new CommandFailed(
       exitCodes.refused,
       `${name} hosts shards that no other member accepts`,

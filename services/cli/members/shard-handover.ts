@@ -2,6 +2,8 @@
 import { askStatus } from "../../../src/cluster/rpc/client/status-client.ts";
 import type { ControlStatus } from "../../../src/core/api/status.ts";
 import { counted } from "../../../src/core/api/units.ts";
+import { shardsAdvice } from "../../../src/core/maintenance/reasons.ts";
+import { agentShardsOf } from "../../../src/core/status/duties.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import type { Shell } from "../shell.ts";
@@ -17,10 +19,9 @@ export async function readStatus({ signal }: Shell, endpoints: readonly string[]
 }
 
 /** The shards that are assigned to the member, or for which it still answers. */
-export function shardsAt({ shards }: ControlStatus, name: string): number {
-  return shards
-    .filter(({ assigned, serving }) => assigned.includes(name) || serving.includes(name))
-    .reduce((sum, group) => sum + group.shards, 0);
+export function shardsAt(control: ControlStatus, name: string): number {
+  const { leaving, staying } = agentShardsOf(name, { control });
+  return leaving + staying;
 }
 
 export async function untilHandedOver(shell: Shell, endpoints: readonly string[], name: string): Promise<void> {
@@ -40,6 +41,6 @@ export async function untilHandedOver(shell: Shell, endpoints: readonly string[]
   throw new CommandFailed(
     exitCodes.failed,
     `${name} still has shards, and has handed over none for ${stallMs / 1000} s`,
-    `check with  baton cluster members  that ${name} is draining and that another member is ready`,
+    shardsAdvice(name),
   );
 }

@@ -79,8 +79,11 @@ export function offlineHolders({ host, atOfflineHosts = [] }: HostFacts): Reason
 export function leavingShards({ host, shards }: HostFacts): Reason[] {
   if (shards === undefined || shards.leaving === 0) return [];
   const text = `${host} has yet to hand over ${counted(shards.leaving, "shard")}`;
-  const next = `check with  baton cluster members  that ${host} is draining and that another member is ready`;
-  return [{ cause: "shards", action: "wait", text, next }];
+  return [{ cause: "shards", action: "wait", text, next: shardsAdvice(host) }];
+}
+
+export function shardsAdvice(host: string): string {
+  return `check with  baton cluster members  that ${host} is draining and that another member is ready`;
 }
 
 export function neededForMajority({ host, control }: HostFacts): Reason[] {

@@ -14,6 +14,8 @@ export interface DutyFacts {
   readonly members?: readonly MemberView[] | undefined;
 }
 
+type ShardSources = Omit<DutyFacts, "instances">;
+
 /** With fewer copies, NATS needs each of them. */
 const copiesMin = 3;
 
@@ -95,12 +97,30 @@ function stoppedAt(host: string, { streams }: ControlStatus, layout: Layout): Co
   return [...(isBehind || isSilent ? (["NATS server"] as const) : []), ...roles];
 }
 
-function shardFactsOf(name: string, host: string, { control, members }: DutyFacts, layout: Layout): ShardFacts {
+/** The shards of the agent's own tracker. An evacuation and a removal move only those, because the host stays on. */
+export function agentShardsOf(name: string, facts: ShardSources): ShardFacts {
+  const layout = layoutOfServices(facts.control.services, facts.control);
+  return shardsOfTrackers([name], () => false, facts, layout);
+}
+
+function shardFactsOf(name: string, host: string, facts: ShardSources, layout: Layout): ShardFacts {
+  const { members } = facts;
   const running = new Set(layout.trackers.filter(isRunning).map((one) => one.name));
   const isOnHost = (tracker: string): boolean => tracker === name || layout.hostOfTracker(tracker) === host;
   // A leader that names no instance leaves the shards of a standalone tracker where they are.
   const beside = members?.flatMap((one) => (one.instance === name ? one.name : [])) ?? [...running].filter(isOnHost);
   const draining = [name, ...beside].filter((tracker) => running.has(tracker));
+  return shardsOfTrackers(draining, isOnHost, facts, layout);
+}
+
+/** `draining`: the trackers that are to give their shards away. `isOnHost`: whether a tracker stops with them. */
+function shardsOfTrackers(
+  draining: readonly string[],
+  isOnHost: (tracker: string) => boolean,
+  { control, members }: ShardSources,
+  layout: Layout,
+): ShardFacts {
+  const running = new Set(layout.trackers.filter(isRunning).map((one) => one.name));
   const accepting = members?.flatMap((one) => (replacesOthers(one.hosting) ? one.name : [])) ?? [...running];
   const canMove = accepting.some((other) => !draining.includes(other) && running.has(other));
   const isHere = (tracker: string): boolean => draining.includes(tracker) || isOnHost(tracker);
