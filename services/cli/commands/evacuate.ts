@@ -2,13 +2,13 @@
 
 import { type Command, Option } from "commander";
 import type { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
+import { previewMoves } from "../../../src/cluster/rpc/client/maintenance/preview.ts";
 import { parallelDefault, parallelMax } from "../../../src/core/api/evacuation.ts";
 import type { RemapGoal } from "../../../src/core/api/goal.ts";
 import { catalogue } from "../catalogue.ts";
 import { action, addCommand, type Host, integerArgument } from "../command.ts";
 import { CommandDeadline } from "../command-deadline.ts";
 import { withEvacuations } from "../evacuation/calls.ts";
-import { previewMoves } from "../evacuation/preview.ts";
 import { awaitShards, hostedShards, shardsText } from "../evacuation/shards.ts";
 import { watchEvacuation } from "../evacuation/watch.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
@@ -100,7 +100,7 @@ async function run(
   const hasWork = moves.length > 0 || shards !== undefined;
   const isAsked = !options.json && terminal.interactive && !options.yes;
   if (options.dryRun || isAsked || (!options.json && moves.length === 0)) {
-    const findings = await previewMoves(coordinators, moves, request.policy);
+    const findings = await previewMoves(coordinators, { moves, policy: request.policy }, deadline.shell);
     if (options.json) terminal.json(planJson(plan, findings));
     else terminal.lines(planLines(plan, findings, shards && shardsText(shards, plan.undo === true)));
     if (options.dryRun) return findings.refusals.length > 0 ? exitCodes.refused : exitCodes.done;

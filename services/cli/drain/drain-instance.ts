@@ -1,17 +1,16 @@
 /** Shows the drain of a cluster's instance. */
 
 import { HostDrain } from "../../../src/cluster/rpc/client/maintenance/host-drain.ts";
-import { counted } from "../../../src/core/api/units.ts";
+import { leavingShardsNotice } from "../../../src/core/maintenance/dry-run.ts";
 import { DrainNews } from "../../../src/core/maintenance/drain-news.ts";
 import { limitSentences, takeoverSentences } from "../../../src/core/maintenance/drain-story.ts";
 import { mayBeSwitchedOff } from "../../../src/core/maintenance/verdict.ts";
-import { previewMoves } from "../evacuation/preview.ts";
-import { exitCodes } from "../exit-code.ts";
-import { CommandFailed } from "../failure.ts";
+import { previewMoves } from "../../../src/cluster/rpc/client/maintenance/preview.ts";
 import type { Alongside } from "../floating/alongside.ts";
 import { outliveTerminal } from "../process-end.ts";
 import { warnOfAwaitedLogin } from "../remap-login.ts";
-import { moveSentences, planJson } from "../render/evacuation.ts";
+import { moveSentences } from "../render/evacuation.ts";
+import { dryRunJson, expectNoRefusal, showFindings } from "./dry-run.ts";
 import { contextOf, explainOlderLeader, type Instance, requestOf, tellingOf } from "./instance.ts";
 
 /** Shows the plan, and returns the steps that carry it out. Changes nothing. */
@@ -21,22 +20,20 @@ export async function planDrain(instance: Instance): Promise<Alongside> {
   const { story, remaps } = tellingOf(instance);
   const drain = new HostDrain(contextOf(instance, { story, remaps, news }), requestOf(instance));
   const { plan, facts, verdict } = await drain.plan().catch(explainOlderLeader(name, "drain"));
-  const findings = await previewMoves(coordinators, plan.moves, plan.policy);
+  const findings = await previewMoves(coordinators, plan, { signal: shell.signal });
   const { leaving = 0, staying = 0 } = facts.shards ?? {};
   // The end of this command says how the drain of an earlier one has gone.
   const later = mayBeSwitchedOff({ host: name, clients: facts.clients, drainStatus: facts.drainStatus }).notices;
   const meanwhile = verdict.notices.filter((notice) => options.dryRun || !later.includes(notice));
   if (options.json && options.dryRun)
-    shell.terminal.json({ dryRun: true, ...planJson(plan, findings), shards: leaving + staying, meanwhile });
+    shell.terminal.json({ ...dryRunJson(plan, findings), shards: leaving + staying, meanwhile });
   else {
-    const ofShards = leaving > 0 ? [`${name} hands over ${counted(leaving, "shard")}.`] : [];
     const limits = isInPair ? [] : limitSentences(options);
-    story.say([...moveSentences(plan, findings.connections), ...ofShards, ...limits, ...meanwhile]);
+    story.say([...moveSentences(plan, findings.connections), ...leavingShardsNotice(facts), ...limits, ...meanwhile]);
     // The remaps of a real drain print their warnings themselves.
-    if (options.dryRun) for (const warning of findings.warnings) shell.terminal.note(`warning: ${warning}`);
+    if (options.dryRun) showFindings(story, findings);
   }
-  const [refusal] = findings.refusals;
-  if (refusal !== undefined) throw new CommandFailed(exitCodes.refused, refusal.message);
+  expectNoRefusal(findings);
   if (await warnOfAwaitedLogin(shell, coordinators, () => plan, `baton drain ${name}`)) outliveTerminal();
   const state = `${name} stays drained in the cluster, and serves its open connections.
 To wait again: baton drain ${name}. To undo it: baton resume ${name}`;

@@ -2,7 +2,9 @@
 import { HostResume } from "../../../src/cluster/rpc/client/maintenance/host-resume.ts";
 import { placeSentences } from "../../../src/core/maintenance/drain-story.ts";
 import { firstExceptions } from "../../../src/core/maintenance/many-addresses.ts";
-import { moveSentences, planJson } from "../render/evacuation.ts";
+import { moveSentences } from "../render/evacuation.ts";
+import { previewMoves } from "../../../src/cluster/rpc/client/maintenance/preview.ts";
+import { dryRunJson, expectNoRefusal, showFindings } from "./dry-run.ts";
 import { contextOf, explainOlderLeader, type Instance, requestOf, tellingOf } from "./instance.ts";
 
 /** Waits until the instance works, shows the plan, and returns the function that carries it out. */
@@ -11,11 +13,17 @@ export async function planResume(instance: Instance): Promise<() => Promise<void
   const { terminal } = shell;
   const { story, remaps } = tellingOf(instance);
   const resume = new HostResume(contextOf(instance, { story, remaps }), requestOf(instance));
-  const { plan, facts } = await resume.plan().catch(explainOlderLeader(name, "resume"));
+  const { plan, facts, verdict } = await resume.plan().catch(explainOlderLeader(name, "resume"));
   const resumed = plan.moves.length > 0 || facts.isDrained === true;
-  if (options.json && options.dryRun)
-    terminal.json({ dryRun: true, ...planJson(plan, { warnings: [], refusals: [] }) });
-  else if (resumed || options.dryRun) story.say(moveSentences(plan));
+  if (options.dryRun) {
+    const findings = await previewMoves(instance.coordinators, plan, { signal: shell.signal });
+    if (options.json) terminal.json({ ...dryRunJson(plan, findings), meanwhile: verdict.notices });
+    else {
+      story.say([...moveSentences(plan), ...verdict.notices]);
+      showFindings(story, findings);
+    }
+    expectNoRefusal(findings);
+  } else if (resumed) story.say(moveSentences(plan));
   return async () => {
     const { notices } = await resume.untilInService();
     story.say([...placeSentences(remaps.placements), ...notices]);

@@ -2,6 +2,7 @@
 
 import { overridesOf } from "../../../src/core/api/overrides.ts";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
+import { untestedMove } from "../../../src/core/maintenance/dry-run.ts";
 import { findDatabaseWarnings } from "../../../src/floating/databases.ts";
 import { Handover } from "../../../src/floating/handover/handover.ts";
 import { findObstacles, findUnstartedAgent } from "../../../src/floating/handover/obstacles.ts";
@@ -69,7 +70,12 @@ export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
     const forecasts = forecastDrain(kernelReader, config.foreseen, held);
     const notifyScripts = held.length > 0 ? backupScriptsOf(handover.mover.instances()) : [];
     if (options.json && options.dryRun)
-      terminal.json({ dryRun: true, addresses: previewJson(forecasts), notifyScripts });
+      terminal.json({
+        dryRun: true,
+        addresses: previewJson(forecasts),
+        notifyScripts,
+        untested: held.length > 0 ? [untestedMove] : [],
+      });
     else for (const line of previewLines(forecasts, notifyScripts, options)) caller.say(line);
     const shortage = findTrackingShortage("floating");
     if (shortage !== undefined) warn([shortage]);
@@ -87,6 +93,7 @@ export async function drain(shell: Shell, options: Options): Promise<ExitCode> {
   const endsOwnLogin = prepareForOwnLogin(shell, (login) => fateOfLogin(login, config.foreseen, options));
   if (options.dryRun) {
     await expectReady(handover, caller);
+    if (!options.json && held.length > 0) caller.say(untestedMove);
     if (!options.json) caller.say("This dry run has changed nothing.");
     return exitCodes.done;
   }

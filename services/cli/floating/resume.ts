@@ -1,6 +1,8 @@
 /** Ends the drain of this host's floating addresses. */
+
 import { overridesOf } from "../../../src/core/api/overrides.ts";
 import { placeSentences } from "../../../src/core/maintenance/drain-story.ts";
+import { untestedMove } from "../../../src/core/maintenance/dry-run.ts";
 import { Handover } from "../../../src/floating/handover/handover.ts";
 import { findWithoutPeer } from "../../../src/floating/handover/healthy-peers.ts";
 import { type ResumeCaller, type Resumed, resumeHost } from "../../../src/floating/handover/resume-steps.ts";
@@ -28,7 +30,8 @@ export async function resume(shell: Shell, options: ResumeOptions): Promise<Exit
     ...callerOf(shell, options),
     ...{ signal, waitMs, dryRun, onlyUndoes },
     onJudged(found) {
-      if (dryRun && options.json) terminal.json({ dryRun, drained: found.wasDrained, ...portsOf(found) });
+      const untested = found.wasDrained ? [untestedMove] : [];
+      if (dryRun && options.json) terminal.json({ dryRun, drained: found.wasDrained, ...portsOf(found), untested });
     },
     untilPeersAnswer: (endMs) => untilPeersAnswer(shell, config, onlyUndoes ? undefined : endMs),
     guard: () => resumeIfKilled(options),
@@ -38,7 +41,7 @@ export async function resume(shell: Shell, options: ResumeOptions): Promise<Exit
   const { wasDrained, notices } = resumed;
   if (notices !== undefined) story.say([...placeSentences(placementsOf(handover, config.served)), ...notices]);
   if (!options.json)
-    story.say(wasDrained ? [verdictOf(resumed, options)] : ["This host is not drained.", ...hints(config)]);
+    story.say(wasDrained ? [...(dryRun ? [untestedMove] : []), verdictOf(resumed, options)] : ["This host is not drained.", ...hints(config)]);
   else if (!dryRun) terminal.json({ resumed: wasDrained, ...portsOf(resumed) });
   return exitCodes.done;
 }

@@ -1,5 +1,6 @@
 /** Renders evacuations, their plans and their progress. */
 
+import type { PlanFindings } from "../../../src/cluster/rpc/client/maintenance/preview.ts";
 import { type Evacuation, type EvacuationPlan, moveStates, movesIn } from "../../../src/core/api/evacuation.ts";
 import type { JsonObject } from "../../../src/core/api/json.ts";
 import { timeText } from "../../../src/core/api/json.ts";
@@ -10,7 +11,6 @@ import { counted, formatCount } from "../../../src/core/api/units.ts";
 import { finishSentences, moveSentence } from "../../../src/core/maintenance/drain-story.ts";
 import { namedMax, shortList } from "../../../src/core/maintenance/many-addresses.ts";
 import type { Progress } from "../evacuation/follow.ts";
-import type { PlanFindings } from "../evacuation/preview.ts";
 import { errorJson, labelled, phasePiece, refusalLines, warningLines } from "./remap.ts";
 import { table } from "./table.ts";
 import { type Line, paint } from "./text.ts";

@@ -5,8 +5,12 @@ import { controlRole } from "../../../src/cluster/authority/control-token.ts";
 import { nodeRoles } from "../../../src/cluster/authority/role.ts";
 import { AuthorityClient, type CreatedToken } from "../../../src/cluster/rpc/client/authority-client.ts";
 import { ControlClient } from "../../../src/cluster/rpc/client/control-client.ts";
-import type { CallOptions } from "../../../src/cluster/rpc/client/leader-calls.ts";
-import { HostSteps, type Patience } from "../../../src/cluster/rpc/client/maintenance/host-steps.ts";
+import { type CallOptions, readArgument } from "../../../src/cluster/rpc/client/leader-calls.ts";
+import { HostDrain } from "../../../src/cluster/rpc/client/maintenance/host-drain.ts";
+import { HostResume } from "../../../src/cluster/rpc/client/maintenance/host-resume.ts";
+import type { HostSteps, Patience } from "../../../src/cluster/rpc/client/maintenance/host-steps.ts";
+import { previewMoves } from "../../../src/cluster/rpc/client/maintenance/preview.ts";
+import { hostRequest } from "../../../src/cluster/rpc/options/host-request.ts";
 import { checkForms, parseCheck } from "../../../src/core/api/check.ts";
 import { durationForms, parseDuration } from "../../../src/core/api/duration.ts";
 import type { Evacuation, EvacuationPlan } from "../../../src/core/api/evacuation.ts";
@@ -17,15 +21,17 @@ import type { AddressView } from "../../../src/core/api/views.ts";
 import { movedBy, notUndone } from "../../../src/core/evacuation/undo.ts";
 import { type IpAddress, parseIpAddress } from "../../../src/core/flow/address.ts";
 import type { Flow } from "../../../src/core/flow/flow.ts";
-import { allPorts, parsePortRange, portRangeForms } from "../../../src/core/flow/port-range.ts";
+import { leavingShardsNotice } from "../../../src/core/maintenance/dry-run.ts";
 import { clientFilter, type FlowSearch, type FoundFlows, flowSearch, flowsShownMax } from "../flow-search.ts";
 import { plain } from "../model/tables.ts";
 import type { Call } from "../source.ts";
 import { type Connection, countOwners, readCredentials } from "./connection.ts";
+import type { HostRuns } from "./host-runs.ts";
 import type { Mirror } from "./mirror.ts";
 
 export interface CallContext extends Connection {
   readonly mirror: Mirror;
+  readonly hostRuns: HostRuns;
   readonly terms: Required<CallOptions>;
   /** Takes what the command line takes. Throws if it is no address. */
   parseAddress(text: string): IpAddress;
@@ -51,7 +57,7 @@ const words = z.array(text).max(64).readonly();
 const ofRemap = z.object({ id: text });
 const move = z.object({ address: text, target: text, options: words });
 const evacuation = z.object({ source: text, to: words, options: words, undo: z.boolean() });
-const drain = z.object({ source: text, resume: z.boolean(), cutAfter: text, ignorePorts: text });
+const drain = z.object({ source: text, resume: z.boolean(), cutAfter: text, ignore: text });
 const settings = z.object({
   address: text,
   group: text.exactOptional(),
@@ -71,13 +77,18 @@ export const calls = {
     shown(context, context.client.createRemap({ ...request, policy: context.parsePolicy(options) }, context.terms)),
   ),
   planDrain: call("read", drain, async (input, context) => {
-    const { plan, verdict } = await stepsOf(input, context).plan(withoutWaiting, context.terms);
-    return { ...(await withPreviews(plan, {}, context)), notices: verdict.notices };
+    const { steps } = hostRunOf(input, context, context.terms.signal);
+    const { plan, facts, verdict } = await steps.plan(withoutWaiting, context.terms);
+    const notices = [...(input.resume ? [] : leavingShardsNotice(facts)), ...verdict.notices];
+    return { ...(await withPreviews(plan, plan.policy, context)), notices };
   }),
   drain: call("change", drain.extend(once), async ({ idempotencyKey, ...input }, context) => {
-    const steps = stepsOf(input, context);
+    const end = new AbortController();
+    const { steps, finish } = hostRunOf(input, context, end.signal);
     await steps.plan(withoutWaiting, context.terms);
-    return await steps.start(context.terms, idempotencyKey);
+    const evacuation = await steps.start(context.terms, idempotencyKey);
+    context.hostRuns.follow(input.source, end, finish);
+    return evacuation;
   }),
   plan: call("read", evacuation, async ({ options, ...request }, context) => {
     const policy = context.parsePolicy(options);
@@ -168,29 +179,19 @@ async function withPreviews(
 ): Promise<
   EvacuationPlan & {
     readonly warnings: readonly string[];
+    readonly untested: readonly string[];
     readonly previewed: number;
     readonly flows: number | undefined;
   }
 > {
-  const previews = await Promise.all(
-    plan.moves.slice(0, previewedMovesMax).map((one) => client.previewRemap({ ...one, policy }, terms)),
-  );
+  const moves = plan.moves.slice(0, previewedMovesMax);
+  const { warnings, refusals, connections, untested } = await previewMoves(client, { moves, policy }, terms);
   return {
     ...plan,
-    warnings: [
-      ...new Set(
-        previews
-          .map(previewWithOptionNames)
-          .flatMap(({ address, refusals, warnings = [] }) => [
-            ...refusals.map(({ message }) => `the move of ${address} would be refused now: ${message}`),
-            ...warnings,
-          ]),
-      ),
-    ],
-    previewed: previews.length,
-    flows: previews.some(({ flowsUnknown }) => flowsUnknown)
-      ? undefined
-      : previews.reduce((sum, { flows }) => sum + flows, 0),
+    warnings: [...refusals.map(({ message }) => `a move would be refused now: ${message}`), ...warnings],
+    untested,
+    previewed: moves.length,
+    flows: connections.size < moves.length ? undefined : [...connections.values()].reduce((sum, one) => sum + one, 0),
   };
 }
 
@@ -238,18 +239,21 @@ async function invite(
   return await authority.createToken(role, name, durationMsOf(valid));
 }
 
-function stepsOf(
-  { source, resume, cutAfter, ignorePorts }: z.output<typeof drain>,
-  { client, clock, terms }: CallContext,
-): HostSteps {
-  const ranges = (ignorePorts.match(/[^\s,]+/g) ?? []).map((word) => {
-    const range = word === "all" ? allPorts : parsePortRange(word);
-    if (range === undefined) throw new Error(`expected all, or ${portRangeForms}`);
-    return range;
-  });
-  const policy = cutAfter === "" ? {} : { deadlineMs: durationMsOf(cutAfter), onDeadline: "cut" as const };
-  const context = { calls: client, clock, signal: terms.signal };
-  return new HostSteps(context, { instance: source, ignorePorts: ranges }, { resume, policy });
+/** The steps of `baton drain` or `baton resume`. `finish` runs those after the start. */
+function hostRunOf(
+  { source, resume, cutAfter, ignore }: z.output<typeof drain>,
+  { client, clock }: CallContext,
+  signal: AbortSignal,
+): { readonly steps: HostSteps; finish(): Promise<unknown> } {
+  const cut = cutAfter !== "" && !resume && { deadlineMs: durationMsOf(cutAfter), onDeadline: "cut" };
+  const request = readArgument(hostRequest, { instance: source, ignore, ...cut });
+  const context = { calls: client, clock, signal };
+  if (resume) {
+    const run = new HostResume(context, request);
+    return { steps: run.steps, finish: () => run.untilInService() };
+  }
+  const run = new HostDrain(context, request);
+  return { steps: run.steps, finish: () => run.move().then(() => run.untilFree()) };
 }
 
 function checkOf(check: string): string {

@@ -14,7 +14,7 @@ import {
 } from "../../../src/core/api/cluster-change.ts";
 import type { Remap } from "../../../src/core/api/remap.ts";
 import type { ControlStatus } from "../../../src/core/api/status.ts";
-import type { FloatingAddressView, GatewayView, InstanceView } from "../../../src/core/api/views.ts";
+import type { FloatingAddressView, GatewayView, InstanceView, MemberView } from "../../../src/core/api/views.ts";
 import { dutiesIn } from "../../../src/core/status/duties.ts";
 import { judge } from "../../../src/core/status/judge.ts";
 import type { Board } from "../board.ts";
@@ -48,6 +48,8 @@ const judged: readonly (keyof ClusterChange)[] = [
 ];
 /** The link's time and the judgement are renewed this often without a change. */
 const renewMs = 1_000;
+/** The members are read this often while an instance is cordoned and has no address. */
+const membersPeriodMs = 5_000;
 
 export class KnownCluster {
   readonly #connection: Connection;
@@ -62,6 +64,8 @@ export class KnownCluster {
   /** What a new leader has not sent yet. It holds the instances back while one of them is missing. */
   #outdated: readonly (keyof ClusterChange)[] = [];
   #isAsking = false;
+  #members: readonly MemberView[] | undefined;
+  #membersDueMs = 0;
   #link: Link = {};
   #control: ControlStatus | undefined;
   #controlWhileLost: ControlStatus | undefined;
@@ -151,6 +155,14 @@ export class KnownCluster {
     this.#isAsking = false;
   }
 
+  /** Only the members say who accepts the shards of a drained instance. The next judgement uses them. */
+  async #askForMembers(): Promise<void> {
+    const { client, clock } = this.#connection;
+    if (clock.monotonicMs() < this.#membersDueMs) return;
+    this.#membersDueMs = clock.monotonicMs() + membersPeriodMs;
+    this.#members = await client.listMembers({ timeoutMs: membersPeriodMs }).catch(() => undefined);
+  }
+
   #judge(): void {
     const control = this.#controlWhileLost ?? this.#control;
     if (control === undefined || (this.#unread.size > 0 && !this.isLost)) return;
@@ -163,8 +175,9 @@ export class KnownCluster {
     const known = { control, nodes: this.isLost ? undefined : nodes, access: this.#access };
     const nowMs = this.#connection.clock.nowMs();
     const judgement = judge({ ...known, nowMs, isPartial: false, natsUpgradeAdvice });
-    const dutiesOf = dutiesIn({ control, instances: nodes.instances });
+    const dutiesOf = dutiesIn({ control, instances: nodes.instances, members: this.#members });
     const empty = nodes.instances.filter(({ addresses }) => addresses.length === 0);
+    if (empty.some(({ cordoned }) => cordoned) && !this.isLost) void this.#askForMembers();
     this.#board.note("duties", Object.fromEntries(empty.map((one) => [one.name, dutiesOf(one)])));
     this.#board.note("status", judgement.health === "healthy" && this.#outdated.length > 0 ? null : judgement);
   }

@@ -5,21 +5,24 @@ import type { Board } from "../board.ts";
 import type { Session } from "../model/tables.ts";
 import type { Call, Source } from "../source.ts";
 import { type CallContext, calls } from "./calls.ts";
+import { HostRuns } from "./host-runs.ts";
 import { Mirror } from "./mirror.ts";
 import { RemapWatch } from "./remap-watch.ts";
 
 const callTimeoutMs = 30_000;
 
 export function clusterSource(
-  connection: Omit<CallContext, "mirror" | "terms">,
+  connection: Omit<CallContext, "mirror" | "hostRuns" | "terms">,
   board: Board,
   person: Subject | undefined,
 ): Source {
   const mirror = new Mirror(connection, board);
+  const hostRuns = new HostRuns(board, connection.clock);
   const bound = (call: Call<unknown, unknown, CallContext>): Call => ({
     ...call,
     async run(input, signal) {
-      const answer = await call.run(input, { ...connection, mirror, terms: { signal, timeoutMs: callTimeoutMs } });
+      const terms = { signal, timeoutMs: callTimeoutMs };
+      const answer = await call.run(input, { ...connection, mirror, hostRuns, terms });
       if (call.kind === "change") mirror.changed();
       return answer;
     },
@@ -27,7 +30,7 @@ export function clusterSource(
   return {
     session: sessionOf(person),
     calls: new Map(Object.entries(calls).map(([name, call]) => [name, bound(call)])),
-    run: (signal) => mirror.run(signal),
+    run: (signal) => mirror.run(signal).finally(() => hostRuns[Symbol.dispose]()),
     watchRemap: (id, send, signal) => new RemapWatch(connection, mirror, send).run(id, signal),
   };
 }

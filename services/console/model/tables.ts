@@ -94,6 +94,8 @@ export interface Notes {
   readonly status: Judgement | null;
   /** What the instances without an address do for the cluster, by their names. */
   readonly duties: Readonly<Record<string, Duties>>;
+  /** By instance, why a drain or a resume that this console has begun has failed. */
+  readonly failedRuns: Readonly<Record<string, string>>;
   /** Why NATS can't be read; empty if it can. */
   readonly eventsFault: string;
   /** Whether the table `connections` is exact. */

@@ -351,7 +351,7 @@ describe("the console", { timeout: 120_000 }, () => {
     await button("Drain vm-b").click();
     await sees(/tcp\/9100/, dialog().getByRole("alert"));
     expect(await button("Drain", dialog()).isDisabled()).toBe(true);
-    await dialog().getByLabel("Ports that need no server").fill("9100");
+    await dialog().getByLabel("Ports and causes to ignore").fill("9100");
     await dialog()
       .getByRole("row", { name: `${publicAddress} vm-a` })
       .waitFor();

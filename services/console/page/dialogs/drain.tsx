@@ -8,16 +8,16 @@ import { Dialog, Field, useFields, useIdempotencyKey } from "./dialog.tsx";
 import { PlanSection, previewEveryMs } from "./move.tsx";
 
 export function DrainDialog({ source, resume }: { readonly source: string; readonly resume: boolean }): JSX.Element {
-  const [fields, field] = useFields({ cutAfter: "", ignorePorts: "" });
-  const request = { source, resume, cutAfter: fields.cutAfter.trim(), ignorePorts: fields.ignorePorts.trim() };
-  const { cutAfter, ignorePorts } = request;
+  const [fields, field] = useFields({ cutAfter: "", ignore: "" });
+  const request = { source, resume, cutAfter: fields.cutAfter.trim(), ignore: fields.ignore.trim() };
+  const { cutAfter, ignore } = request;
   const idempotencyKey = useIdempotencyKey(request);
   const { answer, isCurrent } = useCall("planDrain", request, previewEveryMs);
   const verb = resume ? "Resume" : "Drain";
   const options = optionWords({
     "--deadline": cutAfter,
     "--on-deadline": cutAfter && "cut",
-    "--ignore-ports": ignorePorts,
+    "--ignore": ignore,
   });
   const notices = answer?.value?.notices.join(" ");
   return (
@@ -37,7 +37,7 @@ export function DrainDialog({ source, resume }: { readonly source: string; reado
       {notices && <Notice tone="warn">{notices}</Notice>}
       <div class="fields">
         {!resume && <Field label="Reset what is left after" hint="such as 10m" {...field("cutAfter")} />}
-        <Field label="Ports that need no server" hint="such as tcp/9100" {...field("ignorePorts")} />
+        <Field label="Ports and causes to ignore" hint="such as tcp/9100,majority" {...field("ignore")} />
       </div>
       <PlanSection answer={answer} />
     </Dialog>

@@ -168,7 +168,7 @@ export function PlanSection({ answer }: { readonly answer: Answer<OutputOf<"plan
 }
 
 function PlanPreview({ plan }: { readonly plan: OutputOf<"plan"> }): JSX.Element {
-  const { source, undo, moves, policy, emptied, warnings, previewed, flows } = plan;
+  const { source, undo, moves, policy, emptied, warnings, untested, previewed, flows } = plan;
   const { connections } = useCluster().tables;
   const open = moves
     .flatMap(({ address }) => Object.values(connections.get(address) ?? {}))
@@ -198,6 +198,7 @@ function PlanPreview({ plan }: { readonly plan: OutputOf<"plan"> }): JSX.Element
         rowsPerPage={5}
         empty="No address is left to move."
       />
+      {untested.length > 0 && <p class="dim">{untested.join(" ")}</p>}
     </>
   );
 }

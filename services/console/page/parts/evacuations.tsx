@@ -9,7 +9,7 @@ import { UndoDialog } from "../dialogs/move.tsx";
 import { StopDialog } from "../dialogs/orders.tsx";
 import type { OutputOf } from "../server.ts";
 import { Advice } from "./command.tsx";
-import { Card, Meter } from "./layout.tsx";
+import { Card, Meter, Notice } from "./layout.tsx";
 import { type Column, Table } from "./table.tsx";
 import { Relative } from "./time.tsx";
 
@@ -17,7 +17,23 @@ import { Relative } from "./time.tsx";
 const evacuatedEveryMs = 30_000;
 
 /** For an instance's row. The table of remaps shows the moves that have started, so this shows only what it lacks. */
-export function EvacuationProgress({ source }: { readonly source: string }): ComponentChildren {
+export function EvacuationProgress({ source }: { readonly source: string }): JSX.Element {
+  const failure = useCluster().notes.failedRuns?.[source];
+  return (
+    <>
+      <OpenEvacuations source={source} />
+      {failure !== undefined && (
+        <div role="alert">
+          <Notice tone="bad">
+            <Advice text={failure} />
+          </Notice>
+        </div>
+      )}
+    </>
+  );
+}
+
+function OpenEvacuations({ source }: { readonly source: string }): ComponentChildren {
   return [...useCluster().tables.evacuations.values()]
     .filter((one) => one.source === source && (one.phase === "moving" || one.moves.some(({ error }) => error)))
     .map((evacuation) => (

@@ -1,6 +1,7 @@
 /** MaintenanceService: runs the library's drain and resume inside the leader, for callers that have only gRPC. */
 import { drainPolicyOptions } from "../../../core/api/evacuation.ts";
 import type { DrainHostRequest, HostReport } from "../../../core/api/maintenance.ts";
+import { defaultPolicy } from "../../../core/api/policy.ts";
 import { accept, type Result, reject } from "../../../core/api/result.ts";
 import type { ControlStatus } from "../../../core/api/status.ts";
 import { withUnusedOptions } from "../../../core/api/unused-options.ts";
@@ -12,7 +13,7 @@ import { callFailed, type HostCalls } from "../client/maintenance/calls.ts";
 import { drainHost } from "../client/maintenance/host-drain.ts";
 import { resumeHost } from "../client/maintenance/host-resume.ts";
 import { drainToProto, readDrainOrder, readDrainQuery } from "../codec/evacuation-codec.ts";
-import { readText } from "../codec/fields.ts";
+import { readAddress, readText } from "../codec/fields.ts";
 import { readPolicy } from "../codec/policy-codec.ts";
 import { readUndoOrder } from "../codec/undo-codec.ts";
 import { hostRequest } from "../options/host-request.ts";
@@ -91,6 +92,10 @@ export function localCalls({ api, status }: MaintenanceParts, requestedBy: strin
           api.listRemaps({ ...all, address: undefined, openOnly: true, pageSize: Number.MAX_SAFE_INTEGER }, signal),
         )
       ).items,
+    previewRemap: ({ address, target, policy }, { signal }) => {
+      const move = checked(() => ({ address: readAddress("address", address), target }));
+      return answerOf(api.previewRemap({ ...move, policy: { ...defaultPolicy, ...policy } }, signal));
+    },
     listMembers: () => answerOf(api.listMembers()),
     getStatus: status,
   };

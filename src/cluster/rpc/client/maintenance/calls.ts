@@ -7,8 +7,8 @@ import type {
   EvacuationPlan,
   UndoDrainRequest,
 } from "../../../../core/api/evacuation.ts";
-import type { Remap } from "../../../../core/api/remap.ts";
-import type { RemapFilter } from "../../../../core/api/requests.ts";
+import type { Remap, RemapPreview } from "../../../../core/api/remap.ts";
+import type { RemapFilter, RemapRequest } from "../../../../core/api/requests.ts";
 import type { ControlStatus } from "../../../../core/api/status.ts";
 import type { AddressView, FloatingAddressView, InstanceView, MemberView } from "../../../../core/api/views.ts";
 import type { ClusterLists } from "../../../../core/status/instance-facts.ts";
@@ -32,6 +32,7 @@ export interface HostCalls {
   listAddresses(filter: object, bounds: Bounds): Promise<readonly AddressView[]>;
   listFloatingAddresses(filter: object, bounds: Bounds): Promise<readonly FloatingAddressView[]>;
   listRemaps(filter: RemapFilter, bounds: Bounds): Promise<readonly Remap[]>;
+  previewRemap(request: RemapRequest, bounds: Bounds): Promise<RemapPreview>;
   listMembers(bounds: Bounds): Promise<readonly MemberView[]>;
   getStatus(bounds: Bounds): Promise<ControlStatus>;
 }

@@ -8,6 +8,7 @@ import { returnMaxMs } from "../../../../core/maintenance/returning-clients.ts";
 import { CallFailed, hasCause } from "../failover.ts";
 import type { Bounds } from "./calls.ts";
 import { failureOf, type HostContext, type HostPlan, HostSteps, moveMinMs } from "./host-steps.ts";
+import { reportOfDryRun } from "./preview.ts";
 
 /** Within this time an agent reports a server that has just started, a copy of the store catches up, and a remap switches. */
 export const settleMs = 3_000;
@@ -23,8 +24,8 @@ export function maySettle(refusal: CallFailed): boolean {
 
 export async function drainHost(context: HostContext, request: DrainHostRequest): Promise<HostReport> {
   const drain = new HostDrain(context, request);
-  const { plan, verdict } = await drain.plan();
-  if (request.dryRun) return { moves: plan.moves, notices: verdict.notices };
+  const planned = await drain.plan();
+  if (request.dryRun) return await reportOfDryRun(context, planned);
   return await drain.steps.changing(async () => {
     const moves = (await drain.move()).moves.map(({ address, target }) => ({ address, target }));
     return { moves, notices: (await drain.untilFree()).notices };
@@ -68,7 +69,7 @@ export class HostDrain {
   async move(): Promise<Evacuation> {
     const { instance, deadlineMs, onDeadline, cutOverMs = 0 } = this.#request;
     using limit = this.#limit(moveMinMs);
-    await this.steps.start(limit);
+    if (!this.steps.hasStarted) await this.steps.start(limit);
     const evacuation = await this.steps.follow("draining", limit);
     // Each remap counts the time until its cut from its own switch.
     if (deadlineMs !== undefined && onDeadline === "cut")

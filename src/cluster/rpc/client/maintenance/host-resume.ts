@@ -10,6 +10,7 @@ import {
 import type { CallFailed } from "../failover.ts";
 import type { Bounds } from "./calls.ts";
 import { failureOf, type HostContext, type HostPlan, HostSteps, moveMinMs } from "./host-steps.ts";
+import { reportOfDryRun } from "./preview.ts";
 
 /** The other refusals may end while the host starts. */
 const lasting: readonly ErrorCode[] = ["ACCESS_DENIED", "UNKNOWN_INSTANCE", "INVALID_ARGUMENT", "UNSUPPORTED"];
@@ -20,9 +21,10 @@ const patienceMs = 15_000;
 
 export async function resumeHost(context: HostContext, request: ResumeHostRequest): Promise<HostReport> {
   const resume = new HostResume(context, request);
-  const { plan, verdict } = await resume.plan();
-  const { notices } = request.dryRun ? verdict : await resume.steps.changing(() => resume.untilInService());
-  return { moves: plan.moves, notices };
+  const planned = await resume.plan();
+  if (request.dryRun) return await reportOfDryRun(context, planned);
+  const { notices } = await resume.steps.changing(() => resume.untilInService());
+  return { moves: planned.plan.moves, notices };
 }
 
 /** Each step throws CallFailed. */
@@ -55,7 +57,7 @@ export class HostResume {
     const { clock } = this.#context;
     using limit = this.#limit();
     for (let attempt = 1; ; attempt++) {
-      await this.steps.start(limit);
+      if (attempt > 1 || !this.steps.hasStarted) await this.steps.start(limit);
       const failure = failureIn(await this.steps.follow("draining", limit));
       if (failure === undefined) return await this.steps.conclude(() => patienceMs, limit);
       if (attempt >= attemptsMax || clock.monotonicMs() >= this.#endMs)
