@@ -221,7 +221,8 @@ async function place(parts: PlaceParts, signal: AbortSignal): Promise<void> {
   const assignmentAt = peers.assignment.bind(peers);
   const trackers = { epochs, membership, peers, revoked, firstTrackers: config.hosting ? [] : config.trackers };
   const leadership = { leads: () => leader() !== undefined, otherLeader: () => coordinator.otherLeader() };
-  const duty = { leadership, drained: () => drainedInstances(leader()?.cluster) };
+  const onDrained = (listener: () => void) => coordinator.onDrain(listener);
+  const duty = { leadership, onDrained, drained: () => drainedInstances(leader()?.cluster) };
   const dedicated = liveEndpoints("trackers", config.trackers);
   await Promise.all([
     adoptLostEpochs({ epochs, reports, assignmentAt, dedicated, clock, log }, signal),

@@ -81,7 +81,11 @@ export class Coordinator {
     notLeader: () => this.notLeader(),
     ledWith: (nodes, work) => this.#ledWith(nodes, work),
     clock: () => this.#options.clock,
+    noteDrain: () => {
+      for (const listener of this.#drainListeners) listener();
+    },
   });
+  readonly #drainListeners = new Set<() => void>();
   #election: Election | undefined;
   #mirror: Mirror | undefined;
   #leader: Leader | undefined;
@@ -220,6 +224,12 @@ export class Coordinator {
 
   createRemaps(requests: readonly RemapRequest[]): Promise<Result<readonly Remap[]>> {
     return this.#ledWith(nodesOfRemaps(requests), (leader) => leader.remaps.createAll(requests));
+  }
+
+  /** Calls back when this coordinator has begun a drain or a resume as the leader, until disposed. */
+  onDrain(listener: () => void): Disposable {
+    this.#drainListeners.add(listener);
+    return { [Symbol.dispose]: () => void this.#drainListeners.delete(listener) };
   }
 
   previewRemap(request: MoveRequest, signal: AbortSignal): Promise<Result<RemapPreview>> {

@@ -16,6 +16,8 @@ export interface LeaderAccess {
   /** Does the work as the leader, once these nodes have connected or timed out. */
   ledWith<T>(nodes: AwaitedNodes, work: (leader: Leader) => Promise<Result<T>>): Promise<Result<T>>;
   clock(): Clock;
+  /** Called when a drain or a resume has been stored. */
+  noteDrain(): void;
 }
 
 /** Each message has all moves, so a watch sends at most one in this time. */
@@ -38,6 +40,7 @@ export function evacuationCalls(access: LeaderAccess): EvacuationApi {
           (await leader.evacuations.start(order, await leader.evacuations.testPorts(order)));
         // A cordon ends the instance's turns as a standby.
         if (order.drain !== undefined && access.leader() === leader) leader.failovers.refresh();
+        if (order.drain !== undefined && started.ok) access.noteDrain();
         return started;
       }),
     undo: (order) =>

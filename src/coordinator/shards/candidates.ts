@@ -31,6 +31,8 @@ export interface TrackerCandidatesOptions {
   readonly revoked?: () => ReadonlySet<string> | undefined;
   /** The instances that are drained. Only the leader knows them. */
   readonly drained?: () => readonly InstanceHost[];
+  /** Calls back when they may have changed. A drain waits for its shards, so placement does not wait for its next interval. */
+  readonly onDrained?: (listener: () => void) => Disposable;
 }
 
 /** Maximum number of trackers that an epoch record can name. */
@@ -65,6 +67,7 @@ export class TrackerCandidates implements Candidates {
 
   /** Follows membership changes and queries the trackers until the signal aborts. */
   async run(signal: AbortSignal): Promise<void> {
+    using _drains = this.#options.onDrained?.(() => this.#notify());
     try {
       await Promise.all([this.#followMembers(signal), this.#queryTrackers(signal)]);
     } catch (error) {

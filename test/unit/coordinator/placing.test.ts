@@ -1,4 +1,5 @@
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
+import { TrackerCandidates } from "../../../src/coordinator/shards/candidates.ts";
 import { placeShards } from "../../../src/coordinator/shards/placing.ts";
 import { assignShards } from "../../../src/core/placement/next-assignment.ts";
 import { SharedEpochs } from "../../support/epochs.ts";
@@ -87,4 +88,27 @@ test("a coordinator creates the first epoch if only agents can host trackers (H1
   expect(["vm-a", "vm-b"].map((name) => countOf(epochs.created[0], name))).toEqual([shards, shards]);
   stop.abort();
   await running;
+});
+
+test("placement learns of a drain at once, and not at its next interval (P17)", async () => {
+  const stop = new AbortController();
+  const listeners = new Set<() => void>();
+  const candidates = new TrackerCandidates({
+    membership: new Believed("c1", []),
+    epochs: new SharedEpochs().view(),
+    peers: { report: async () => undefined, async *rows() {} },
+    clock: new SimulatedClock(),
+    onDrained(listener) {
+      listeners.add(listener);
+      return { [Symbol.dispose]: () => void listeners.delete(listener) };
+    },
+  });
+  const changed = vi.fn();
+  using _changes = candidates.onChange(changed);
+  const running = candidates.run(stop.signal);
+  for (const listener of listeners) listener();
+  expect(changed).toHaveBeenCalledOnce();
+  stop.abort();
+  await running;
+  expect(listeners.size).toBe(0);
 });

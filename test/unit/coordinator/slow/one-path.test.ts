@@ -6,6 +6,7 @@ import { drainHost } from "../../../../src/cluster/rpc/client/maintenance/host-d
 import { resumeHost } from "../../../../src/cluster/rpc/client/maintenance/host-resume.ts";
 import type { CoordinatorApi } from "../../../../src/cluster/rpc/server/coordinator-server.ts";
 import { localCalls } from "../../../../src/cluster/rpc/server/maintenance-server.ts";
+import { drainedInstances } from "../../../../src/coordinator/shards/hosts.ts";
 import { accept } from "../../../../src/core/api/result.ts";
 import type { ControlStatus } from "../../../../src/core/api/status.ts";
 import { untestedMove } from "../../../../src/core/maintenance/dry-run.ts";
@@ -73,4 +74,15 @@ test("a drain in the console is undone if clients fail, and the page learns why 
   await cluster.clock.advance(30_000);
   expect(await holders(cluster)).toEqual(["vm-a", "vm-a"]);
   expect(note).toHaveBeenLastCalledWith("failedRuns", { "vm-a": expect.stringMatching(/^vm-c refuses .* undone/) });
+});
+
+test("the leader tells the placement of shards when the instance counts as drained (P17)", async () => {
+  const { cluster, library, finish } = await setUp();
+  const { coordinator } = await cluster.leader();
+  const told: string[][] = [];
+  using _drains = coordinator.onDrain(() =>
+    told.push(drainedInstances(coordinator.leader?.cluster).map(({ name }) => name)),
+  );
+  await finish(library.calls.drain({ source: "vm-a" }, library));
+  expect(told).toEqual([["vm-a"]]);
 });
