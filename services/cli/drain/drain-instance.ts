@@ -1,11 +1,11 @@
 /** Shows the drain of a cluster's instance. */
 
 import { HostDrain } from "../../../src/cluster/rpc/client/maintenance/host-drain.ts";
-import { leavingShardsNotice } from "../../../src/core/maintenance/dry-run.ts";
+import { previewMoves } from "../../../src/cluster/rpc/client/maintenance/preview.ts";
 import { DrainNews } from "../../../src/core/maintenance/drain-news.ts";
 import { limitSentences, takeoverSentences } from "../../../src/core/maintenance/drain-story.ts";
+import { leavingShardsNotice } from "../../../src/core/maintenance/dry-run.ts";
 import { mayBeSwitchedOff } from "../../../src/core/maintenance/verdict.ts";
-import { previewMoves } from "../../../src/cluster/rpc/client/maintenance/preview.ts";
 import type { Alongside } from "../floating/alongside.ts";
 import { outliveTerminal } from "../process-end.ts";
 import { warnOfAwaitedLogin } from "../remap-login.ts";

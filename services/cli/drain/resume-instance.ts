@@ -1,9 +1,9 @@
 /** Shows the resume of a cluster's instance. */
 import { HostResume } from "../../../src/cluster/rpc/client/maintenance/host-resume.ts";
+import { previewMoves } from "../../../src/cluster/rpc/client/maintenance/preview.ts";
 import { placeSentences } from "../../../src/core/maintenance/drain-story.ts";
 import { firstExceptions } from "../../../src/core/maintenance/many-addresses.ts";
 import { moveSentences } from "../render/evacuation.ts";
-import { previewMoves } from "../../../src/cluster/rpc/client/maintenance/preview.ts";
 import { dryRunJson, expectNoRefusal, showFindings } from "./dry-run.ts";
 import { contextOf, explainOlderLeader, type Instance, requestOf, tellingOf } from "./instance.ts";
 

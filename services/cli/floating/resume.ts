@@ -41,7 +41,11 @@ export async function resume(shell: Shell, options: ResumeOptions): Promise<Exit
   const { wasDrained, notices } = resumed;
   if (notices !== undefined) story.say([...placeSentences(placementsOf(handover, config.served)), ...notices]);
   if (!options.json)
-    story.say(wasDrained ? [...(dryRun ? [untestedMove] : []), verdictOf(resumed, options)] : ["This host is not drained.", ...hints(config)]);
+    story.say(
+      wasDrained
+        ? [...(dryRun ? [untestedMove] : []), verdictOf(resumed, options)]
+        : ["This host is not drained.", ...hints(config)],
+    );
   else if (!dryRun) terminal.json({ resumed: wasDrained, ...portsOf(resumed) });
   return exitCodes.done;
 }

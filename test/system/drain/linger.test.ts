@@ -5,6 +5,7 @@ import { createInterface } from "node:readline";
 import { setTimeout } from "node:timers/promises";
 import { afterAll, afterEach, beforeAll, expect, it, onTestFinished } from "vitest";
 import { defaultPolicy } from "../../../src/core/api/policy.ts";
+import { inSoak } from "../../support/variants.ts";
 import { ClusterSite } from "../unfit/cluster-site.ts";
 import { type Service, web, withinMs } from "../unfit/site.ts";
 
@@ -74,21 +75,31 @@ it("a UDP client that returns 8 s after the move keeps its server (R4)", async (
   expect(await end).toMatchObject(drained);
 });
 
-it("a client completes its handshake with the source's SYN cookie 5 s after the move (R4)", async () => {
-  await site.untilKnown();
-  await site.sh(site.source, "sysctl -qw net.ipv4.tcp_syncookies=2");
-  const loss = "chain out { type filter hook output priority filter; tcp dport 80 tcp flags & syn == 0 drop; }";
-  await site.sh(site.client, `nft 'table inet loss { ${loss}; }'`);
-  const client = startClient(`const socket = net.connect(80, "${site.address}", () => console.log("connected"));
+/** Without a tracking entry, only the count of cookies shows the handshake. */
+const untracked = `nft 'table inet untracked {
+  chain in { type filter hook prerouting priority raw; tcp dport 80 notrack; }
+  chain out { type filter hook output priority raw; tcp sport 80 notrack; }
+}'`;
+
+it.each([...inSoak("tracked"), "untracked"])(
+  "a client completes its %s handshake with a SYN cookie 5 s after the move (R4)",
+  async (kind) => {
+    await site.untilKnown();
+    if (kind === "untracked") await site.sh(site.source, untracked);
+    await site.sh(site.source, "sysctl -qw net.ipv4.tcp_syncookies=2");
+    const loss = "chain out { type filter hook output priority filter; tcp dport 80 tcp flags & syn == 0 drop; }";
+    await site.sh(site.client, `nft 'table inet loss { ${loss}; }'`);
+    const client = startClient(`const socket = net.connect(80, "${site.address}", () => console.log("connected"));
     socket.on("data", (answer) => console.log(String(answer).split("\\n").at(-1)));
     socket.on("error", ({ code }) => console.log(code));
     const act = () => socket.write("GET / HTTP/1.0\\r\\n\\r\\n")`);
-  expect(await client.line()).toBe("connected");
-  expect(await site.sh(site.source, "ss -Htn state connected exclude time-wait sport = 80")).toBe("");
-  const { end } = await beginDrain();
-  await setTimeout(5_000);
-  await site.sh(site.client, "nft delete table inet loss");
-  client.act();
-  expect(await client.line()).toBe(site.source);
-  expect(await end).toMatchObject(drained);
-});
+    expect(await client.line()).toBe("connected");
+    expect(await site.sh(site.source, "ss -Htn state connected exclude time-wait sport = 80")).toBe("");
+    const { end } = await beginDrain();
+    await setTimeout(5_000);
+    await site.sh(site.client, "nft delete table inet loss");
+    client.act();
+    expect(await client.line()).toBe(site.source);
+    expect(await end).toMatchObject(drained);
+  },
+);
