@@ -88,6 +88,7 @@ export class SimulatedCommands {
       listAddresses: (filter, bounds) => ask(bounds, (calls) => calls.listAddresses(filter, bounds)),
       listFloatingAddresses: (filter, bounds) => ask(bounds, (calls) => calls.listFloatingAddresses(filter, bounds)),
       listRemaps: (filter, bounds) => ask(bounds, (calls) => calls.listRemaps(filter, bounds)),
+      previewRemap: (request, bounds) => ask(bounds, (calls) => calls.previewRemap(request, bounds)),
       listMembers: async () => [],
       getStatus: async () => noControlPlane,
     };
