@@ -7,7 +7,6 @@ import type { SshTunnels } from "../../src/agent/channels/ssh-tunnels.ts";
 import type { ServiceWatch } from "../../src/agent/checks/service-watch.ts";
 import type { ClaimKeeper } from "../../src/agent/claims/claim-keeper.ts";
 import type { ClientWatcher } from "../../src/agent/clients/client-watcher.ts";
-import type { VisitWatcher } from "../../src/agent/clients/visit-watcher.ts";
 import type { DeviceReport } from "../../src/agent/device-report.ts";
 import type { DrainWatch } from "../../src/agent/drain/drain-watch.ts";
 import type { HostDrainWatch } from "../../src/agent/drain/host-drain-watch.ts";
@@ -44,7 +43,6 @@ export interface PartSources {
   readonly oldPaths: OldPathWatch;
   readonly services: ServiceWatch;
   readonly clients: ClientWatcher;
-  readonly visits: VisitWatcher;
   readonly keeper: ClaimKeeper;
   readonly orphans: Orphans;
   /** Undefined if this host does not support channels of kind `ssh`. */
@@ -83,7 +81,6 @@ export function orderParts(sources: PartSources): PartOrder {
       sources.oldPaths,
       services,
       sources.clients,
-      sources.visits,
       orphans,
       sshTunnels,
       offlineHook,
@@ -119,7 +116,6 @@ export function orderParts(sources: PartSources): PartOrder {
       answers,
       links,
       sources.clients,
-      sources.visits,
       sources.oldPaths,
     ],
   };

@@ -5,9 +5,8 @@ import { Daemons } from "../../src/agent/checks/daemons.ts";
 import type { Listeners } from "../../src/agent/checks/listeners.ts";
 import { ServiceWatch } from "../../src/agent/checks/service-watch.ts";
 import { ClaimKeeper } from "../../src/agent/claims/claim-keeper.ts";
+import { ClientKernel } from "../../src/agent/clients/client-kernel.ts";
 import { ClientWatcher } from "../../src/agent/clients/client-watcher.ts";
-import { KernelNotes } from "../../src/agent/clients/kernel-notes.ts";
-import { VisitWatcher } from "../../src/agent/clients/visit-watcher.ts";
 import type { AgentConfig } from "../../src/agent/config.ts";
 import { FlowSummaryWatch } from "../../src/agent/drain/flow-summary-watch.ts";
 import type { FlowObserver } from "../../src/agent/flows/flow-observer.ts";
@@ -94,13 +93,13 @@ export function serviceParts(
 export function clientPartsOf(
   { kernel, listeners }: Sources,
   resources: AsyncDisposableStack,
-): { readonly clients: ClientWatcher; readonly visits: VisitWatcher } {
+): { readonly clients: ClientWatcher } {
   const parts = {
     kernel,
-    notes: resources.use(new KernelNotes(clock)),
+    notes: resources.use(new ClientKernel()),
     listening: ({ private: address, onHost }: AgentAddress) =>
       servedPorts(listeners.report, { address, isPublic: onHost !== undefined }, () => true) ?? [],
     clock,
   };
-  return { clients: new ClientWatcher(parts), visits: new VisitWatcher(parts) };
+  return { clients: new ClientWatcher(parts) };
 }

@@ -259,6 +259,7 @@ export class SimulatedPair implements Disposable {
           stoppedPorts().length > 0 ? { ports: stoppedPorts(), found: "nothing listens at tcp/80" } : undefined,
       },
       clients: () => (atShutdown ? [] : this.#evidenceAt(host)),
+      lacksBaseline: () => false,
       watchPorts: async () => [],
       services: (held) => (held.length > 0 && host.fault !== "server" ? [web] : []),
       withConnections: (services) => (this.poolAt === host ? services.filter(({ port }) => port === web.port) : []),

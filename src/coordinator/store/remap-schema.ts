@@ -47,7 +47,14 @@ const besideRecord = {
   },
   interrupted: { schema: count, inReceipts: false },
   clientOutcome: {
-    schema: z.object({ outcome: z.enum([...failingOutcomes, ...plainOutcomes]), ports: z.array(storedPort) }),
+    schema: z.object({
+      outcome: z.enum([...failingOutcomes, ...plainOutcomes]),
+      ports: z.array(storedPort),
+      counts: z.exactOptional(z.object({ answered: count, failed: count })),
+      failures: z.exactOptional(
+        z.array(z.object({ port: storedPort, answered: count, failed: count, senders: z.array(z.string()) })),
+      ),
+    }),
     inReceipts: false,
   },
   withoutTrackers: { schema: z.literal(true), inReceipts: false },

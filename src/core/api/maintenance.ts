@@ -6,11 +6,12 @@ import type { PlannedMove, resumePolicyOptions } from "./evacuation.ts";
 import type { RemapPolicy } from "./policy.ts";
 
 /**
+ * - `served`: the target has answered enough new connections to confirm the service.
  * - `none`: no new client has come.
  * - `unknown`: an agent does not report its clients.
  * - `pending`: clients have come, and it is too early to judge.
  * - `at-source`: new clients still arrive at the host that the address has left.
- * - `unproven`: senders have come and none was served, but they may all be strangers.
+ * - `unproven`: too few senders have come, or attempts have failed that may be those of strangers.
  */
 export const clientOutcomes = [
   "served",
@@ -30,6 +31,19 @@ export interface ClientEvidence {
   readonly outcome: (typeof clientOutcomes)[number];
   /** The ports at which they fail. */
   readonly ports: readonly Port[];
+  /** The new connections since the move. Absent if an agent does not report them. */
+  readonly counts?: { readonly answered: number; readonly failed: number };
+  /** About the failing `ports`. With another outcome: about the ports whose failures don't count against the move. */
+  readonly failures?: readonly PortFailures[];
+}
+
+/** The latest new connections at a port at which some fail. */
+export interface PortFailures {
+  readonly port: Port;
+  readonly answered: number;
+  readonly failed: number;
+  /** The addresses of the few senders that fail most. */
+  readonly senders: readonly string[];
 }
 
 /** An operator may accept these. Nothing overrides an address or a connection that needs the host. */
@@ -64,6 +78,8 @@ export interface Verdict {
   readonly reasons: readonly Reason[];
   /** Sentences that the operator should read in either case. */
   readonly notices: readonly string[];
+  /** What the new clients of each moved address have met. Absent if none has moved. */
+  readonly clients?: readonly ClientEvidence[];
 }
 
 /** How long a resume waits for the host by default. */
@@ -90,6 +106,6 @@ export interface DrainHostRequest extends ResumeHostRequest, Partial<Pick<RemapP
 }
 
 /** Of a drain or a resume that has succeeded, or of its dry run. */
-export interface HostReport extends Pick<Verdict, "notices"> {
+export interface HostReport extends Pick<Verdict, "notices" | "clients"> {
   readonly moves: readonly PlannedMove[];
 }

@@ -1,7 +1,6 @@
 /** Decides when a draining host runs its hook, in pairs and in clusters (SPEC V32). */
 import type { ClientEvidence } from "../api/maintenance.ts";
-import { isFailing } from "../clients/judgement.ts";
-import { pendingMaxMs } from "../clients/source-visits.ts";
+import { isFailing, pendingMaxMs } from "../clients/judgement.ts";
 
 /** Neighbours act on an announcement within this time, so a client that connects again reaches the target. */
 const settleMs = 1_000;

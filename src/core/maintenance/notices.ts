@@ -40,17 +40,3 @@ export function otherServersNotice({
 export function offlineNotice({ host, isOffline }: HostFacts): string[] {
   return isOffline ? [`The agent of ${host} is offline, so its host may hold an address that baton can't see.`] : [];
 }
-
-export function noClientsNotice({ clients = [] }: HostFacts): string[] {
-  const addressesWith = (wanted: "none" | "unproven"): string[] => {
-    const addresses = clients.flatMap(({ address, outcome }) => (outcome === wanted ? address : []));
-    return addresses.length > 1 ? [`${addresses.length} of the addresses`] : addresses;
-  };
-  return [
-    ...addressesWith("none").map((named) => `No new client has come to ${named} since the move.`),
-    ...addressesWith("unproven").map(
-      (named) =>
-        `No new client of ${named} was served since the move. Those who tried may be strangers, so test it from a client.`,
-    ),
-  ];
-}

@@ -4,9 +4,8 @@ import { logCommand } from "../api/log-command.ts";
 import type { ClientEvidence, Reason } from "../api/maintenance.ts";
 import { counted } from "../api/units.ts";
 import { useCause, useText } from "../api/use.ts";
+import { failingPortsText } from "./client-texts.ts";
 import type { Fault, HostFacts } from "./facts.ts";
-
-const portsNamedMax = 5;
 
 export function inUse({ uses = [] }: Pick<HostFacts, "uses">): Reason[] {
   return uses.map((use) => {
@@ -32,9 +31,9 @@ export function failingClients({ clients = [] }: HostFacts): Reason[] {
   });
 }
 
-function failureOf({ address, target, outcome, ports }: ClientEvidence): Omit<Reason, "action"> | undefined {
-  const more = ports.length > portsNamedMax ? ` and ${ports.length - portsNamedMax} more` : "";
-  const named = `${ports.slice(0, portsNamedMax).join(", ")}${more}`;
+function failureOf(evidence: ClientEvidence): Omit<Reason, "action"> | undefined {
+  const { address, target, outcome } = evidence;
+  const named = failingPortsText(evidence);
   const failures: Partial<Record<typeof outcome, Omit<Reason, "action">>> = {
     refused: {
       cause: "clients-unserved",

@@ -20,13 +20,14 @@ const reconnectMs = 2_000;
 /**
  * - `first`: the new host has answered nobody.
  * - `busy`: it has answered others, or its agent can't tell. It may still fail the clients of the hook.
- * @param outcome of the address's new clients. Undefined: no agent reports them.
+ * @param evidence of the address's new clients. Undefined: no agent reports them.
  */
 export function awaitedClients(
   { by, agoMs }: Omit<Closing, "address">,
-  outcome: ClientEvidence["outcome"] | undefined,
+  evidence: Pick<ClientEvidence, "outcome" | "counts"> | undefined,
 ): "first" | "busy" | undefined {
-  if ((outcome === "none" || outcome === "unproven") && agoMs < returnMaxMs) return "first";
+  const { outcome, counts } = evidence ?? {};
+  if ((outcome === "none" || outcome === "unproven") && !counts?.answered && agoMs < returnMaxMs) return "first";
   return by === "hook" && agoMs < reconnectMs ? "busy" : undefined;
 }
 
@@ -40,8 +41,9 @@ export function returningClients({
   const byAddress = new Map(clients.map((evidence) => [evidence.address, evidence]));
   return closings.flatMap((closing): Reason[] => {
     const { address, by } = closing;
-    const { outcome, target = "the new host" } = byAddress.get(address) ?? {};
-    const awaited = awaitedClients(closing, outcome);
+    const evidence = byAddress.get(address);
+    const target = evidence?.target ?? "the new host";
+    const awaited = awaitedClients(closing, evidence);
     if (awaited === undefined) return [];
     const closed = `${by === "hook" ? "the drainHook" : "a cut"} has closed the connections of ${address}`;
     const text =

@@ -4,9 +4,10 @@
  */
 
 import { type IgnorableCause, isIgnorable, type Reason, type Verdict } from "../api/maintenance.ts";
+import { clientsNotice, ownClientsNotice } from "./client-texts.ts";
 import { hookNotice, vanishedNotice } from "./drain-news.ts";
 import type { HostFacts } from "./facts.ts";
-import { keptShardsNotice, noClientsNotice, offlineNotice, otherServersNotice, outageNotice } from "./notices.ts";
+import { keptShardsNotice, offlineNotice, otherServersNotice, outageNotice } from "./notices.ts";
 import {
   drained,
   failedChecks,
@@ -52,7 +53,7 @@ const switchOff: Question = {
     outageNotice,
     keptShardsNotice,
     offlineNotice,
-    noClientsNotice,
+    clientsNotice,
     hookNotice,
     vanishedNotice,
     otherServersNotice,
@@ -71,7 +72,7 @@ const service: Question = {
     notYetStandby,
     ofOwnClients(pendingClients),
   ],
-  notices: [],
+  notices: [ownClientsNotice],
 };
 
 export function mayBeSwitchedOff(facts: HostFacts, ignored: readonly IgnorableCause[] = []): Verdict {
@@ -96,6 +97,7 @@ function answer(question: Question, facts: HostFacts, ignored: readonly string[]
       ...question.notices.flatMap((find) => find(facts)),
       ...all.filter(isIgnored).map(({ text }) => `Ignored: ${text}.`),
     ],
+    ...(facts.clients?.length && { clients: facts.clients }),
   };
 }
 

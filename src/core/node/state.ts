@@ -13,7 +13,7 @@ import type { Layout } from "../flow/layout.ts";
 import type { Port, PortSelection } from "../flow/port.ts";
 import type { Need } from "../reach/needs.ts";
 import type { ClaimOrder, LanAddress, PeerEnd } from "./claim.ts";
-import type { ClientWatch, VisitWatch } from "./clients.ts";
+import type { ClientWatch } from "./clients.ts";
 import type { SegmentRequest } from "./segment.ts";
 
 /** 1 to {@link linkIdMax}. The routing table, packet mark and proof port are derived from it. */
@@ -49,7 +49,8 @@ export interface AgentState {
   /** Lost owners whose clients this agent resets. */
   readonly orphans?: readonly OrphanRequest[];
   readonly clientWatches?: readonly ClientWatch[];
-  readonly visitWatches?: readonly VisitWatch[];
+  /** Of the addresses that leave this host. */
+  readonly baselineWatches?: readonly ClientWatch[];
   readonly segments?: readonly SegmentRequest[];
   readonly hostDrain?: HostDrainOrder;
 }

@@ -15,7 +15,7 @@ import type { Port } from "../flow/port.ts";
 import type { ProgressCounts } from "../flow/progress.ts";
 import type { HostingReadiness } from "../placement/candidate.ts";
 import type { ClaimReport, PeerEnd } from "./claim.ts";
-import type { ClientReport, VisitReport } from "./clients.ts";
+import type { BaselineReport, ClientReport } from "./clients.ts";
 import type { Fence } from "./fence.ts";
 import type { SegmentReport } from "./segment.ts";
 import type { LinkId, ShardPosition } from "./state.ts";
@@ -121,7 +121,7 @@ export interface NodeStatus extends TroubleLists {
   /** Leaves out the addresses that the agent holds alone, as its state says. */
   readonly claims?: readonly ClaimReport[];
   readonly clients?: readonly ClientReport[];
-  readonly visits?: readonly VisitReport[];
+  readonly baselines?: readonly BaselineReport[];
   readonly segments?: readonly SegmentReport[];
   /** Addresses of which this source may still get packets from a provider that is asked to move them. */
   readonly oldPathsInUse?: readonly IpAddress[];

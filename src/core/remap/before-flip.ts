@@ -5,6 +5,7 @@
 
 import type { BatonError } from "../api/error.ts";
 import { logCommand } from "../api/log-command.ts";
+import { baselineMaxMs } from "../clients/baseline.ts";
 import { areSamePorts } from "../flow/port.ts";
 import { activeOwners, drainingOwners, holderOf } from "./address-remaps.ts";
 import { withNextChannels } from "./channel-fallback.ts";
@@ -19,6 +20,7 @@ import {
   removalWaits,
 } from "./checklist.ts";
 import { checkWaits, noteChecks } from "./checks.ts";
+import { baselineWaits } from "./client-evidence.ts";
 import { noteClientPorts } from "./clients.ts";
 import { companionError, companionWaits } from "./companions.ts";
 import { type RemapState, snapshotBarrierId, type Wait } from "./record.ts";
@@ -47,15 +49,17 @@ export function observePreparing(before: StateIn<"preparing">, _event: EventOf<"
   const segment = judgeSegment(state, view);
   if (segment.failure !== undefined) return giveUp(state, segment.failure, context);
   const linksUp = state.live.linksUp || linkWaits(state, view).length === 0;
+  const baseline = baselineWaits(state.record, view.world);
   const waits = [
     ...preparingWaits(state, view),
     ...segment.waits,
     ...checkWaits(state),
     ...watchWaits(state.record, view.world),
+    ...baseline,
   ];
   const waiting = restartTimeLimit(state, awaitingNodes(amend(state, { linksUp }), waits, context), context);
   const { preparingMs, trackersMs = Number.POSITIVE_INFINITY } = context.bounds;
-  const nodesMs = preparingMs + watchMsOf(state.record, view.world);
+  const nodesMs = preparingMs + watchMsOf(state.record, view.world) + baseline.length * baselineMaxMs;
   const failure = failureOf(waiting, context, areTrackersAlone(waiting) ? trackersMs : nodesMs);
   const others = failure && withNextChannels(waiting, view, failure);
   if (others !== undefined)

@@ -1,28 +1,29 @@
 /** What a remap has done to real clients, by the reports of its two agents. */
 
 import type { ClientEvidence } from "../api/maintenance.ts";
-import { type ClientOutcome, isFailing, judgeClients, outcomeOf } from "../clients/judgement.ts";
-import { pendingMaxMs } from "../clients/source-visits.ts";
-import type { VisitReport, VisitWatch } from "../node/clients.ts";
-import type { AddressRemaps } from "./address-remaps.ts";
-import { clientReportOf } from "./clients.ts";
-import { stillHolds } from "./phase.ts";
+import type { AttemptCounts } from "../clients/attempts.ts";
+import {
+  type ClientOutcome,
+  isFailing,
+  judgeClients,
+  judgeWithoutBaseline,
+  outcomeOf,
+  type PortFinding,
+  pendingMaxMs,
+} from "../clients/judgement.ts";
+import type { BaselineReport, ClientReport } from "../node/clients.ts";
 import type { RemapRecord, RemapState, Wait } from "./record.ts";
 import type { Context } from "./transition.ts";
 import type { World } from "./world.ts";
 
 /** The remap belongs to a drain or a resume, whose success depends on the clients. */
-const isJudged = (record: RemapRecord): boolean => record.needsServersExcept !== undefined;
+export const isJudged = (record: RemapRecord): boolean => record.needsServersExcept !== undefined;
 
-/** Other remaps are watched only on a LAN, where nothing else confirms that the network has followed. A failover has no control. */
-export function visitWatches(name: string, { pending, flipped }: AddressRemaps): VisitWatch[] {
-  const record = (pending?.record.phase.kind === "arming" ? pending : flipped[0])?.record;
-  if (record?.servedPorts === undefined || record.failover !== undefined || !stillHolds(record)) return [];
-  const { address, generation, servedPorts: ports, source, target } = record;
-  const isAnnounced = record.edge?.name === "lan" && record.relay === undefined;
-  if (![source, target].includes(name) || !(isJudged(record) || isAnnounced)) return [];
-  return [{ address, generation, ports, isSource: name === source, isAnnounced }];
-}
+/**
+ * The address moves by ARP or neighbour discovery, so no client should arrive at the source afterwards. Routes may take any time to
+ * converge, and a private address may have other clients.
+ */
+export const isAnnounced = (record: RemapRecord): boolean => record.edge?.name === "lan" && record.relay === undefined;
 
 /** Holds while the remap drains, and afterwards. */
 export function clientEvidenceOf(state: RemapState, world: World): ClientEvidence {
@@ -31,12 +32,34 @@ export function clientEvidenceOf(state: RemapState, world: World): ClientEvidenc
   return { address, target, ...(reported ?? recordedOutcome(state.record, world)) };
 }
 
+/**
+ * The ports at which the target's clients are not served now, for the remap's report and the status. In a drain or a resume they
+ * are those of its evidence, and later also those that refuse clients.
+ */
+export function unservedPorts(state: RemapState, world: World): Pick<PortFinding, "port" | "outcome">[] {
+  const { record, live } = state;
+  const { outcome, ports } = clientEvidenceOf(state, world);
+  const compared = isFailing(outcome) ? ports.map((port) => ({ port, outcome })) : [];
+  const counts = clientReportOf(record, world)?.counts;
+  const isCompared = isJudged(record) && outcome !== "unknown";
+  if (counts === undefined || (isCompared && record.phase.kind === "draining")) return compared;
+  const alone = judgeWithoutBaseline(counts, live.clientPorts ?? []);
+  return [...compared, ...alone.filter((finding) => !isCompared || finding.outcome === "refused")];
+}
+
 /** The next write of the record stores the outcome. */
 export function noteClientOutcome<S extends RemapState>(state: S, { view }: Context): S {
   const clientOutcome = reportedOutcome(state, view.world);
   if (clientOutcome === undefined || clientOutcome.outcome === "pending") return state;
   const isKnown = JSON.stringify(clientOutcome) === JSON.stringify(state.record.clientOutcome);
   return isKnown ? state : { ...state, record: { ...state.record, clientOutcome } };
+}
+
+/** Before the flip. The source's agent ends this wait after a few seconds. */
+export function baselineWaits(record: RemapRecord, world: World): Wait[] {
+  return isJudged(record) && baselineOf(record, world)?.isShort
+    ? [{ node: record.source, what: "to count its new connections, for comparison", kind: "node" }]
+    : [];
 }
 
 /** The source stays able to serve until its clients are judged. The limit also holds for an agent that has stopped reporting. */
@@ -48,32 +71,48 @@ export function clientWaits(state: RemapState, { view, now }: Context): Wait[] {
     : [];
 }
 
-/** Undefined unless both agents report. Those of version 0.6.0 don't. */
+/** Undefined if the target's agent is not connected, does not watch yet, or is too old to do so. */
+export function clientReportOf(record: RemapRecord, { agents }: World): ClientReport | undefined {
+  const agent = agents.get(record.target);
+  return agent?.connected === true ? reportAbout(record, agent.status.clients) : undefined;
+}
+
+function baselineOf(record: RemapRecord, { agents }: World): BaselineReport | undefined {
+  const agent = agents.get(record.source);
+  return agent?.connected === true ? reportAbout(record, agent.status.baselines) : undefined;
+}
+
+function reportAbout<Report extends ClientReport | BaselineReport>(
+  { address, generation }: RemapRecord,
+  reports: readonly Report[] = [],
+): Report | undefined {
+  return reports.find((report) => report.address === address && report.generation === generation);
+}
+
+/** Undefined unless both agents count. Those of version 0.7.0 don't. */
 function reportedOutcome({ record, live }: RemapState, world: World): ClientOutcome | undefined {
-  const source = visitReportOf(record.source, record, world)?.source;
-  const target = visitReportOf(record.target, record, world)?.target;
-  if (source === undefined || target === undefined) return undefined;
+  const counts = clientReportOf(record, world)?.counts;
+  const baseline = baselineOf(record, world);
+  if (counts === undefined || baseline === undefined) return undefined;
   // The drain has its own wait for servers that bind the address late.
-  const failures = target.failures.filter(({ port }) => !live.binding?.ports.includes(port));
-  const hasServed = target.hasServed || record.clients?.firstServedAtMs !== undefined;
-  return outcomeOf(judgeClients(source, { ...target, hasServed, failures }), record.needsServersExcept);
+  const ports = counts.ports.filter(({ port }) => !live.binding?.ports.includes(port));
+  const arrivals = isAnnounced(record) ? baseline.arrivals : [];
+  return outcomeOf(judgeClients({ ...counts, ports }, { ...baseline, arrivals }), record.needsServersExcept);
 }
 
-function visitReportOf(name: string, { address, generation }: RemapRecord, { agents }: World): VisitReport | undefined {
-  const agent = agents.get(name);
-  const reports = agent?.connected === true ? agent.status.visits : undefined;
-  return reports?.find((report) => report.address === address && report.generation === generation);
-}
-
-/** A failure stands until the target serves clients, and turns none away at the failing ports. */
 function recordedOutcome(record: RemapRecord, world: World): ClientOutcome {
   const { clientOutcome: recorded, clients } = record;
-  const { servedAgoMs, refused = [], unanswered = [] } = clientReportOf(record, world) ?? {};
-  if (recorded !== undefined && isFailing(recorded.outcome)) {
-    const fails =
-      servedAgoMs === undefined || [...refused, ...unanswered].some((port) => recorded.ports.includes(port));
-    return fails ? recorded : { outcome: "served", ports: [] };
-  }
+  const counts = clientReportOf(record, world)?.counts;
+  if (recorded !== undefined && counts !== undefined && hasRecovered(recorded, counts))
+    return { outcome: "served", ports: [], counts: { answered: counts.answered, failed: counts.failed } };
   const hadNoServer = record.servedPorts === undefined && clients?.reached === false;
   return recorded ?? { outcome: hadNoServer ? "none" : "unknown", ports: [] };
+}
+
+/** A recorded failure stands until the target answers clients, and more of them than fail at the failing ports. */
+function hasRecovered({ outcome, ports }: ClientOutcome, counts: AttemptCounts): boolean {
+  const fails = counts.ports.some(
+    ({ port, answered, failed, failingMs }) => ports.includes(port) && failingMs > 0 && failed > answered,
+  );
+  return isFailing(outcome) && counts.answered > 0 && !fails;
 }

@@ -2,13 +2,13 @@
 
 import type { RemapClients } from "../api/remap.ts";
 import { listenersMax, type Port, sortedPorts } from "../flow/port.ts";
-import type { ClientReport, ClientWatch } from "../node/clients.ts";
+import type { ClientWatch } from "../node/clients.ts";
 import type { AddressRemaps } from "./address-remaps.ts";
+import { clientReportOf, isAnnounced, isJudged, unservedPorts } from "./client-evidence.ts";
 import { stillHolds } from "./phase.ts";
 import type { RemapRecord, RemapState } from "./record.ts";
 import { amend, type Context } from "./transition.ts";
 import type { View } from "./waits.ts";
-import type { World } from "./world.ts";
 
 /** The watch of a target from the moment that it is armed until its drain ends. */
 export function clientWatches(name: string, remaps: AddressRemaps): ClientWatch[] {
@@ -16,6 +16,22 @@ export function clientWatches(name: string, remaps: AddressRemaps): ClientWatch[
   const armed = pending?.record.phase.kind === "arming" && pending.record.target === name ? pending : undefined;
   const record = (armed ?? flipped[0])?.record;
   return record?.target === name && stillHolds(record) ? [watchOf(record, remaps)] : [];
+}
+
+/**
+ * The source of a drain or a resume counts from the preparation on. That of another remap watches only on a LAN, where nothing else
+ * confirms that the network has followed. A failover has no baseline.
+ */
+export function baselineWatches(name: string, { pending, flipped: [last] }: AddressRemaps): ClientWatch[] {
+  const next = pending?.record;
+  const early = next?.phase.kind === "preparing" && isJudged(next) ? next : undefined;
+  const records =
+    next?.phase.kind === "arming" ? [next] : [early, last && stillHolds(last.record) ? last.record : undefined];
+  return records.flatMap((record) => {
+    if (record?.source !== name || record.servedPorts === undefined || record.failover !== undefined) return [];
+    const { address, generation, servedPorts: ports } = record;
+    return isJudged(record) || isAnnounced(record) ? { address, generation, ports } : [];
+  });
 }
 
 /** A source that has never served a client says nothing about the ports, so those of the remap before it count too. */
@@ -31,16 +47,6 @@ export function watchOf(record: RemapRecord, { flipped }: AddressRemaps): Client
   return { address: record.address, generation: record.generation, ports: sortedPorts(ports).slice(0, listenersMax) };
 }
 
-/** Undefined if the target's agent is not connected, does not watch yet, or is too old to do so. */
-export function clientReportOf(
-  { target, address, generation }: RemapRecord,
-  { agents }: World,
-): ClientReport | undefined {
-  const agent = agents.get(target);
-  const reports = agent?.connected === true ? agent.status.clients : undefined;
-  return reports?.find((report) => report.address === address && report.generation === generation);
-}
-
 /**
  * Whether the edge has brought a client's packet to the target since it was armed: a SYN, a datagram, or a packet of an old
  * connection. Undefined if nothing shows that one has, and the target's agent does not report its clients.
@@ -54,20 +60,6 @@ export function clientsReached({ record, live }: RemapState, { world }: View): b
   return live.reached === true || follows || clientReportOf(record, world)?.reached;
 }
 
-/** The watched ports at which the holder's clients are not served now. */
-export function unservedPorts(
-  { record, live }: RemapState,
-  world: World,
-): Pick<ClientReport, "refused" | "unanswered"> {
-  const { refused = [], unanswered = [], servedAgoMs } = clientReportOf(record, world) ?? {};
-  const hasServed = servedAgoMs !== undefined || record.clients?.firstServedAtMs !== undefined;
-  // A firewall may drop the packets of strangers on purpose, at a port that had no clients before.
-  return {
-    refused,
-    unanswered: hasServed ? unanswered.filter((port) => live.clientPorts?.includes(port)) : unanswered,
-  };
-}
-
 /** Call it after the flip. The next write of the record stores what it notes. */
 export function noteClients<S extends RemapState>(before: S, { view, now }: Context): S {
   if (view.later.exists) return before;
@@ -75,8 +67,7 @@ export function noteClients<S extends RemapState>(before: S, { view, now }: Cont
   const { record } = state;
   const report = clientReportOf(record, view.world);
   if (report === undefined) return state;
-  const { refused, unanswered } = unservedPorts(state, view.world);
-  const unserved = sortedPorts([...refused, ...unanswered]);
+  const unserved = sortedPorts(unservedPorts(state, view.world).map(({ port }) => port));
   // A translated address is watched before its flip, when other traffic may use the private address.
   const flipMs = record.takenOverAtMs ?? record.phaseAtMs.switching ?? 0;
   const reportedMs =

@@ -1,16 +1,22 @@
 /** Whether the holder of an address serves the ports that were served before its last move (SPEC R31). */
 
-import { isFailing } from "../clients/judgement.ts";
+import type { FailingOutcome } from "../clients/judgement.ts";
 import { sortedPorts } from "../flow/port.ts";
 import type { ClientWatch } from "../node/clients.ts";
 import { destinationOf, judge } from "../serving/judge.ts";
 import type { AddressRemaps } from "./address-remaps.ts";
-import { clientEvidenceOf } from "./client-evidence.ts";
-import { clientReportOf, unservedPorts, watchOf } from "./clients.ts";
+import { clientReportOf, unservedPorts } from "./client-evidence.ts";
+import { watchOf } from "./clients.ts";
 import type { RemapState } from "./record.ts";
 import type { World } from "./world.ts";
 
 const portsNamedMax = 5;
+
+const troubles: Readonly<Record<FailingOutcome, { readonly what: string; readonly remedy: string }>> = {
+  "at-source": { what: "still reach the old host", remedy: "let the switch pass this host's announcements" },
+  refused: { what: "are refused", remedy: "start the server" },
+  unanswered: { what: "get no answer", remedy: "check the firewall and the routes" },
+};
 
 /** Undefined if the address has been removed and added again since its last remap. */
 function lastMove({ base, flipped: [last] }: AddressRemaps): RemapState | undefined {
@@ -28,9 +34,7 @@ export function lastingWatch(remaps: AddressRemaps, world: World): ClientWatch |
   const watch = watchOf(last.record, remaps);
   const destination = destinationOf(address, targetPrivate, remaps.base.edge);
   const { lacking, late } = judge(world.agents.get(target)?.status, destination, watch.ports);
-  const { refused, unanswered } = unservedPorts(last, world);
-  const fails = isFailing(clientEvidenceOf(last, world).outcome);
-  return fails || [lacking, late, refused, unanswered].some((ports) => ports.length > 0) ? watch : undefined;
+  return [lacking, late, unservedPorts(last, world)].some((ports) => ports.length > 0) ? watch : undefined;
 }
 
 /** What the clients of an address meet at the instance to which it has moved last. */
@@ -38,26 +42,12 @@ export function clientTroubles(instance: string, remaps: AddressRemaps, world: W
   const last = lastMove(remaps);
   if (last?.record.target !== instance || clientReportOf(last.record, world) === undefined) return [];
   const { address, source } = last.record;
-  const { refused, unanswered } = unservedPorts(last, world);
-  const evidence = clientEvidenceOf(last, world);
-  const proven = (outcome: typeof evidence.outcome) => (evidence.outcome === outcome ? evidence.ports : []);
-  const kinds = [
-    {
-      ports: proven("at-source"),
-      fate: "still reach the old host",
-      remedy: "let the switch pass this host's announcements",
-    },
-    { ports: sortedPorts([...refused, ...proven("refused")]), fate: "are refused", remedy: "start the server" },
-    {
-      ports: sortedPorts([...unanswered, ...proven("unanswered")]),
-      fate: "get no answer",
-      remedy: "check the firewall and the routes",
-    },
-  ];
-  return kinds.flatMap(({ ports, fate, remedy }) => {
+  const unserved = unservedPorts(last, world);
+  return Object.entries(troubles).flatMap(([outcome, { what, remedy }]) => {
+    const ports = sortedPorts(unserved.flatMap((one) => (one.outcome === outcome ? one.port : [])));
     if (ports.length === 0) return [];
     const more = ports.length > portsNamedMax ? ` and ${ports.length - portsNamedMax} more` : "";
     const named = `${ports.slice(0, portsNamedMax).join(", ")}${more}`;
-    return `clients of ${address} ${fate} at ${named} since the move from ${source}: ${remedy}, or move the address`;
+    return `clients of ${address} ${what} at ${named} since the move from ${source}: ${remedy}, or move the address`;
   });
 }

@@ -8,7 +8,7 @@
 
 import type { ReturnPath } from "../api/policy.ts";
 import type { IpAddress, Prefix } from "../flow/address.ts";
-import type { ClientWatch, VisitWatch } from "../node/clients.ts";
+import type { ClientWatch } from "../node/clients.ts";
 import { compareText } from "../node/gateway-change.ts";
 import type { SegmentRequest } from "../node/segment.ts";
 import type {
@@ -32,8 +32,7 @@ import {
 } from "./address-remaps.ts";
 import { withBypasses } from "./bypass.ts";
 import { checkRequests } from "./checks.ts";
-import { visitWatches } from "./client-evidence.ts";
-import { clientWatches } from "./clients.ts";
+import { baselineWatches, clientWatches } from "./clients.ts";
 import { isCutGradually } from "./cuts.ts";
 import type { AgentOrders } from "./edge.ts";
 import { edgeOfAddress } from "./edges/edges.ts";
@@ -68,7 +67,7 @@ interface AgentPart extends AgentOrders {
   readonly checks: readonly CheckRequest[];
   readonly orphans: readonly OrphanRequest[];
   readonly watches: readonly ClientWatch[];
-  readonly visits: readonly VisitWatch[];
+  readonly baselines: readonly ClientWatch[];
   readonly segments: readonly SegmentRequest[];
 }
 
@@ -84,7 +83,7 @@ const noOrders = {
   checks: [],
   orphans: [],
   watches: [],
-  visits: [],
+  baselines: [],
   segments: [],
   vacates: false,
 } as const;
@@ -100,7 +99,7 @@ export function projectAgent(name: string, known: readonly AddressRemaps[], conf
   const checks: CheckRequest[] = [];
   const orphans: OrphanRequest[] = [];
   const watches: ClientWatch[] = [];
-  const visits: VisitWatch[] = [];
+  const baselines: ClientWatch[] = [];
   const segments: SegmentRequest[] = [];
   let vacates = false;
   for (const remaps of known) {
@@ -114,7 +113,7 @@ export function projectAgent(name: string, known: readonly AddressRemaps[], conf
     checks.push(...part.checks);
     orphans.push(...part.orphans);
     for (const watch of part.watches) watches.push(watch);
-    for (const watch of part.visits) visits.push(watch);
+    for (const watch of part.baselines) baselines.push(watch);
     for (const request of part.segments) segments.push(request);
     vacates ||= part.vacates;
   }
@@ -133,7 +132,7 @@ export function projectAgent(name: string, known: readonly AddressRemaps[], conf
     ...(checks.length > 0 && { checks: checks.sort((a, b) => compareText(a.address, b.address)) }),
     ...(orphans.length > 0 && { orphans: orphans.sort((a, b) => compareText(a.id, b.id)) }),
     ...(watches.length > 0 && { clientWatches: watches.sort((a, b) => compareText(a.address, b.address)) }),
-    ...(visits.length > 0 && { visitWatches: visits.sort((a, b) => compareText(a.address, b.address)) }),
+    ...(baselines.length > 0 && { baselineWatches: baselines.sort((a, b) => compareText(a.address, b.address)) }),
     ...(segments.length > 0 && { segments: segments.sort((a, b) => compareText(a.id, b.id)) }),
   };
   return { fabric, probeSource, addresses, links: [...links.values()].sort((a, b) => a.id - b.id), ...orders };
@@ -166,7 +165,7 @@ function ordersOf(name: string, remaps: AddressRemaps): Omit<AgentPart, "name" |
     checks: checkRequests(name, remaps),
     orphans: orphanRequests(name, remaps),
     watches: clientWatches(name, remaps),
-    visits: visitWatches(name, remaps),
+    baselines: baselineWatches(name, remaps),
     segments: segmentRequests(name, remaps),
   };
 }

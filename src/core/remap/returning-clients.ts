@@ -10,7 +10,7 @@ export function returnWaits(state: RemapState, { view: { world }, now }: Context
   const by = closerOf(state, world);
   if (by === undefined || live.quiet === undefined || !world.awaitingClients?.has(record.source)) return [];
   const closing = { by, agoMs: now.monotonicMs - live.quiet.sinceMs };
-  const awaited = awaitedClients(closing, clientEvidenceOf(state, world).outcome);
+  const awaited = awaitedClients(closing, clientEvidenceOf(state, world));
   if (awaited === undefined) return [];
   const clients = `the clients whose connections ${by === "hook" ? "the drainHook" : "a cut"} has closed`;
   const limit = awaited === "first" ? `, for up to ${returnMaxMs / 1_000} s` : "";

@@ -1,32 +1,34 @@
 /** This host's part in judging the clients of one floating address, through a planned drain and the return. Pure. */
+import { AttemptCounter } from "../../core/clients/attempt-counter.ts";
+import type { AttemptNotes } from "../../core/clients/attempts.ts";
+import { BaselineWatch, type PastConnections } from "../../core/clients/baseline.ts";
 import { type Judgement, judgeClients } from "../../core/clients/judgement.ts";
-import { SourceVisits } from "../../core/clients/source-visits.ts";
-import { TargetVisits } from "../../core/clients/target-visits.ts";
-import type { NotedVisit, ServedVisit } from "../../core/clients/visits.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { Port } from "../../core/flow/port.ts";
-import { judgementIn, numbersOfJudgement, numbersOfReport, type Round, reportIn } from "./messages.ts";
+import type { AddressNews, Message } from "./messages.ts";
 
 export interface Look {
   /** Clients should send to this host. */
   readonly isHolder: boolean;
-  /** See {@link SourceVisits.report}. */
-  readonly isAnnounced: boolean;
-  readonly noted: readonly NotedVisit[];
+  notes(): AttemptNotes;
   readonly listening: readonly Port[];
-  listServed(): readonly ServedVisit[];
-  /** The last round of each peer. It is empty if the peer's agent is older or does not run. */
-  readonly rounds: ReadonlyMap<IpAddress, Round>;
+  past(): readonly PastConnections[];
+  /** See {@link BaselineWatch.report}. */
+  arrivals(): ReadonlyMap<Port, number>;
+  /** The last message of each peer that sends any. */
+  readonly messages: ReadonlyMap<IpAddress, Message>;
   readonly nowMs: number;
 }
 
 export interface Conclusion {
   /** For the peers. */
-  readonly numbers: readonly number[];
+  readonly news?: AddressNews;
   /** Undefined if the address has not moved to or from this host. */
   readonly judgement: Judgement | undefined;
   /** The peer that has reported as the new holder. */
   readonly holder?: IpAddress | undefined;
+  /** This host holds the address, and a move should wait until it has counted more clients. */
+  readonly lacksBaseline?: boolean;
 }
 
 /** A peer's agent notices a move within this time. */
@@ -34,52 +36,45 @@ const noticeMs = 2_000;
 
 export class AddressClients {
   readonly #address: IpAddress;
-  #source: SourceVisits | undefined;
-  /** Only while this host is the holder. */
-  #target: TargetVisits | undefined;
+  /** Of this host's last time as the holder. While that lasts, its counts are also those of the move to this host. */
+  #watch: BaselineWatch | undefined;
   #movedMs: number | undefined;
 
   constructor(address: IpAddress, isHolder: boolean, nowMs: number) {
     this.#address = address;
-    if (isHolder) this.#beginHolding(nowMs);
+    if (isHolder) this.#watch = new BaselineWatch(new AttemptCounter(nowMs));
   }
 
   conclude(look: Look): Conclusion {
-    const { isHolder, noted, rounds, nowMs } = look;
-    const address = this.#address;
-    if (isHolder !== (this.#target !== undefined)) this.#noteMove(look);
-    const source = this.#source?.report(noted, look.isAnnounced, nowMs);
-    if (source === undefined) return { numbers: [], judgement: undefined };
-    if (this.#target !== undefined) {
-      const [judgement = this.#withoutPeer(look)] = [...rounds.values()].flatMap(
-        (round) => judgementIn(round, address) ?? [],
-      );
-      return { numbers: numbersOfReport(address, this.#target.report(noted, look.listening, nowMs)), judgement };
+    const { isHolder, messages, nowMs } = look;
+    if (isHolder !== (this.#watch?.hasMoved === false)) this.#noteMove(look);
+    const watch = this.#watch;
+    if (watch === undefined) return { judgement: undefined };
+    const heard = Array.from(messages, ([peer, message]) => ({ peer, ...message[this.#address] }));
+    if (isHolder) {
+      watch.counter.note(look.notes(), look.listening, nowMs);
+      return {
+        news: { counts: watch.counter.counts },
+        judgement: heard.find(({ judgement }) => judgement)?.judgement ?? this.#withoutPeer(look),
+        lacksBaseline: watch.report(new Map(), nowMs).isShort,
+      };
     }
-    const [heard] = [...rounds].flatMap(([holder, round]) => {
-      const report = reportIn(round, address, source.known);
-      return report === undefined ? [] : { holder, report };
-    });
-    if (heard === undefined) return { numbers: [], judgement: this.#withoutPeer(look) };
-    const judgement = judgeClients(source, heard.report);
-    return { numbers: numbersOfJudgement(address, judgement), judgement, holder: heard.holder };
+    const baseline = watch.report(look.arrivals(), nowMs);
+    const holder = heard.find(({ counts }) => counts);
+    if (holder === undefined) return { judgement: this.#withoutPeer(look) };
+    const judgement = judgeClients(holder.counts, baseline);
+    return { news: { judgement }, judgement, holder: holder.peer };
   }
 
-  #noteMove({ isHolder, listServed, nowMs }: Look): void {
+  #noteMove({ isHolder, past, nowMs }: Look): void {
     this.#movedMs = nowMs;
-    this.#target = undefined;
-    if (isHolder) this.#beginHolding(nowMs);
-    else this.#source?.noteMove(listServed(), nowMs);
+    if (isHolder) this.#watch = new BaselineWatch(new AttemptCounter(nowMs));
+    else this.#watch?.noteMove(past(), nowMs);
   }
 
-  #beginHolding(nowMs: number): void {
-    this.#source = new SourceVisits();
-    this.#target = new TargetVisits(nowMs);
-  }
-
-  #withoutPeer({ rounds, nowMs }: Look): Judgement | undefined {
+  #withoutPeer({ messages, nowMs }: Look): Judgement | undefined {
     if (this.#movedMs === undefined) return undefined;
-    const willSpeak = nowMs - this.#movedMs < noticeMs && [...rounds.values()].some(({ size }) => size > 0);
+    const willSpeak = nowMs - this.#movedMs < noticeMs && messages.size > 0;
     return { findings: [], otherwise: willSpeak ? "pending" : "unknown" };
   }
 }

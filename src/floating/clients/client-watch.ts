@@ -1,21 +1,22 @@
 /** Watches the clients of the addresses in a planned drain, and tells the peers and the commands what it finds. */
 
-import { isFailing, isPending, outcomeOf } from "../../core/clients/judgement.ts";
-import { pendingMaxMs } from "../../core/clients/source-visits.ts";
-import type { ServedVisit } from "../../core/clients/visits.ts";
-import type { IpAddress } from "../../core/flow/address.ts";
+import type { PastConnections } from "../../core/clients/baseline.ts";
+import { isFailing, isPending, outcomeOf, pendingMaxMs } from "../../core/clients/judgement.ts";
+import { familyOf, type IpAddress } from "../../core/flow/address.ts";
 import { listenersMax, type Port, sortedPorts } from "../../core/flow/port.ts";
 import { everyPort } from "../../core/serving/server-ports.ts";
+import { AttemptReading } from "../../host/connections/attempt-reading.ts";
 import { type HostListener, listensAt, listListeners, sorterOf } from "../../host/connections/listeners.ts";
-import { type At, listServedVisits, readVisits } from "../../host/connections/visits.ts";
+import { listPastConnections } from "../../host/connections/past-connections.ts";
+import { segmentDevice } from "../../host/dataplane/agent/client-devices.ts";
 import {
   type FloatingAddress,
   type FloatingLayout,
-  familiesOf,
   floatingTable,
   type Peer,
   sharedWith,
 } from "../../host/dataplane/floating/layout.ts";
+import type { NetworkDevice } from "../../host/kernel/devices/device.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { FloatingKernelReader } from "../kernel-reader.ts";
 import type { Plans } from "../planned/plans.ts";
@@ -23,8 +24,8 @@ import type { PeerMessage } from "../planned/questions.ts";
 import type { Roles } from "../roles.ts";
 import { AddressClients, type Conclusion } from "./address-clients.ts";
 import type { EvidenceEntry, EvidenceFile } from "./evidence-file.ts";
-import { lastRound, type Round, roundEnd, roundStart } from "./messages.ts";
-import { RoundPace } from "./round-pace.ts";
+import { MessagePace } from "./message-pace.ts";
+import { type Message, messageIn, numbersOf } from "./messages.ts";
 
 interface Parts {
   readonly kernelReader: FloatingKernelReader;
@@ -41,14 +42,15 @@ const pausesMs = { brisk: 90, calm: 500 } as const;
 /** A pause is at least this many times as long as the last look took, within the calm pause. */
 const pausePerWork = 10;
 const listenersMs = 2_000;
-/** The most numbers in a round, beside the first one of each address. */
-const detailsMax = 256;
 
 export class ClientWatch implements Disposable {
   readonly #parts: Parts;
-  readonly #pace = new RoundPace();
+  readonly #pace = new MessagePace();
   #clients: ReadonlyMap<IpAddress, AddressClients> = new Map();
-  #rounds: ReadonlyMap<IpAddress, Round> = new Map();
+  #messages: ReadonlyMap<IpAddress, Message> = new Map();
+  /** For each address, the device that had it when this host was last its holder. */
+  readonly #heldAt = new Map<IpAddress, string>();
+  #devices: readonly NetworkDevice[] = [];
   #listeners: readonly HostListener[] = [];
   #ports: readonly Port[] = [];
   #pending: ReadonlySet<IpAddress> = new Set();
@@ -63,7 +65,7 @@ export class ClientWatch implements Disposable {
     this.#parts = parts;
   }
 
-  /** The ports whose visits the rules must note. A port stays when its server stops. The array is replaced at each change. */
+  /** The ports whose new connections the rules must note. A port stays when its server stops. The array is replaced at each change. */
   get ports(): readonly Port[] {
     return this.#ports;
   }
@@ -98,9 +100,11 @@ export class ClientWatch implements Disposable {
     const briskMs = Math.max(pausesMs.brisk, pausePerWork * (clock.monotonicMs() - nowMs));
     if (nowMs - this.#changedMs < pendingMaxMs) this.#dueMs = nowMs + Math.min(briskMs, pausesMs.calm);
     return layout.peers.flatMap((peer) => {
-      const round = roundFor(peer, sharedWith(peer.address, planned), conclusions);
-      const numbers = round.map(({ message }) => message.value);
-      return this.#pace.isDue(peer.address, numbers, nowMs) ? round : [];
+      const shared = sharedWith(peer.address, planned);
+      const [address] = shared;
+      const numbers = numbersOf(Object.fromEntries(shared.map((each) => [each, conclusions.get(each)?.news ?? {}])));
+      if (address === undefined || !this.#pace.isDue(peer.address, numbers, nowMs)) return [];
+      return numbers.map((value): PeerMessage => ({ peer, address, message: { kind: "answer", value } }));
     });
   }
 
@@ -124,6 +128,9 @@ export class ClientWatch implements Disposable {
     this.#changedMs = nowMs;
     this.#neededMs = nowMs;
     this.#listedMs = -Infinity;
+    this.#devices = kernelReader.devices();
+    for (const { name, addresses } of this.#devices)
+      for (const { address } of addresses) if (plans.has(address)) this.#heldAt.set(address, name);
     this.#clients = new Map(
       planned.map(({ address }) => [
         address,
@@ -153,30 +160,42 @@ export class ClientWatch implements Disposable {
     peers: readonly Peer[],
   ): ReadonlyMap<IpAddress, Conclusion | undefined> {
     const { kernelReader, roles, clock } = this.#parts;
-    const roundOf = (peer: IpAddress): Round =>
-      lastRound(kernelReader.agesOfNumbers("answers", peer)) ?? this.#rounds.get(peer) ?? new Set();
-    this.#rounds = new Map(peers.map(({ address }) => [address, roundOf(address)]));
-    const noted = Map.groupBy(
-      familiesOf(planned).flatMap((family) =>
-        readVisits(kernelReader.netfilter, { table: floatingTable(family), family }, clock),
-      ),
-      ({ address }) => address,
+    this.#messages = new Map(
+      peers.flatMap(({ address }) => {
+        const read = messageIn(kernelReader.agesOfNumbers("answers", address));
+        const message = read === "incomplete" ? (this.#messages.get(address) ?? {}) : read;
+        return message === "none" ? [] : [[address, message] as const];
+      }),
     );
-    let served: At<ServedVisit>[] | undefined;
-    const concludeOne = ({ address, peers: own }: FloatingAddress): Conclusion | undefined =>
-      this.#clients.get(address)?.conclude({
+    const readingOf = (family: 4 | 6): AttemptReading =>
+      new AttemptReading(kernelReader.netfilter, floatingTable(family), family);
+    const readings = { 4: readingOf(4), 6: readingOf(6) };
+    let past: ReadonlyMap<IpAddress, readonly PastConnections[]> | undefined;
+    const concludeOne = ({ address, peers: own }: FloatingAddress): Conclusion | undefined => {
+      const reading = readings[familyOf(address)];
+      const paths = peers.filter((peer) => own.includes(peer.address));
+      // Routes may take any time to converge, so arrivals prove something only if the address moves by ARP or neighbour discovery.
+      const isAnnounced = roles.of(address) !== "holder" && !paths.some(({ tunnel }) => tunnel);
+      return this.#clients.get(address)?.conclude({
         isHolder: this.#isHolder(address),
-        isAnnounced: roles.of(address) !== "holder" && !peers.some((peer) => own.includes(peer.address) && peer.tunnel),
-        noted: noted.get(address) ?? [],
+        notes: () => reading.notesOf(address),
         listening: portsAt(this.#listeners, address),
-        listServed: () => {
-          served ??= listServedVisits(this.#ports);
-          return served.filter((visit) => visit.address === address);
+        past: () => {
+          past ??= listPastConnections(this.#ports);
+          return [...reading.servedAt(address), ...(past.get(address) ?? [])];
         },
-        rounds: this.#rounds,
+        arrivals: () =>
+          isAnnounced ? reading.arrivalsAt(address, (device) => this.#isOfNetwork(device, address, paths)) : new Map(),
+        messages: this.#messages,
         nowMs: clock.monotonicMs(),
       });
+    };
     return new Map(planned.map((entry) => [entry.address, concludeOne(entry)]));
+  }
+
+  #isOfNetwork(device: string, address: IpAddress, paths: readonly Peer[]): boolean {
+    const isSegment = ({ local }: Peer): boolean => segmentDevice(this.#devices, address, local)?.name === device;
+    return this.#heldAt.get(address) === device || paths.some(isSegment);
   }
 
   #entryOf(
@@ -186,7 +205,8 @@ export class ClientWatch implements Disposable {
   ): EvidenceEntry {
     const local = peers.find((peer) => own.includes(peer.address))?.local;
     const target = (this.#isHolder(address) ? local : conclusion?.holder) ?? own.join(" or ");
-    return { address, isLocal: this.#parts.roles.of(address) === "holder", target, judgement: conclusion?.judgement };
+    const { judgement, lacksBaseline } = conclusion ?? {};
+    return { address, isLocal: this.#parts.roles.of(address) === "holder", target, judgement, lacksBaseline };
   }
 }
 
@@ -194,17 +214,4 @@ function portsAt(listeners: readonly HostListener[], address: IpAddress): Port[]
   return listeners
     .filter((listener) => listensAt(listener, address))
     .map(({ protocol, port }): Port => `${protocol}/${port}`);
-}
-
-function roundFor(
-  peer: Peer,
-  shared: readonly IpAddress[],
-  conclusions: ReadonlyMap<IpAddress, Conclusion | undefined>,
-): PeerMessage[] {
-  const [address] = shared;
-  if (address === undefined) return [];
-  const lists = shared.map((each) => conclusions.get(each)?.numbers ?? []);
-  const details = lists.flatMap((numbers) => numbers.slice(1)).slice(0, detailsMax);
-  const values = [roundStart, ...lists.flatMap((numbers) => numbers.slice(0, 1)), ...details, roundEnd];
-  return values.map((value) => ({ peer, address, message: { kind: "answer", value } }));
 }

@@ -2,23 +2,23 @@
 import { join } from "node:path";
 import { z } from "zod";
 import type { ClientEvidence } from "../../core/api/maintenance.ts";
-import { outcomeOf, plainOutcomes, portOutcomes } from "../../core/clients/judgement.ts";
-import { type Port, parsePort } from "../../core/flow/port.ts";
+import { outcomeOf } from "../../core/clients/judgement.ts";
 import type { PortRange } from "../../core/flow/port-range.ts";
 import { addressField } from "../../runtime/config-fields.ts";
 import type { FloatingKernelReader } from "../kernel-reader.ts";
 import { LiveFile } from "../live-file.ts";
+import { judgementSchema } from "./messages.ts";
 
 type Directory = { readonly stateDirectory: string };
 
-const port = z.custom<Port>((text) => typeof text === "string" && parsePort(text) === text);
-const findings = z.array(z.object({ port, outcome: z.enum(portOutcomes) })).readonly();
 const entrySchema = z.object({
   address: addressField,
   /** This host had the address when the agent last looked. */
   isLocal: z.boolean(),
   target: z.string(),
-  judgement: z.object({ findings, otherwise: z.enum(plainOutcomes) }).optional(),
+  judgement: judgementSchema.optional(),
+  /** Clients come, and this host has not counted enough of them for a move yet. */
+  lacksBaseline: z.boolean().optional(),
 });
 const fileSchema = z.object({ entries: z.array(entrySchema) });
 export type EvidenceEntry = z.infer<typeof entrySchema>;
@@ -38,4 +38,13 @@ export function readClientEvidence(
     if (isLocal !== kernelReader.holds(address)) return [{ address, target, outcome: "pending", ports: [] }];
     return judgement === undefined ? [] : [{ address, target, ...outcomeOf(judgement, ignorePorts) }];
   });
+}
+
+/** Whether a move should wait for the agent's baseline. */
+export function lacksBaseline(directory: Directory): boolean {
+  return (
+    evidenceFile(directory)
+      .read()
+      ?.entries.some((entry) => entry.lacksBaseline) === true
+  );
 }

@@ -1,81 +1,82 @@
 /**
- * The numbers by which the hosts of a planned drain tell each other about its clients (PROTOCOL.md). The target sends its report,
- * and the source its judgement. Each number is a hash, so the receiver tests those that it can expect. Pure.
+ * How the hosts of a planned drain tell each other about its clients (PROTOCOL.md). Peers exchange only 32-bit numbers, which the
+ * receiver's kernel keeps in a set. So a message is compressed JSON, and each number has two of its bytes with their position.
  */
-import { type Finding, type Judgement, plainOutcomes, portOutcomes } from "../../core/clients/judgement.ts";
-import { fates, keyOfVisit, type TargetReport, type Visit } from "../../core/clients/visits.ts";
-import type { IpAddress } from "../../core/flow/address.ts";
-import { type Port, parsePort, partsOfPort } from "../../core/flow/port.ts";
-import { fnv1a32 } from "../../core/flow/shard.ts";
+import { deflateSync, inflateSync } from "node:zlib";
+import { z } from "zod";
+import { type AttemptCounts, failingSendersMax } from "../../core/clients/attempts.ts";
+import { type Judgement, plainOutcomes, portOutcomes } from "../../core/clients/judgement.ts";
+import { type Port, parsePort } from "../../core/flow/port.ts";
+import { addressField } from "../../runtime/config-fields.ts";
 
-/** The numbers that a peer has sent in one go. */
-export type Round = ReadonlySet<number>;
+const count = z.int().min(0);
+const port = z.custom<Port>((text) => typeof text === "string" && parsePort(text) === text);
+const totals = { answered: count, failed: count };
 
-export const roundStart: number = fnv1a32("clients start");
-export const roundEnd: number = fnv1a32("clients end");
-/** The numbers of a round that arrive together may differ this much in their ages. */
-const jitterMs = 10;
-const udpBit = 1 << 16;
+const countsSchema: z.ZodType<AttemptCounts> = z.object({
+  reached: z.boolean(),
+  ...totals,
+  isOverflowing: z.boolean(),
+  ports: z.array(
+    z.object({
+      ...{ port, countedMs: count, ...totals, rejected: count, waiting: count, open: count, failingMs: count },
+      hasListener: z.boolean(),
+      failing: z.array(z.object({ sender: addressField, count })).max(failingSendersMax),
+    }),
+  ),
+});
 
-const hashOf = (address: IpAddress, ...words: readonly string[]): number =>
-  fnv1a32(["clients", address, ...words].join(" "));
+export const judgementSchema: z.ZodType<Judgement> = z.object({
+  findings: z.array(z.object({ port, outcome: z.enum(portOutcomes), ...totals, senders: z.array(addressField) })),
+  otherwise: z.enum(plainOutcomes),
+  counts: z.exactOptional(z.object(totals)),
+});
 
-/** The newest round, from the ages of the numbers in the kernel. Undefined while it is incomplete. */
-export function lastRound(agesMs: ReadonlyMap<number, number>): Round | undefined {
-  const startMs = agesMs.get(roundStart);
-  if (startMs === undefined) return new Set();
-  const round = new Set([...agesMs].flatMap(([value, ageMs]) => (ageMs <= startMs + jitterMs ? value : [])));
-  return round.has(roundEnd) ? round : undefined;
+/** The holder of an address sends its counts. The host that the address has left sends its judgement of them. */
+export interface AddressNews {
+  readonly counts?: AttemptCounts | undefined;
+  readonly judgement?: Judgement | undefined;
 }
 
-export function numbersOfReport(address: IpAddress, { wasAsked, hasServed, failures }: TargetReport): number[] {
-  return [
-    hashOf(address, "holds", hasServed ? "served" : wasAsked ? "asked" : "idle"),
-    ...failures.map((visit) => hashOf(address, keyOfVisit(visit), visit.fate)),
-  ];
-}
+/** By the address. */
+export type Message = Readonly<Record<string, AddressNews>>;
 
-/** Undefined unless the sender holds the address. The report has only the failures of the `known` visits. */
-export function reportIn(round: Round, address: IpAddress, known: readonly Visit[]): TargetReport | undefined {
-  const state = ["served", "asked", "idle"].find((word) => round.has(hashOf(address, "holds", word)));
-  if (state === undefined) return undefined;
-  const failures = known.flatMap((visit) =>
-    fates.filter((fate) => round.has(hashOf(address, keyOfVisit(visit), fate))).map((fate) => ({ ...visit, fate })),
+const messageSchema: z.ZodType<Message> = z.record(
+  z.string(),
+  z.object({ counts: countsSchema.optional(), judgement: judgementSchema.optional() }),
+);
+
+/** The five highest bits tell these numbers from the peer's other answers. The next eleven are the position. */
+const tag = 0b10110;
+const numbersMax = 2 ** 11;
+const textBytesMax = 4 * 2 ** 20;
+
+/** A message that is too long loses its last addresses. */
+export function numbersOf(message: Message): number[] {
+  const bytes = deflateSync(JSON.stringify(message));
+  const entries = Object.entries(message);
+  if (bytes.length > 2 * numbersMax) return numbersOf(Object.fromEntries(entries.slice(0, entries.length * 0.75)));
+  return Array.from(
+    { length: Math.ceil(bytes.length / 2) },
+    (_, position) =>
+      ((tag << 27) | (position << 16) | ((bytes[2 * position] ?? 0) << 8) | (bytes[2 * position + 1] ?? 0)) >>> 0,
   );
-  return { wasAsked: state !== "idle", hasServed: state === "served", failures };
 }
 
-/** A finding takes two numbers. The port can be computed from the first, and the second confirms it. */
-export function numbersOfJudgement(address: IpAddress, { findings, otherwise }: Judgement): number[] {
-  return [
-    hashOf(address, "otherwise", otherwise),
-    ...findings.flatMap(({ port, outcome }) => [
-      (hashOf(address, outcome) ^ bitsOfPort(port)) >>> 0,
-      hashOf(address, outcome, port),
-    ]),
-  ];
-}
-
-export function judgementIn(round: Round, address: IpAddress): Judgement | undefined {
-  const otherwise = plainOutcomes.find((outcome) => round.has(hashOf(address, "otherwise", outcome)));
-  if (otherwise === undefined) return undefined;
-  const findings = portOutcomes.flatMap((outcome) => {
-    const hash = hashOf(address, outcome);
-    const found: Finding[] = [];
-    for (const value of round) {
-      const port = portOfBits((value ^ hash) >>> 0);
-      if (port !== undefined && round.has(hashOf(address, outcome, port))) found.push({ port, outcome });
-    }
-    return found;
-  });
-  return { findings, otherwise };
-}
-
-function bitsOfPort(port: Port): number {
-  const { protocol, number } = partsOfPort(port);
-  return (protocol === "udp" ? udpBit : 0) | number;
-}
-
-function portOfBits(bits: number): Port | undefined {
-  return bits < 2 * udpBit ? parsePort(`${bits & udpBit ? "udp" : "tcp"}/${bits % udpBit}`) : undefined;
+/**
+ * The newest message, from the ages of the numbers in the kernel.
+ * - `none`: the peer's agent is older, or does not run.
+ * - `incomplete`: the checksum shows that a number is missing.
+ */
+export function messageIn(agesMs: ReadonlyMap<number, number>): Message | "none" | "incomplete" {
+  const numbers = [...agesMs].filter(([value]) => value >>> 27 === tag).sort(([, one], [, other]) => other - one);
+  const positionOf = (value: number): number => (value >>> 16) % numbersMax;
+  if (!numbers.some(([value]) => positionOf(value) === 0)) return "none";
+  const bytes = Buffer.alloc(2 * numbersMax);
+  for (const [value] of numbers) bytes.writeUInt16BE(value & 0xffff, 2 * positionOf(value));
+  try {
+    return messageSchema.parse(JSON.parse(inflateSync(bytes, { maxOutputLength: textBytesMax }).toString()));
+  } catch {
+    return "incomplete";
+  }
 }

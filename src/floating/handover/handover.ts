@@ -114,6 +114,16 @@ export class Handover implements Disposable {
     return this.#host.clients();
   }
 
+  /** Returns when the agent has counted enough new connections for a comparison with the peer, or after `limitMs`. */
+  async untilBaseline(limitMs: number, onWait: () => void): Promise<void> {
+    const { clock, signal } = this.#context;
+    const endMs = clock.monotonicMs() + limitMs;
+    for (let polls = 0; clock.monotonicMs() < endMs && this.#host.lacksBaseline(); polls++) {
+      if (polls === 0) onWait();
+      await clock.sleep(pollMs, signal);
+    }
+  }
+
   moverFault(): Promise<Fault | undefined> {
     return this.#host.moverFault();
   }

@@ -12,6 +12,7 @@ import type { PriorityFloor } from "../../host/dataplane/floating/vrrp-rules.ts"
 import { listDevices } from "../../host/kernel/devices/device.ts";
 import { FrameSocket } from "../../host/kernel/sockets/frame-socket.ts";
 import type { Clock } from "../../runtime/clock.ts";
+import { lacksBaseline } from "../clients/evidence-file.ts";
 import { runsVrrp } from "../keepalived/presence.ts";
 import { FloatingKernelReader } from "../kernel-reader.ts";
 import { commandMover } from "../movers/commands.ts";
@@ -43,6 +44,8 @@ export interface HandoverHost extends Disposable {
   readonly servers: Pick<RecordedServers, "note" | "toRecord" | "stoppedPorts" | "unserved">;
   /** What the last moves have done to new clients. */
   clients(): ClientEvidence[];
+  /** Clients come, and the agent has not counted enough of them for a comparison yet. */
+  lacksBaseline(): boolean;
   /** Returns the clients that {@link services} could not find in the kernel's tables. */
   watchPorts(held: readonly FloatingAddress[]): Promise<FlowKey[]>;
   /** The ports about which the peers are asked. */
@@ -78,6 +81,7 @@ export function openHandoverHost(settings: HandoverSettings, context: HandoverCo
     checks: new Checks(kernel, settings, context),
     servers,
     clients: () => readClients(kernel, settings),
+    lacksBaseline: () => lacksBaseline(settings),
     watchPorts: (held) => watchUnsurePorts(kernel, held, ignored, context),
     services: (held, watched) => findServices(kernel, held, { ignored, onlyServers: atShutdown, watched }),
     withConnections: (services) => withConnections(kernel, services),

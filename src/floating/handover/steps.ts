@@ -1,6 +1,7 @@
 /** The order of a drain's steps, and what is undone if one of them fails. The steps gather facts, and the verdict decides. */
 
 import type { IgnorableCause } from "../../core/api/maintenance.ts";
+import { baselineMaxMs } from "../../core/clients/baseline.ts";
 import { isFailing } from "../../core/clients/judgement.ts";
 import { type Placement, takeoverSentences } from "../../core/maintenance/drain-story.ts";
 import type { HostFacts } from "../../core/maintenance/facts.ts";
@@ -30,7 +31,7 @@ export interface DrainCaller extends Caller {
   guard(): Disposable;
   /** The guard ends with the handover, so the host stays drained however this process ends afterwards. */
   readonly outlastsCommand: boolean;
-  /** How long the move may still wait for quiet UDP clients. Absent: it does not wait. */
+  /** How long the move may still wait for quiet UDP clients and for a baseline. Absent: it does not wait. */
   watchLimitMs?(): number;
   /** Runs when the peers are ready, before this host gives up its addresses. */
   onReady?(): Promise<void> | undefined;
@@ -105,6 +106,9 @@ export async function drainHost(handover: Handover, caller: DrainCaller): Promis
   try {
     await expectReady(handover, caller);
     await awaitQuietClients(handover, caller);
+    await handover.untilBaseline(Math.min(baselineMaxMs, caller.watchLimitMs?.() ?? 0), () =>
+      caller.say("Waiting for this host to count its new connections, for comparison."),
+    );
     // A peer's server may stop meanwhile.
     const later = findRefusal(
       { handover: await caller.onReady?.()?.then(() => handover.untilReady(() => undefined)) },

@@ -1,7 +1,7 @@
 /** What the leader makes of the target's reports about its clients. */
 
 import { describe, expect, it } from "vitest";
-import { readVisitReports, visitReportsToProto } from "../../../src/cluster/rpc/codec/visit-codec.ts";
+import { baselineToProto, readBaseline } from "../../../src/cluster/rpc/codec/attempt-codec.ts";
 import { WatchedNodes } from "../../../src/coordinator/failovers/watched-nodes.ts";
 import { previewRemap } from "../../../src/coordinator/requests/preview.ts";
 import type { Snapshots } from "../../../src/coordinator/requests/snapshots.ts";
@@ -13,7 +13,9 @@ import { clientEvidenceOf } from "../../../src/core/remap/client-evidence.ts";
 import { clientsReached } from "../../../src/core/remap/clients.ts";
 import type { RemapState } from "../../../src/core/remap/record.ts";
 import { failureBehind, reasonToReturn } from "../../../src/core/remap/returns.ts";
+import { baseline, countsOf } from "../../support/client-reports.ts";
 import { FakeCluster, ip, publicA, servingCluster } from "../../support/fake-cluster.ts";
+import { flowPort } from "../../support/fake-node.ts";
 
 const web: readonly Listener[] = [{ port: "tcp/443", address: ip("0.0.0.0") }];
 
@@ -24,7 +26,7 @@ async function watchedCluster() {
   for (const node of cluster.agents) {
     const plain = node.status.bind(node);
     const reportOf = ({ address, generation }: ClientWatch): ClientReport => ({
-      ...{ address, generation, reached: false, refused: [], unanswered: [] },
+      ...{ address, generation, reached: false, counts: countsOf("absent") },
       ...seen.now,
     });
     node.listeners = web;
@@ -107,30 +109,38 @@ describe("the report of a remap (R30)", () => {
 });
 
 describe("after a remap (R31)", () => {
-  it("clients that arrived at the source stay a trouble until the target serves one, also for a new leader (V31)", async () => {
+  it("a failure that the comparison has found stays a trouble until the target answers, also for a new leader (V30)", async () => {
     const { cluster, see, stateOf, troubles } = await watchedCluster();
     const { id, generation } = await cluster.created(publicA, "vm-b");
     await cluster.until(() => cluster.remap(id).phase === "draining");
-    const evidence = () => clientEvidenceOf(stateOf(id), cluster.cluster.world);
+    const evidence = (state = stateOf(id)) => clientEvidenceOf(state, cluster.cluster.world);
     expect(evidence().outcome).toBe("unknown");
-    const source = { stage: "judging", known: [], strays: [{ port: "tcp/443", kind: "lasting" }] } as const;
-    const target = { wasAsked: false, hasServed: false, failures: [] };
-    const visits = readVisitReports(visitReportsToProto([{ address: publicA, generation, source, target }]));
+    const arrivals = [{ port: flowPort, state: "lasting" }] as const;
+    const baselines = [
+      readBaseline(baselineToProto({ address: publicA, generation, ...baseline, arrivals }), "baseline"),
+    ];
     for (const node of cluster.agents) {
       const plain = node.status.bind(node);
-      node.status = () => ({ ...plain(), ...visits });
+      node.status = () => ({ ...plain(), baselines });
     }
-    await see({});
-    const failure = { address: publicA, target: "vm-b", outcome: "at-source", ports: ["tcp/443"] };
+    // The host answers at another port, so only the baseline shows that these senders are clients.
+    const counts = { ...countsOf("unanswered"), answered: 1 };
+    await see({ counts });
+    const failures = [{ port: flowPort, answered: 0, failed: 20, senders: ["198.51.100.7"] }];
+    const outcome = { outcome: "unanswered", ports: [flowPort], counts: { answered: 1, failed: 20 }, failures };
+    const failure = { address: publicA, target: "vm-b", ...outcome };
     expect(evidence()).toEqual(failure);
+    // Arrivals at the source count only on a LAN (V31).
+    const { record, live } = stateOf(id);
+    expect(evidence({ live, record: { ...record, edge: { name: "lan", onHost: true } } }).outcome).toBe("at-source");
     cluster.node("vm-a").close(publicA);
     await cluster.until(() => cluster.remap(id).phase === "completed");
-    await see({});
-    expect([evidence(), troubles("vm-b")]).toEqual([failure, [expect.stringContaining("still reach the old host")]]);
-    await see({ reached: true, servedAgoMs: 0 });
+    await see({ counts });
+    expect([evidence(), troubles("vm-b")]).toEqual([failure, [expect.stringContaining("get no answer")]]);
+    await see({ reached: true, servedAgoMs: 0, counts: countsOf("served") });
     expect(troubles("vm-b")).toEqual([]);
     cluster.lead();
-    expect(stateOf(id).record.clientOutcome).toEqual({ outcome: "at-source", ports: ["tcp/443"] });
+    expect(stateOf(id).record.clientOutcome).toEqual(outcome);
   });
 
   it("a holder with all listeners watches nothing, and one that loses its server is watched until it is back", async () => {
@@ -143,7 +153,7 @@ describe("after a remap (R31)", () => {
     await see({});
     expect(target.watched.clientWatches).toMatchObject([{ address: publicA, ports: ["tcp/443"] }]);
     expect(troubles("vm-b")).toEqual([]);
-    await see({ refused: ["tcp/443"] });
+    await see({ counts: countsOf("refused", "tcp/443") });
     expect(troubles("vm-b")).toEqual([expect.stringContaining(`clients of ${publicA} are refused at tcp/443`)]);
     target.listeners = web;
     await see({});
@@ -163,9 +173,9 @@ describe("after a remap (R31)", () => {
   it("strangers that a firewall drops are no trouble at a holder that serves clients", async () => {
     const { cluster, see, troubles } = await watchedCluster();
     await cluster.created(publicA, "vm-b");
-    await see({ reached: true, unanswered: ["tcp/443"] });
+    await see({ reached: true, counts: countsOf("unanswered", "tcp/443") });
     expect(troubles("vm-b")).toEqual([expect.stringContaining("get no answer at tcp/443")]);
-    await see({ reached: true, unanswered: ["tcp/443"], servedAgoMs: 0 });
+    await see({ reached: true, counts: { ...countsOf("unanswered", "tcp/443"), answered: 1 }, servedAgoMs: 0 });
     expect(troubles("vm-b")).toEqual([]);
   });
 });

@@ -11,22 +11,33 @@ import {
 import type { NodeStatus } from "../../../core/node/status.ts";
 import type * as proto from "../../gen/baton/v1/node.ts";
 import { addressesMax } from "../limits.ts";
+import { attemptCountsToProto, baselineToProto, readAttemptCounts, readBaseline } from "./attempt-codec.ts";
 import { readLanAddress } from "./claim-codec.ts";
 import { linkAddressToBytes, readAddress, readCount, readId, readLinkAddress, readList, readText } from "./fields.ts";
 import { readServicePort } from "./port-codec.ts";
-import { readVisitReports, visitReportsToProto } from "./visit-codec.ts";
 
 export function clientWatchesToProto(watches: readonly ClientWatch[] = []): proto.ClientWatch[] {
   return watches.map((watch) => ({ ...watch, ports: [...watch.ports] }));
 }
 
 export function readClientWatches(messages: readonly proto.ClientWatch[]): { clientWatches?: readonly ClientWatch[] } {
-  const clientWatches = readList("client_watches", messages, addressesMax, ({ address, generation, ports }, field) => ({
+  return messages.length > 0 ? { clientWatches: readList("client_watches", messages, addressesMax, readWatch) } : {};
+}
+
+export function readBaselineWatches(messages: readonly proto.ClientWatch[]): {
+  baselineWatches?: readonly ClientWatch[];
+} {
+  return messages.length > 0
+    ? { baselineWatches: readList("baseline_watches", messages, addressesMax, readWatch) }
+    : {};
+}
+
+function readWatch({ address, generation, ports }: proto.ClientWatch, field: string): ClientWatch {
+  return {
     address: readAddress(`${field}.address`, address),
     generation,
     ports: readList(`${field}.ports`, ports, listenersMax, readServicePort),
-  }));
-  return clientWatches.length > 0 ? { clientWatches } : {};
+  };
 }
 
 export function segmentRequestsToProto(requests: readonly SegmentRequest[] = []): proto.SegmentRequest[] {
@@ -52,20 +63,22 @@ export function readSegmentRequests(messages: readonly proto.SegmentRequest[]): 
   return segments.length > 0 ? { segments } : {};
 }
 
-type Field = "clients" | "segments" | "visits";
+type Field = "clients" | "segments" | "baselines";
 
 export function clientReportsToProto({
   clients = [],
   segments = [],
-  visits,
-}: NodeStatus): Pick<proto.NodeStatus, Field> {
+  baselines = [],
+}: NodeStatus): Pick<proto.NodeStatus, Field | "visits"> {
   return {
-    visits: visitReportsToProto(visits),
-    clients: clients.map(({ servedAgoMs, refused, unanswered, ...same }) => ({
+    visits: [],
+    baselines: baselines.map(baselineToProto),
+    clients: clients.map(({ servedAgoMs, counts, ...same }) => ({
       ...same,
       servedAgoMs: servedAgoMs === undefined ? undefined : BigInt(servedAgoMs),
-      refused: [...refused],
-      unanswered: [...unanswered],
+      counts: counts && attemptCountsToProto(counts),
+      refused: [],
+      unanswered: [],
     })),
     segments: segments.map(({ id, device, router = "", answers, isComplete }) => ({
       ...{ id, device, router, complete: isComplete },
@@ -79,10 +92,11 @@ export function clientReportsToProto({
 
 export function readClientReports(message: proto.NodeStatus): Pick<NodeStatus, Field> {
   const clients = readList("clients", message.clients, addressesMax, readClientReport);
+  const baselines = readList("baselines", message.baselines, addressesMax, readBaseline);
   const segments = readList("segments", message.segments, addressesMax, readSegmentReport);
   return {
     ...(clients.length > 0 && { clients }),
-    ...readVisitReports(message.visits),
+    ...(baselines.length > 0 && { baselines }),
     ...(segments.length > 0 && { segments }),
   };
 }
@@ -94,8 +108,7 @@ function readClientReport(message: proto.ClientReport, field: string): ClientRep
     generation,
     reached,
     ...(servedAgoMs !== undefined && { servedAgoMs: readCount(`${field}.served_ago_ms`, servedAgoMs) }),
-    refused: readList(`${field}.refused`, message.refused, listenersMax, readServicePort),
-    unanswered: readList(`${field}.unanswered`, message.unanswered, listenersMax, readServicePort),
+    ...(message.counts && { counts: readAttemptCounts(message.counts, reached, `${field}.counts`) }),
   };
 }
 

@@ -8,7 +8,6 @@ import {
   vanishedPortsMax,
 } from "../../../core/api/drain.ts";
 import type { AddressEdge } from "../../../core/api/edge.ts";
-import { clientOutcomes } from "../../../core/api/maintenance.ts";
 import { type AddressUpdate, standbysMax } from "../../../core/api/requests.ts";
 import type { Result } from "../../../core/api/result.ts";
 import type { AddressView, FloatingAddressView, GatewayView, InstanceView } from "../../../core/api/views.ts";
@@ -23,6 +22,7 @@ import type {
   UpdateAddressRequest,
 } from "../../gen/baton/v1/inventory.ts";
 import { addressesMax, addressesPerDeviceMax, nodesMax } from "../limits.ts";
+import { clientEvidenceToProto, readClientEvidence } from "./attempt-codec.ts";
 import { heldBackToProto, readHeldBack, readTroubles, troublesToProto } from "./cause-codec.ts";
 import { checksToProto, checkTextsOf, readChecks } from "./check-codec.ts";
 import { decode, readAddress, readCount, readId, readList, readName, readText } from "./fields.ts";
@@ -151,7 +151,7 @@ export function instanceToProto(view: InstanceView): InstanceMessage {
     cordoned: view.cordoned ?? false,
     drained: view.drained ?? false,
     drainStatus: view.drainStatus && drainStatusToProto(view.drainStatus),
-    movedClients: (view.movedClients ?? []).map((evidence) => ({ ...evidence, ports: [...evidence.ports] })),
+    movedClients: clientEvidenceToProto(view.movedClients),
   };
 }
 
@@ -178,12 +178,7 @@ export function instanceFromProto(message: InstanceMessage): Result<InstanceView
     ...(message.drained && { drained: true }),
     ...(message.drainStatus && { drainStatus: readDrainStatus(message.drainStatus) }),
     ...(message.movedClients.length > 0 && {
-      movedClients: readList("moved_clients", message.movedClients, addressesMax, (one, field) => ({
-        address: readAddress(`${field}.address`, one.address),
-        target: readName(`${field}.target`, one.target),
-        outcome: clientOutcomes.find((known) => known === one.outcome) ?? "unknown",
-        ports: one.ports.map((port) => readServicePort(port, `${field}.ports`)),
-      })),
+      movedClients: readClientEvidence("moved_clients", message.movedClients),
     }),
   }));
 }

@@ -38,6 +38,7 @@ import type { ShardPosition as ShardPositionMessage } from "../../gen/baton/v1/t
 import * as limits from "../limits.ts";
 import {
   clientWatchesToProto,
+  readBaselineWatches,
   readClientWatches,
   readSegmentRequests,
   segmentRequestsToProto,
@@ -65,7 +66,6 @@ import { layoutToProto, readLayout } from "./layout-codec.ts";
 import { egressKinds } from "./node-enums.ts";
 import { readPorts } from "./port-codec.ts";
 import { readUdpPolicy, udpPolicyToProto } from "./udp-policy.ts";
-import { readVisitWatches, visitWatchesToProto } from "./visit-codec.ts";
 import { checkRequestToProto, readBarrierRequests, readCheckRequests } from "./watch-order-codec.ts";
 
 const digestBytes = 32;
@@ -132,7 +132,8 @@ export function agentStateToProto(state: AgentState): AgentStateMessage {
     spares: [...(state.spares ?? [])],
     checks: (state.checks ?? []).map(checkRequestToProto),
     orphans: [...(state.orphans ?? [])],
-    visitWatches: visitWatchesToProto(state.visitWatches),
+    baselineWatches: clientWatchesToProto(state.baselineWatches),
+    visitWatches: [],
     clientWatches: clientWatchesToProto(state.clientWatches),
     segments: segmentRequestsToProto(state.segments),
   };
@@ -254,7 +255,7 @@ function readAgentState(message: AgentStateMessage): AgentState {
       orphans: readList("orphans", message.orphans, limits.requestsMax, readOrphan),
     }),
     ...readClientWatches(message.clientWatches),
-    ...readVisitWatches(message.visitWatches),
+    ...readBaselineWatches(message.baselineWatches),
     ...readSegmentRequests(message.segments),
   };
   checkLinksExist(state);

@@ -26,7 +26,6 @@ import {
   sharedAddressSets,
 } from "../nft/names.ts";
 import { stayingEgress } from "../nft/port-rules.ts";
-import { clientChains, clientCounters, clientSets, watchedAddresses } from "./client-rules.ts";
 import { awaitedFlip, oldPathCounters } from "./edge-rules.ts";
 import { decisionChains, fromOwner, toOwner } from "./holder-rules.ts";
 import { offerChains } from "./new-flow-rules.ts";
@@ -66,7 +65,6 @@ export function addressObjects(scope: RuleScope, memo: Memo<AddressObjects>): Ad
   const { state, host } = scope;
   const { fabric, probeSource } = state;
   const linksAt = Map.groupBy(state.links, ({ localPrivate }) => localPrivate);
-  const watchesAt = Map.groupBy(watchedAddresses(state, host.lastingWatches), ({ address }) => address.private);
   const { deviceOf, lastingWatches: _, ...common } = host;
   // Any channel can bring untracked packets.
   const shared = { ...common, othersUntrack: host.othersUntrack === true || state.links.length > 0 };
@@ -74,13 +72,12 @@ export function addressObjects(scope: RuleScope, memo: Memo<AddressObjects>): Ad
   return [...new Set([...linksAt.keys(), ...state.addresses.map((address) => address.private)])].map((own) => {
     const addresses = scope.addressesAt(own);
     const links = linksAt.get(own) ?? [];
-    const clientWatches = (watchesAt.get(own) ?? []).map(({ watch }) => watch);
     const devices = [...addresses.map(hostAddressOf), ...links.map(localEndOf)].flatMap((end) => {
       const device = deviceOf.get(end);
       return device === undefined ? [] : [[end, device] as const];
     });
-    return memo.get(`${asKey([addresses, links, clientWatches, devices])}${sharedKey}`, () => {
-      const alone = { fabric, probeSource, addresses, links, clientWatches, barriers: [] };
+    return memo.get(`${asKey([addresses, links, devices])}${sharedKey}`, () => {
+      const alone = { fabric, probeSource, addresses, links, barriers: [] };
       return objectsAt(own, new RuleScope(alone, { ...shared, deviceOf: new Map(devices) }));
     });
   });
@@ -94,17 +91,13 @@ function asKey(value: unknown): string {
 
 function objectsAt(own: IpAddress, scope: RuleScope): AddressObjects {
   const { state } = scope;
-  const chains = [
-    ...state.links.flatMap((link) => linkChains(scope, link)),
-    ...addressChains(scope),
-    ...clientChains(scope),
-  ];
+  const chains = [...state.links.flatMap((link) => linkChains(scope, link)), ...addressChains(scope)];
   const ofLinks = state.links.flatMap((link) => counterKinds.map((kind) => counterName(kind, link.id)));
   return {
     private: own,
     chains,
-    sets: [...setsOf(scope), ...clientSets(scope)],
-    counters: [...ofLinks, ...answerCounters(state), ...oldPathCounters(state), ...clientCounters(scope)],
+    sets: [...setsOf(scope)],
+    counters: [...ofLinks, ...answerCounters(state), ...oldPathCounters(state)],
     notesSent: chains.some(({ name }) => name === chainFor.sent(own)),
   };
 }

@@ -9,6 +9,7 @@
 
 import { familyOf, type IpAddress } from "../../../core/flow/address.ts";
 import { type AgentAddress, type AgentState, type Link, localEndOf, servedAtPeer } from "../../../core/node/state.ts";
+import { attemptChains, attemptSetDefinitions } from "../nft/attempt-rules.ts";
 import { decideErrors, errorsToClients, smallerPaths } from "../nft/icmp-errors.ts";
 import { each, type HookChain, type ParsedRule, type Rule } from "../nft/look-ups.ts";
 import { arrivedMark, formatMark, packetMark } from "../nft/mark.ts";
@@ -18,13 +19,12 @@ import { chainFor, channelDeviceName, clashingSet, definitionOf, tableName } fro
 import { oneOf } from "../nft/one-of.ts";
 import { withIpv6Chains } from "../nft/rule-family.ts";
 import { objectsOf, renderUpdate, type TableObjects } from "../nft/table-update.ts";
-import { visitChains, visitSets } from "../nft/visit-rules.ts";
 import { type AddressObjects, addressObjects } from "./address-objects.ts";
 import { answerAsAsked, answerChains, answerSets, rememberAsked } from "./answer-rules.ts";
+import { attemptScopes } from "./attempt-scopes.ts";
 import { acceptBridged, bridgeChains } from "./bridge-rules.ts";
 import { dropStrayPackets } from "./channel-filter.ts";
 import { vxlanPort } from "./channel-ports.ts";
-import { clientHooks } from "./client-rules.ts";
 import { edgeChains } from "./edge-rules.ts";
 import { hiddenMarkChains } from "./hidden-marks.ts";
 import { returnSources } from "./holder-rules.ts";
@@ -50,7 +50,6 @@ import { onlyDrainsSockets, returnReply, takeFollowed } from "./shortcuts.ts";
 import { exemptions, trackingChain } from "./tracking-rules.ts";
 import { afterTranslation, catchCut, routeSegments, translatedEgress, untrackSegments } from "./translated-rules.ts";
 import { toUntracked } from "./untracked-ports.ts";
-import { visitScopes } from "./visit-scopes.ts";
 
 export interface Ruleset {
   /** Commands of one nft transaction. */
@@ -87,7 +86,7 @@ export function renderAgentRuleset(
   const hosted = hasOnHost ? partsOf(onHost, withoutHostRules(host)) : [];
   memos.addresses.sweep();
   const parts = [...translated, ...hosted];
-  const visits = visitScopes(parts.map(({ scope }) => scope));
+  const attempts = attemptScopes(parts.map(({ scope }) => scope));
   const whole = new RuleScope(state, host);
   const chains = [
     ...chainsOf(translated, state.links, ""),
@@ -96,11 +95,11 @@ export function renderAgentRuleset(
     ...hiddenMarkChains(whole),
     ...strictFilterChains(whole),
     trackingChain(whole),
-    ...visits.flatMap(visitChains),
+    ...attempts.flatMap(attemptChains),
   ];
   const content = {
     ...compile(chains, host, memos.rules),
-    sets: new Map([...parts.flatMap(setsOf), ...visits.flatMap(visitSets)]),
+    sets: new Map([...parts.flatMap(setsOf), ...attempts.flatMap(attemptSetDefinitions)]),
     counters: parts.flatMap(({ addresses }) => addresses.flatMap(({ counters }) => counters)),
   };
   const objects = objectsOf(content);
@@ -178,7 +177,6 @@ function baseChains(scope: RuleScope, first: readonly Rule[], sending: readonly 
     ...edgeChains(scope),
     catchAnswers(scope),
     countAnswers(scope),
-    ...clientHooks(scope),
     {
       name: "postrouting_own",
       hook: "type filter hook postrouting priority srcnat + 15",

@@ -102,7 +102,7 @@ export interface FloatingLayout {
   /** Devices on whose networks an address floats. */
   readonly sharedDevices: readonly string[];
   readonly relaxed?: RelaxedDevices;
-  /** Around the moves of a planned drain, the rules note the visits to these ports. */
+  /** Around the moves of a planned drain, the rules note the new connections at these ports. */
   readonly watchedPorts?: readonly Port[];
   /** Absent unless IPVS may serve one of the addresses. `isTracked`: IPVS keeps entries in connection tracking. */
   readonly ipvs?: { readonly services: readonly IpvsService[]; readonly isTracked: boolean } | undefined;

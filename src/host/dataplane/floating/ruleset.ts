@@ -6,6 +6,7 @@
  */
 
 import { type AddressFamily, familyOf } from "../../../core/flow/address.ts";
+import { type AttemptScope, attemptChains, attemptSetDefinitions } from "../nft/attempt-rules.ts";
 import { isIcmpError } from "../nft/icmp-errors.ts";
 import { keptMark, locatingMark, setMark } from "../nft/mark.ts";
 import { opensConnection, when, withinConnection } from "../nft/matches.ts";
@@ -13,7 +14,6 @@ import { oneOf } from "../nft/one-of.ts";
 import { dnsPort } from "../nft/peer-protocol.ts";
 import { familyWords } from "../nft/rule-family.ts";
 import type { Chain, TableContent } from "../nft/table-update.ts";
-import { type VisitScope, visitChains, visitSets } from "../nft/visit-rules.ts";
 import { claimRules } from "./claim-rules.ts";
 import { countingRules } from "./counting-rules.ts";
 import { deliveryRules } from "./delivery-rules.ts";
@@ -97,17 +97,17 @@ export function floatingRules(layout: FloatingLayout, family: AddressFamily): Ta
     ofFamily(part.addresses, family).length === 0 ? [] : render(scopeOf(part, family));
   const sets = [whole.sets, ...peersOf(addresses).map((peer) => setsOfPeer(words, peer))].flatMap(Object.values);
   if (layout.ipvs !== undefined) sets.push(...Object.values(setsOfIpvs(words)));
-  const visits = visitScopeOf(scopeOf(partOf(layout, "followed"), family));
+  const attempts = attemptScopeOf(scopeOf(partOf(layout, "followed"), family));
   return {
     chains: [
       ...chainsOf(partOf(layout, "followed"), followingChains),
       ...chainsOf(partOf(layout, "resting"), restingChains),
       ...disguise(whole),
-      ...visitChains(visits),
+      ...attemptChains(attempts),
     ],
     sets: new Map([
       ...agentSets(words),
-      ...visitSets(visits),
+      ...attemptSetDefinitions(attempts),
       ...sets.map(({ name, definition }) => [name, definition] as const),
     ]),
     counters: peersOf(addresses).map(handedCounter),
@@ -125,12 +125,13 @@ function scopeOf(layout: FloatingLayout, family: AddressFamily): Scope {
   return { words, layout, addresses, peers, floating, sets: setsOfHost(words) };
 }
 
-function visitScopeOf({ words, layout, addresses, peers }: Scope): VisitScope {
+function attemptScopeOf({ words, layout, addresses, peers }: Scope): AttemptScope {
   return {
     words,
-    addresses: addresses.map(({ address }) => address),
+    addresses: layout.watchedPorts?.length ? addresses.map(({ address }) => address) : [],
     ports: layout.watchedPorts ?? [],
     indirect: peers.map(fromPeer),
+    relayed: peers.flatMap(({ tunnel, device }) => (tunnel === undefined ? [] : `iifname "${device}"`)),
     handed: { copied: `${words.ttl} ${hops.probeReturned}-${hops.returned}`, offered: `${words.ttl} ${hops.offered}` },
   };
 }

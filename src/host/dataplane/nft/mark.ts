@@ -124,6 +124,13 @@ export function hasMark({ mask }: MarkLayout, mark: number): string {
   return `meta mark & ${formatMark(mask)} == ${formatMark(mark)}`;
 }
 
+/** Matches the packets of this role on any link. */
+export function hasRole(layout: MarkLayout, role: keyof typeof packetRoles): string {
+  const links = compose(layout, 0, idMask);
+  const ofRole = hasMark({ ...layout, mask: layout.mask & ~links }, compose(layout, packetRoles[role], 0));
+  return `${ofRole} meta mark & ${formatMark(links)} != 0`;
+}
+
 export function formatMark(mark: number): string {
   return `0x${(mark >>> 0).toString(16).padStart(8, "0")}`;
 }

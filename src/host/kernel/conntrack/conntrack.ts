@@ -148,6 +148,15 @@ export function entryTimeouts(): EntryTimeouts {
   return { established, unacknowledged: Math.min(established, read("unacknowledged"), read("max_retrans")) };
 }
 
+/** How long the kernel keeps the entry of a closed connection, of a reset one, and of a UDP flow with a single exchange. */
+export function endedEntrySeconds(): Readonly<Record<"TIME_WAIT" | "CLOSE" | "udp", number>> {
+  return {
+    TIME_WAIT: readNumber("nf_conntrack_tcp_timeout_time_wait"),
+    CLOSE: readNumber("nf_conntrack_tcp_timeout_close"),
+    udp: readNumber("nf_conntrack_udp_timeout"),
+  };
+}
+
 function readNumber(name: string): number {
   return Number.parseInt(readFileSync(`/proc/sys/net/netfilter/${name}`, "utf8"), 10);
 }

@@ -1,223 +1,362 @@
 /** Plays the notes of two kernels through the code of a pair, which has a cluster's judgement and the peers' messages. */
 import { describe, expect, it } from "vitest";
-import { type ClientOutcome, outcomeOf } from "../../../../src/core/clients/judgement.ts";
-import {
-  type NotedVisit,
-  reportedVisitsMax,
-  type ServedVisit,
-  sampleOf,
-  type Visit,
-  type VisitEvent,
-} from "../../../../src/core/clients/visits.ts";
+import { AttemptCounter } from "../../../../src/core/clients/attempt-counter.ts";
+import { type AttemptNotes, noNotes, type Sender } from "../../../../src/core/clients/attempts.ts";
+import { BaselineWatch } from "../../../../src/core/clients/baseline.ts";
+import { chanceOfAtLeast, chanceOfAtMost } from "../../../../src/core/clients/binomial.ts";
+import { type ClientOutcome, judgeWithoutBaseline, outcomeOf } from "../../../../src/core/clients/judgement.ts";
 import type { IpAddress } from "../../../../src/core/flow/address.ts";
 import type { Port } from "../../../../src/core/flow/port.ts";
 import type { PortRange } from "../../../../src/core/flow/port-range.ts";
 import { AddressClients } from "../../../../src/floating/clients/address-clients.ts";
-import { lastRound, roundEnd, roundStart } from "../../../../src/floating/clients/messages.ts";
+import { type Message, messageIn, numbersOf } from "../../../../src/floating/clients/messages.ts";
 
 const ip = (last: number) => `10.0.${last >> 8}.${last & 255}` as IpAddress;
-const visit = (last: number, port: Port = "tcp/80"): Visit => ({ client: ip(last), port });
-const [client, stranger, resolver] = [visit(1), visit(2), visit(1, "udp/53")];
-const served = ["answered", "completed"] as const;
-const seconds = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, n) => (from + n) * 1_000 + 100);
-const always = seconds(0, 12);
+const at = (last: number, port: Port = "tcp/80"): Sender => ({ sender: ip(last), port });
+const [client, stranger, resolver, guesser] = [at(1), at(2), at(1, "udp/53"), at(3, "tcp/22")];
+const listening: Port[] = ["tcp/22", "tcp/80", "udp/53"];
+const every = (stepMs: number, fromMs = 100, untilMs = 12_000) =>
+  Array.from({ length: Math.ceil((untilMs - fromMs) / stepMs) }, (_, index) => fromMs + index * stepMs);
+const [always, often, before] = [every(1_000), every(200), every(200, -2_900, 0)];
 
-/** A sender asks at these times after the move, and each time meets these events. */
-type Traffic = readonly [Visit, timesMs: readonly number[], ...VisitEvent[]];
+/** A sender, or a new one each time, comes at these times after the move, and meets this. */
+type Traffic = readonly [
+  Sender | "visitors",
+  timesMs: readonly number[],
+  "answered" | "waiting" | "rejected" | "open" | "abandoned",
+];
 
 interface Scene {
   readonly source?: readonly Traffic[];
   readonly target?: readonly Traffic[];
-  readonly connected?: readonly ServedVisit[];
+  /** The senders of the source's open connections. */
+  readonly connected?: readonly Sender[];
   readonly listensFromMs?: number;
-  readonly isAnnounced?: boolean;
   readonly hasOlderPeer?: boolean;
 }
 
-function notesAt(traffic: readonly Traffic[], nowMs: number): NotedVisit[] {
-  const noted = new Map<Visit, NotedVisit>();
-  for (const [who, timesMs, ...events] of traffic) {
-    const asked = timesMs.findLast((atMs) => atMs <= nowMs);
-    if (asked === undefined) continue;
-    const met = Object.fromEntries(events.map((event) => [event, asked]));
-    noted.set(who, { ...who, atMs: { ...noted.get(who)?.atMs, ...met, asked } });
-  }
-  return [...noted.values()];
+function attemptsOf(traffic: readonly Traffic[], nowMs: number) {
+  return traffic.flatMap(([who, timesMs, result], row) =>
+    timesMs
+      .filter((atMs) => atMs <= nowMs)
+      .map((atMs) => ({ ...(who === "visitors" ? at(4_000 + atMs) : who), id: `${row} ${atMs}`, atMs, result })),
+  );
+}
+
+function notesAt(traffic: readonly Traffic[], nowMs: number): AttemptNotes {
+  const all = attemptsOf(traffic, nowMs);
+  const recent = (wanted: string) => all.filter(({ result, atMs }) => result === wanted && nowMs - atMs < 5_000);
+  const answered = Map.groupBy(
+    all.filter(({ result }) => result === "answered"),
+    ({ port }) => port,
+  );
+  return {
+    answered: new Map(Array.from(answered, ([port, { length }]) => [port, length])),
+    ...{ waiting: recent("waiting"), rejected: recent("rejected"), open: recent("open"), isOverflowing: false },
+    reachedAgoMs: all.length === 0 ? undefined : nowMs - Math.max(...all.map(({ atMs }) => atMs)),
+  };
 }
 
 /** Each change of the outcome after the move, at the source and at the target. */
 function play(scene: Scene): (ClientOutcome & { atMs: number })[][] {
-  const { connected = [client, resolver], listensFromMs = 0, isAnnounced = true } = scene;
+  const { connected = [client, resolver, guesser], listensFromMs = 0 } = scene;
   const hosts = (["source", "target"] as const).map((role) => ({
     role,
     clients: new AddressClients(ip(100), role === "source", -3_000),
     changes: [] as (ClientOutcome & { atMs: number })[],
   }));
-  let sent: readonly number[] = [];
+  let sent: Message = {};
   for (let nowMs = -3_000; nowMs <= 12_000; nowMs += 100)
     for (const { role, clients, changes } of hosts) {
-      const { numbers, judgement } = clients.conclude({
+      const traffic = scene[role] ?? [];
+      const served = () => attemptsOf(traffic, nowMs).filter(({ result }) => result === "answered");
+      const { news = {}, judgement } = clients.conclude({
         isHolder: nowMs < 0 === (role === "source"),
-        noted: notesAt(scene[role] ?? [], nowMs),
-        listening: nowMs >= listensFromMs ? ["tcp/22", "tcp/80", "udp/53"] : [],
-        listServed: () => connected,
-        rounds: new Map([[ip(11), new Set(scene.hasOlderPeer ? [] : [roundStart, ...sent])]]),
-        isAnnounced,
+        notes: () => notesAt(traffic, nowMs),
+        listening: nowMs >= listensFromMs || role === "source" ? listening : [],
+        past: () => [...connected, ...served()].map(({ sender, port }) => ({ sender, port, count: 1 })),
+        arrivals: () => new Map(served().map(({ port, atMs }) => [port, nowMs - atMs])),
+        messages: new Map(scene.hasOlderPeer ? [] : [[ip(11), sent]]),
         nowMs,
       });
-      sent = numbers;
+      sent = messageIn(new Map(numbersOf({ [ip(100)]: news }).map((value) => [value, 0]))) as Message;
       const now = judgement && outcomeOf(judgement);
       if (now !== undefined && now.outcome !== changes.at(-1)?.outcome) changes.push({ ...now, atMs: nowMs });
     }
   return hosts.map(({ changes }) => changes);
 }
 
-const others = [3, 4].map((last): Traffic => [visit(last), always, ...served]);
-const crowd = (first: number): Visit[] => Array.from({ length: 8 }, (_, index) => visit(first + index));
-const stream = crowd(20).map((who) => ({ ...who, hasEnded: true }));
-const newcomers = crowd(40).map((who): Traffic => [who, always]);
+const stream: Traffic = ["visitors", before, "answered"];
 
 describe("the clients of a move", () => {
   it.each<[string, Scene, string, number]>([
     ["no client", {}, "none", 400],
-    ["a served client", { target: [[client, always, ...served]] }, "served", 400],
-    ["a dropped stranger", { target: [[stranger, always]] }, "unproven", 400],
-    ["a refused stranger", { target: [[stranger, always, "refused"]] }, "unproven", 400],
-    ["a client at a port that both hosts close", { target: [[visit(1, "tcp/22"), always]] }, "unproven", 400],
-    ["forged SYNs with a client's address", { target: [[client, always, "answered"]] }, "unproven", 400],
-    ["a scanner that keeps sending to the source", { source: [[stranger, always, "answered"]] }, "none", 400],
+    ["one answered client", { target: [[client, [100], "answered"]] }, "unproven", 400],
+    ["a stream of answered clients", { source: [stream], target: [["visitors", often, "answered"]] }, "served", 1_400],
+    ["a server that keeps its connections open", { target: [[client, often, "open"]] }, "served", 4_900],
+    ["a dropped stranger", { connected: [], target: [[stranger, always, "waiting"]] }, "unproven", 400],
+    ["a refused stranger", { target: [[stranger, always, "rejected"]] }, "unproven", 400],
+    ["forged SYNs with a client's address", { target: [[client, always, "abandoned"]] }, "unproven", 400],
+    ["a scanner that keeps sending to the source", { source: [[stranger, always, "abandoned"]] }, "none", 400],
+    [
+      "many strangers at a port with lasting connections",
+      { target: [["visitors", often, "rejected"]] },
+      "unproven",
+      400,
+    ],
     [
       "a client that the source had banned",
-      { source: [[client, [-900]]], target: [[client, always]] },
+      { source: [[client, before, "waiting"]], target: [[client, often, "rejected"]] },
       "unproven",
       400,
     ],
     [
-      "a client that the target limits",
-      {
-        target: [
-          [client, [100], ...served],
-          [client, seconds(1, 9)],
-        ],
-      },
-      "served",
-      400,
-    ],
-    ["one banned client among others", { target: [[client, always], ...others] }, "served", 400],
-    ["a UDP server that never answers", { target: [[resolver, always, "entered", "admitted"]] }, "unproven", 400],
-    ["an old UDP flow that the target forwards", { target: [[resolver, always]] }, "unproven", 400],
-    ["many strangers at a port with lasting connections", { connected: crowd(20), target: newcomers }, "unproven", 400],
-    [
-      "many strangers at a busy port that the source guards",
-      { connected: stream, source: [[stranger, [-100]]], target: newcomers },
+      "a UDP server that never answers",
+      { connected: [], source: [[resolver, before, "waiting"]], target: [[resolver, often, "waiting"]] },
       "unproven",
       400,
     ],
-    [
-      "many strangers beside one served client",
-      { connected: stream, target: [...newcomers, [client, [100], ...served]] },
-      "served",
-      400,
-    ],
-    ["one lost SYN", { target: [[client, [100]]] }, "unproven", 3_700],
     [
       "a server that binds late",
       {
-        listensFromMs: 3_000,
+        listensFromMs: 4_000,
         target: [
-          [client, seconds(0, 2), "refused"],
-          [client, [3_100], ...served],
+          [client, every(200, 100, 3_900), "rejected"],
+          [client, every(50, 4_010), "answered"],
         ],
       },
       "served",
-      3_200,
+      4_500,
     ],
     [
       "a lost first announcement",
-      { source: [[client, seconds(0, 4), ...served]], target: [[client, [5_100], ...served]] },
+      {
+        source: [[client, every(1_000, -1_900, 5_000), "answered"]],
+        target: [[client, every(100, 5_100), "answered"]],
+      },
       "served",
       6_600,
     ],
-    ["routes that converge slowly", { isAnnounced: false, source: [[client, always, ...served]] }, "none", 1_800],
   ])("never fail with %s (V30)", (_, scene, outcome, atMs) => {
     const changes = [{ outcome: "pending" }, { outcome, atMs, ports: [] }];
     expect(play(scene)).toMatchObject([changes, changes]);
   });
 
+  it.each<[string, Scene]>([
+    [
+      "one banned sender among many",
+      {
+        source: [stream],
+        target: [
+          ["visitors", often, "answered"],
+          [guesser, always, "rejected"],
+        ],
+      },
+    ],
+    [
+      "a scan that begins in the drain",
+      {
+        source: [stream],
+        target: [
+          [client, often, "answered"],
+          ["visitors", often, "waiting"],
+        ],
+      },
+    ],
+    [
+      "a rate limit on both hosts",
+      {
+        source: [
+          [client, before, "answered"],
+          [client, before, "rejected"],
+        ],
+        target: [
+          [client, often, "answered"],
+          [client, often, "rejected"],
+        ],
+      },
+    ],
+    [
+      "a server that restarts",
+      {
+        source: [stream],
+        target: [
+          [client, every(20, 100, 1_000), "rejected"],
+          [client, every(20, 1_000), "answered"],
+        ],
+      },
+    ],
+  ])("go on with %s (V30)", (_, scene) => {
+    for (const changes of play(scene)) expect(changes.flatMap(({ ports }) => ports)).toEqual([]);
+  });
+
   it.each<[string, Scene, string, Port]>([
-    ["a closed firewall", { target: [[client, always]] }, "unanswered", "tcp/80"],
+    ["a closed firewall", { target: [[client, always, "waiting"]] }, "unanswered", "tcp/80"],
+    ["the single attempt of a rare client", { target: [[client, [200], "waiting"]] }, "unanswered", "tcp/80"],
     [
       "a firewall that admits only a monitor",
       {
+        source: [stream],
         target: [
-          [client, always],
-          [stranger, always, ...served],
+          ["visitors", often, "waiting"],
+          [stranger, always, "answered"],
         ],
       },
       "unanswered",
       "tcp/80",
     ],
     [
-      "a rare client without an open connection",
-      { connected: [], source: [[client, [-100], ...served]], target: [[client, [900, 1_900]]] },
-      "unanswered",
+      "a server that closes without data",
+      { source: [stream], target: [["visitors", often, "rejected"]] },
+      "refused",
       "tcp/80",
     ],
-    ["first-time clients of a busy port", { connected: stream, target: newcomers }, "unanswered", "tcp/80"],
-    ["resets", { target: [[client, always, "refused"]] }, "refused", "tcp/80"],
-    ["dropped datagrams", { target: [[resolver, always, "entered"], ...others] }, "unanswered", "udp/53"],
     [
-      "no UDP server",
-      { listensFromMs: Infinity, target: [[resolver, [100], "entered", "admitted"]] },
-      "refused",
+      "unanswered datagrams",
+      {
+        target: [
+          [resolver, often, "waiting"],
+          [client, always, "answered"],
+        ],
+      },
+      "unanswered",
       "udp/53",
     ],
-    ["dropped announcements", { source: [[stranger, always, ...served]] }, "at-source", "tcp/80"],
-    ["dropped announcements and a pause", { source: [[client, seconds(0, 2), ...served]] }, "at-source", "tcp/80"],
+    ["no UDP server", { listensFromMs: Infinity, target: [[resolver, [200], "waiting"]] }, "refused", "udp/53"],
+    ["dropped announcements", { source: [[stranger, every(1_000, -1_900), "answered"]] }, "at-source", "tcp/80"],
+    [
+      "dropped announcements and a pause",
+      { source: [[client, every(1_000, -1_900, 3_000), "answered"]] },
+      "at-source",
+      "tcp/80",
+    ],
   ])("are pending until they fail with %s (V30, V31)", (_, scene, outcome, port) => {
-    const changes = [{ outcome: "pending" }, { outcome, ports: [port] }];
-    expect(play(scene)).toMatchObject([changes, changes]);
+    const failure = { outcome, ports: [port] };
+    for (const changes of play(scene))
+      expect([...changes.slice(0, 2), changes.at(-1)]).toMatchObject([{ outcome: "pending" }, failure, failure]);
   });
 
   it("are unknown at once beside an older agent", () => {
     const changes = [{ outcome: "unknown", atMs: 0 }];
-    expect(play({ hasOlderPeer: true, target: [[client, always]] })).toMatchObject([changes, changes]);
+    expect(play({ hasOlderPeer: true, target: [[client, always, "waiting"]] })).toMatchObject([changes, changes]);
   });
 
-  it("are pending for at most 10 s (V31)", () => {
-    const target = always.map((atMs, index): Traffic => [visit(index), [atMs]]);
-    expect(play({ target, connected: target.map(([who]) => who) })[0]?.[1]).toMatchObject({
-      outcome: "unproven",
-      atMs: 10_000,
+  it("are pending for at most 10 s, and the outcome names those who fail (V31)", () => {
+    expect(play({ source: [stream], target: [[stranger, often, "rejected"]] })[0]?.[1]).toMatchObject({
+      ...{ outcome: "unproven", atMs: 10_000, counts: { answered: 0, failed: 50 } },
+      failures: [{ port: "tcp/80", answered: 0, failed: 50, senders: [stranger.sender] }],
     });
   });
 });
 
+function counterAfter(traffic: readonly Traffic[], untilMs: number, listeningAt = (_: number) => listening) {
+  const counter = new AttemptCounter(0);
+  for (let nowMs = 0; nowMs <= untilMs; nowMs += 100) counter.note(notesAt(traffic, nowMs), listeningAt(nowMs), nowMs);
+  return counter;
+}
+
+describe("a counter", () => {
+  it("leaves out what the kernel had before, and continues when the kernel's counter begins anew", () => {
+    const counter = new AttemptCounter(0);
+    const waiting = [{ ...client, id: "earlier" }];
+    for (const [nowMs, total] of [
+      [0, 50],
+      [1_000, 53],
+      [2_000, 2],
+    ] as const)
+      counter.note({ ...noNotes, waiting, answered: new Map([["tcp/80", total]]) }, listening, nowMs);
+    expect([counter.counts, counter.firstAnsweredMs]).toMatchObject([{ answered: 5, failed: 0 }, 1_000]);
+  });
+
+  it("forgets old attempts once it has enough new ones, and names few senders", () => {
+    const traffic: Traffic[] = [
+      ["visitors", every(10, 100, 2_000), "rejected"],
+      [client, every(100, 2_000, 15_000), "answered"],
+    ];
+    expect(counterAfter(traffic, 2_000).counts.ports[0]?.failing).toHaveLength(16);
+    expect(counterAfter(traffic, 15_000).counts).toMatchObject({
+      failed: 190,
+      ports: [{ failed: 0, answered: 100, failingMs: 0 }],
+    });
+  });
+
+  it.each<[string, Traffic[], number, boolean]>([
+    ["no client", [], 100, false],
+    ["a few clients", [[client, always, "answered"]], 4_900, true],
+    ["a few clients for 5 s", [[client, always, "answered"]], 5_000, false],
+    ["some clients", [[client, often, "answered"]], 1_900, true],
+    ["some clients for 2 s", [[client, often, "answered"]], 2_000, false],
+    ["many clients", [[client, every(2), "answered"]], 300, false],
+  ])("lets a move wait for its baseline or not: %s", (_, traffic, nowMs, isShort) => {
+    expect(new BaselineWatch(counterAfter(traffic, nowMs)).report(new Map(), nowMs).isShort).toBe(isShort);
+  });
+});
+
+it.each<[string, Traffic[], Port[], string[]]>([
+  ["nobody is answered", [[stranger, [100], "waiting"]], [], ["tcp/80 unanswered"]],
+  [
+    "a reset",
+    [
+      [stranger, [100], "rejected"],
+      [guesser, [100], "answered"],
+    ],
+    [],
+    ["tcp/80 refused"],
+  ],
+  [
+    "a dropped stranger beside a served client",
+    [
+      [stranger, [100], "waiting"],
+      [guesser, [100], "answered"],
+    ],
+    [],
+    [],
+  ],
+  [
+    "the same at a port that had clients",
+    [
+      [stranger, [100], "waiting"],
+      [guesser, [100], "answered"],
+    ],
+    ["tcp/80"],
+    ["tcp/80 unanswered"],
+  ],
+  [
+    "a port that answers others",
+    [
+      [stranger, [100], "rejected"],
+      [client, [100], "answered"],
+    ],
+    [],
+    [],
+  ],
+  ["a UDP server that never answers", [[resolver, [100], "waiting"]], [], []],
+  ["a UDP port without a server", [[at(1, "udp/9"), [100], "waiting"]], [], ["udp/9 refused"]],
+])("without a baseline: %s (R31)", (_, traffic, used, findings) => {
+  const { counts } = counterAfter(traffic, 2_000);
+  expect(judgeWithoutBaseline(counts, used).map(({ port, outcome }) => `${port} ${outcome}`)).toEqual(findings);
+});
+
+it("a server's start ends the failures of its port (R31)", () => {
+  const { counts } = counterAfter([[client, [100], "rejected"]], 2_000, (nowMs) => (nowMs < 1_000 ? [] : listening));
+  expect(judgeWithoutBaseline(counts, [])).toEqual([]);
+});
+
 it("an ignored port hides no failure at another one", () => {
+  const failure = { answered: 1, failed: 9, senders: [ip(1)] };
   const findings = [
-    { port: "tcp/22", outcome: "refused" },
-    { port: "tcp/80", outcome: "unanswered" },
+    { port: "tcp/22", outcome: "refused", ...failure },
+    { port: "tcp/80", outcome: "unanswered", ...failure },
   ] as const;
   expect(outcomeOf({ findings, otherwise: "served" }, ["tcp/22" as PortRange])).toEqual({
     outcome: "unanswered",
     ports: ["tcp/80"],
+    failures: [{ port: "tcp/80", ...failure }],
   });
 });
 
-it("a sample has the rare port too, and does not depend on the order", () => {
-  const visits = [...Array.from({ length: 5_000 }, (_, last) => visit(last)), resolver];
-  expect(sampleOf(visits)).toHaveLength(reportedVisitsMax);
-  expect(sampleOf(visits)).toContain(resolver);
-  expect(sampleOf(visits.toReversed())).toEqual(sampleOf(visits));
-});
-
-it("a peer's round counts once it is complete, and without the numbers of the one before", () => {
-  const agesMs = new Map([
-    [1, 104],
-    [roundEnd, 104],
-    [roundStart, 4],
-    [2, 4],
-  ]);
-  expect(lastRound(agesMs)).toBeUndefined();
-  expect(lastRound(agesMs.set(roundEnd, 0))).toEqual(new Set([roundStart, 2, roundEnd]));
+it("the binomial chances are those of the tables", () => {
+  expect(chanceOfAtMost(2, 10, 0.5)).toBeCloseTo(56 / 1_024);
+  expect(chanceOfAtLeast(3, 3, 0.1)).toBeCloseTo(0.001, 6);
+  expect(chanceOfAtMost(100_000, 1_000_000, 0.5)).toBeLessThan(1e-20);
 });

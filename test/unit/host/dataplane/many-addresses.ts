@@ -48,7 +48,7 @@ export function multiplied(state: AgentState, count: number, isOnLan = false): {
       addresses,
       links,
       clientWatches: watches,
-      visitWatches: watches,
+      baselineWatches: watches,
     },
     host: { ...host, deviceOf: new Map([...host.deviceOf, ...own.map((one) => [one, "eth0"] as const)]) },
   };

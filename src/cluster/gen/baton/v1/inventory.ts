@@ -234,6 +234,28 @@ export interface MovedClients {
   outcome: string;
   /** The ports at which they fail, such as "tcp/443". */
   ports: string[];
+  /** Absent if an agent does not report them, and up to version 0.7.0. */
+  counts:
+    | NewConnections
+    | undefined;
+  /** About the failing `ports`. With another outcome: about the ports whose failures don't count against the move. */
+  failures: PortFailures[];
+}
+
+/** The new connections of an address since it moved. */
+export interface NewConnections {
+  answered: bigint;
+  /** Dropped, rejected, or closed without data. */
+  failed: bigint;
+}
+
+/** The latest new connections at a port at which some fail. */
+export interface PortFailures {
+  port: string;
+  answered: number;
+  failed: number;
+  /** The addresses of the few senders that fail most. */
+  senders: string[];
 }
 
 export interface ListInstancesRequest {
@@ -2139,7 +2161,7 @@ export const HeldConnections: MessageFns<HeldConnections> = {
 };
 
 function createBaseMovedClients(): MovedClients {
-  return { address: "", target: "", outcome: "", ports: [] };
+  return { address: "", target: "", outcome: "", ports: [], counts: undefined, failures: [] };
 }
 
 export const MovedClients: MessageFns<MovedClients> = {
@@ -2155,6 +2177,12 @@ export const MovedClients: MessageFns<MovedClients> = {
     }
     for (const v of message.ports) {
       writer.uint32(34).string(v!);
+    }
+    if (message.counts !== undefined) {
+      NewConnections.encode(message.counts, writer.uint32(42).fork()).join();
+    }
+    for (const v of message.failures) {
+      PortFailures.encode(v!, writer.uint32(50).fork()).join();
     }
     return writer;
   },
@@ -2204,6 +2232,22 @@ export const MovedClients: MessageFns<MovedClients> = {
             message.ports.push(reader.string());
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.counts = NewConnections.decode(reader, reader.uint32());
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.failures.push(PortFailures.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2225,6 +2269,174 @@ export const MovedClients: MessageFns<MovedClients> = {
     message.target = object.target ?? "";
     message.outcome = object.outcome ?? "";
     message.ports = object.ports?.map((e) => e) || [];
+    message.counts = (object.counts !== undefined && object.counts !== null)
+      ? NewConnections.fromPartial(object.counts)
+      : undefined;
+    message.failures = object.failures?.map((e) => PortFailures.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseNewConnections(): NewConnections {
+  return { answered: 0n, failed: 0n };
+}
+
+export const NewConnections: MessageFns<NewConnections> = {
+  encode(message: NewConnections, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.answered !== 0n) {
+      if (BigInt.asUintN(64, message.answered) !== message.answered) {
+        throw new globalThis.Error("value provided for field message.answered of type uint64 too large");
+      }
+      writer.uint32(8).uint64(message.answered);
+    }
+    if (message.failed !== 0n) {
+      if (BigInt.asUintN(64, message.failed) !== message.failed) {
+        throw new globalThis.Error("value provided for field message.failed of type uint64 too large");
+      }
+      writer.uint32(16).uint64(message.failed);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NewConnections {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNewConnections();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.answered = reader.uint64() as bigint;
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.failed = reader.uint64() as bigint;
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<NewConnections>, I>>(base?: I): NewConnections {
+    return NewConnections.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<NewConnections>, I>>(object: I): NewConnections {
+    const message = createBaseNewConnections();
+    message.answered = (object.answered !== undefined && object.answered !== null) ? BigInt(object.answered) : 0n;
+    message.failed = (object.failed !== undefined && object.failed !== null) ? BigInt(object.failed) : 0n;
+    return message;
+  },
+};
+
+function createBasePortFailures(): PortFailures {
+  return { port: "", answered: 0, failed: 0, senders: [] };
+}
+
+export const PortFailures: MessageFns<PortFailures> = {
+  encode(message: PortFailures, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.port !== "") {
+      writer.uint32(10).string(message.port);
+    }
+    if (message.answered !== 0) {
+      writer.uint32(16).uint32(message.answered);
+    }
+    if (message.failed !== 0) {
+      writer.uint32(24).uint32(message.failed);
+    }
+    for (const v of message.senders) {
+      writer.uint32(34).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PortFailures {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePortFailures();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.port = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.answered = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.failed = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.senders.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<PortFailures>, I>>(base?: I): PortFailures {
+    return PortFailures.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<PortFailures>, I>>(object: I): PortFailures {
+    const message = createBasePortFailures();
+    message.port = object.port ?? "";
+    message.answered = object.answered ?? 0;
+    message.failed = object.failed ?? 0;
+    message.senders = object.senders?.map((e) => e) || [];
     return message;
   },
 };

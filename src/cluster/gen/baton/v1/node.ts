@@ -194,13 +194,82 @@ export interface ClientReport {
   servedAgoMs?:
     | bigint
     | undefined;
-  /** Ports whose last client got a reset or a "port unreachable". */
+  /** Only versions up to 0.7.0 set and read these two lists. */
   refused: string[];
-  /** Ports that clients have asked for, and at which no answer has reached a client yet. */
   unanswered: string[];
+  /** Absent up to 0.7.0. */
+  counts: AttemptCounts | undefined;
 }
 
-/** Asks the source or the target of a remap to note which senders it serves. It reports in NodeStatus.visits. */
+/** The new connections of an address at one host, since its watch began. */
+export interface AttemptCounts {
+  answered: bigint;
+  /** Dropped, rejected, or closed without data. */
+  failed: bigint;
+  /** More have lately failed than the host could count. */
+  isOverflowing: boolean;
+  ports: PortCounts[];
+}
+
+/** The latest new connections at one port. */
+export interface PortCounts {
+  port: string;
+  /** The time that the counts cover. */
+  countedMs: number;
+  answered: number;
+  failed: number;
+  /** Those of the failed ones that were reset or closed. */
+  rejected: number;
+  /** Without an answer, and too young to have failed. */
+  waiting: number;
+  /** Without data, and too young to count as answered. */
+  open: number;
+  /** Time since the failures began; 0: answers have ended them. */
+  failingMs: number;
+  hasListener: boolean;
+  /** The senders with the most failures. */
+  failing: SenderCount[];
+}
+
+export interface SenderCount {
+  sender: string;
+  count: number;
+}
+
+/** How the source of a remap served the address, and whether clients still arrive there. */
+export interface BaselineReport {
+  address: string;
+  generation: bigint;
+  /** Clients come, and the source has not counted enough of them yet. */
+  isShort: boolean;
+  /** Rounded down; absent until the address has moved. */
+  sinceMoveMs?: number | undefined;
+  ports: PortBaseline[];
+  arrivals: Arrivals[];
+}
+
+export interface PortBaseline {
+  port: string;
+  /** The source has answered so many connections in this time, which may have begun before its watch. */
+  rateAnswered: number;
+  rateCountedMs: number;
+  /** The senders that it has lately served, the most frequent ones first. */
+  served: string[];
+  /** Of its watch. */
+  countedMs: number;
+  answered: number;
+  failed: number;
+  failing: SenderCount[];
+}
+
+/** The network has delivered new clients to this port of the source after the move. */
+export interface Arrivals {
+  port: string;
+  /** "recent" while the network may still learn of the move, then "lasting" or "ceased". */
+  state: string;
+}
+
+/** Only version 0.7.0 uses this message and the next five. ClientWatch, AttemptCounts and BaselineReport replace them. */
 export interface VisitWatch {
   address: string;
   /** The remap's. */
@@ -514,7 +583,10 @@ export interface AgentState {
   orphans: OrphanRequest[];
   clientWatches: ClientWatch[];
   segments: SegmentRequest[];
+  /** Only in version 0.7.0. */
   visitWatches: VisitWatch[];
+  /** Addresses that leave this host. The agent reports in NodeStatus.baselines. */
+  baselineWatches: ClientWatch[];
   hostDrain: HostDrainOrder | undefined;
 }
 
@@ -826,7 +898,9 @@ export interface NodeStatus {
   claims: ClaimReport[];
   clients: ClientReport[];
   segments: SegmentReport[];
+  /** Only in version 0.7.0. */
   visits: VisitReport[];
+  baselines: BaselineReport[];
   /** Present while the state has `host_drain`. */
   drainStatus:
     | DrainStatus
@@ -1885,7 +1959,15 @@ export const ClientWatch: MessageFns<ClientWatch> = {
 };
 
 function createBaseClientReport(): ClientReport {
-  return { address: "", generation: 0n, reached: false, servedAgoMs: undefined, refused: [], unanswered: [] };
+  return {
+    address: "",
+    generation: 0n,
+    reached: false,
+    servedAgoMs: undefined,
+    refused: [],
+    unanswered: [],
+    counts: undefined,
+  };
 }
 
 export const ClientReport: MessageFns<ClientReport> = {
@@ -1913,6 +1995,9 @@ export const ClientReport: MessageFns<ClientReport> = {
     }
     for (const v of message.unanswered) {
       writer.uint32(50).string(v!);
+    }
+    if (message.counts !== undefined) {
+      AttemptCounts.encode(message.counts, writer.uint32(58).fork()).join();
     }
     return writer;
   },
@@ -1978,6 +2063,14 @@ export const ClientReport: MessageFns<ClientReport> = {
             message.unanswered.push(reader.string());
             continue;
           }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.counts = AttemptCounts.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2005,6 +2098,673 @@ export const ClientReport: MessageFns<ClientReport> = {
       : undefined;
     message.refused = object.refused?.map((e) => e) || [];
     message.unanswered = object.unanswered?.map((e) => e) || [];
+    message.counts = (object.counts !== undefined && object.counts !== null)
+      ? AttemptCounts.fromPartial(object.counts)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseAttemptCounts(): AttemptCounts {
+  return { answered: 0n, failed: 0n, isOverflowing: false, ports: [] };
+}
+
+export const AttemptCounts: MessageFns<AttemptCounts> = {
+  encode(message: AttemptCounts, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.answered !== 0n) {
+      if (BigInt.asUintN(64, message.answered) !== message.answered) {
+        throw new globalThis.Error("value provided for field message.answered of type uint64 too large");
+      }
+      writer.uint32(8).uint64(message.answered);
+    }
+    if (message.failed !== 0n) {
+      if (BigInt.asUintN(64, message.failed) !== message.failed) {
+        throw new globalThis.Error("value provided for field message.failed of type uint64 too large");
+      }
+      writer.uint32(16).uint64(message.failed);
+    }
+    if (message.isOverflowing !== false) {
+      writer.uint32(24).bool(message.isOverflowing);
+    }
+    for (const v of message.ports) {
+      PortCounts.encode(v!, writer.uint32(34).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AttemptCounts {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAttemptCounts();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.answered = reader.uint64() as bigint;
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.failed = reader.uint64() as bigint;
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.isOverflowing = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.ports.push(PortCounts.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<AttemptCounts>, I>>(base?: I): AttemptCounts {
+    return AttemptCounts.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<AttemptCounts>, I>>(object: I): AttemptCounts {
+    const message = createBaseAttemptCounts();
+    message.answered = (object.answered !== undefined && object.answered !== null) ? BigInt(object.answered) : 0n;
+    message.failed = (object.failed !== undefined && object.failed !== null) ? BigInt(object.failed) : 0n;
+    message.isOverflowing = object.isOverflowing ?? false;
+    message.ports = object.ports?.map((e) => PortCounts.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBasePortCounts(): PortCounts {
+  return {
+    port: "",
+    countedMs: 0,
+    answered: 0,
+    failed: 0,
+    rejected: 0,
+    waiting: 0,
+    open: 0,
+    failingMs: 0,
+    hasListener: false,
+    failing: [],
+  };
+}
+
+export const PortCounts: MessageFns<PortCounts> = {
+  encode(message: PortCounts, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.port !== "") {
+      writer.uint32(10).string(message.port);
+    }
+    if (message.countedMs !== 0) {
+      writer.uint32(16).uint32(message.countedMs);
+    }
+    if (message.answered !== 0) {
+      writer.uint32(24).uint32(message.answered);
+    }
+    if (message.failed !== 0) {
+      writer.uint32(32).uint32(message.failed);
+    }
+    if (message.rejected !== 0) {
+      writer.uint32(40).uint32(message.rejected);
+    }
+    if (message.waiting !== 0) {
+      writer.uint32(48).uint32(message.waiting);
+    }
+    if (message.open !== 0) {
+      writer.uint32(56).uint32(message.open);
+    }
+    if (message.failingMs !== 0) {
+      writer.uint32(64).uint32(message.failingMs);
+    }
+    if (message.hasListener !== false) {
+      writer.uint32(72).bool(message.hasListener);
+    }
+    for (const v of message.failing) {
+      SenderCount.encode(v!, writer.uint32(82).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PortCounts {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePortCounts();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.port = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.countedMs = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.answered = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.failed = reader.uint32();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.rejected = reader.uint32();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.waiting = reader.uint32();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.open = reader.uint32();
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.failingMs = reader.uint32();
+            continue;
+          }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.hasListener = reader.bool();
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.failing.push(SenderCount.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<PortCounts>, I>>(base?: I): PortCounts {
+    return PortCounts.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<PortCounts>, I>>(object: I): PortCounts {
+    const message = createBasePortCounts();
+    message.port = object.port ?? "";
+    message.countedMs = object.countedMs ?? 0;
+    message.answered = object.answered ?? 0;
+    message.failed = object.failed ?? 0;
+    message.rejected = object.rejected ?? 0;
+    message.waiting = object.waiting ?? 0;
+    message.open = object.open ?? 0;
+    message.failingMs = object.failingMs ?? 0;
+    message.hasListener = object.hasListener ?? false;
+    message.failing = object.failing?.map((e) => SenderCount.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseSenderCount(): SenderCount {
+  return { sender: "", count: 0 };
+}
+
+export const SenderCount: MessageFns<SenderCount> = {
+  encode(message: SenderCount, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.sender !== "") {
+      writer.uint32(10).string(message.sender);
+    }
+    if (message.count !== 0) {
+      writer.uint32(16).uint32(message.count);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SenderCount {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSenderCount();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.sender = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.count = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<SenderCount>, I>>(base?: I): SenderCount {
+    return SenderCount.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<SenderCount>, I>>(object: I): SenderCount {
+    const message = createBaseSenderCount();
+    message.sender = object.sender ?? "";
+    message.count = object.count ?? 0;
+    return message;
+  },
+};
+
+function createBaseBaselineReport(): BaselineReport {
+  return { address: "", generation: 0n, isShort: false, sinceMoveMs: undefined, ports: [], arrivals: [] };
+}
+
+export const BaselineReport: MessageFns<BaselineReport> = {
+  encode(message: BaselineReport, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.address !== "") {
+      writer.uint32(10).string(message.address);
+    }
+    if (message.generation !== 0n) {
+      if (BigInt.asUintN(64, message.generation) !== message.generation) {
+        throw new globalThis.Error("value provided for field message.generation of type uint64 too large");
+      }
+      writer.uint32(16).uint64(message.generation);
+    }
+    if (message.isShort !== false) {
+      writer.uint32(24).bool(message.isShort);
+    }
+    if (message.sinceMoveMs !== undefined) {
+      writer.uint32(32).uint32(message.sinceMoveMs);
+    }
+    for (const v of message.ports) {
+      PortBaseline.encode(v!, writer.uint32(42).fork()).join();
+    }
+    for (const v of message.arrivals) {
+      Arrivals.encode(v!, writer.uint32(50).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): BaselineReport {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseBaselineReport();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.generation = reader.uint64() as bigint;
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.isShort = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.sinceMoveMs = reader.uint32();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.ports.push(PortBaseline.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.arrivals.push(Arrivals.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<BaselineReport>, I>>(base?: I): BaselineReport {
+    return BaselineReport.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<BaselineReport>, I>>(object: I): BaselineReport {
+    const message = createBaseBaselineReport();
+    message.address = object.address ?? "";
+    message.generation = (object.generation !== undefined && object.generation !== null)
+      ? BigInt(object.generation)
+      : 0n;
+    message.isShort = object.isShort ?? false;
+    message.sinceMoveMs = object.sinceMoveMs ?? undefined;
+    message.ports = object.ports?.map((e) => PortBaseline.fromPartial(e)) || [];
+    message.arrivals = object.arrivals?.map((e) => Arrivals.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBasePortBaseline(): PortBaseline {
+  return { port: "", rateAnswered: 0, rateCountedMs: 0, served: [], countedMs: 0, answered: 0, failed: 0, failing: [] };
+}
+
+export const PortBaseline: MessageFns<PortBaseline> = {
+  encode(message: PortBaseline, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.port !== "") {
+      writer.uint32(10).string(message.port);
+    }
+    if (message.rateAnswered !== 0) {
+      writer.uint32(16).uint32(message.rateAnswered);
+    }
+    if (message.rateCountedMs !== 0) {
+      writer.uint32(24).uint32(message.rateCountedMs);
+    }
+    for (const v of message.served) {
+      writer.uint32(34).string(v!);
+    }
+    if (message.countedMs !== 0) {
+      writer.uint32(40).uint32(message.countedMs);
+    }
+    if (message.answered !== 0) {
+      writer.uint32(48).uint32(message.answered);
+    }
+    if (message.failed !== 0) {
+      writer.uint32(56).uint32(message.failed);
+    }
+    for (const v of message.failing) {
+      SenderCount.encode(v!, writer.uint32(66).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PortBaseline {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePortBaseline();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.port = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.rateAnswered = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.rateCountedMs = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.served.push(reader.string());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.countedMs = reader.uint32();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.answered = reader.uint32();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.failed = reader.uint32();
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.failing.push(SenderCount.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<PortBaseline>, I>>(base?: I): PortBaseline {
+    return PortBaseline.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<PortBaseline>, I>>(object: I): PortBaseline {
+    const message = createBasePortBaseline();
+    message.port = object.port ?? "";
+    message.rateAnswered = object.rateAnswered ?? 0;
+    message.rateCountedMs = object.rateCountedMs ?? 0;
+    message.served = object.served?.map((e) => e) || [];
+    message.countedMs = object.countedMs ?? 0;
+    message.answered = object.answered ?? 0;
+    message.failed = object.failed ?? 0;
+    message.failing = object.failing?.map((e) => SenderCount.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseArrivals(): Arrivals {
+  return { port: "", state: "" };
+}
+
+export const Arrivals: MessageFns<Arrivals> = {
+  encode(message: Arrivals, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.port !== "") {
+      writer.uint32(10).string(message.port);
+    }
+    if (message.state !== "") {
+      writer.uint32(18).string(message.state);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Arrivals {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseArrivals();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.port = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.state = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create<I extends Exact<DeepPartial<Arrivals>, I>>(base?: I): Arrivals {
+    return Arrivals.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<Arrivals>, I>>(object: I): Arrivals {
+    const message = createBaseArrivals();
+    message.port = object.port ?? "";
+    message.state = object.state ?? "";
     return message;
   },
 };
@@ -4325,6 +5085,7 @@ function createBaseAgentState(): AgentState {
     clientWatches: [],
     segments: [],
     visitWatches: [],
+    baselineWatches: [],
     hostDrain: undefined,
   };
 }
@@ -4375,6 +5136,9 @@ export const AgentState: MessageFns<AgentState> = {
     }
     for (const v of message.visitWatches) {
       VisitWatch.encode(v!, writer.uint32(442).fork()).join();
+    }
+    for (const v of message.baselineWatches) {
+      ClientWatch.encode(v!, writer.uint32(882).fork()).join();
     }
     if (message.hostDrain !== undefined) {
       HostDrainOrder.encode(message.hostDrain, writer.uint32(450).fork()).join();
@@ -4515,6 +5279,14 @@ export const AgentState: MessageFns<AgentState> = {
             message.visitWatches.push(VisitWatch.decode(reader, reader.uint32()));
             continue;
           }
+          case 110: {
+            if (tag !== 882) {
+              break;
+            }
+
+            message.baselineWatches.push(ClientWatch.decode(reader, reader.uint32()));
+            continue;
+          }
           case 56: {
             if (tag !== 450) {
               break;
@@ -4555,6 +5327,7 @@ export const AgentState: MessageFns<AgentState> = {
     message.clientWatches = object.clientWatches?.map((e) => ClientWatch.fromPartial(e)) || [];
     message.segments = object.segments?.map((e) => SegmentRequest.fromPartial(e)) || [];
     message.visitWatches = object.visitWatches?.map((e) => VisitWatch.fromPartial(e)) || [];
+    message.baselineWatches = object.baselineWatches?.map((e) => ClientWatch.fromPartial(e)) || [];
     message.hostDrain = (object.hostDrain !== undefined && object.hostDrain !== null)
       ? HostDrainOrder.fromPartial(object.hostDrain)
       : undefined;
@@ -6329,6 +7102,7 @@ function createBaseNodeStatus(): NodeStatus {
     clients: [],
     segments: [],
     visits: [],
+    baselines: [],
     drainStatus: undefined,
     oldPathsInUse: [],
     unreached: [],
@@ -6432,6 +7206,9 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     }
     for (const v of message.visits) {
       VisitReport.encode(v!, writer.uint32(442).fork()).join();
+    }
+    for (const v of message.baselines) {
+      BaselineReport.encode(v!, writer.uint32(882).fork()).join();
     }
     if (message.drainStatus !== undefined) {
       DrainStatus.encode(message.drainStatus, writer.uint32(450).fork()).join();
@@ -6706,6 +7483,14 @@ export const NodeStatus: MessageFns<NodeStatus> = {
             message.visits.push(VisitReport.decode(reader, reader.uint32()));
             continue;
           }
+          case 110: {
+            if (tag !== 882) {
+              break;
+            }
+
+            message.baselines.push(BaselineReport.decode(reader, reader.uint32()));
+            continue;
+          }
           case 56: {
             if (tag !== 450) {
               break;
@@ -6788,6 +7573,7 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     message.clients = object.clients?.map((e) => ClientReport.fromPartial(e)) || [];
     message.segments = object.segments?.map((e) => SegmentReport.fromPartial(e)) || [];
     message.visits = object.visits?.map((e) => VisitReport.fromPartial(e)) || [];
+    message.baselines = object.baselines?.map((e) => BaselineReport.fromPartial(e)) || [];
     message.drainStatus = (object.drainStatus !== undefined && object.drainStatus !== null)
       ? DrainStatus.fromPartial(object.drainStatus)
       : undefined;

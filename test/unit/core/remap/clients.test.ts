@@ -9,7 +9,7 @@ import { ip } from "../../../support/flows.ts";
 import { address, contextOf, linkWith, type Node, nowMs, remapIn } from "./facts.ts";
 
 const reporting = (more: Partial<ClientReport> = {}): Node => ({
-  clients: [{ address, generation: 2n, reached: false, refused: [], unanswered: [], ...more }],
+  clients: [{ address, generation: 2n, reached: false, ...more }],
 });
 const noted = (state: RemapState, b: Node) => noteClients(state, contextOf(state, { b }));
 
