@@ -29,6 +29,7 @@ import { TranslatedResets } from "../../src/host/connections/translated-resets.t
 import { muteSockets } from "../../src/host/dataplane/agent/flow-sets.ts";
 import { cutMark, segmentMark } from "../../src/host/dataplane/nft/mark.ts";
 import { oldPathCounter } from "../../src/host/dataplane/nft/names.ts";
+import { isHookRecent } from "../../src/host/hooks/drain-hook.ts";
 import {
   closeConntrack,
   entryTimeouts,
@@ -148,7 +149,9 @@ export function watchDrains(
     superseded: new SupersededSockets({ instance: config.name, lookup, clock: systemClock, log }),
     silence: resources.use(silence),
     timeouts: { eachEntry: (own, visit) => eachEntry(own, visit, closed.signal), entryTimeouts },
-    ends: resources.use(new EndWatch("inet baton_ends", log)),
+    ends: resources.use(
+      new EndWatch("inet baton_ends", { isHookRecent: () => isHookRecent(config), clock: systemClock, log }),
+    ),
     synCookies: new SynCookies(systemClock),
     opened: (address) => observer.opened(address),
     flows: (address) => observer.countOf(address),

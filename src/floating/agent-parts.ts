@@ -5,6 +5,7 @@ import { EndWatch } from "../host/connections/end-watch.ts";
 import { FirewallKeepAlives, type NewPath } from "../host/connections/firewall-keep-alives.ts";
 import { fastTable } from "../host/dataplane/floating/fast-path.ts";
 import { type FloatingAddress, familiesOf, floatingTable, type Peer } from "../host/dataplane/floating/layout.ts";
+import { isHookRecent } from "../host/hooks/drain-hook.ts";
 import { readCounters } from "../host/kernel/nftables/nft-objects.ts";
 import { RoutingEvents } from "../host/kernel/routing/routing-events.ts";
 import type { SavedSysctls } from "../host/kernel/sysctl.ts";
@@ -116,7 +117,9 @@ export function openAgentParts(config: FloatingSettings, context: AgentContext):
   const isPlanned = (address: IpAddress): boolean => plans.isPlanned(address);
   const roles = new Roles(kernelReader, () => list.served, clock, isResting);
   const history = new HistoryFile(config, (message) => log.warn(message));
-  const ends = resources.use(new EndWatch("inet baton_pair_ends", log));
+  const ends = resources.use(
+    new EndWatch("inet baton_pair_ends", { isHookRecent: () => isHookRecent(config), clock, log }),
+  );
   const moves = new MoveRecorder(history, kernelReader, roles, ends, clock);
   const lossLog = new LossLog(config, log, { onLosses: (losses) => moves.noteLosses(losses) });
   const stallWarnings = new LossLog(config, log, { kind: "doubts" });

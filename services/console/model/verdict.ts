@@ -8,7 +8,8 @@ type Verdict = readonly [tone: "good" | "warn" | "bad" | "plain", text: string];
 
 function interruptedText({ interrupted = 0, ended }: Closed): string {
   const connections = counted(interrupted, "connection");
-  return ended ? ` The server has reset ${connections}.` : ` ${connections} ended when the server stopped.`;
+  const areAllReset = interrupted === ended?.resetByServer;
+  return areAllReset ? ` The server has reset ${connections}.` : ` ${connections} ended when the server stopped.`;
 }
 
 const verdicts: Readonly<Record<RemapOutcome, (remap: RemapRow) => Verdict>> = {

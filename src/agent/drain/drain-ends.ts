@@ -10,6 +10,8 @@ export type Ends = Pick<EndWatch, "add" | "read" | "forget">;
 export class DrainEnds implements Disposable {
   /** Undefined if the drain has had no TCP connection. */
   counts: EndCounts | undefined;
+  /** The connections that the server has reset, and those that ended because it stopped. */
+  interrupted = 0;
   readonly #own: IpAddress;
   readonly #watch: Ends;
   /** The two kinds are listed at different times. */
@@ -30,13 +32,14 @@ export class DrainEnds implements Disposable {
 
   /**
    * @param ownResets the connections that baton or a timeout has ended so far
-   * @param isLast no TCP connection is left, or all are about to be cut
+   * @param left the TCP connections that are left: some, none, or only such that are about to be cut
    */
-  count(ownResets: number, isLast: boolean): void {
-    const counts = this.#isOver ? undefined : this.#watch.read(this.#own, isLast);
-    if (counts === undefined) return;
-    this.counts = withoutOwnResets(counts, ownResets);
-    if (isLast) this[Symbol.dispose]();
+  count(ownResets: number, left: "some" | "none" | "cut"): void {
+    const seen = this.#isOver ? undefined : this.#watch.read(this.#own, left !== "some");
+    if (seen === undefined) return;
+    this.counts = withoutOwnResets(seen.counts, ownResets);
+    this.interrupted = this.counts.resetByServer + seen.stopped;
+    if (left === "cut" || (left === "none" && !seen.isUndecided)) this[Symbol.dispose]();
   }
 
   [Symbol.dispose](): void {

@@ -177,7 +177,7 @@ export class DrainWatch {
       superseded: drain.superseded,
       unresettable,
       ...(drain.timeouts.count > 0 && { timedOut: drain.timeouts.count }),
-      ...(drain.ends.counts && { ended: drain.ends.counts, interrupted: drain.ends.counts.resetByServer }),
+      ...(drain.ends.counts && { ended: drain.ends.counts, interrupted: drain.ends.interrupted }),
       ...(drain.partial.done.length > 0 && { cutsDone: drain.partial.done }),
       ...(drain.atSwitch !== undefined && { atSwitch: drain.atSwitch }),
       ...(drain.hasSynCookies !== undefined && { hasSynCookies: drain.hasSynCookies }),
@@ -274,7 +274,7 @@ export class DrainWatch {
     drain.flows = this.#parts.flows(address.address);
     drain.cutsPart = false;
     const beginsCut = address.cut && !drain.cutting;
-    if (beginsCut) drain.ends.count(ownResetsOf(drain), true);
+    if (beginsCut) drain.ends.count(ownResetsOf(drain), "cut");
     const isCutting = beginsCut || drain.partial.isBusy(address);
     const sockets = await this.#listSockets(address, state, isCutting);
     drain.cutting = address.cut;
@@ -301,7 +301,7 @@ export class DrainWatch {
     if (address.cut) drain.datagrams = 0;
     const open = sockets.length + drain.translated + drain.datagrams;
     if (hasSwitched(address.egress)) drain.atSwitch ??= open;
-    drain.ends.count(ownResetsOf(drain), open === drain.datagrams);
+    drain.ends.count(ownResetsOf(drain), open === drain.datagrams ? "none" : "some");
     if (open > 0) return;
     if (hasSwitched(address.egress)) drain.hasSynCookies = this.#parts.synCookies.areValid(synCookiesAgeMs);
     this.#parts.onEmpty(address.address);

@@ -39,6 +39,15 @@ export function limitedTo(counts: EndCounts, ended: number): EndCounts {
   return reduced(counts, sumOfEnds(counts) - ended, endKinds);
 }
 
+/**
+ * Makes an agent's count of interrupted connections agree with the other counts. It includes each reset by the server, and
+ * otherwise only connections that the server has closed. Agents up to version 0.6.0 don't report `ended`.
+ */
+export function interruptedOf(counted: number, closed: number, ended: EndCounts | undefined): number {
+  if (ended === undefined) return Math.min(counted, closed);
+  return Math.min(Math.max(counted, ended.resetByServer), ended.resetByServer + ended.closedByServer);
+}
+
 function reduced(counts: EndCounts, excess: number, order: readonly EndKind[]): EndCounts {
   const rest = { ...counts };
   let left = Math.max(0, excess);

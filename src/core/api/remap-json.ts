@@ -104,7 +104,9 @@ export const remapMessage = z
         .object({ closedByClient: count, closedByServer: count, resetByClient: count, resetByServer: count })
         .exactOptional()
         .describe("who sent the first FIN or reset of those of closed; absent if the source has watched none"),
-      interrupted: count.exactOptional().describe("those of closed that the server has reset; absent if none"),
+      interrupted: count
+        .exactOptional()
+        .describe("those of closed that the server has reset, or that ended because it stopped; absent if none"),
       superseded: count,
       cut: count,
       lost: count,

@@ -33,7 +33,7 @@ export interface RemapFlows {
   readonly closed: number;
   /** Who ended those of `closed` whose end the source's kernel has shown. Absent if the source has watched none. */
   readonly ended?: EndCounts;
-  /** Those of `closed` that the server has reset. Absent if there are none. */
+  /** Those of `closed` that the server has reset, or that ended because it stopped. Absent if there are none. */
   readonly interrupted?: number;
   readonly superseded: number;
   readonly cut: number;

@@ -44,11 +44,11 @@ export type Closed = Pick<RemapFlows, "closed" | "ended" | "interrupted">;
 
 /** Who ended the connections, and how. The rest are UDP flows, and connections whose end nobody has seen. No count is 0. */
 export function endedParts({ closed, ended, interrupted = 0 }: Closed): [count: number, words: string][] {
-  // Agents up to version 0.6.0 count only the connections that ended at about the time of their listening socket.
-  const known: [number, string][] =
-    ended === undefined
-      ? [[interrupted, "ended when the server stopped"]]
-      : endKinds.map((kind) => [ended[kind], endWords[kind]]);
+  const stopped = Math.max(0, interrupted - (ended?.resetByServer ?? 0));
+  // Agents up to version 0.6.0 count only the connections that ended when their server stopped.
+  const others = ended && { ...ended, closedByServer: ended.closedByServer - stopped };
+  const known = endKinds.map((kind): [number, string] => [others?.[kind] ?? 0, endWords[kind]]);
+  known.push([stopped, "ended when the server stopped"]);
   const rest = known.reduce((left, [count]) => left - count, closed);
   known.push([rest, rest < closed ? "ended otherwise" : "ended"]);
   return known.filter(([count]) => count > 0);

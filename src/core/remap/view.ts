@@ -1,6 +1,6 @@
 /** Converts the coordinator's records of remaps into their public form. */
 
-import { limitedTo } from "../api/end-counts.ts";
+import { interruptedOf, limitedTo } from "../api/end-counts.ts";
 import type { Remap, RemapOutcome } from "../api/remap.ts";
 import type { AddressView } from "../api/views.ts";
 import { comparePorts } from "../flow/port.ts";
@@ -18,7 +18,7 @@ export function remapOf(state: RemapState): Remap {
   const own = relayLinkOf(record) ?? record.owners.find(({ owner }) => owner === record.source);
   const outcome = outcomeOf(record);
   const ended = record.ended && limitedTo(record.ended, live.flows.closed);
-  const interrupted = ended?.resetByServer ?? Math.min(record.interrupted ?? 0, live.flows.closed);
+  const interrupted = interruptedOf(record.interrupted ?? 0, live.flows.closed, ended);
   const stall = stallOf(state);
   const path = live.fastPathObstacle === undefined ? {} : { fastPathObstacle: live.fastPathObstacle };
   const error = record.phase.kind === "aborting" || record.phase.kind === "aborted" ? record.phase.why : live.trouble;

@@ -1,7 +1,7 @@
 /** Derives the moves of floating addresses from what the agent and the commands of one host observe. Pure. */
 
 import { z } from "zod";
-import { endCountsOf, limitedTo, withoutOwnResets } from "../../core/api/end-counts.ts";
+import { endCountsOf, interruptedOf, limitedTo, withoutOwnResets } from "../../core/api/end-counts.ts";
 import type { EndCounts } from "../../core/api/remap.ts";
 import type { Closed } from "../../core/api/report.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
@@ -27,7 +27,7 @@ const moveSchema = z.object({
   remaining: z.int(),
   cut: z.int(),
   letGo: z.int(),
-  /** Only up to version 0.6.0: connections that ended when their server stopped. */
+  /** Connections that ended because their server stopped. With `ended`, it leaves out those that the server has reset. */
   interrupted: z.int().optional(),
   /** As the kernel has counted them, with baton's own resets and with half-closed connections. */
   ended: z
@@ -65,7 +65,14 @@ export interface Look {
 
 export type Observation =
   | Look
-  | { readonly kind: "ended"; readonly address: IpAddress; readonly added: EndCounts; readonly isWatched: boolean }
+  /** `added` and `stopped` are the news since the last such observation. */
+  | {
+      readonly kind: "ended";
+      readonly address: IpAddress;
+      readonly added: EndCounts;
+      readonly stopped: number;
+      readonly isWatched: boolean;
+    }
   /** A negative count corrects an earlier one. */
   | { readonly kind: "cut" | "letGo"; readonly address: IpAddress; readonly count: number };
 
@@ -111,9 +118,14 @@ function progress(move: RecordedMove, { peer, remaining, atMs }: Look): Partial<
   };
 }
 
-function withEnds(move: RecordedMove, { added, isWatched }: Observation & { kind: "ended" }): Partial<RecordedMove> {
+function withEnds(move: RecordedMove, seen: Observation & { kind: "ended" }): Partial<RecordedMove> {
+  const { added, stopped, isWatched } = seen;
   if (move.state === "arrived") return {};
-  return { ended: endCountsOf((kind) => (move.ended?.[kind] ?? 0) + added[kind]), isWatched };
+  return {
+    ended: endCountsOf((kind) => (move.ended?.[kind] ?? 0) + added[kind]),
+    ...(stopped > 0 && { interrupted: (move.interrupted ?? 0) + stopped }),
+    isWatched,
+  };
 }
 
 /** The connections that have ended without baton's doing, in the form of a remap's. */
@@ -121,7 +133,7 @@ export function closedOf(move: RecordedMove): Closed {
   const { connections, remaining, cut, letGo } = move;
   const closed = Math.max(0, connections - remaining - cut - letGo);
   const ended = move.ended && limitedTo(withoutOwnResets(move.ended, cut + letGo), closed);
-  const interrupted = ended?.resetByServer ?? Math.min(move.interrupted ?? 0, closed);
+  const interrupted = interruptedOf((ended?.resetByServer ?? 0) + (move.interrupted ?? 0), closed, ended);
   return { closed, ...(ended && { ended }), ...(interrupted > 0 && { interrupted }) };
 }
 

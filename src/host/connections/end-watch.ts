@@ -8,13 +8,18 @@ import { type EndCounts, type EndKind, endKinds } from "../../core/api/remap.ts"
 import { type AddressFamily, familyOf, type IpAddress } from "../../core/flow/address.ts";
 import type { FlowKey } from "../../core/flow/flow.ts";
 import type { ConntrackRecord } from "../../core/flow/observe.ts";
+import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { endSet, endTable, watchedMax } from "../dataplane/nft/end-table.ts";
 import { directRouting } from "../kernel/ipvs.ts";
+import type { NetlinkSocket } from "../kernel/netlink/netlink.ts";
 import { flowKeys } from "../kernel/nftables/flow-keys.ts";
 import { OwnedTables } from "../kernel/nftables/owned-tables.ts";
+import type { SetElement } from "../kernel/nftables/set-elements.ts";
 import { addressFromRaw } from "../kernel/routing/rtnetlink.ts";
+import { openSockDiag } from "../kernel/sockets/sock-diag.ts";
 import type { SocketList } from "../kernel/sockets/socket-list.ts";
+import { type Closes, ServerStops, ServersLook } from "./server-stops.ts";
 
 /** Connections of one address from a listing. */
 export interface Listed {
@@ -22,7 +27,25 @@ export interface Listed {
   readonly translated?: readonly ConntrackRecord[];
 }
 
+export interface EndWatchParts {
+  /** Whether the host's drainHook runs, or has just ended. */
+  isHookRecent(): boolean;
+  readonly clock: Pick<Clock, "monotonicMs">;
+  readonly log: Pick<Logger, "warn">;
+}
+
+/** What has become of the watched connections of one address. */
+export interface SeenEnds {
+  /** Includes the resets of baton's own cuts. */
+  readonly counts: EndCounts;
+  /** Those of `closedByServer` that ended because the server stopped. */
+  readonly stopped: number;
+  /** `stopped` may still grow, although no connection is left. */
+  readonly isUndecided: boolean;
+}
+
 interface Watched {
+  readonly stops: ServerStops;
   readonly keys: FlowKey[];
   /** What to add to the kernel's counters: the sockets that were closing already, less the counts of an earlier drain. */
   readonly offsets: Record<EndKind, number>;
@@ -30,30 +53,45 @@ interface Watched {
 
 interface Reading {
   readonly counters: ReadonlyMap<EndKind, ReadonlyMap<IpAddress | undefined, number | undefined>>;
+  /** The server's FINs without an answer just before, by {@link portName}. */
+  readonly abrupt: ReadonlyMap<string, number | undefined>;
+  readonly servers: ServersLook;
   /** The addresses that it has served. */
   readonly served: Set<IpAddress>;
 }
 
+const portName = (address: IpAddress | undefined, port: number): string => `${address} ${port}`;
+
+function countsIn({ counters }: Reading, address: IpAddress): EndCounts {
+  return endCountsOf((kind) => counters.get(kind)?.get(address) ?? 0);
+}
+
+function closesIn({ abrupt }: Reading, address: IpAddress): Closes {
+  return (port) => abrupt.get(portName(address, port)) ?? 0;
+}
+
 export class EndWatch implements Disposable {
   readonly #table: string;
-  readonly #log: Pick<Logger, "warn">;
+  readonly #parts: EndWatchParts;
   readonly #watched = new Map<IpAddress, Watched>();
   readonly #readings = new Map<AddressFamily, Reading>();
   #tables: OwnedTables | undefined;
+  #diag: NetlinkSocket | undefined;
   #hasTable = false;
   #hasWarned = false;
 
   /** @param table its family and name, which no other watch of this host has */
-  constructor(table: string, log: Pick<Logger, "warn">) {
+  constructor(table: string, parts: EndWatchParts) {
     this.#table = table;
-    this.#log = log;
+    this.#parts = parts;
   }
 
   /** Watches these connections too, up to {@link watchedMax} of all addresses. Add each only once. */
   add(address: IpAddress, { sockets, translated = [] }: Listed): void {
     if ((sockets?.length ?? 0) + translated.length === 0) return;
     const room = [...this.#watched.values()].reduce((left, { keys }) => left - keys.length, watchedMax);
-    const watched = this.#watched.get(address) ?? this.#begin(address);
+    const reading = this.#reading(address, true);
+    const watched = this.#watched.get(address) ?? this.#begin(address, countsIn(reading, address));
     const flows: FlowKey[] = [];
     for (const { state, remote: peer, remotePort: peerPort, localPort: port } of sockets?.slice(0, room) ?? []) {
       const closer = closerOfState[state];
@@ -68,19 +106,24 @@ export class EndWatch implements Disposable {
       const { source: peer, sourcePort: peerPort, destinationPort: port } = inbound;
       flows.push({ address, protocol: "tcp", peer, peerPort, port });
     }
-    if (flows.length > 0 && this.#ensureTable() && this.#change("add", familyOf(address), flows))
-      watched.keys.push(...flows);
+    if (flows.length === 0 || !this.#ensureTable() || !this.#change("add", familyOf(address), flows)) return;
+    watched.keys.push(...flows);
+    watched.stops.add(flows, reading.servers, closesIn(reading, address));
   }
 
   /**
-   * Includes the resets of baton's own cuts. Undefined if no connection of the address is watched.
+   * Undefined if no connection of the address is watched.
    * @param mustBeFresh the counts must be those of now. Otherwise one reading of the kernel's counters serves each address once.
    */
-  read(address: IpAddress, mustBeFresh = true): EndCounts | undefined {
+  read(address: IpAddress, mustBeFresh = true): SeenEnds | undefined {
     const watched = this.#watched.get(address);
     if (watched === undefined) return undefined;
-    const counts = this.#counts(address, mustBeFresh);
-    return endCountsOf((kind) => counts[kind] + watched.offsets[kind]);
+    const { offsets, stops } = watched;
+    const reading = this.#reading(address, mustBeFresh);
+    stops.note(reading.servers, closesIn(reading, address));
+    const counted = countsIn(reading, address);
+    const counts = endCountsOf((kind) => counted[kind] + offsets[kind]);
+    return { counts, stopped: stops.count, isUndecided: stops.isUndecided };
   }
 
   forget(...addresses: readonly IpAddress[]): void {
@@ -95,11 +138,12 @@ export class EndWatch implements Disposable {
 
   [Symbol.dispose](): void {
     this.#tables?.[Symbol.dispose]();
+    this.#diag?.[Symbol.dispose]();
   }
 
-  #begin(address: IpAddress): Watched {
-    const counts = this.#counts(address, true);
-    const watched = { keys: [], offsets: { ...endCountsOf((kind) => 0 - counts[kind]) } };
+  #begin(address: IpAddress, counts: EndCounts): Watched {
+    const offsets = { ...endCountsOf((kind) => 0 - counts[kind]) };
+    const watched = { stops: new ServerStops(address), keys: [], offsets };
     this.#watched.set(address, watched);
     return watched;
   }
@@ -115,26 +159,37 @@ export class EndWatch implements Disposable {
     return this.#succeeded(this.#tables?.changeSet(this.#table, change, flowKeys));
   }
 
-  #counts(address: IpAddress, mustBeFresh: boolean): EndCounts {
+  #reading(address: IpAddress, mustBeFresh: boolean): Reading {
     const family = familyOf(address);
     const last = this.#readings.get(family);
     const reading = last === undefined || mustBeFresh || last.served.has(address) ? this.#readCounters(family) : last;
     this.#readings.set(family, reading);
     reading.served.add(address);
-    return endCountsOf((kind) => reading.counters.get(kind)?.get(address) ?? 0);
+    return reading;
   }
 
   #readCounters(family: AddressFamily): Reading {
-    const counters = endKinds.map((kind) => {
-      const elements = this.#hasTable ? this.#tables?.elementsOf(this.#table, endSet(kind, family)) : [];
-      return [kind, new Map(elements?.map(({ key, packets }) => [addressFromRaw(key), packets]))] as const;
-    });
-    return { counters: new Map(counters), served: new Set() };
+    const elementsOf = (set: Parameters<typeof endSet>[0]): readonly SetElement[] =>
+      (this.#hasTable ? this.#tables?.elementsOf(this.#table, endSet(set, family)) : undefined) ?? [];
+    // A port takes four bytes of a key.
+    const abrupt = elementsOf("closedAbruptly").map(
+      ({ key, packets }) =>
+        [portName(addressFromRaw(key.slice(0, -4)), Buffer.from(key.slice(-4)).readUInt16BE()), packets] as const,
+    );
+    const counters = endKinds.map(
+      (kind) => [kind, new Map(elementsOf(kind).map(({ key, packets }) => [addressFromRaw(key), packets]))] as const,
+    );
+    this.#diag ??= openSockDiag();
+    const servers = new ServersLook(this.#diag, this.#parts.clock.monotonicMs(), this.#parts.isHookRecent);
+    return { counters: new Map(counters), abrupt: new Map(abrupt), servers, served: new Set() };
   }
 
   #succeeded(refusal: string | undefined): boolean {
     if (refusal !== undefined && !this.#hasWarned)
-      this.#log.warn({ message: refusal }, "this kernel refused a table: reports may not say who ended connections");
+      this.#parts.log.warn(
+        { message: refusal },
+        "this kernel refused a table: reports may not say who ended connections",
+      );
     this.#hasWarned ||= refusal !== undefined;
     return refusal === undefined;
   }

@@ -4,12 +4,13 @@
  * The leader orders that for a cluster's addresses, and the drain's command for floating ones. An order is only an id. The start is
  * recorded before the command runs, so an agent that restarts does not run it twice.
  */
+import { statSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import { type DrainHookReport, drainHookStates, vanishedPortsMax } from "../../core/api/drain.ts";
 import { type Port, parsePort } from "../../core/flow/port.ts";
 import { ordersToFollow, type Side } from "../../core/maintenance/drain-hook.ts";
-import { readBootFile, writeBootFile } from "../../runtime/boot-file.ts";
+import { readBootFile, spareOf, writeBootFile } from "../../runtime/boot-file.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { hostListeners, type ListenerSource, ListenerWatch } from "./listener-watch.ts";
 import { failedHook, type Hook, runHook } from "./run.ts";
@@ -37,6 +38,18 @@ export const drainHookFile = ({ stateDirectory }: Pick<DrainHookSettings, "state
 /** For a command on the agent's host. */
 export function readDrainHook(settings: DrainHookSettings, order: string | undefined): DrainHookReport {
   return reportOf(settings, readRun(settings), order);
+}
+
+/** A command such as `systemctl reload` may return this long before the old server closes its listener. */
+const aftermathMs = 3_000;
+
+/** Whether the command runs, or has just ended. The connections that a server closes meanwhile are not interrupted. */
+export function isHookRecent(settings: Pick<DrainHookSettings, "stateDirectory">): boolean {
+  const state = readRun(settings)?.state;
+  if (state !== "done") return state === "running";
+  const file = drainHookFile(settings);
+  const endedAtMs = [spareOf(file), file].map((path) => statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0);
+  return endedAtMs.some((atMs) => Math.abs(Date.now() - atMs) <= aftermathMs);
 }
 
 export class DrainHook implements Disposable {
@@ -116,7 +129,7 @@ function reportOf({ drainHook }: DrainHookSettings, run: Run | undefined, order:
   return { state: drainHook === undefined ? "none" : "waiting", message: "" };
 }
 
-function readRun(settings: DrainHookSettings): Run | undefined {
+function readRun(settings: Pick<DrainHookSettings, "stateDirectory">): Run | undefined {
   try {
     const text = readBootFile(drainHookFile(settings));
     return text === undefined ? undefined : runSchema.parse(JSON.parse(text));

@@ -23,7 +23,7 @@ describe("the drain of a remap", () =>
         ({ id } = await fixture.remap("vm-b", "draining"));
       },
       count: async () => (await fixture.show(id)).flows.remaining,
-      ended: async () => (await fixture.show(id)).flows.ended,
+      report: async () => (await fixture.show(id)).flows,
       async cutPorts(ports) {
         const options = ports.flatMap((port) => ["--port", `tcp/${port}`]);
         expect(await fixture.baton("remaps", "cut", id, "--yes", ...options)).toMatchObject({ code: 0 });
@@ -71,13 +71,13 @@ describe.each([[4, "runs"], ...inSoak([6, "runs"]), [6, "has died"]] as const)(
       const lan = resources.use(new Lan(family));
       lan.move("lb1");
       await lan.install();
-      const ended = async () => JSON.parse((await lan.floating("lb1", "history", "--json")).stdout).at(-1)?.ended;
+      const report = async () => JSON.parse((await lan.floating("lb1", "history", "--json")).stdout).at(-1);
       const drained = floating(lan, async () => {
         lan.move("lb2");
         if (agent === "has died") await lan.kill("agent-lb1", "SIGKILL");
-        else await eventually(async () => (await ended()) !== undefined, true);
+        else await eventually(async () => (await report())?.ended !== undefined, true);
       });
-      return agent === "runs" ? { ...drained, ended } : drained;
+      return agent === "runs" ? { ...drained, report } : drained;
     }),
 );
 

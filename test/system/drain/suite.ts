@@ -4,7 +4,7 @@ import { execFileSync } from "node:child_process";
 import { isIPv6 } from "node:net";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { noEnds } from "../../../src/core/api/end-counts.ts";
-import type { EndCounts } from "../../../src/core/api/remap.ts";
+import type { EndCounts, RemapFlows } from "../../../src/core/api/remap.ts";
 import { eventually } from "../dual-lab.ts";
 import { Actor } from "../kernel/actor.ts";
 import { Namespace } from "../kernel/namespace.ts";
@@ -18,7 +18,7 @@ export interface Drained {
   /** The connections that baton reports at the source. */
   count(): Promise<number | undefined>;
   /** Who has ended connections. Absent if no agent runs. */
-  ended?(): Promise<EndCounts | undefined>;
+  report?(): Promise<Pick<RemapFlows, "ended" | "interrupted"> | undefined>;
   cutPorts(ports: readonly number[]): Promise<unknown>;
   /** Returns the number of connections that baton reports as cut by this call. */
   cutAll(): Promise<number>;
@@ -127,7 +127,13 @@ export function drainSuite(start: (resources: AsyncDisposableStack) => Promise<D
   let ends: Ends;
   const counts = (connections: number) => eventually(() => drained.count(), connections);
   async function hasEnded(expected: Partial<EndCounts>): Promise<void> {
-    if (drained.ended) await eventually(drained.ended, { ...noEnds, ...expected });
+    const ended = { ...noEnds, ...expected };
+    const reported = async () => {
+      const report = await drained.report?.();
+      return { ended: report?.ended, interrupted: report?.interrupted };
+    };
+    // Of the connections that the server closes, only the first one ends with its listener.
+    if (drained.report) await eventually(reported, { ended, interrupted: 1 + ended.resetByServer });
   }
 
   beforeAll(async () => {
@@ -140,7 +146,7 @@ export function drainSuite(start: (resources: AsyncDisposableStack) => Promise<D
 
   it("counts each connection once (D33)", () => counts(uses.length * kinds.length + 2));
 
-  it("says that the server has closed a connection, and claims no more (R34, Z22)", async () => {
+  it("counts a connection as interrupted that ends with its server (R34, Z22)", async () => {
     await ends.servers.socket.call("stop", stoppingPort);
     await counts(uses.length * kinds.length + 1);
     await hasEnded({ closedByServer: 1 });

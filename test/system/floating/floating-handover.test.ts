@@ -141,13 +141,19 @@ it("names the operator's login and a notify script, and stays drained when the l
   expect(await lan.listed("lb1")).toMatchObject({ drained: true });
 });
 
-it("says that the server has closed the connection of a killed process (Z22)", async () => {
+it("counts the connection of a killed server as interrupted (Z22)", async () => {
   const wait = startDrain(lan, "lb1", ["floating", "wait"]);
   await wait.prints(/Waiting for 1 connection of/);
   await lan.kill("web-lb1", "SIGKILL");
-  await wait.prints(/2 connections survived the move; then .*closed by the server/);
+  await wait.prints(/2 connections survived the move; then .*1 ended when the server stopped/);
   const moves = JSON.parse((await lan.floating("lb1", "history", "--json")).stdout);
-  expect(moves.at(-1)).toMatchObject({ connections: 2, survived: 2, ended: { resetByServer: 0 } });
+  expect(moves.at(-1)).toMatchObject({
+    connections: 2,
+    survived: 2,
+    kept: 1,
+    interrupted: 1,
+    ended: { resetByServer: 0 },
+  });
   await lan.kill("sshd", "SIGKILL");
 });
 

@@ -82,3 +82,22 @@ describe.each(["cluster", ...inSoak("pair")] as const)("a drain in a %s", { time
       expect([hosts.hookRuns(source), fresh.failures]).toEqual([2, []]);
     });
 });
+
+it.each(["pair", ...inSoak("cluster")] as const)(
+  "a soft stop of HAProxy during the drain of a %s interrupts no connection (R34)",
+  { timeout: 600_000 },
+  async (way) => {
+    await using hosts = await startProxies(way);
+    const { source, target } = hosts.site;
+    const busy = hosts.clients("pool");
+    await busy.untilServedBy(source, 40);
+    const drain = hosts.begin("drain", source);
+    await drain.untilSaid(/haproxy holds 8 connections/);
+    await hosts.stopProxySoftly(source);
+    expect(await drain.exitCode(), drain.text).toBe(0);
+    await busy.untilServedBy(target, 40);
+    expect(busy.failures).toEqual([]);
+    expect(drain.text).toMatch(/8 connections survived the move; then .*closed by/);
+    expect(drain.text).not.toMatch(/server stopped|reset by the server/);
+  },
+);

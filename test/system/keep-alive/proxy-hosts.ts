@@ -97,6 +97,11 @@ export class ProxyHosts implements AsyncDisposable {
     await this.site.serve(host, { ...web, server: () => ["haproxy", "-W", "-db", ...files] });
   }
 
+  /** HAProxy closes its listeners at once, and each connection after its next response. */
+  async stopProxySoftly(host: string): Promise<void> {
+    await this.site.sh(host, `kill -USR1 "$(cat ${join(this.#directory, `${host}.pid`)})"`);
+  }
+
   startUdpServer(host: string): Promise<void> {
     return this.site.serve(host, datagramsAt(ports.udp), this.site.address);
   }

@@ -37,7 +37,9 @@ async function drainAndUpgrade(hosts: ProxyHosts, host: string, busy: Clients, l
   await hosts.finishDownloads(host);
   await download.untilSaid(/complete|failed/);
   expect(await drain.exitCode(), drain.text).toBe(0);
-  expect(drain.text).not.toMatch(/[1-9]\d* (connections? (was|were) )?(cut|given up|reset|interrupted)/);
+  expect(drain.text).not.toMatch(
+    /[1-9]\d* (connections? (was|were) )?(cut|given up|reset|interrupted|ended when the server)/,
+  );
   const named = /own addresses of .*?: (.*)\. baton does not wait.*You can switch it off now/s.exec(drain.text)?.[1];
   expect(named, drain.text).toEqual(neighbour && expect.stringMatching(/^[\w ]+ at tcp\/80 \(1 connection\)$/));
   await neighbour?.[Symbol.asyncDispose]();

@@ -79,13 +79,18 @@ it("joins what two processes note, also after a damaged file and the lock of a k
 });
 
 it("says who ended the connections that survived, and blames no end for baton's resets (Z22)", () => {
-  const ended = (added: Partial<EndCounts>) =>
-    ({ kind: "ended", address, added: { ...noEnds, ...added }, isWatched: true }) as const;
+  const ended = (added: Partial<EndCounts>, stopped = 0) =>
+    ({ kind: "ended", address, added: { ...noEnds, ...added }, stopped, isWatched: true }) as const;
   const reportOf = (...all: Observation[]) => after(here(0), away(1, 10), ...all, away(3_001, 0)).moves;
   const softStop = reportOf(ended({ closedByServer: 4 }), ended({ closedByServer: 6 }));
   expect(moveReports(softStop).join()).toMatch(/: 10 connections survived the move; then 10 closed by the server\.$/);
   expect(softStop.map(moveJson)).toMatchObject([{ kept: 10, survived: 10, ended: { closedByServer: 10 } }]);
   expect(softStop.map(moveJson)[0]).not.toHaveProperty("interrupted");
+  const killed = reportOf(ended({ closedByServer: 2 }, 1), ended({ closedByServer: 6, resetByServer: 2 }, 6));
+  expect(killed.map(moveReport).join()).toContain(
+    "then 1 closed by the server, 2 reset by the server, 7 ended when the server stopped.",
+  );
+  expect(killed.map(moveJson)).toMatchObject([{ kept: 1, interrupted: 9, ended: { closedByServer: 8 } }]);
   const own = [
     { kind: "cut", address, count: 2 },
     { kind: "letGo", address, count: 1 },
