@@ -18,10 +18,6 @@ export interface Terminal {
   note(text: string): void;
   /** Rejects with the signal's abort reason. */
   confirm(question: string, signal: AbortSignal): Promise<boolean>;
-  /** Undefined if the input has ended, or if no line has come in time. Rejects with the signal's abort reason. */
-  ask(question: string, signal: AbortSignal, limitMs?: number): Promise<string | undefined>;
-  /** Whether input waits although nothing was asked, as when a script pipes its answers into a terminal. */
-  hasInput(): Promise<boolean>;
 }
 
 export function processTerminal(env: NodeJS.ProcessEnv): Terminal {
@@ -49,41 +45,20 @@ export function processTerminal(env: NodeJS.ProcessEnv): Terminal {
     json: (value) => write(`${JSON.stringify(value)}\n`),
     note: (text) => void process.stderr.write(`${text}\n`),
     confirm: async (question, signal) => /^y(es)?$/i.test((await ask(`${question} [y/N]`, signal)) ?? ""),
-    ask,
-    hasInput,
   };
 }
 
 const isSentence = (line: Line): boolean => line.length === 1 && typeof line[0] === "string";
 
-async function ask(question: string, signal: AbortSignal, limitMs?: number): Promise<string | undefined> {
+async function ask(question: string, signal: AbortSignal): Promise<string | undefined> {
   if (process.stdin.readableEnded) return undefined;
   const { createInterface } = await import("node:readline/promises");
   // Reads lines without raw mode, so that Ctrl-C still sends SIGINT.
   const questions = createInterface({ input: process.stdin, output: process.stderr, terminal: false });
   const closed = new Promise<undefined>((resolve) => questions.once("close", () => resolve(undefined)));
-  const timer = limitMs === undefined ? undefined : setTimeout(() => questions.close(), limitMs);
   try {
     return (await Promise.race([questions.question(`${question} `, { signal }), closed]))?.trim();
   } finally {
-    clearTimeout(timer);
     questions.close();
   }
-}
-
-/** Waiting input arrives within this time. */
-const inputMs = 100;
-
-function hasInput(): Promise<boolean> {
-  return new Promise((resolve) => {
-    const end = (result: boolean): void => {
-      clearTimeout(timer);
-      process.stdin.off("readable", onReadable);
-      // The stream leaves its paused mode in the next turn of the event loop.
-      setImmediate(resolve, result);
-    };
-    const onReadable = (): void => end(true);
-    const timer = setTimeout(end, inputMs, false);
-    process.stdin.on("readable", onReadable);
-  });
 }

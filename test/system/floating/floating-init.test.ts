@@ -96,6 +96,31 @@ it("a backup finds its master, and asks about each unknown program after the set
   );
 });
 
+it.each([
+  [
+    "a long command at the question",
+    [
+      [/Write this to/, "y"],
+      [/Keep the connections/, "echo the next step"],
+    ],
+    /^the next step/m,
+  ],
+  [
+    "a short command at the question",
+    [
+      [/Write this to/, "y"],
+      [/Keep the connections/, "id"],
+    ],
+    /^uid=0/m,
+  ],
+  ["a command that it types ahead", [[/Write this to/, "y\nid"]], /^uid=0/m],
+] as const)("leaves a script's next command to the shell: %s (Z30)", async (name, dialogue, output) => {
+  const directory = `${lan.directory("lb2")}-${name.replaceAll(" ", "-")}`;
+  const command = `${baton} floating init --peer 10.0.1.11 --directory ${directory} && read -r next && $next`;
+  expect(await converse("lb2", command, dialogue)).toMatch(output);
+  expect(readFileSync(`${directory}/agent.yaml`, "utf8")).toContain("ports: [ tcp/7000 ]");
+});
+
 it("a drain says what it will keep and break, does that, and counts both (Z21)", async () => {
   expect(await lan.floating("lb1", "drain", "--dry-run")).toMatchObject(failure(3, /agent/));
   expect(await init("lb2", "--yes")).toMatchObject({ code: 0 });

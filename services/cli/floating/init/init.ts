@@ -16,6 +16,7 @@ import { type Addition, type AddOptions, carryOut, planAddition } from "../addit
 import { defaultStateDirectory } from "../edit.ts";
 import { agentFile, type HostConfig, readFloating } from "../host-config.ts";
 import { givenPortArguments } from "../ports.ts";
+import { hasInput } from "./answer.ts";
 import { chooseOptions, type InitPortOptions } from "./choice.ts";
 import { peerFinder } from "./heard-peers.ts";
 import { type Answer, askAboutPrograms, withAnswers } from "./questions.ts";
@@ -52,7 +53,7 @@ export async function init(shell: Shell, address: IpAddress | undefined, given: 
     terminal.note(`warning: ${found}\nnext: ${next}`);
   const needsConsent = !options.dryRun && addition.changed && !options.yes;
   // Scripts know only the question for consent. So the others come after the set-up, and only if no answer was waiting.
-  const isAttended = needsConsent && terminal.interactive && !options.json && !(await terminal.hasInput());
+  const isAttended = needsConsent && terminal.interactive && !options.json && !(await hasInput(shell));
   if (needsConsent && !(await isConfirmed(shell, options))) {
     terminal.note("Nothing was changed.");
     return exitCodes.failed;
@@ -63,7 +64,7 @@ export async function init(shell: Shell, address: IpAddress | undefined, given: 
     remarks: offersShutdown ? [shutdownOffer] : [],
     onWritten: () => writeProposals(agentFile(options), proposals),
   });
-  if (!isAttended || (await terminal.hasInput())) return code;
+  if (!isAttended || (await hasInput(shell))) return code;
   const choices = addition.entries.map((entry) => ({ entry, proposal: proposals.get(entry.address) }));
   const answers = await askAboutPrograms(shell, findUndecided(kernelReader, choices));
   return answers.length === 0 ? code : await applyAnswers(setUp, answers);
