@@ -684,10 +684,7 @@ export interface RemapFlows {
   /** Flows that timed out, were released, or ended with their source. */
   lost: bigint;
   newAtTarget: bigint;
-  /**
-   * Those of the closed flows that the server has reset. Without `ended`: those that ended at about the same time as their
-   * server's listening socket.
-   */
+  /** Those of the closed flows that the server has reset, and those that ended because the server stopped. */
   interrupted: bigint;
   /** Those of the closed flows whose end the source's kernel has shown. Absent if the source has watched none. */
   ended: EndCounts | undefined;
