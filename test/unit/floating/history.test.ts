@@ -87,7 +87,7 @@ it("says who ended the connections that survived, and blames no end for baton's 
   expect(softStop.map(moveJson)).toMatchObject([{ kept: 10, survived: 10, ended: { closedByServer: 10 } }]);
   expect(softStop.map(moveJson)[0]).not.toHaveProperty("interrupted");
   const killed = reportOf(ended({ closedByServer: 2 }, 1), ended({ closedByServer: 6, resetByServer: 2 }, 6));
-  expect(killed.map(moveReport).join()).toContain(
+  expect(moveReports(killed).join()).toContain(
     "then 1 closed by the server, 2 reset by the server, 7 ended when the server stopped.",
   );
   expect(killed.map(moveJson)).toMatchObject([{ kept: 1, interrupted: 9, ended: { closedByServer: 8 } }]);

@@ -1,5 +1,5 @@
 /** The command that lets a draining host's clients go, with real processes. */
-import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync, utimesSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import pino from "pino";
@@ -8,7 +8,7 @@ import { drainStatusToProto, readDrainStatus } from "../../../src/cluster/rpc/co
 import type { Port } from "../../../src/core/flow/port.ts";
 import { DrainNews } from "../../../src/core/maintenance/drain-news.ts";
 import { mayBeSwitchedOff } from "../../../src/core/maintenance/verdict.ts";
-import { DrainHook, readDrainHook } from "../../../src/host/hooks/drain-hook.ts";
+import { DrainHook, drainHookFile, isHookRecent, readDrainHook } from "../../../src/host/hooks/drain-hook.ts";
 
 function hostWith(script: string, timeoutMs = 30_000) {
   const stateDirectory = mkdtempSync(join(tmpdir(), "baton-hook-"));
@@ -29,6 +29,21 @@ const untilState = (hook: DrainHook, id: string, state: string): Promise<void> =
   expect.poll(() => hook.reportOf(id).state, { timeout: 20_000 }).toBe(state);
 
 describe("the hook of a drain (V32)", () => {
+  test("is recent while it runs and just after its success, and not after a failure (R34)", async () => {
+    const [working, failing] = [hostWith("true"), hostWith("false")];
+    using hook = working.start();
+    using failed = failing.start();
+    expect(isHookRecent(working.settings)).toBe(false);
+    for (const one of [hook, failed]) order(one, "a");
+    expect(isHookRecent(failing.settings)).toBe(true);
+    await Promise.all([untilState(hook, "a", "done"), untilState(failed, "a", "failed")]);
+    const endedAgo = (ms: number): boolean => {
+      utimesSync(drainHookFile(working.settings), 0, new Date(Date.now() - ms));
+      return isHookRecent(working.settings);
+    };
+    expect([endedAgo(0), endedAgo(4_000), isHookRecent(failing.settings)]).toEqual([true, false, false]);
+  });
+
   test("runs once for each order, also across a restart, and a command reads its outcome", async () => {
     const host = hostWith("true");
     using first = host.start();

@@ -75,6 +75,13 @@ async function setUp() {
 
 const within = (deadlineMs: number) => ({ policy: policyRequestToProto({ deadlineMs }) });
 
+test("gRPC reads a drain's options as the command does, and accepts an unused one (B12)", async () => {
+  const { call } = await setUp();
+  expect(await call("drainHost", { dryRun: true, ignorePorts: ["all"] })).toBe("done");
+  expect(await call("drainHost", { dryRun: true, ignorePorts: ["some"] })).toContain("expected all, tcp, udp, or");
+  expect(await call("drainHost", { dryRun: true, policy: policyRequestToProto({ onDeadline: "cut" }) })).toBe("done");
+});
+
 test("a drain ends only without connections and shards, and its deadline ends both waits (V14, V15)", async () => {
   const { cluster, world, call } = await setUp();
   cluster.node("vm-a").open(publicA, 1);
