@@ -8,8 +8,8 @@ import { drain, type Ending, resume, shutDown } from "../../../support/simulated
 const settleMs = 5_000;
 
 const setups = fc.record<PairSetup>({
-  preempts: fc.boolean(),
-  clients: fc.constantFrom("pool", "pool", "short", "none"),
+  preempts: fc.constantFrom(true, true, false),
+  clients: fc.constantFrom("pool", "pool", "short", "short", "none"),
   pauseMs: fc.constantFrom(200, 200, 15_000),
 });
 const steps = fc.record({
@@ -18,6 +18,8 @@ const steps = fc.record({
   at: fc.constantFrom("usual", "usual", "usual", "other"),
   interruptMs: fc.option(fc.constantFrom(50, 600, 1_300, 2_500, 8_000), { nil: undefined, freq: 2 }),
   isInterrupted: fc.boolean(),
+  /** The maintenance before a resume has broken the host. */
+  returnsBroken: fc.constantFrom(false, false, true),
   closer: fc.constantFrom("hook", "cut"),
   fault: fc.constantFrom("firewall", "firewall", "server"),
 });
@@ -99,16 +101,19 @@ test("in any sequence of commands, a pair's success is true, and its undo restor
       for (const step of sequence) {
         const { kind } = step;
         const host = hostOf(pair, step);
+        const breaks = kind === "break" || (kind === "resume" && step.returnsBroken);
+        if (breaks || kind === "mend") for (const each of pair.hosts) each.fault = undefined;
+        if (breaks) host.fault = step.fault;
         if (kind === "drain" || kind === "resume") last = { kind, host };
         if (["drain", "resume", "repeat"].includes(kind) && last) seen.add(await expectTruth(pair, last, step));
         if (kind === "reboot") await reboot(pair, host);
         if (kind === "restart") pair.restartAgent(host);
-        if (kind === "break" || kind === "mend") for (const each of pair.hosts) each.fault = undefined;
-        if (kind === "break") host.fault = step.fault;
       }
     },
   );
-  await fc.assert(property, { numRuns: 250 });
+  await fc.assert(property, { numRuns: 250, unbiased: true });
+  // Another seed may miss a rare outcome.
+  if (process.env["PROPERTY_SEED"] !== undefined) return;
   const outcomes = ["done", "refused", "interrupted", "failed and undone"];
   const expected = outcomes.flatMap((outcome) => [`drain ${outcome}`, `resume ${outcome}`]);
   expect([...seen]).toEqual(expect.arrayContaining([...expected, "drain failed and undone and held"]));
