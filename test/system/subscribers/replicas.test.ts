@@ -97,7 +97,7 @@ describe.concurrent.each(servers)("at %s nats-server", (_name, program) => {
     expect(seen).toEqual(["e", "stream-lost", "f"]);
   });
 
-  it("replicas of a stream without gap events get a mark on the message after a gap", async ({ expect }) => {
+  it("replicas of a stream without gap events get a flag on the message after a gap", async ({ expect }) => {
     await using source = await startEventSource(program);
     const events = await source.as("view");
     await source.manager.streams.add({ name: "BATON_AUDIT", subjects: ["baton.audit.*"], max_msgs: 1 });
