@@ -2,7 +2,7 @@
  * Prints what a drain or a resume tells, in a pair and in a cluster. A terminal and a pipe get the same sentences. Only the waits
  * differ: a terminal redraws them in place, and a pipe gets a line when they have changed.
  */
-import { type DrainProgress, waitSentences } from "../../../src/core/maintenance/drain-story.ts";
+import { briefWaitMs, type DrainProgress, waitSentences } from "../../../src/core/maintenance/drain-story.ts";
 import { type Line, wrap } from "../render/text.ts";
 import { Screen } from "../screen.ts";
 import type { Shell } from "../shell.ts";
@@ -17,8 +17,6 @@ export interface WaitFigures {
 
 /** Pauses between the lines of a pipe, which may lead to a journal or a slow console. */
 const pauseMs = { sentences: 2_000, firstDetails: 5_000, details: 10_000 } as const;
-/** Most steps take less, and are not worth a line. */
-const briefMs = 1_500;
 
 /** Disposing it during a wait leaves what the command was waiting for: on the screen, or as the last lines of a pipe. */
 export class Story implements Disposable {
@@ -94,7 +92,7 @@ export class Story implements Disposable {
     const reasons = [because, ...waits.map(({ awaited }) => awaited)].filter((reason) => reason !== undefined);
     this.#reasons = new Map(reasons.map((reason) => [reason, this.#reasons.get(reason) ?? nowMs]));
     const lasting = (reason: string | undefined): string | undefined =>
-      reason !== undefined && nowMs - (this.#reasons.get(reason) ?? nowMs) >= briefMs ? reason : undefined;
+      reason !== undefined && nowMs - (this.#reasons.get(reason) ?? nowMs) >= briefWaitMs ? reason : undefined;
     return {
       counts,
       because: lasting(because),

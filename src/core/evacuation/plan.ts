@@ -188,9 +188,10 @@ function spread(
   for (const family of addressFamilies) {
     const room = candidates.reduce((sum, { free }) => sum + Math.max(0, free[family]), countOf([...returning], family));
     if (room >= countOf(held, family)) continue;
-    const none = leftOut.length === 0 ? "no target is connected" : "every target drains";
+    const none = leftOut.length === 0 ? "no target is connected and in service" : "every target drains";
     const lack = candidates.length === 0 ? none : `the targets have room for ${room}`;
-    const message = `${source} has ${countOf(held, family)} IPv${family} addresses, but ${lack}`;
+    const count = countOf(held, family);
+    const message = `${source} has ${count} IPv${family} ${count === 1 ? "address" : "addresses"}, but ${lack}`;
     const more = leftOut.length > namedMax ? ` and ${leftOut.length - namedMax} more` : "";
     const names = `${leftOut.slice(0, namedMax).join(" ")}${more}`;
     const hint = leftOut.length === 0 ? "" : `; left out because addresses are moving away from them: ${names}`;

@@ -9,6 +9,9 @@ import { type Closed, endedTexts, survivalText } from "../api/report.ts";
 import { counted, formatCount } from "../api/units.ts";
 import { areMany, firstExceptions, namedMax, shortList, subjectOf } from "./many-addresses.ts";
 
+/** Most steps take less, and a wait for them is not worth a line. */
+export const briefWaitMs = 1_500;
+
 /** How the operator has limited a drain. Durations in milliseconds. */
 export interface DrainLimits {
   readonly deadline?: number | undefined;

@@ -2,6 +2,7 @@
 
 import { formatDuration } from "../../core/api/duration.ts";
 import type { Reason, Verdict } from "../../core/api/maintenance.ts";
+import { briefWaitMs } from "../../core/maintenance/drain-story.ts";
 import { subjectOf } from "../../core/maintenance/many-addresses.ts";
 import { isInService, reasonTo } from "../../core/maintenance/verdict.ts";
 import { thisHost } from "./client-facts.ts";
@@ -36,8 +37,6 @@ export interface Resumed {
 
 /** `logged`: a server or keepalived logs each look. */
 const pollMs = { plain: 250, logged: 1_000 } as const;
-/** A shorter wait for the first clients is not worth a line. */
-const silentPolls = 4;
 /** However short the deadline is, the return of the addresses and their first clients get this long. */
 const watchMinMs = 15_000;
 
@@ -130,7 +129,7 @@ async function expectServing(
     }
     if (clock.monotonicMs() >= endMs)
       throw caller.errorOf("failed", { found: `the deadline has passed, and ${text}`, next });
-    if (polls === silentPolls) caller.say(`Waiting, because ${text}.`);
+    if (polls === Math.ceil(briefWaitMs / pollMs.plain)) caller.say(`Waiting, because ${text}.`);
     await clock.sleep(pollMs.plain, signal);
   }
 }

@@ -3,7 +3,7 @@
 import type { IgnorableCause } from "../../core/api/maintenance.ts";
 import { baselineMaxMs } from "../../core/clients/baseline.ts";
 import { isFailing } from "../../core/clients/judgement.ts";
-import { type Placement, takeoverSentences } from "../../core/maintenance/drain-story.ts";
+import { briefWaitMs, type Placement, takeoverSentences } from "../../core/maintenance/drain-story.ts";
 import type { HostFacts } from "../../core/maintenance/facts.ts";
 import { subjectOf } from "../../core/maintenance/many-addresses.ts";
 import { mayBeSwitchedOff, reasonTo } from "../../core/maintenance/verdict.ts";
@@ -102,6 +102,10 @@ export async function drainHost(handover: Handover, caller: DrainCaller): Promis
     expectPeers(facts);
     return facts;
   };
+  const awaiting = async <T>(what: string, step: Promise<T>): Promise<T> => {
+    using _line = handover.clock.after(briefWaitMs, () => caller.say(`Waiting for ${what}.`));
+    return await step;
+  };
   using guard = staysDrained ? undefined : caller.guard();
   try {
     await expectReady(handover, caller);
@@ -115,10 +119,11 @@ export async function drainHost(handover: Handover, caller: DrainCaller): Promis
       caller,
     );
     if (later !== undefined) throw caller.errorOf("failed", later);
-    expectPeers({ handover: await handover.giveUp(warn) });
+    expectPeers({ handover: await awaiting("a peer to take the addresses over", handover.giveUp(warn)) });
     for (const text of takeoverSentences(placementsOf(handover, held))) caller.say(text);
-    expectServed({ handover: await handover.confirm(warn) });
-    expectServed({ checks: await handover.checks.afterMove((address) => !handover.has(address), warn) });
+    expectServed({ handover: await awaiting("the peer's servers to bind the addresses", handover.confirm(warn)) });
+    const checked = handover.checks.afterMove((address) => !handover.has(address), warn);
+    expectServed({ checks: await awaiting("the peer to pass the checks", checked) });
     if (caller.outlastsCommand) guard?.[Symbol.dispose]();
     await caller.untilFree(async () => {
       if (handover.isSuperseded) guard?.[Symbol.dispose]();

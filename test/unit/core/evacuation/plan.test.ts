@@ -79,7 +79,7 @@ test("an evacuation keeps an instance's only IPv4 and only IPv6 address together
 });
 
 test.each([
-  ["four", "1 IPv6 addresses, but the targets have room for 0"],
+  ["four", "1 IPv6 address, but the targets have room for 0"],
   ["off", "no target is connected"],
   ["a", "its own target"],
   ["b", "there is no instance b"],
