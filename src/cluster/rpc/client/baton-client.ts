@@ -34,7 +34,6 @@ import type {
   RemapRequest,
 } from "../../../core/api/requests.ts";
 import type { ControlStatus } from "../../../core/api/status.ts";
-import { withUnusedOptions } from "../../../core/api/unused-options.ts";
 import type {
   AddressView,
   BucketsSet,
@@ -58,7 +57,6 @@ import { RemapServiceClient } from "../../gen/baton/v1/remap.ts";
 import { TrackerServiceClient } from "../../gen/baton/v1/tracker.ts";
 import { drainToProto, evacuationFromProto, planFromProto, queryToProto } from "../codec/evacuation-codec.ts";
 import { decode, readList, readName, readPresent } from "../codec/fields.ts";
-import { readFlow } from "../codec/flow-codec.ts";
 import {
   addressFromProto,
   floatingFromProto,
@@ -359,6 +357,7 @@ export class BatonClient implements Disposable {
   async drainHost(given: WithIgnoreWords<DrainHostRequest>, options?: CallOptions): Promise<HostReport> {
     const request = readArgument((await import("../options/host-request.ts")).hostRequest, given);
     const { drainHost } = await import("./maintenance/host-drain.ts");
+    const { withUnusedOptions } = await import("../../../core/api/unused-options.ts");
     const report = await drainHost({ calls: this, clock: systemClock, signal: this.#calls.bounded(options) }, request);
     return withUnusedOptions(request, report);
   }
@@ -571,6 +570,8 @@ export class BatonClient implements Disposable {
   async *listFlows(filter: FlowFilter, options?: ListOptions): AsyncGenerator<Flow[], void, undefined> {
     const { address, owner, peer, limit } = readArgument(requests.flowFilter, filter);
     const { onBehind } = listOptions(options);
+    // Most commands list no flows, and start sooner without this code.
+    const { readFlow } = await import("../codec/flow-codec.ts");
     const request = { address, owner: owner ?? "", peer: peer ?? "", limit: limit ?? 0, atLeast: [], of: undefined };
     const bounds = { ...options, resumable: false };
     for await (const page of this.#calls.stream(
