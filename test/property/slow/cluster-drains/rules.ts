@@ -55,12 +55,17 @@ function harmed({ step, before, after, broken }: Observation): string[] {
   return step.clients === "always" ? heldBy(broken, after).filter((one) => before.holders.get(one) !== broken) : [];
 }
 
+/** Whether the last command is no repetition of the interrupted one, whose work its undo then leaves. */
+function beginsAnew({ step: { kind, interrupt, meanwhile }, command }: Observation): boolean {
+  const hasRemovedCordon = meanwhile?.event === "cordon" && meanwhile.afterMs <= (interrupt?.afterMs ?? 0);
+  return command !== kind || (command === "resume" && hasRemovedCordon);
+}
+
 /** Whether the undo may leave this address at another host than before the step. */
 function mayDiffer(address: string, seen: Observation): boolean {
   const { step, command, before, after, broken, isRepetition } = seen;
   const [was, is] = [before.holders.get(address), after.holders.get(address)];
-  // The operator has interrupted the opposite command, and its moves stay.
-  if (command !== step.kind) return true;
+  if (beginsAnew(seen)) return true;
   const hasGoneBack = (command === "drain" ? is : was) === step.host;
   return hasGoneBack && (isRepetition || was === broken);
 }
@@ -98,9 +103,10 @@ const rules: Readonly<Record<string, Rule>> = {
   },
   "an undo restores the cordon": {
     outcome: "undone",
-    holds({ step, command, before, after, hasUserCordon, isRepetition }) {
+    holds(seen) {
+      const { step, before, after, hasUserCordon, isRepetition } = seen;
       if (hasUserCordon) return after.cordoned.has(step.host);
-      return isRepetition || command !== step.kind || after.cordoned.has(step.host) === before.cordoned.has(step.host);
+      return isRepetition || beginsAnew(seen) || after.cordoned.has(step.host) === before.cordoned.has(step.host);
     },
   },
   "the failing address has left the broken host when the command says undone": {

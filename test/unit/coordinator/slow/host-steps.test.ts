@@ -127,6 +127,19 @@ describe("moves that fail (V9, V14)", () => {
     expect(drain.isDrained).toBe(isDrained);
   });
 
+  test("a host that also drains floating addresses can look for failing clients between the steps", async () => {
+    const { cluster, clock, clients, commands } = await setUp();
+    const bounds = { signal: new AbortController().signal };
+    const drain = new HostDrain({ calls: commands.calls, clock, ...bounds }, { instance: "vm-a" });
+    cluster.node("vm-a").open(publicA, 1);
+    await clock.finish("the move", drain.move());
+    await clock.finish("the first look", drain.steps.expectNoHarm(bounds));
+    clients["vm-b"] = "refused";
+    await clock.advance(1_000);
+    await expect(clock.finish("the second look", drain.steps.expectNoHarm(bounds))).rejects.toThrow("has undone");
+    expect(await holders(cluster)).toEqual(["vm-a", "vm-a"]);
+  });
+
   test("a resume repeats a move that has failed, while another address's connections drain", async () => {
     const { cluster, clock, commands, failChecksOf } = await setUp();
     await commands.run("drain");

@@ -311,6 +311,44 @@ describe("the call", () => {
     expect(await state()).toBe("vm-a, vm-a, cordon vm-a");
   });
 
+  test("lets an agent undo its own repetition of a user's resume, but not that resume itself (V51)", async () => {
+    const { begin, undo, state } = await setUp();
+    await begin();
+    const foreign = await begin({ resume: true }, { ms: 1_000 });
+    expect(await undo(foreign, {}, true)).toMatch(/^ACCESS_DENIED/);
+    await undo(await begin({ resume: true }, { isOwn: true }), {}, true);
+    expect(await state()).toBe("vm-b, vm-c, cordon vm-a");
+  });
+
+  test("returns a failing address that a remap has brought to the resumed host (V51)", async () => {
+    const { begin, undo, state, remap } = await setUp();
+    await remap(publicA, "vm-c");
+    await remap(publicA, "vm-a");
+    await undo(await begin({ resume: true }), { failing: [publicA] });
+    expect(await state()).toBe("vm-c, vm-a");
+  });
+
+  test("skips what the command that has moved a failing address has skipped (V51)", async () => {
+    const { cluster, begin, undo, state, failChecks } = await setUp();
+    await begin({ to: ["vm-b"] });
+    await cluster.ask((leader) => leader.updateAddress(publicA, { checks: ["tcp:9"] }, "operator"));
+    failChecks(true);
+    await begin({ resume: true, policy: { skipChecks: true } });
+    await undo(await begin({ source: "vm-b" }), { source: "vm-b", failing: [publicA] });
+    expect(await state()).toBe("vm-b, vm-a");
+  });
+
+  test("takes back a drain of which one move has failed, together with its repetition (V50)", async () => {
+    const { cluster, begin, undo, state, failChecks, cordon } = await setUp();
+    await cordon();
+    await cluster.ask((leader) => leader.updateAddress(publicA, { checks: ["tcp:9"] }, "operator"));
+    failChecks(true);
+    await begin({}, { ms: 15_000 });
+    failChecks(false);
+    await undo(await begin());
+    expect(await state()).toBe("vm-a, vm-a, cordon vm-a");
+  });
+
   test("gives an agent another command's address only if its holder reports failing clients (V51)", async () => {
     const { cluster, clients, begin, undo, state } = await setUp();
     await begin({ to: ["vm-b"] });
