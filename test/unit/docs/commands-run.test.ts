@@ -73,6 +73,7 @@ const elsewhere: readonly (readonly [command: string, file: string, code: string
   ["baton subscriptions set-aside audit connections-1-1", failedEvents, '"set-aside", "audit", "connections-1-1"'],
   ["baton subscriptions discard audit --all", failedEvents, '"discard", "audit", "--all"'],
   ["baton subscriptions redeliver audit --all", failedEvents, '"redeliver", "audit", "--all"'],
+  ["baton subscriptions redeliver audit audit-3-0", failedEvents, '"redeliver", "audit", "audit-3-0"'],
   ["baton subscriptions discard audit Connections-1-1", failedEvents, '"discard", "audit", "Connections-1-1"'],
   ["baton users export keys", "test/system/basic/standard-clients.test.ts", '"users", "export"'],
   ["baton nodes rotate-authority", "test/soak/security/rotate-authority.test.ts", '"nodes", "rotate-authority"'],
