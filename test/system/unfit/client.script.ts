@@ -25,10 +25,16 @@ async function converse(opening: (local: string, localPort: number) => string): 
 
 async function exchangeDatagrams(): Promise<string> {
   await using socket = createSocket("udp4");
-  const send = (): void => socket.send("who", Number(port), host);
+  // A connected socket discards the answers of other addresses.
+  await new Promise<void>((done) => socket.connect(Number(port), host, done));
+  const answer = new Promise<string>((resolve, reject) => {
+    socket.on("message", (text) => resolve(String(text))).on("error", () => undefined);
+    AbortSignal.timeout(limitMs).addEventListener("abort", () => reject(new Error("no answer")));
+  });
+  const send = (): void => socket.send("who");
   using _repetition = setInterval(send, repeatMs);
   send();
-  return String(await once(socket, "message", { signal: AbortSignal.timeout(limitMs) }).then(([answer]) => answer));
+  return await answer;
 }
 
 /** A resolver gives up at "port unreachable", so its user asks again. */

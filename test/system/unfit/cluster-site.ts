@@ -22,6 +22,7 @@ export class ClusterSite extends Site {
   readonly target = "vm-c";
   readonly others = ["vm-b"];
   readonly client = "client1";
+  readonly router = "router1";
   readonly clientsNetwork = "198.51.100.0/24";
   readonly stranger = "neighbour1";
   /** Has the source's configuration, as `--directory` expects it. */

@@ -13,6 +13,7 @@ export class ControlSite extends Site {
   readonly target = "vm-c";
   readonly others = ["vm-b"];
   readonly client = "client1";
+  readonly router = "router1";
   readonly clientsNetwork = "198.51.100.0/24";
   readonly stranger = "neighbour1";
   /** The operator's host, which is never switched off. */

@@ -12,6 +12,7 @@ export class PairSite extends Site {
   readonly target = "lb2";
   readonly others = [];
   readonly client = "far";
+  readonly router = "router";
   readonly clientsNetwork = "10.0.2.0/24";
   readonly stranger = "near";
 

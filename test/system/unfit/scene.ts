@@ -1,5 +1,7 @@
 /** What one cell of the table of drains has set up at its site: servers, containers, rules and clients. */
 import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { killed } from "../../support/killed.ts";
 import { until } from "../../support/until.ts";
@@ -40,6 +42,41 @@ export class Scene implements AsyncDisposable {
   /** Runs at the end of the cell. */
   defer(undo: () => Promise<void>): void {
     this.#undo.defer(undo);
+  }
+
+  /** Disposes it at the end of the cell. */
+  use<Resource extends AsyncDisposable>(resource: Resource): Resource {
+    return this.#undo.use(resource);
+  }
+
+  /** Starts twenty clients a second, each of which comes only once. */
+  async sendVisitors(): Promise<readonly string[]> {
+    const { site } = this;
+    const [, own] = /src (\S+)/.exec(await site.sh(site.client, `ip route get ${site.address}`)) ?? [];
+    for (const [host, route] of [
+      [site.client, "local 10.9.0.0/16 dev lo"],
+      [site.router, `10.9.0.0/16 via ${own}`],
+    ] as const)
+      await site.change(host, `ip route add ${route}`, `ip route del ${route}`, this.#undo);
+    const script = join(import.meta.dirname, "visitors.script.ts");
+    return await this.keepRunning(site.client, [process.execPath, script, site.address, "50"]);
+  }
+
+  /** Opens a connection to the source, and closes it when `afterMove` has returned. That runs once the target has the address. */
+  async holdDrain(afterMove: () => Promise<void>): Promise<void> {
+    const { site } = this;
+    const script = `net.connect(${this.service.port}, "${site.address}", () => console.log("open"))`;
+    const [program = "", ...args] = [...site.inside(site.client), process.execPath, "-e", script];
+    const child = spawn(program, args, { stdio: ["ignore", "pipe", "inherit"] });
+    await once(child.stdout, "data");
+    const held = (async () => {
+      await using _connection = { [Symbol.asyncDispose]: async () => void (await killed(child)) };
+      await until("the move", withinMs, async () => (await site.holder()) === site.target);
+      await afterMove();
+    })();
+    // The end of the cell reports a failure.
+    held.catch(() => undefined);
+    this.#undo.defer(() => held);
   }
 
   /** Adds a chain of nftables. It stays until the result or the scene is disposed. */

@@ -28,6 +28,20 @@ export const datagramsAt = (port: number): Service => ({
       socket.bind(${port}, "${address}", () => fs.writeFileSync("/proc/sys/net/ipv4/ip_nonlocal_bind", "0"))`),
 });
 
+/** Its socket names no address, so the kernel chooses the source of the answers. */
+export const datagramsFromHostAt = (port: number): Service => ({
+  ...datagramsAt(port),
+  server: (name) => datagramsAt(port).server(name, "0.0.0.0"),
+});
+
+/** As HAProxy without a backend. It leaves other connections open, so a test connection passes. */
+export const closingProxy: Service = {
+  ...http,
+  server: (_, address) =>
+    evaluated(`net.createServer((socket) => socket.on("error", () => {}).localAddress === "${address}" && socket.destroy())
+      .listen(80, "0.0.0.0")`),
+};
+
 /** As a daytime server does. */
 export const greeter: Service = {
   ...clientOf("greeting", 13),

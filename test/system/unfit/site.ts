@@ -61,6 +61,8 @@ export abstract class Site implements AsyncDisposable {
   /** Further hosts, which stay fit. */
   abstract readonly others: readonly string[];
   abstract readonly client: string;
+  /** Between the client and the hosts of a LAN. */
+  abstract readonly router: string;
   abstract readonly clientsNetwork: string;
   /** A neighbour of the hosts, outside the clients' network. */
   abstract readonly stranger: string;

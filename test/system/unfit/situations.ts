@@ -1,6 +1,7 @@
 /** The rows of the table of drains: broken hosts that must not get the clients, and as many unusual ones that are healthy. */
 import { join } from "node:path";
 import type { Cause } from "../../../src/core/api/cause.ts";
+import { failingClients, harmlessFailures } from "./client-situations.ts";
 import type { Publisher } from "./containers.ts";
 import { ControlSite } from "./control-site.ts";
 import { PairSite } from "./pair-site.ts";
@@ -99,6 +100,7 @@ export const brokenHosts: readonly Broken[] = [
     },
     harm: dropClients,
   },
+  ...failingClients,
   {
     name: "a NAT rule to a container whose server does not listen yet",
     inCi: ["pair", "resume"],
@@ -200,6 +202,7 @@ export const healthyHosts: readonly Healthy[] = [
       return scene.keepRunning(stranger, [process.execPath, join(import.meta.dirname, "scan.script.ts"), address]);
     },
   },
+  ...harmlessFailures,
   { name: "a server that greets and closes", service: greeter, inCi: "pair" },
   { name: "HAProxy that expects the PROXY protocol", service: proxied, inCi: "pair" },
   { name: "a name server that binds each address when its host gets it", service: nameServer, inCi: "pair" },
