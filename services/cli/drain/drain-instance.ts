@@ -44,8 +44,9 @@ To wait again: baton drain ${name}. To undo it: baton resume ${name}`;
     },
     check: () => drain.steps.expectNoHarm({ signal: shell.signal }),
     async untilFree() {
-      const { notices } = await drain.untilFree();
+      const { notices, clients = [] } = await drain.untilFree();
       story.say([...news.untold(notices).filter((notice) => !meanwhile.includes(notice)), ...remaps.report()]);
+      return clients;
     },
     stateText: () => (drain.isDrained ? state : undefined),
   };

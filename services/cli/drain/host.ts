@@ -5,6 +5,7 @@ import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import type { Alongside } from "../floating/alongside.ts";
 import { checkDrainOptions } from "../floating/drain-options.ts";
+import { clientsJson } from "../render/clients.ts";
 import { hasOnlyFloating, type Shell } from "../shell.ts";
 import type { Instance } from "./instance.ts";
 import type { HostOptions } from "./options.ts";
@@ -39,12 +40,14 @@ async function drainAlone(
   { instance }: Subject,
   options: HostOptions,
 ): Promise<void> {
-  if (!options.dryRun) {
-    await steps.move();
-    await steps.untilFree();
+  if (options.dryRun) {
+    if (!options.json) terminal.lines([["This dry run has changed nothing."]]);
+    return;
   }
-  if (!options.json) terminal.lines([[options.dryRun ? "This dry run has changed nothing." : `${instance} is free.`]]);
-  else if (!options.dryRun) terminal.json({ free: true });
+  await steps.move();
+  const clients = await steps.untilFree();
+  if (options.json) terminal.json({ free: true, ...clientsJson(clients) });
+  else terminal.lines([[`${instance} is free.`]]);
 }
 
 export async function resumeHost(shell: Shell, named: string | undefined, options: HostOptions): Promise<ExitCode> {

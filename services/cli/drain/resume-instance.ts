@@ -3,6 +3,7 @@ import { HostResume } from "../../../src/cluster/rpc/client/maintenance/host-res
 import { previewMoves } from "../../../src/cluster/rpc/client/maintenance/preview.ts";
 import { placeSentences } from "../../../src/core/maintenance/drain-story.ts";
 import { firstExceptions } from "../../../src/core/maintenance/many-addresses.ts";
+import { clientsJson } from "../render/clients.ts";
 import { moveSentences } from "../render/evacuation.ts";
 import { dryRunJson, expectNoRefusal, showFindings } from "./dry-run.ts";
 import { contextOf, explainOlderLeader, type Instance, requestOf, tellingOf } from "./instance.ts";
@@ -25,9 +26,9 @@ export async function planResume(instance: Instance): Promise<() => Promise<void
     expectNoRefusal(findings);
   } else if (resumed) story.say(moveSentences(plan));
   return async () => {
-    const { notices } = await resume.untilInService();
+    const { notices, clients } = await resume.untilInService();
     story.say([...placeSentences(remaps.placements), ...notices]);
-    if (options.json) terminal.json({ resumed });
+    if (options.json) terminal.json({ resumed, ...clientsJson(clients) });
     else
       story.say(resumed ? [`${name} is in service again.`] : [`${name} is not drained.`, ...(await hints(instance))]);
   };

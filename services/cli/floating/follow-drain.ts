@@ -1,6 +1,6 @@
 /** Waits until this host is free of some floating addresses, cuts as the options say, and reports. */
 
-import type { IgnorableCause } from "../../../src/core/api/maintenance.ts";
+import type { ClientEvidence, IgnorableCause, Verdict } from "../../../src/core/api/maintenance.ts";
 import { counted } from "../../../src/core/api/units.ts";
 import { DrainNews, lateAdvice } from "../../../src/core/maintenance/drain-news.ts";
 import { otherServersNotice } from "../../../src/core/maintenance/notices.ts";
@@ -24,6 +24,7 @@ import { KernelError } from "../../../src/host/kernel/kernel-error.ts";
 import { Story } from "../drain/story.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
+import { clientsJson } from "../render/clients.ts";
 import { moveJson, moveReports } from "../render/moves.ts";
 import type { Shell } from "../shell.ts";
 import type { Alongside } from "./alongside.ts";
@@ -79,17 +80,21 @@ export async function followDrain(
   using statuses = new DrainStatusWatch(config, addresses, clock);
   const news = new DrainNews(thisHost, options);
   let notices: readonly string[];
+  let clients: readonly ClientEvidence[];
   try {
-    notices = await untilFree(
+    ({ notices, clients = [] } = await untilFree(
       shell,
       { drain, statuses, news },
       options,
       () => recentStallWarnings(config, addresses),
       watch,
-    );
+    ));
     await drain.untilEndsAreNoted();
-    // An address may come back meanwhile.
-    await options.alongside?.untilFree().then(watch);
+    if (options.alongside !== undefined) {
+      clients = [...clients, ...(await options.alongside.untilFree())];
+      // An address may have come back meanwhile.
+      await watch?.();
+    }
   } finally {
     for (const { found, next } of recentLosses(config, addresses)) terminal.note(`warning: ${found}\nnext: ${next}`);
   }
@@ -115,6 +120,7 @@ export async function followDrain(
       ...(letGo.length > 0 && { letGo }),
       ...(notices.length > 0 && { notices }),
       moves: moves.map(moveJson),
+      ...clientsJson(clients),
     });
   else
     new Story(shell, options).say([
@@ -135,14 +141,13 @@ async function findOtherServersNotice({ signal }: Shell, { served }: HostConfig)
   }
 }
 
-/** Returns the verdict's notices. */
 async function untilFree(
   shell: Shell,
   { drain, statuses, news }: { readonly drain: Drain; readonly statuses: DrainStatusWatch; readonly news: DrainNews },
   options: FollowOptions,
   stallWarnings: () => readonly Trouble[],
   watch?: Watch,
-): Promise<readonly string[]> {
+): Promise<Verdict> {
   const { clock, signal } = shell;
   const { deadline = Number.POSITIVE_INFINITY, cutOver = 0, closeIdle } = options;
   const deadlineMs = clock.monotonicMs() + deadline;
@@ -169,11 +174,11 @@ async function untilFree(
     const awaitsReturn = facts !== undefined && !options.atShutdown && (leftMs > 0 || options.onDeadline === "cut");
     const closings = awaitsReturn && uses.length === 0 ? statuses.closings(drain.moves()) : [];
     const all = { ...facts, host: thisHost, uses, drainStatus, closings };
-    const { reasons, notices } = mayBeSwitchedOff(all, options.ignore);
-    const [reason] = reasons;
+    const verdict = mayBeSwitchedOff(all, options.ignore);
+    const [reason] = verdict.reasons;
     if (reason === undefined) {
       story.endWait();
-      return notices;
+      return verdict;
     }
     if (progress === undefined || uses.length === 0) {
       const patienceMs = evidenceMs + (closings.length > 0 ? returnMaxMs : 0);

@@ -13,6 +13,7 @@ import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
 import { peersOf } from "../../../src/host/dataplane/floating/layout.ts";
 import { Story } from "../drain/story.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
+import { clientsJson } from "../render/clients.ts";
 import type { Shell } from "../shell.ts";
 import { callerOf, resumeIfKilled } from "./drain-caller.ts";
 import { type FloatingOptions, type HostConfig, requireConfig } from "./host-config.ts";
@@ -24,7 +25,7 @@ export async function resume(shell: Shell, options: ResumeOptions): Promise<Exit
   const { terminal, clock, signal } = shell;
   const { waitMs, dryRun, onlyUndoes, check } = options;
   const config = { ...(await requireConfig(options)), ...overridesOf(options) };
-  const portsOf = ({ stoppedPorts }: Resumed): Partial<Resumed> => (stoppedPorts.length > 0 ? { stoppedPorts } : {});
+  const portsOf = ({ stoppedPorts }: Resumed): Partial<Pick<Resumed, "stoppedPorts">> => (stoppedPorts.length > 0 ? { stoppedPorts } : {});
   using handover = new Handover({ ...config, check }, shell);
   const resumed = await resumeHost(handover, {
     ...callerOf(shell, options),
@@ -46,7 +47,7 @@ export async function resume(shell: Shell, options: ResumeOptions): Promise<Exit
         ? [...(dryRun ? [untestedMove] : []), verdictOf(resumed, options)]
         : ["This host is not drained.", ...hints(config)],
     );
-  else if (!dryRun) terminal.json({ resumed: wasDrained, ...portsOf(resumed) });
+  else if (!dryRun) terminal.json({ resumed: wasDrained, ...portsOf(resumed), ...clientsJson(resumed.clients) });
   return exitCodes.done;
 }
 

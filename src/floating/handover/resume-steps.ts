@@ -32,7 +32,8 @@ export interface Resumed {
   /** The ports that this host served before its drain, and does not serve now. */
   readonly stoppedPorts: readonly string[];
   /** Of the verdict that the host is in service. Absent: the command has asked for no verdict. */
-  readonly notices?: readonly string[];
+  readonly notices?: Verdict["notices"];
+  readonly clients?: Verdict["clients"];
 }
 
 /** `logged`: a server or keepalived logs each look. */
@@ -58,7 +59,8 @@ export async function resumeHost(handover: Handover, caller: ResumeCaller): Prom
   if (waitMs !== undefined && wasDrained && !isOfThisBoot(record)) await caller.untilPeersAnswer(endMs);
   await handover.undo();
   if (onlyUndoes) return { wasDrained, stoppedPorts };
-  return { wasDrained, stoppedPorts, notices: await expectServing(handover, caller, endMs, wasDrained) };
+  const { notices, clients } = await expectServing(handover, caller, endMs, wasDrained);
+  return { wasDrained, stoppedPorts, notices, clients };
 }
 
 function judge(facts: PairFacts, { ignore }: ResumeCaller): Verdict {
@@ -96,16 +98,13 @@ async function untilFit(
   }
 }
 
-/**
- * Watches the addresses that the mover returns at once, and drains this host again if it does not serve their clients. Returns the
- * verdict's notices.
- */
+/** Watches the addresses that the mover returns at once, and drains this host again if it does not serve their clients. */
 async function expectServing(
   handover: Handover,
   caller: ResumeCaller,
   deadlineMs: number,
   wasDrained: boolean,
-): Promise<readonly string[]> {
+): Promise<Verdict> {
   const { clock } = handover;
   const { signal } = caller;
   const endMs = Math.max(deadlineMs, clock.monotonicMs() + watchMinMs);
@@ -119,9 +118,9 @@ async function expectServing(
   }
   const checks = await handover.checks.afterMove((address) => handover.has(address), warn, endMs);
   for (let polls = 0; ; polls++) {
-    const { reasons, notices } = judge({ checks, clients: handover.clients() }, caller);
-    const [reason] = reasons;
-    if (reason === undefined) return notices;
+    const verdict = judge({ checks, clients: handover.clients() }, caller);
+    const [reason] = verdict.reasons;
+    if (reason === undefined) return verdict;
     const { text, next } = reason;
     if (reason.action !== "wait") {
       if (wasDrained) await drainAgain(caller);

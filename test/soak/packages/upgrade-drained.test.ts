@@ -104,7 +104,7 @@ beforeAll(async () => {
   replicas.push(hosted.subscribe(released, shared), hosted.subscribe(released, shared));
   await vi.waitFor(async () => expect(await hosted.subscriptions()).toHaveLength(2), patiently);
 
-  expect(await typeUnderTraffic("drain", "vm-d", "--to", "vm-c")).toEqual({ free: true });
+  expect(await typeUnderTraffic("drain", "vm-d", "--to", "vm-c")).toMatchObject({ free: true });
   await clients.hold("kept", "kept until vm-a");
   await beginDrain();
   await clients.hold("at the targets");
@@ -151,7 +151,7 @@ describe(`a secure cluster of version ${lastRelease} with a drained host and an 
   });
 
   it("resumes the host that the released version has drained", async () => {
-    expect(await typeUnderTraffic("resume", "vm-d")).toEqual({ resumed: true });
+    expect(await typeUnderTraffic("resume", "vm-d")).toMatchObject({ resumed: true });
     await expectCordoned("vm-a");
     await expectServedBy("vm-b", "vm-b", "vm-b", "vm-d");
   });
@@ -166,14 +166,14 @@ describe(`a secure cluster of version ${lastRelease} with a drained host and an 
     await expectServedBy("vm-b", "vm-b", "vm-b", "vm-d");
     // The backup is older than the resume. docs/runbook.md tells the operator to repeat it.
     await expectCordoned("vm-a", "vm-d");
-    expect(await typeUnderTraffic("resume", "vm-d")).toEqual({ resumed: true });
+    expect(await typeUnderTraffic("resume", "vm-d")).toMatchObject({ resumed: true });
   });
 
   it("completes the open drain, and brings all its addresses back", async () => {
     await clients.release(["kept"]);
-    expect(await typeUnderTraffic("drain", "vm-a")).toEqual({ free: true });
+    expect(await typeUnderTraffic("drain", "vm-a")).toMatchObject({ free: true });
     await expectRemaps("completed", 0);
-    expect(await typeUnderTraffic("resume", "vm-a")).toEqual({ resumed: true });
+    expect(await typeUnderTraffic("resume", "vm-a")).toMatchObject({ resumed: true });
     await expectCordoned();
     await clients.release();
     await expectServedBy("vm-a", "vm-a", "vm-a", "vm-d");

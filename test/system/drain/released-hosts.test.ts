@@ -24,9 +24,9 @@ async function drainAndResume(): Promise<void> {
     await client.close(group);
   };
   await client.visit(lab.address, 100);
-  expect(await lab.baton("drain", "vm-a")).toEqual({ free: true });
+  expect(await lab.baton("drain", "vm-a")).toEqual({ free: true, clients: [expect.objectContaining({ target: "vm-b" })] });
   await expectServedBy("vm-b");
-  expect(await lab.baton("resume", "vm-a")).toEqual({ resumed: true });
+  expect(await lab.baton("resume", "vm-a")).toMatchObject({ resumed: true });
   await expectServedBy("vm-a");
   const visits = await client.rest();
   expect(visits.filter(({ failure }) => failure !== undefined)).toEqual([]);

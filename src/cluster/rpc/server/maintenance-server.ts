@@ -12,6 +12,7 @@ import { checked } from "../client/leader-calls.ts";
 import { callFailed, type HostCalls } from "../client/maintenance/calls.ts";
 import { drainHost } from "../client/maintenance/host-drain.ts";
 import { resumeHost } from "../client/maintenance/host-resume.ts";
+import { clientEvidenceToProto } from "../codec/attempt-codec.ts";
 import { drainToProto, readDrainOrder, readDrainQuery } from "../codec/evacuation-codec.ts";
 import { readAddress, readText } from "../codec/fields.ts";
 import { readPolicy } from "../codec/policy-codec.ts";
@@ -45,7 +46,11 @@ export function maintenanceService(parts: MaintenanceParts, onBug: OnBug): Servi
           throw error;
         }
       },
-      ({ moves, notices }) => ({ moves: [...moves], notices: [...notices] }),
+      ({ moves, notices, clients }) => ({
+        moves: [...moves],
+        notices: [...notices],
+        clients: clientEvidenceToProto(clients),
+      }),
     );
   return [
     MaintenanceServiceService,

@@ -19,6 +19,7 @@ import {
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
 import { PlannedMove } from "./evacuation.ts";
+import { MovedClients } from "./inventory.ts";
 import { RemapPolicyRequest } from "./remap.ts";
 
 /** Taking a host out of service and bringing it back, as `baton drain` and `baton resume` do. */
@@ -46,6 +47,8 @@ export interface MaintenanceReport {
   moves: PlannedMove[];
   /** Sentences that the operator should read, such as what stops while the only control host is off. */
   notices: string[];
+  /** What the new clients of each moved address have met. Empty in a dry run, and up to version 0.7.0. */
+  clients: MovedClients[];
 }
 
 function createBaseMaintenanceRequest(): MaintenanceRequest {
@@ -178,7 +181,7 @@ export const MaintenanceRequest: MessageFns<MaintenanceRequest> = {
 };
 
 function createBaseMaintenanceReport(): MaintenanceReport {
-  return { moves: [], notices: [] };
+  return { moves: [], notices: [], clients: [] };
 }
 
 export const MaintenanceReport: MessageFns<MaintenanceReport> = {
@@ -188,6 +191,9 @@ export const MaintenanceReport: MessageFns<MaintenanceReport> = {
     }
     for (const v of message.notices) {
       writer.uint32(18).string(v!);
+    }
+    for (const v of message.clients) {
+      MovedClients.encode(v!, writer.uint32(26).fork()).join();
     }
     return writer;
   },
@@ -221,6 +227,14 @@ export const MaintenanceReport: MessageFns<MaintenanceReport> = {
             message.notices.push(reader.string());
             continue;
           }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.clients.push(MovedClients.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -240,6 +254,7 @@ export const MaintenanceReport: MessageFns<MaintenanceReport> = {
     const message = createBaseMaintenanceReport();
     message.moves = object.moves?.map((e) => PlannedMove.fromPartial(e)) || [];
     message.notices = object.notices?.map((e) => e) || [];
+    message.clients = object.clients?.map((e) => MovedClients.fromPartial(e)) || [];
     return message;
   },
 };

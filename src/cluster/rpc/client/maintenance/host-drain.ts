@@ -28,7 +28,8 @@ export async function drainHost(context: HostContext, request: DrainHostRequest)
   if (request.dryRun) return await reportOfDryRun(context, planned);
   return await drain.steps.changing(async () => {
     const moves = (await drain.move()).moves.map(({ address, target }) => ({ address, target }));
-    return { moves, notices: (await drain.untilFree()).notices };
+    const { reasons: _, ...found } = await drain.untilFree();
+    return { moves, ...found };
   });
 }
 

@@ -23,8 +23,8 @@ export async function resumeHost(context: HostContext, request: ResumeHostReques
   const resume = new HostResume(context, request);
   const planned = await resume.plan();
   if (request.dryRun) return await reportOfDryRun(context, planned);
-  const { notices } = await resume.steps.changing(() => resume.untilInService());
-  return { moves: planned.plan.moves, notices };
+  const { reasons: _, ...found } = await resume.steps.changing(() => resume.untilInService());
+  return { moves: planned.plan.moves, ...found };
 }
 
 /** Each step throws CallFailed. */
