@@ -25,7 +25,8 @@ export async function resume(shell: Shell, options: ResumeOptions): Promise<Exit
   const { terminal, clock, signal } = shell;
   const { waitMs, dryRun, onlyUndoes, check } = options;
   const config = { ...(await requireConfig(options)), ...overridesOf(options) };
-  const portsOf = ({ stoppedPorts }: Resumed): Partial<Pick<Resumed, "stoppedPorts">> => (stoppedPorts.length > 0 ? { stoppedPorts } : {});
+  const portsOf = ({ stoppedPorts }: Resumed): Partial<Pick<Resumed, "stoppedPorts">> =>
+    stoppedPorts.length > 0 ? { stoppedPorts } : {};
   using handover = new Handover({ ...config, check }, shell);
   const resumed = await resumeHost(handover, {
     ...callerOf(shell, options),
