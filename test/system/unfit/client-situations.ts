@@ -4,7 +4,7 @@ import { until } from "../../support/until.ts";
 import type { Scene } from "./scene.ts";
 import { closingProxy, datagramsAt, datagramsFromHostAt, greeter, http } from "./services.ts";
 import { type Service, withinMs } from "./site.ts";
-import type { Broken, Healthy, Refusal } from "./situations.ts";
+import type { Broken, Healthy, Refusal } from "./situation.ts";
 
 const visitors = "ip saddr 10.9.0.0/16 ct state new tcp dport 80";
 const confirmed = /has answered \d+ of \d+ new connections to \S+\.(?! Th)/;

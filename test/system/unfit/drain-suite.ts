@@ -8,7 +8,8 @@ import { PairSite } from "./pair-site.ts";
 import { Scene } from "./scene.ts";
 import { http } from "./services.ts";
 import { type Outcome, type Site, type Step, steps, withinMs } from "./site.ts";
-import { type Broken, brokenHosts, type DrainWay, drainWays, type Healthy, healthyHosts } from "./situations.ts";
+import { type Broken, type DrainWay, drainWays, type Healthy } from "./situation.ts";
+import { brokenHosts, healthyHosts } from "./situations.ts";
 
 /** It includes the start of a site. Three control hosts take minutes on a busy machine. */
 const cellTimeoutMs = 900_000;
