@@ -29,11 +29,6 @@ export function connectionTopic(written?: string, containing?: readonly string[]
     subject,
     eventsOf: (message) => eventsOf(message, excerpt),
     gapOf: ({ cause, fromMs = 0, toMs }) => gap(cause, fromMs, Math.max(fromMs, toMs)),
-    ofCopy: (copy) => {
-      const { data } = connectionEvent.safeParse(copy);
-      const own = data?.address === undefined ? subject : connectionSubject(data.address as IpAddress, data.instance);
-      return data && { message: data, subject: own, atMs: Date.parse(data.at) };
-    },
     whenOff:
       'connection events are off in this cluster: add "connectionEvents: true" to the configuration of a coordinator ' +
       "(/etc/baton/coordinator.yaml), and restart it",

@@ -1,6 +1,5 @@
 /** What operators see of the events at which a durable subscription has failed, and how they set one aside, ask for it again, or discard it. */
 import type { ConsumerInfo } from "nats";
-import { connectionStreamName } from "../../core/api/connection-events.ts";
 import { runningMaxMs, tooManyAside } from "./attempt.ts";
 import { type Durable, unlessAbsent } from "./durable.ts";
 import { roundingMs } from "./missing.ts";
@@ -126,8 +125,7 @@ export async function redeliver(records: Records, key: string): Promise<boolean>
   const { durable } = records;
   const { atMs, changedAtMs: setAsideAtMs, reason, message } = event.aside;
   const place = { ...event.name, atMs };
-  const hasUsableCopy = durable.stream === connectionStreamName && message !== undefined;
-  if (!hasUsableCopy && (await findMessage(durable, place)) === undefined)
+  if ((await findMessage(durable, place)) === undefined)
     throw new EventUnavailable(`NATS has removed the event ${eventKey(durable.stream, place)}, so it can't come again`);
   const request = { state: "failed", attempts: 0, changedAtMs: Date.now(), setAsideAtMs, reason, message } as const;
   if (await records.write("redelivery", place, request)) return true;

@@ -11,7 +11,7 @@ import type { Bookmark } from "./bookmark.ts";
 import { eventKey, findMessage } from "./failed-events.ts";
 import type { ReaderLock } from "./reader-lock.ts";
 import { type Delivered, type Offer, offersOf } from "./received.ts";
-import { isRequested, type Place, type RecordName, type StoredRecord } from "./records.ts";
+import { isRequested, type Place, type RecordName } from "./records.ts";
 import type { Topic } from "./topics.ts";
 
 export interface RedeliveriesOptions<T> {
@@ -70,7 +70,7 @@ export class Redeliveries<T> {
     const place = { sequence: name.sequence, index: name.index, atMs: aside.atMs };
     const { waitMs } = await attempts.stateAfter("redelivery", place, request);
     if (waitMs > 0) return;
-    const offer = await attempts.patiently(() => this.#offerOf(place, aside));
+    const offer = await attempts.patiently(() => this.#offerOf(place));
     if (offer === undefined) {
       const { name: durable, stream } = records.durable;
       onNotice(
@@ -83,16 +83,10 @@ export class Redeliveries<T> {
     yield* attempts.once({ ...offer, setAsideAtMs: aside.changedAtMs }, request.attempts);
   }
 
-  /** From the stream, or else from the record's copy. */
-  async #offerOf(place: Place, { message: copy }: StoredRecord<"aside">): Promise<Offer<T> | undefined> {
+  /** Never from the record's copy: any user can write that, and a subscriber trusts the events of a stream. */
+  async #offerOf(place: Place): Promise<Offer<T> | undefined> {
     const { topic, attempts } = this.#options;
     const stored = await findMessage(attempts.records.durable, place);
-    if (stored !== undefined) return offersOf(topic, stored)[place.index];
-    const found = topic.ofCopy?.(copy);
-    if (found === undefined) return undefined;
-    // A gap that the reader has found has no message, and so no time of storage.
-    const atMs = place.sequence === 0 ? found.atMs : place.atMs;
-    const sequence = Math.max(0, place.sequence - 1);
-    return { content: { message: found.message }, place, sequence, subject: found.subject, atMs };
+    return stored && offersOf(topic, stored)[place.index];
   }
 }

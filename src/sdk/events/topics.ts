@@ -22,11 +22,6 @@ export interface Topic<T> {
   eventsOf(message: StreamMessage): readonly T[];
   /** Present if the stream has an event for missing messages. */
   gapOf?(missing: Missing): T;
-  /**
-   * Reads the copy of an event that is set aside. Undefined if that is not valid. Any user can write such a copy, so only the
-   * stream of connections, which may keep a message for less than an hour, has this function.
-   */
-  ofCopy?(copy: unknown): { readonly message: T; readonly subject: string; readonly atMs: number } | undefined;
   /** Present if operators can turn the stream off: the error that says so. */
   readonly whenOff?: string;
   /** A stream that is as old as the cluster. If this one is younger, it lacks the time between. */

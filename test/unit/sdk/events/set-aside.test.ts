@@ -290,27 +290,25 @@ describe.each(kinds)("a redelivery to %s (T16)", (_name, options) => {
     expect([await cluster.read(options), cluster.records()]).toEqual(["b c", []]);
   });
 
-  it.each(["removed", "replaced"])("is the list's copy if NATS has %s the message", async (how) => {
-    const cluster = await withEventAside(options);
-    const [message] = cluster.stream.messages;
-    if (how === "removed" || message === undefined) cluster.stream.expire();
-    else cluster.stream.messages = [{ ...message, atMs: startMs - 2, text: message.text.replaceAll('"b"', '"x"') }];
-    await ask(cluster, "redeliver");
-    expect((await cluster.run(options)).got.map(({ event }) => ({ ...event }))).toEqual([
-      { message: opened("b"), sequence: 0, subject: "baton.connections.203-0-113-10.vm-a", atMs: startMs, attempt: 1 },
-    ]);
-  });
+  it.each(["removed", "replaced"])(
+    "is never the list's copy, which any user can write, if NATS has %s the message",
+    async (how) => {
+      const cluster = await withEventAside(options);
+      const [message] = cluster.stream.messages;
+      if (how === "removed" || message === undefined) cluster.stream.expire();
+      else cluster.stream.messages = [{ ...message, atMs: startMs - 2, text: message.text.replaceAll('"b"', '"x"') }];
+      await expect(ask(cluster, "redeliver")).rejects.toThrow(EventUnavailable);
+      expect(await cluster.failedEvents()).toMatchObject([{ state: "set-aside", message: opened("b") }]);
+    },
+  );
 
-  it("can be a gap", async () => {
+  it("can't be a gap, which has no message", async () => {
     const cluster = new Cluster();
     await cluster.run(options);
     cluster.publish("a");
     cluster.stream.expire();
-    const first = await cluster.run(options, settingAside);
-    await ask(cluster, "redeliver", "connections-0-0");
-    const again = await cluster.run(options);
-    expect(again.got.map(({ event }) => ({ ...event }))).toEqual([{ ...first.got[0]?.event, sequence: 0 }]);
-    expect(cluster.records()).toEqual([]);
+    await cluster.run(options, settingAside);
+    await expect(ask(cluster, "redeliver", "connections-0-0")).rejects.toThrow(EventUnavailable);
   });
 
   it("in another stream needs the message, and leaves the event set aside without it", async () => {
@@ -366,14 +364,6 @@ describe("a redelivery (T16)", () => {
     await cluster.store("aside_1_1-audit", { ...cluster.stored("aside_1_1-audit"), message: undefined });
     cluster.stream.expire();
     await expect(ask(cluster, "redeliver")).rejects.toThrow(`NATS has removed the event ${key}`);
-  });
-
-  it("does not deliver a copy that is no event", async () => {
-    const cluster = await withEventAside(single);
-    await cluster.store("aside_1_1-audit", { ...cluster.stored("aside_1_1-audit"), message: { id: "b" } });
-    cluster.stream.expire();
-    await ask(cluster, "redeliver");
-    expect([await cluster.read(single), cluster.records()]).toEqual(["", ["aside_1_1-audit"]]);
   });
 
   it("is withdrawn also within the millisecond in which the event was set aside", async () => {
