@@ -48,9 +48,9 @@ export function returningClients({
     const closed = `${by === "hook" ? "the drainHook" : "a cut"} has closed the connections of ${address}`;
     const text =
       awaited === "first"
-        ? `${closed}, and ${target} has answered no client yet`
+        ? `${closed}, and ${target} has answered no client yet. baton waits up to ${returnMaxMs / 1_000} s for one`
         : `${closed}, and their clients are connecting again`;
-    const next = `wait up to ${returnMaxMs / 1_000} s, or open a connection from a client`;
+    const next = "wait longer, or open a connection from a client";
     return [{ cause: "clients-unserved", action: "wait", text, next }];
   });
 }
