@@ -2,21 +2,22 @@
 import type { ClientEvidence, PortFailures } from "../api/maintenance.ts";
 import { counted } from "../api/units.ts";
 import { sumOf } from "../clients/attempts.ts";
-import { isFailing } from "../clients/judgement.ts";
 import type { HostFacts } from "./facts.ts";
 
 const portsNamedMax = 3;
+const noticed: readonly ClientEvidence["outcome"][] = ["served", "unproven", "none", "unknown"];
 
 /** One notice for the addresses of each target that have the same outcome. Failing and pending ones have a reason instead. */
 export function clientsNotice({ clients = [] }: Pick<HostFacts, "clients">): string[] {
-  const settled = clients.filter(({ outcome }) => outcome !== "pending" && !isFailing(outcome));
-  const groups = Map.groupBy(settled, ({ target, outcome }) => `${target} ${outcome}`);
+  const settled = clients.filter(({ outcome }) => noticed.includes(outcome));
+  const keyOf = ({ target, outcome }: ClientEvidence): string => `${target} ${outcome}`;
+  const groups = Array.from(new Set(settled.map(keyOf)), (key) => settled.filter((one) => keyOf(one) === key));
   const tolerated = settled.flatMap(({ address, target, failures = [] }) =>
     failures.map(
       (failure) => `Warning: at ${failure.port} of ${address}, ${target} has failed ${failuresText(failure)}.`,
     ),
   );
-  return [...[...groups.values()].flatMap(noticeAbout), ...tolerated.slice(0, portsNamedMax)];
+  return [...groups.flatMap(noticeAbout), ...tolerated.slice(0, portsNamedMax)];
 }
 
 /** For a resume. The addresses that are still at other hosts say nothing about this one. */
