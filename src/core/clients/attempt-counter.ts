@@ -120,6 +120,7 @@ export class AttemptCounter {
   readonly #ages = { waiting: new Ages(), rejected: new Ages(), open: new Ages() };
   readonly #windows = new Map<Port, PortWindow>();
   #last: { readonly answered: AttemptNotes["answered"]; readonly listening: readonly Port[] } | undefined;
+  #firstReadMs = Infinity;
   #overflowMs = -Infinity;
   #firstAnsweredMs: number | undefined;
   #counts: AttemptCounts = { reached: false, answered: 0, failed: 0, isOverflowing: false, ports: [] };
@@ -140,6 +141,7 @@ export class AttemptCounter {
   /** What the first reading has is from before the watch, and does not count. `listening`: the ports that have a listener. */
   note(notes: AttemptNotes, listening: readonly Port[], nowMs: number): void {
     const last = this.#last;
+    this.#firstReadMs = Math.min(this.#firstReadMs, nowMs);
     this.#last = { answered: notes.answered, listening };
     const stayMs = (ms: number): number => (last === undefined ? 0 : ms);
     const waiting = this.#ages.waiting.sort(notes.waiting, stayMs(answerMs), nowMs);
@@ -164,7 +166,7 @@ export class AttemptCounter {
       hasListener: listening.includes(port),
     }));
     this.#counts = {
-      reached: this.#counts.reached || nowMs - (notes.reachedAgoMs ?? Infinity) >= this.beganMs,
+      reached: this.#counts.reached || nowMs - (notes.reachedAgoMs ?? Infinity) >= this.#firstReadMs,
       answered: this.#counts.answered + sumOf(answers, ({ count }) => count),
       failed: this.#counts.failed + waiting.due.length + rejected.due.length,
       isOverflowing: nowMs - this.#overflowMs < windowMs,

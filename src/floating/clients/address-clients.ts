@@ -33,12 +33,16 @@ export interface Conclusion {
 
 /** A peer's agent notices a move within this time. */
 const noticeMs = 2_000;
+/** The first clients may come before this agent has noticed that its host holds the address. So it counts from this much earlier. */
+const earlierMs = 500;
 
 export class AddressClients {
   readonly #address: IpAddress;
   /** Of this host's last time as the holder. While that lasts, its counts are also those of the move to this host. */
   #watch: BaselineWatch | undefined;
   #movedMs: number | undefined;
+  /** The last two readings from while this host was not the holder, the older one first. */
+  #readings: readonly { readonly notes: AttemptNotes; readonly atMs: number }[] = [];
 
   constructor(address: IpAddress, isHolder: boolean, nowMs: number) {
     this.#address = address;
@@ -48,6 +52,8 @@ export class AddressClients {
   conclude(look: Look): Conclusion {
     const { isHolder, messages, nowMs } = look;
     if (isHolder !== (this.#watch?.hasMoved === false)) this.#noteMove(look);
+    if (!isHolder && nowMs - (this.#readings.at(-1)?.atMs ?? -Infinity) >= earlierMs)
+      this.#readings = [...this.#readings.slice(-1), { notes: look.notes(), atMs: nowMs }];
     const watch = this.#watch;
     if (watch === undefined) return { judgement: undefined };
     const heard = Array.from(messages, ([peer, message]) => ({ peer, ...message[this.#address] }));
@@ -66,10 +72,14 @@ export class AddressClients {
     return { news: { judgement }, judgement, holder: holder.peer };
   }
 
-  #noteMove({ isHolder, past, nowMs }: Look): void {
+  #noteMove({ isHolder, past, listening, nowMs }: Look): void {
+    const [earlier] = this.#readings;
+    this.#readings = [];
     this.#movedMs = nowMs;
-    if (isHolder) this.#watch = new BaselineWatch(new AttemptCounter(nowMs));
-    else this.#watch?.noteMove(past(), nowMs);
+    if (isHolder) {
+      this.#watch = new BaselineWatch(new AttemptCounter(nowMs));
+      if (earlier !== undefined) this.#watch.counter.note(earlier.notes, listening, earlier.atMs);
+    } else this.#watch?.noteMove(past(), nowMs);
   }
 
   #withoutPeer({ messages, nowMs }: Look): Judgement | undefined {

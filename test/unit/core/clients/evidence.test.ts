@@ -92,6 +92,12 @@ describe("the clients of a move", () => {
   it.each<[string, Scene, string, number]>([
     ["no client", {}, "none", 400],
     ["one answered client", { target: [[client, [100], "answered"]] }, "unproven", 400],
+    [
+      "a client that came before the agent noticed the move",
+      { target: [[client, [-200], "answered"]] },
+      "unproven",
+      400,
+    ],
     ["a stream of answered clients", { source: [stream], target: [["visitors", often, "answered"]] }, "served", 1_400],
     ["a server that keeps its connections open", { target: [[client, often, "open"]] }, "served", 4_900],
     ["a dropped stranger", { connected: [], target: [[stranger, always, "waiting"]] }, "unproven", 400],
