@@ -12,7 +12,7 @@ import { codePath } from "./trial.ts";
 import { Worker } from "./worker.ts";
 
 const defaultPaths = [
-  ...["flow", "remap", "placement", "failover", "evacuation", "serving"].map((name) => `src/core/${name}/`),
+  ...["flow", "remap", "placement", "failover", "evacuation", "serving", "clients"].map((name) => `src/core/${name}/`),
   "src/cluster/rpc/client/maintenance/",
   "src/coordinator/evacuations/",
   "src/tracker/",
@@ -20,14 +20,15 @@ const defaultPaths = [
   "src/sdk/events/",
   "src/host/hooks/",
   "src/agent/drain/host-drain-watch.ts",
-  "src/coordinator/evacuations/drain-orders.ts",
+  "src/floating/handover/steps.ts",
+  "src/floating/handover/resume-steps.ts",
 ];
 
 /** The tests of those folders, nearest first. A stage runs only for the mutants that the earlier ones have missed. */
 const defaultStages = [
   "test/unit/{{core/**,tracker,cluster/gossip,sdk,sdk/events}/*,host/*hook*}.test.ts",
   "test/{property,unit/{agent,causes,coordinator,floating,cluster/{bus,membership,rpc}}}/*.test.ts",
-  "test/{property,unit/{agent,coordinator,tracker,cluster/*}}/slow/*.test.ts",
+  "test/{property,unit/{agent,coordinator,floating,tracker,cluster/*}}/slow/*.test.ts",
 ];
 
 function count(text: string): number {

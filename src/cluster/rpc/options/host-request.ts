@@ -8,7 +8,7 @@ import {
   withOverrides,
 } from "../../../core/api/overrides.ts";
 import { checks, policyFlag, portRanges } from "./policy.ts";
-import { duration, flag, guardedFields, listOf, oneOf, type Reader, refuse, required, text } from "./values.ts";
+import { duration, flag, guardedFields, listOf, oneOf, type Reader, refuse, required, text, timeLimit } from "./values.ts";
 
 type Given = Omit<DrainHostRequest, "ignore"> & { readonly ignore?: readonly IgnoreWord[] };
 
@@ -20,6 +20,12 @@ export function withoutPairOverrides<T extends Overrides>({ ignoreChecks: _, ...
   return rest;
 }
 
+/** A program may pass the rest of its own time, which can be a fraction, negative or infinite. */
+const deadline: Reader<number | undefined> = (field, value) => {
+  const ms = timeLimit(field, value);
+  return ms === undefined ? undefined : Math.min(Math.max(0, Math.ceil(ms)), Number.MAX_SAFE_INTEGER);
+};
+
 /**
  * A resume takes the options of a drain too, so that a program can give both the same object. Every other name is refused: a
  * misspelt `dryRun` would drain the host.
@@ -28,7 +34,7 @@ const givenRequest: Reader<Given> = guardedFields<Given>(
   {
     instance: required(text),
     to: listOf(text),
-    deadlineMs: duration,
+    deadlineMs: deadline,
     onDeadline: oneOf(deadlineActions),
     cutOverMs: duration,
     closeIdleMs: duration,

@@ -144,7 +144,7 @@ it.each([
   ["evacuate", { to: [null] }, "to[0]: expected a value, found null"],
   ["evacuate", { parallel: -1 }, "parallel: expected a whole number from 0 to 4294967295, found -1"],
   ["drainHost", { dryrun: true }, 'dryRun, found "dryrun"'],
-  ["drainHost", { deadlineMs: Number.NaN }, "deadlineMs: expected whole milliseconds from 0, found NaN"],
+  ["drainHost", { deadlineMs: Number.NaN }, "deadlineMs: expected milliseconds, found NaN"],
 ])("refuses %s with %j (B12)", async (method, options, message) => {
   expect(await refusalOf(method, { ...baseOf(method), ...options })).toContain(message);
 });
@@ -181,6 +181,9 @@ it.each([
 
 it.each([
   [{ deadlineMs: "1800000" }, { deadlineMs: 1_800_000 }],
+  [{ deadlineMs: 1_500.5 }, { deadlineMs: 1_501 }],
+  [{ deadlineMs: -1 }, { deadlineMs: 0 }],
+  [{ deadlineMs: Number.POSITIVE_INFINITY }, { deadlineMs: Number.MAX_SAFE_INTEGER }],
   [{ to: "vm-b" }, { to: ["vm-b"] }],
   [{ to: new Set(["vm-b", 7]) }, { to: ["vm-b", "7"] }],
   [{ ignore: "shards,majority" }, { ignore: ["shards", "majority"] }],
