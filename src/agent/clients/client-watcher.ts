@@ -1,6 +1,7 @@
 /** Reports how this host answers the clients of the addresses that move here, and how it answered those of addresses that leave. */
 import { isDeepStrictEqual } from "node:util";
 import { AttemptCounter } from "../../core/clients/attempt-counter.ts";
+import type { Attempt } from "../../core/clients/attempts.ts";
 import { BaselineWatch } from "../../core/clients/baseline.ts";
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { Port } from "../../core/flow/port.ts";
@@ -133,16 +134,18 @@ export class ClientWatcher implements AgentPart {
     const { notes, listening, clock } = this.#parts;
     const leaving = [...this.#leaving.values()];
     const reading = notes.read(leaving.flatMap(({ watch }) => watch.ports));
-    const counting = new Map([
-      ...[...this.#arriving.values()]
-        .filter(({ hasEnded }) => !hasEnded)
-        .map((each) => [each.counter, each.address] as const),
-      ...leaving
-        .filter(({ movedMs }) => movedMs === undefined)
-        .map((each) => [each.baseline.counter, each.address] as const),
+    const counting = new Map<AttemptCounter, WatchedAddress>([
+      ...[...this.#arriving.values()].filter(({ hasEnded }) => !hasEnded).map((each) => [each.counter, each] as const),
+      ...leaving.filter(({ movedMs }) => movedMs === undefined).map((each) => [each.baseline.counter, each] as const),
     ]);
     const nowMs = clock.monotonicMs();
-    for (const [counter, address] of counting) counter.note(reading.notesOf(address), listening(address), nowMs);
+    for (const [counter, { watch, address }] of counting) {
+      // The rules note failures at the ports of all addresses.
+      const { waiting, rejected, ...others } = reading.notesOf(address);
+      const isWatched = ({ port }: Attempt): boolean => watch.ports.includes(port);
+      const notes = { ...others, waiting: waiting.filter(isWatched), rejected: rejected.filter(isWatched) };
+      counter.note(notes, listening(address), nowMs);
+    }
     for (const each of leaving) if (!each.baseline.hasMoved) this.#reportBaseline(each, new Map());
     return reading;
   }

@@ -22,7 +22,7 @@ const keptOpenMs = 3_500;
 const windowMs = 10_000;
 const windowAttempts = 30;
 const windowMaxMs = 300_000;
-/** So many answers without a failure between them end the failures of a port, as after the restart of a server. */
+/** So many answers without a failure between them end the failures of a port, as after the restart of a server. After `windowMs`, one does. */
 const recoveryAnswers = 7;
 /** Longer times are reported as this one, so that the report of a quiet port stops changing. */
 const reportedMaxMs = 30_000;
@@ -61,6 +61,7 @@ class PortWindow {
 
   counts(nowMs: number): Omit<PortCounts, "port" | "waiting" | "open" | "hasListener"> {
     this.#forgetOld(nowMs);
+    if (this.#run?.answersSince && nowMs - this.#run.lastMs >= windowMs) this.#run = undefined;
     const failures = this.#steps.flatMap((step) => step.failures);
     const since = (atMs: number): number => Math.min(Math.round(nowMs - atMs), reportedMaxMs);
     return {
@@ -71,6 +72,10 @@ class PortWindow {
       failingMs: this.#run === undefined ? 0 : Math.max(1, since(this.#run.firstMs)),
       failing: topSenders(failures, failingSendersMax),
     };
+  }
+
+  answeredAfter(sinceMs: number): number {
+    return sumOf(this.#steps, ({ atMs, answered }) => (atMs > sinceMs ? answered : 0));
   }
 
   #stepAt(atMs: number): Step {
@@ -136,6 +141,11 @@ export class AttemptCounter {
 
   get firstAnsweredMs(): number | undefined {
     return this.#firstAnsweredMs;
+  }
+
+  /** Those of a port's counted answers that came after this time. */
+  answeredAfter(port: Port, sinceMs: number): number {
+    return this.#windows.get(port)?.answeredAfter(sinceMs) ?? 0;
   }
 
   /** What the first reading has is from before the watch, and does not count. `listening`: the ports that have a listener. */

@@ -3,7 +3,7 @@
  * afterwards. Times are monotonic.
  */
 import type { IpAddress } from "../flow/address.ts";
-import { comparePorts, listenersMax, type Port } from "../flow/port.ts";
+import { comparePorts, listenersMax, type Port, partsOfPort } from "../flow/port.ts";
 import type { AttemptCounter } from "./attempt-counter.ts";
 import { type PortCounts, type Sender, type SenderCount, sumOf, topSenders } from "./attempts.ts";
 
@@ -49,12 +49,10 @@ export interface Baseline {
 export const stagesMs = { moved: 0, reached: 400, expected: 5_000, judged: 10_000, compared: 30_000 } as const;
 /** A move waits for its baseline for at most this long. */
 export const baselineMaxMs = 5_000;
-/** A baseline is enough with one of these: so many attempts in at least this time. */
-const enough = [
-  { attempts: 50, ms: 0 },
-  { attempts: 8, ms: 2_000 },
-  { attempts: 0, ms: baselineMaxMs },
-] as const;
+/** A baseline is enough with so many attempts after this time, or earlier with so many answers. */
+const enough = { attempts: 8, watchedMs: 2_000, quickAnswers: 50 } as const;
+/** A UDP flow that was open before the watch counts as new at its next datagram, usually within this time. */
+const openFlowsMs = 750;
 /** Connections that ended earlier say little about the present rate. */
 const historyMs = 20_000;
 const historyMinMs = 2_000;
@@ -94,14 +92,19 @@ export class BaselineWatch {
     const sendersMax = Math.max(servedSendersMin, Math.floor(servedSendersMax / all.length));
     const watchedMs = Math.max(0, Math.round(atMs - this.counter.beganMs));
     const ports = all.map((port): PortBaseline => {
-      const { countedMs = watchedMs, answered = 0, failed = 0, failing = [] } = counted.get(port) ?? {};
+      const { countedMs = watchedMs, answered = 0, failed = 0, waiting = 0, failing = [] } = counted.get(port) ?? {};
       const own = pastAt.get(port) ?? [];
-      const rates = [{ answered, countedMs }, ...ratesOf(own)];
+      const rates = [this.#watchedRate(port, { answered, countedMs }, atMs), ...ratesOf(own)];
+      // A drop counts later than an answer. Where attempts fail, those that still wait will fail too.
+      const withWaiting = (count: number): number => Math.round(count * (1 + waiting / Math.max(failed, 1)));
       return {
         port,
         rate: rates.reduce((best, rate) => (rate.answered > best.answered ? rate : best)),
         served: topSenders(own, sendersMax).map(({ sender }) => sender),
-        watched: { countedMs, answered, failed, failing },
+        watched: {
+          ...{ countedMs, answered, failed: withWaiting(failed) },
+          failing: failing.map(({ sender, count }) => ({ sender, count: withWaiting(count) })),
+        },
       };
     });
     this.#moved = { atMs, ports };
@@ -121,11 +124,22 @@ export class BaselineWatch {
     return { isShort: false, sinceMoveMs, ports, arrivals };
   }
 
+  #watchedRate(port: Port, all: PortBaseline["rate"], nowMs: number): PortBaseline["rate"] {
+    const sinceMs = this.counter.beganMs + openFlowsMs;
+    if (partsOfPort(port).protocol === "tcp" || nowMs - all.countedMs >= sinceMs) return all;
+    return { answered: this.counter.answeredAfter(port, sinceMs), countedMs: Math.max(0, Math.round(nowMs - sinceMs)) };
+  }
+
   #isShort(nowMs: number): boolean {
     const { answered, failed, ports } = this.counter.counts;
-    const hasClients = answered + failed + sumOf(ports, ({ waiting, open }) => waiting + open) > 0;
+    const waiting = sumOf(ports, (port) => port.waiting);
     const watchedMs = nowMs - this.counter.beganMs;
-    return hasClients && !enough.some(({ attempts, ms }) => answered + failed >= attempts && watchedMs >= ms);
+    if (answered + failed + waiting + sumOf(ports, ({ open }) => open) === 0 || watchedMs >= baselineMaxMs)
+      return false;
+    if (watchedMs >= enough.watchedMs) return answered + failed < enough.attempts;
+    // Drops and the rate of UDP flows take time to show.
+    const hasUdp = ports.some(({ port }) => partsOfPort(port).protocol === "udp");
+    return answered < enough.quickAnswers || 10 * waiting > answered || hasUdp;
   }
 }
 

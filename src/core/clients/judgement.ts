@@ -90,16 +90,21 @@ export function judgeClients(counts: AttemptCounts | undefined, baseline: Baseli
 
 /**
  * For a failover, and for a move whose old host no longer reports. Nothing tells clients from strangers then. So a port fails if it
- * has lost its listener or answers nobody. Unless it is among the `usedPorts`, its firewall may drop strangers on purpose.
+ * has lost its listener or answers nobody. Unless it is among the `usedPorts`, the host may turn strangers away on purpose.
  */
 export function judgeWithoutBaseline(counts: AttemptCounts, usedPorts: readonly Port[]): PortFinding[] {
   return counts.ports.flatMap((now) => {
     if (now.failed === 0 || now.failingMs === 0 || (now.hasListener && now.answered > 0)) return [];
     const outcome = symptomOf(now);
     const isMeant = partsOfPort(now.port).protocol === "udp" || (counts.answered > 0 && !usedPorts.includes(now.port));
-    return outcome === "unanswered" && isMeant ? [] : findingOf(now, outcome);
+    const refusesMany = outcome === "refused" && now.failed >= strangersMin;
+    return now.hasListener && isMeant && !refusesMany ? [] : findingOf(now, outcome);
   });
 }
+
+/** The failures of this port would still fail a move, if they were those of clients. */
+export const isStillFailing = ({ answered, failed, failingMs }: PortCounts): boolean =>
+  failingMs > 0 && failed >= failingShare * (answered + failed);
 
 export function outcomeOf(
   { findings, otherwise, counts }: Judgement,
@@ -142,7 +147,7 @@ function compare(now: PortCounts, before: PortBaseline | undefined): Comparison 
 function judgePort(port: Comparison, all: AttemptCounts, sinceMoveMs: number): PortFinding["outcome"] | undefined {
   const { now, before, clients, ofClients, ofStrangers } = port;
   const isLate = sinceMoveMs >= stagesMs.judged;
-  const isUndecided = now.answered === 0 && now.waiting + now.open > 0 && (before?.served.length ?? 0) > 0;
+  const isUndecided = awaitsResults(port);
   if (ofClients + ofStrangers === 0) return isUndecided ? "pending" : undefined;
   const traffic = sumOf(all.ports, ({ answered }) => answered) + ofClients + ofStrangers;
   const isOneOfMany = clients.length === 1 && ofClients + ofStrangers < failingShare * traffic;
@@ -154,6 +159,12 @@ function judgePort(port: Comparison, all: AttemptCounts, sinceMoveMs: number): P
     return symptomOf(now);
   const isSuspect = clientsChance < 1 || (ofStrangers >= Math.max(1, failingShare * now.answered) && hasRate(before));
   return !isLate && (isUndecided || (isSuspect && now.failingMs > 0)) ? "pending" : "tolerated";
+}
+
+/** Answers show at once, and drops only later. So young attempts may still decide about a port that has had clients. */
+function awaitsResults({ now: { answered, waiting, open }, before }: Comparison): boolean {
+  if (before === undefined || before.served.length === 0 || waiting + open === 0) return false;
+  return answered === 0 || (before.watched.failed === 0 && waiting >= (failingShare / 2) * (waiting + answered));
 }
 
 /** The chance that a healthy host fails the old host's clients so often. It is 1 if they fail too seldom to matter. */

@@ -5,6 +5,7 @@ import type { AttemptCounts } from "../clients/attempts.ts";
 import {
   type ClientOutcome,
   isFailing,
+  isStillFailing,
   judgeClients,
   judgeWithoutBaseline,
   outcomeOf,
@@ -15,6 +16,9 @@ import type { BaselineReport, ClientReport } from "../node/clients.ts";
 import type { RemapRecord, RemapState, Wait } from "./record.ts";
 import type { Context } from "./transition.ts";
 import type { World } from "./world.ts";
+
+/** The last judgement needs a report of both agents. */
+const waitMaxMs = pendingMaxMs + 2_000;
 
 /** The remap belongs to a drain or a resume, whose success depends on the clients. */
 export const isJudged = (record: RemapRecord): boolean => record.needsServersExcept !== undefined;
@@ -34,7 +38,7 @@ export function clientEvidenceOf(state: RemapState, world: World): ClientEvidenc
 
 /**
  * The ports at which the target's clients are not served now, for the remap's report and the status. In a drain or a resume they
- * are those of its evidence, and later also those that refuse clients.
+ * are those of its evidence, and later also those whose clients find no listener.
  */
 export function unservedPorts(state: RemapState, world: World): Pick<PortFinding, "port" | "outcome">[] {
   const { record, live } = state;
@@ -43,8 +47,8 @@ export function unservedPorts(state: RemapState, world: World): Pick<PortFinding
   const counts = clientReportOf(record, world)?.counts;
   const isCompared = isJudged(record) && outcome !== "unknown";
   if (counts === undefined || (isCompared && record.phase.kind === "draining")) return compared;
-  const alone = judgeWithoutBaseline(counts, live.clientPorts ?? []);
-  return [...compared, ...alone.filter((finding) => !isCompared || finding.outcome === "refused")];
+  const judged = counts.ports.filter(({ hasListener }) => !isCompared || !hasListener);
+  return [...compared, ...judgeWithoutBaseline({ ...counts, ports: judged }, live.clientPorts ?? [])];
 }
 
 /** The next write of the record stores the outcome. */
@@ -65,7 +69,7 @@ export function baselineWaits(record: RemapRecord, world: World): Wait[] {
 /** The source stays able to serve until its clients are judged. The limit also holds for an agent that has stopped reporting. */
 export function clientWaits(state: RemapState, { view, now }: Context): Wait[] {
   const { record, live } = state;
-  const mayWait = isJudged(record) && live.quiet !== undefined && now.monotonicMs - live.quiet.sinceMs < pendingMaxMs;
+  const mayWait = isJudged(record) && live.quiet !== undefined && now.monotonicMs - live.quiet.sinceMs < waitMaxMs;
   return mayWait && reportedOutcome(state, view.world)?.outcome === "pending"
     ? [{ node: record.target, what: "to serve its first clients", kind: "node" }]
     : [];
@@ -109,10 +113,8 @@ function recordedOutcome(record: RemapRecord, world: World): ClientOutcome {
   return recorded ?? { outcome: hadNoServer ? "none" : "unknown", ports: [] };
 }
 
-/** A recorded failure stands until the target answers clients, and more of them than fail at the failing ports. */
+/** A recorded failure stands until the target answers clients, and the failing ports have recovered. */
 function hasRecovered({ outcome, ports }: ClientOutcome, counts: AttemptCounts): boolean {
-  const fails = counts.ports.some(
-    ({ port, answered, failed, failingMs }) => ports.includes(port) && failingMs > 0 && failed > answered,
-  );
+  const fails = counts.ports.some((counted) => ports.includes(counted.port) && isStillFailing(counted));
   return isFailing(outcome) && counts.answered > 0 && !fails;
 }

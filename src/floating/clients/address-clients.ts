@@ -49,6 +49,11 @@ export class AddressClients {
     if (isHolder) this.#watch = new BaselineWatch(new AttemptCounter(nowMs));
   }
 
+  /** Call it when the rules return after a pause. A holder's counts from before would be no baseline. */
+  resume(nowMs: number): void {
+    if (this.#watch?.hasMoved === false) this.#watch = new BaselineWatch(new AttemptCounter(nowMs));
+  }
+
   conclude(look: Look): Conclusion {
     const { isHolder, messages, nowMs } = look;
     if (isHolder !== (this.#watch?.hasMoved === false)) this.#noteMove(look);

@@ -60,6 +60,8 @@ export class ClientWatch implements Disposable {
   #listedMs = -Infinity;
   #dueMs = 0;
   #leavingPeers = "";
+  /** The rules have been removed. */
+  #isPaused = false;
 
   constructor(parts: Parts) {
     this.#parts = parts;
@@ -86,9 +88,12 @@ export class ClientWatch implements Disposable {
     if (isBusy) this.#neededMs = nowMs;
     if (planned.length === 0 || nowMs - this.#neededMs > watchMs) {
       if (this.#ports.length > 0) this.#ports = [];
+      this.#isPaused = true;
       file.write(undefined);
       return [];
     }
+    if (this.#isPaused) for (const clients of this.#clients.values()) clients.resume(nowMs);
+    this.#isPaused = false;
     if (nowMs - this.#listedMs >= listenersMs) this.#listPorts(planned, nowMs);
     const conclusions = this.#conclude(planned, layout.peers);
     const entries = planned.map((entry) => this.#entryOf(entry, layout.peers, conclusions.get(entry.address)));

@@ -60,6 +60,8 @@ export interface World {
   readonly outageMs: readonly [number, number];
   /** Both firewalls drop unknown senders. */
   readonly isPrivate: boolean;
+  /** Both hosts have a rate limit, which drops this share of the office's attempts. */
+  readonly limitedShare: number;
   /** The earliest time of the move. keepalived needs longer than a cluster. */
   readonly readyMs: number;
   /** The old host's kernel remembers ended connections. A cluster's agent tracks them by default. */
@@ -97,6 +99,7 @@ function drawAny(random: Random, seed: number, host: HostKind | undefined): Worl
     monitor: random.chance(0.4) ? 1 : 0,
     resolver: some(0.25, 0.3, 30),
   };
+  const limitedShare = rates.office >= 10 && random.chance(0.4) ? random.between(0.2, 0.7) : 0;
   const pool = Array.from({ length: random.pick([0, 0, 1, 10]) }, (_, index) => `10.3.0.${index + 1}`);
   const attempts: Attempt[] = [];
   const add = (kind: SenderKind, port: Attempt["port"], sender: string, atMs: number): void =>
@@ -132,15 +135,17 @@ function drawAny(random: Random, seed: number, host: HostKind | undefined): Worl
     ...{ seed, host: kind, isPrivate, pool },
     share: random.chance(0.5) ? 1 : random.between(0.5, 1),
     outageMs: [outageBeginsMs, outageBeginsMs + random.between(100, 1_500)],
+    limitedShare,
     readyMs: isPair ? 1_500 : 500,
     hasHistory: random.chance(isPair ? 0.5 : 0.9),
     drainMs: pool.length > 0 || random.chance(0.3) ? 15_000 : 0,
     attempts: attempts.sort((one, other) => one.atMs - other.atMs),
-    clientsPerSecond: Object.values(rates).reduce((sum, rate) => sum + rate),
+    clientsPerSecond: Object.values(rates).reduce((sum, rate) => sum + rate) - limitedShare * rates.office,
   };
 }
 
-export function resultAtOldHost({ isPrivate }: World, attempt: Attempt): Result {
+export function resultAtOldHost({ isPrivate, limitedShare }: World, attempt: Attempt): Result {
+  if (attempt.kind === "office" && (attempt.luck * 1_000) % 1 < limitedShare) return "dropped";
   if (isPrivate && (isStranger(attempt) || attempt.kind === "guesser")) return "dropped";
   if (attempt.kind === "logger") return "silent";
   return isStranger(attempt) ? "abandoned" : "answered";

@@ -8,7 +8,18 @@ import {
   withOverrides,
 } from "../../../core/api/overrides.ts";
 import { checks, policyFlag, portRanges } from "./policy.ts";
-import { duration, flag, guardedFields, listOf, oneOf, type Reader, refuse, required, text, timeLimit } from "./values.ts";
+import {
+  duration,
+  flag,
+  guardedFields,
+  listOf,
+  oneOf,
+  type Reader,
+  refuse,
+  required,
+  text,
+  timeLimit,
+} from "./values.ts";
 
 type Given = Omit<DrainHostRequest, "ignore"> & { readonly ignore?: readonly IgnoreWord[] };
 

@@ -198,6 +198,17 @@ describe("the clients of a move", () => {
 
   it.each<[string, Scene, string, Port]>([
     ["a closed firewall", { target: [[client, always, "waiting"]] }, "unanswered", "tcp/80"],
+    [
+      "a firewall that drops one of two busy networks",
+      {
+        target: [
+          [client, every(20), "waiting"],
+          [at(9), every(20), "answered"],
+        ],
+      },
+      "unanswered",
+      "tcp/80",
+    ],
     ["the single attempt of a rare client", { target: [[client, [200], "waiting"]] }, "unanswered", "tcp/80"],
     [
       "a firewall that admits only a monitor",
@@ -292,6 +303,15 @@ describe("a counter", () => {
     ["a few clients for 5 s", [[client, always, "answered"]], 5_000, false],
     ["some clients", [[client, often, "answered"]], 1_900, true],
     ["some clients for 2 s", [[client, often, "answered"]], 2_000, false],
+    [
+      "many clients, some of whom wait",
+      [
+        [client, every(2), "answered"],
+        [client, every(5), "waiting"],
+      ],
+      300,
+      true,
+    ],
     ["many clients", [[client, every(2), "answered"]], 300, false],
   ])("lets a move wait for its baseline or not: %s", (_, traffic, nowMs, isShort) => {
     expect(new BaselineWatch(counterAfter(traffic, nowMs)).report(new Map(), nowMs).isShort).toBe(isShort);
@@ -301,9 +321,9 @@ describe("a counter", () => {
 it.each<[string, Traffic[], Port[], string[]]>([
   ["nobody is answered", [[stranger, [100], "waiting"]], [], ["tcp/80 unanswered"]],
   [
-    "a reset",
+    "several resets",
     [
-      [stranger, [100], "rejected"],
+      [stranger, [100, 200, 300], "rejected"],
       [guesser, [100], "answered"],
     ],
     [],
@@ -336,11 +356,43 @@ it.each<[string, Traffic[], Port[], string[]]>([
     [],
     [],
   ],
+  [
+    "one closed stranger beside a served client",
+    [
+      [stranger, [100], "rejected"],
+      [guesser, [100], "answered"],
+    ],
+    [],
+    [],
+  ],
   ["a UDP server that never answers", [[resolver, [100], "waiting"]], [], []],
   ["a UDP port without a server", [[at(1, "udp/9"), [100], "waiting"]], [], ["udp/9 refused"]],
 ])("without a baseline: %s (R31)", (_, traffic, used, findings) => {
   const { counts } = counterAfter(traffic, 2_000);
   expect(judgeWithoutBaseline(counts, used).map(({ port, outcome }) => `${port} ${outcome}`)).toEqual(findings);
+});
+
+it("one answer ends the failures of a quiet port after ten seconds (R31)", () => {
+  const traffic: Traffic[] = [
+    [client, [100, 200], "rejected"],
+    [client, [1_000], "answered"],
+  ];
+  const failingMs = [9_000, 10_500].map((nowMs) => counterAfter(traffic, nowMs).counts.ports[0]?.failingMs);
+  expect(failingMs).toEqual([8_900, 0]);
+});
+
+it("UDP flows that were open before the watch don't count for the baseline's rate", () => {
+  const watch = new BaselineWatch(
+    counterAfter(
+      [
+        [resolver, every(1, 100, 500), "answered"],
+        [resolver, [1_500], "answered"],
+      ],
+      2_000,
+    ),
+  );
+  watch.noteMove([], 2_000);
+  expect(watch.report(new Map(), 2_000).ports[0]?.rate).toEqual({ answered: 1, countedMs: 1_250 });
 });
 
 it("a server's start ends the failures of its port (R31)", () => {
