@@ -226,16 +226,17 @@ describe.concurrent.each(servers)("at %s nats-server", (_name, program) => {
     for (const ids of ["ab", "cd"]) await source.publish(ids);
     await handle(old, options, ({ message, setAside }) => message.id === "a" || setAside("the database is away"));
     await source.manager.streams.purge(stream, { seq: 2 });
-    for (const key of ["connections-1-1", "connections-2-0"]) expect(await events.redeliver("audit", key)).toBe(true);
+    await expect(events.redeliver("audit", "connections-1-1")).rejects.toThrow("NATS has removed the event");
+    for (const key of ["connections-2-0", "connections-2-1"]) expect(await events.redeliver("audit", key)).toBe(true);
     // That version neither shows the requests nor drops them.
     expect([await stored(old, options), await old.subscriptions()]).toMatchObject([
       "",
       [{ failedEvents: Array(3).fill({ state: "set-aside" }) }],
     ]);
     const seen = await handle(events, options, ({ message, attempt, retry }) => {
-      if (message.id === "b" && attempt === 1) retry();
+      if (message.id === "c" && attempt === 1) retry();
     });
-    expect([seen, await recordsOf(source)]).toEqual(["b1 c1 b2", ["aside_2_1"]]);
+    expect([seen, await recordsOf(source)]).toEqual(["c1 d1 c2", ["aside_1_1"]]);
   });
 
   it("an invalid message ends the loop until it is set aside", async ({ expect }) => {
