@@ -145,7 +145,7 @@ async function deadServer(site: ServedLab): Promise<void> {
   await using _again = await site.serve("vm-b");
   await expect.poll(() => site.status(), patiently).toBe("healthy");
   expect(await site.ask()).toBe("vm-b");
-  await expect.poll(() => fixture.nft("vm-b", "list ruleset"), patiently).not.toContain("_clients");
+  await expect.poll(() => fixture.nft("vm-b", "list ruleset"), patiently).not.toContain("attempts_");
   await site.move("vm-a", "completed");
 }
 

@@ -74,8 +74,8 @@ export async function drainMany(
     },
   );
   await openAt("vm-b");
-  // A datagram that came shortly before the move counts as a visit for a while, and the answers in its flow skip three rules.
-  await fixture.nft("vm-a", "flush set inet baton visits_asked\n");
+  // If a datagram came shortly before the move, the source remembers its flow as a new one, whose packets pass other rules.
+  await fixture.nft("vm-a", "flush set inet baton attempts_begun\nflush set inet baton attempts_replied\n");
   await trace("source", "vm-a", "vm-a", lasting);
   await trace("target, followed flows", "vm-b", "vm-a", lasting);
   await trace("target, own flows", "vm-b", "vm-b", all);
