@@ -19,6 +19,7 @@ import { noObjects, renderUpdate } from "../../../src/host/dataplane/nft/table-u
  * 7. The server answers after the client's FIN.
  * 8. The client resets after its handshake.
  * 9. No server listens, and baton does not watch the port.
+ * 10. The host's answers get lost, so the client repeats its SYN.
  */
 export const servers = (family: number): string => `
   const udp = dgram.createSocket("udp${family}");
@@ -27,7 +28,7 @@ export const servers = (family: number): string => `
   const serve = (port, handle) =>
     net.createServer({ allowHalfOpen: true }, (socket) => handle(socket.on("error", () => {}).resume())).listen(port);
   for (const port of [1, 4]) serve(port, (socket) => socket.write("a", () => socket.end("b")));
-  for (const port of [5, 8]) serve(port, () => {});
+  for (const port of [5, 8, 10]) serve(port, () => {});
   serve(6, (socket) => socket.end());
   serve(7, (socket) => socket.on("end", () => socket.end("a")));`;
 
@@ -35,7 +36,7 @@ export const servers = (family: number): string => `
 export const clients = (family: number, address: string): string => `
   const udp = dgram.createSocket("udp${family}");
   const open = (port) => net.connect(port, "${address}").on("error", () => {}).resume();
-  for (const port of [1, 1, 1, 4, 9]) open(port);
+  for (const port of [1, 1, 1, 4, 9, 10]) open(port);
   open(7).end("x");
   const abandoned = open(8).on("connect", () => abandoned.resetAndDestroy());
   setInterval(() => {
@@ -54,7 +55,8 @@ export function rulesFor(address: string): string {
   };
   const content = { chains: attemptChains(scope), sets: new Map(attemptSetDefinitions(scope)), counters: [] };
   return `${renderUpdate("inet attempts", content, noObjects)}
-table inet f { chain c { type filter hook input priority 0; meta l4proto { tcp, udp } th dport 2 drop; }; }`;
+table inet f { chain c { type filter hook input priority 0; meta l4proto { tcp, udp } th dport 2 drop; }; }
+table inet f { chain d { type filter hook postrouting priority 500; tcp sport 10 drop; }; }`;
 }
 
 /** A module that prints a line of JSON twice a second: what baton reads from the kernel. `fileOf`: where baton's code is. */
@@ -87,7 +89,7 @@ export function expectedReading(client: string): unknown {
     open: at("tcp/5"),
     served: at("tcp/1", "tcp/7", "udp/1"),
     reached: true,
-    arrived: [["tcp/1", "tcp/5", "tcp/6", "tcp/7", "tcp/8", "udp/1", "udp/2", "udp/3", "udp/4"], []],
+    arrived: [["tcp/1", "tcp/10", "tcp/5", "tcp/6", "tcp/7", "tcp/8", "udp/1", "udp/2", "udp/3", "udp/4"], []],
     ended: at("tcp/1"),
     connected: at("tcp/5"),
   };

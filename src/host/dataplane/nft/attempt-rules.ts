@@ -37,7 +37,7 @@ const growing = 65_536;
 /**
  * - `closing`: open connections whose client has sent its FIN. Data still answers them, but the server's FIN is no failure.
  * - `served`: the senders of answered attempts.
- * - `arrived`: the devices at which handshakes were completed, and datagrams came.
+ * - `arrived`: the devices at which handshakes were completed or repeated, and datagrams came.
  * - `reached`: the addresses that got a SYN, or a datagram at a watched port.
  */
 export const attemptSets = {
@@ -157,8 +157,8 @@ function arriving(scope: AttemptScope): string[] {
     ...['iifname "lo"', ...new Set(scope.indirect)].map((match) => `${match} accept`),
     `${flags} == ack ${take("begun")} ${note("arrived")} ${note("open")} accept`,
     `${flags} == syn ${note("reached")}`,
-    // A repeated SYN may have crossed its answer.
-    `${flags} == syn ${has("begun")} accept`,
+    // A repeated SYN may have crossed its answer, or the answer gets lost. Only a real client repeats it.
+    `${flags} == syn ${has("begun")} ${note("arrived")} accept`,
     ...portsOf(scope, "tcp", "dport").map((match) => `${flags} == syn ${match} ${note("waiting")}`),
     ...portsOf(scope, "udp", "dport").map((match) => `${match} ${note("reached")} ${note("arrived")} ${note("begun")}`),
   ];
