@@ -36,15 +36,6 @@ export interface AttemptNotes {
   readonly reachedAgoMs: number | undefined;
 }
 
-export const noNotes: AttemptNotes = {
-  answered: new Map(),
-  waiting: [],
-  rejected: [],
-  open: [],
-  isOverflowing: false,
-  reachedAgoMs: undefined,
-};
-
 export interface SenderCount {
   readonly sender: IpAddress;
   readonly count: number;

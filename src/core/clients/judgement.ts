@@ -96,9 +96,10 @@ export function judgeWithoutBaseline(counts: AttemptCounts, usedPorts: readonly 
   return counts.ports.flatMap((now) => {
     if (now.failed === 0 || now.failingMs === 0 || (now.hasListener && now.answered > 0)) return [];
     const outcome = symptomOf(now);
-    const isMeant = partsOfPort(now.port).protocol === "udp" || (counts.answered > 0 && !usedPorts.includes(now.port));
+    const mayBeIntended =
+      partsOfPort(now.port).protocol === "udp" || (counts.answered > 0 && !usedPorts.includes(now.port));
     const refusesMany = outcome === "refused" && now.failed >= strangersMin;
-    return now.hasListener && isMeant && !refusesMany ? [] : findingOf(now, outcome);
+    return now.hasListener && mayBeIntended && !refusesMany ? [] : findingOf(now, outcome);
   });
 }
 

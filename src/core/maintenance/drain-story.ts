@@ -7,6 +7,7 @@ import { endCountsOf } from "../api/end-counts.ts";
 import type { deadlineActions } from "../api/maintenance.ts";
 import { type Closed, endedTexts, survivalText } from "../api/report.ts";
 import { counted, formatCount } from "../api/units.ts";
+import { sumOf } from "../clients/attempts.ts";
 import { areMany, firstExceptions, namedMax, shortList, subjectOf } from "./many-addresses.ts";
 
 /** Most steps take less, and a wait for them is not worth a line. */
@@ -104,7 +105,7 @@ export function waitSentences({ counts, waits, because }: DrainProgress): string
 
 function sumSentence({ counts: { all, moved, drained, failed }, waits }: DrainProgress): string {
   const failures = failed > 0 ? `, ${formatCount(failed)} failed` : "";
-  const left = waits.reduce((sum, { connections, udpFlows = 0 }) => sum + connections + udpFlows, 0);
+  const left = sumOf(waits, ({ connections, udpFlows = 0 }) => connections + udpFlows);
   const rest = left > 0 ? ` Waiting for ${counted(left, "connection")} to end.` : "";
   return `${formatCount(moved)} of ${formatCount(all)} addresses moved, ${formatCount(drained)} drained${failures}.${rest}`;
 }
@@ -150,24 +151,24 @@ export function reportSentences(all: readonly DrainedAddress[], command: string)
 function addressReport(drained: DrainedAddress): string {
   const { address, target, tookMs, survived, cut, lost = 0, letGo = 0 } = drained;
   if (survived === 0 && isPlain(drained)) return `${address} ${wentText(target)}, and no old connection is left.`;
-  const fates = [
+  const endings = [
     ...endedTexts(drained),
     ...(cut > 0 ? [`${formatCount(cut)} cut`] : []),
     ...(lost > 0 ? [`${formatCount(lost)} lost`] : []),
   ];
   const givenUp = letGo > 0 ? ` baton gave up ${counted(letGo, "other connection")}.` : "";
-  return `${address} ${wentText(target)} and drained in ${formatDuration(tookMs)}: ${survivalText(survived, fates)}.${givenUp}`;
+  return `${address} ${wentText(target)} and drained in ${formatDuration(tookMs)}: ${survivalText(survived, endings)}.${givenUp}`;
 }
 
 function sumReport(target: string | undefined, own: readonly DrainedAddress[]): string {
-  const sum = (count: (one: DrainedAddress) => number): number => own.reduce((total, one) => total + count(one), 0);
+  const sum = (count: (one: DrainedAddress) => number): number => sumOf(own, count);
   const survived = sum((one) => one.survived ?? Number.NaN);
   const start = `${formatCount(own.length)} ${own.length === 1 ? "address" : "addresses"} ${wentText(target)}`;
   if (survived === 0) return `${start}, and no old connection is left.`;
-  const fates = endedTexts({
+  const endings = endedTexts({
     closed: sum(({ closed }) => closed),
     interrupted: sum(({ interrupted = 0 }) => interrupted),
     ...(own.some(({ ended }) => ended) && { ended: endCountsOf((kind) => sum(({ ended }) => ended?.[kind] ?? 0)) }),
   });
-  return `${start} and drained: ${survivalText(Number.isNaN(survived) ? undefined : survived, fates)}.`;
+  return `${start} and drained: ${survivalText(Number.isNaN(survived) ? undefined : survived, endings)}.`;
 }

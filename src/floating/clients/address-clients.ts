@@ -50,7 +50,7 @@ export class AddressClients {
   }
 
   /** Call it when the rules return after a pause. A holder's counts from before would be no baseline. */
-  resume(nowMs: number): void {
+  restartCounts(nowMs: number): void {
     if (this.#watch?.hasMoved === false) this.#watch = new BaselineWatch(new AttemptCounter(nowMs));
   }
 

@@ -92,7 +92,7 @@ export class ClientWatch implements Disposable {
       file.write(undefined);
       return [];
     }
-    if (this.#isPaused) for (const clients of this.#clients.values()) clients.resume(nowMs);
+    if (this.#isPaused) for (const clients of this.#clients.values()) clients.restartCounts(nowMs);
     this.#isPaused = false;
     if (nowMs - this.#listedMs >= listenersMs) this.#listPorts(planned, nowMs);
     const conclusions = this.#conclude(planned, layout.peers);

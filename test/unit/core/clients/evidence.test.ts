@@ -1,7 +1,7 @@
 /** Plays the notes of two kernels through the code of a pair, which has a cluster's judgement and the peers' messages. */
 import { describe, expect, it } from "vitest";
 import { AttemptCounter } from "../../../../src/core/clients/attempt-counter.ts";
-import { type AttemptNotes, noNotes, type Sender } from "../../../../src/core/clients/attempts.ts";
+import type { AttemptNotes, Sender } from "../../../../src/core/clients/attempts.ts";
 import { BaselineWatch } from "../../../../src/core/clients/baseline.ts";
 import { chanceOfAtLeast, chanceOfAtMost } from "../../../../src/core/clients/binomial.ts";
 import { type ClientOutcome, judgeWithoutBaseline, outcomeOf } from "../../../../src/core/clients/judgement.ts";
@@ -281,7 +281,7 @@ describe("a counter", () => {
       [1_000, 53],
       [2_000, 2],
     ] as const)
-      counter.note({ ...noNotes, waiting, answered: new Map([["tcp/80", total]]) }, listening, nowMs);
+      counter.note({ ...notesAt([], nowMs), waiting, answered: new Map([["tcp/80", total]]) }, listening, nowMs);
     expect([counter.counts, counter.firstAnsweredMs]).toMatchObject([{ answered: 5, failed: 0 }, 1_000]);
   });
 
