@@ -43,6 +43,7 @@ import type { ChannelKind } from "../../src/core/api/policy.ts";
 import type { Fence } from "../../src/core/node/fence.ts";
 import type { Link, WatchOrder } from "../../src/core/node/state.ts";
 import type { NodeHello, NodeStatus } from "../../src/core/node/status.ts";
+import { diskAdvice } from "../../src/core/status/disk-trouble.ts";
 import type { TranslatedResets } from "../../src/host/connections/translated-resets.ts";
 import { DrainHook } from "../../src/host/hooks/drain-hook.ts";
 import { conntrackUsage } from "../../src/host/kernel/conntrack/conntrack.ts";
@@ -337,10 +338,7 @@ function healthOf(
     ),
   );
   const others = (): readonly Explanation[] => [
-    ...withCause(
-      "disk",
-      disk.trouble === undefined ? [] : [`${disk.trouble}; free space on that disk, or make it writable`],
-    ),
+    ...withCause("disk", disk.trouble === undefined ? [] : [`${disk.trouble}; ${diskAdvice(disk.trouble)}`]),
     ...withCause("takeover", keeper.claims.troubles()),
     ...withCause("tracking", tracking.troubles),
     ...withCause("floating", floating.agent.troubles()),

@@ -1,7 +1,8 @@
-/** Finds a full or read-only disk, also while a service has nothing to store. */
+/** Finds a full, read-only or stalled disk, also while a service has nothing to store. */
 import { randomUUID } from "node:crypto";
 import { constants, type FileHandle, open, statfs, unlink } from "node:fs/promises";
 import { join } from "node:path";
+import { isDiskStalled, stalledDisk } from "../core/status/disk-trouble.ts";
 import { systemClock } from "./clock.ts";
 import { diskFaultOf } from "./disk-fault.ts";
 import { isUnderSystemd } from "./lifetime.ts";
@@ -17,34 +18,91 @@ const ampleBytes = 64 * 1024 ** 2;
 const writeIntervalMs = 60_000;
 const blockBytes = 4_096;
 const probeIntervalMs = 5_000;
+/** The directories of one file system share a flush. */
+const flushIntervalMinMs = 4_000;
+const tickMs = 500;
+/** A step is overdue after 7 s. Ticks measure them, because a process that is paused or gets no processor time misses its ticks. */
+const overdueTicks = 14;
 /** O_TMPFILE of open(2). */
 const unnamedFlags = 0o20000000 | constants.O_DIRECTORY | constants.O_WRONLY;
 const fileMode = 0o600;
 const outdatedMount = "baton's services have started on a read-only disk, and need a restart to write to it";
 
-/** When each directory has last accepted bytes. A fault removes its entry. */
-const writtenMs = new Map<string, number>();
+/** When each directory has last accepted bytes, and its file system. A fault removes its entry. */
+const written = new Map<string, { readonly atMs: number; readonly device: number }>();
+/** When the last flush of each file system began. */
+const flushedMs = new Map<number, number>();
+/** The result of the one probe that runs. A write that hangs keeps a thread of libuv's pool, which has only four. */
+let running: Promise<string | undefined> | undefined;
 
-/** Names the first directory whose disk refuses a write. Skips those that are missing, or closed to this user. */
+/**
+ * Names the first directory whose disk refuses a write, or does not complete it in time. Skips those that are missing, or closed to
+ * this user. While an earlier write of this process is overdue, it names the directory of that one at once.
+ */
 export async function probeDisks(directories: readonly string[]): Promise<string | undefined> {
-  for (const directory of directories) {
-    try {
-      await using file = await openUnnamed(directory);
-      const bytes = await bytesToWrite(directory);
-      if (bytes === 0) continue;
-      await file.writeFile(Buffer.alloc(bytes));
-      writtenMs.set(directory, systemClock.monotonicMs());
-    } catch (error) {
-      writtenMs.delete(directory);
-      const fault = diskFaultOf(error);
-      if (fault !== undefined) return `can't write to ${directory}: ${fault}`;
+  for (const directory of new Set(directories)) {
+    while (running !== undefined) {
+      const earlier = await running;
+      if (isDiskStalled(earlier)) return earlier;
     }
+    const fault = await startProbe(directory);
+    if (fault !== undefined) return fault;
   }
   return undefined;
 }
 
+function startProbe(directory: string): Promise<string | undefined> {
+  running = new Promise((resolve) => {
+    const end = (cause: string | undefined): void => resolve(cause && `can't write to ${directory}: ${cause}`);
+    let ticks = 0;
+    const timer = systemClock.every(tickMs, () => {
+      if (++ticks < overdueTicks) return;
+      timer[Symbol.dispose]();
+      end(stalledDisk);
+    });
+    const onProgress = (): void => {
+      ticks = 0;
+    };
+    void writeProbe(directory, onProgress).then((cause) => {
+      timer[Symbol.dispose]();
+      running = undefined;
+      end(cause);
+    });
+  });
+  return running;
+}
+
+/** Returns the disk's error. A frozen file system blocks the new file, and a device that hangs blocks only the flush. */
+async function writeProbe(directory: string, onProgress: () => void): Promise<string | undefined> {
+  try {
+    await using file = await openUnnamed(directory);
+    onProgress();
+    const bytes = await bytesToWrite(directory);
+    const known = bytes === 0 ? written.get(directory) : undefined;
+    const device = known?.device ?? (await file.stat()).dev;
+    await flushIfDue(file, device);
+    onProgress();
+    if (bytes === 0) return undefined;
+    await file.writeFile(Buffer.alloc(bytes));
+    written.set(directory, { atMs: systemClock.monotonicMs(), device });
+    return undefined;
+  } catch (error) {
+    written.delete(directory);
+    flushedMs.clear();
+    return diskFaultOf(error);
+  }
+}
+
+/** The file is still empty, so only its inode reaches the device. */
+async function flushIfDue(file: FileHandle, device: number): Promise<void> {
+  const nowMs = systemClock.monotonicMs();
+  if (nowMs - (flushedMs.get(device) ?? Number.NEGATIVE_INFINITY) < flushIntervalMinMs) return;
+  flushedMs.set(device, nowMs);
+  await file.sync();
+}
+
 async function bytesToWrite(directory: string): Promise<number> {
-  const lastMs = writtenMs.get(directory);
+  const lastMs = written.get(directory)?.atMs;
   if (lastMs === undefined) return probeBytes;
   const { bavail, bsize } = await statfs(directory);
   if (bavail * bsize < ampleBytes) return probeBytes;
@@ -94,7 +152,7 @@ export class DiskWatch implements Disposable {
     this.#isProbing = true;
     const fault = await probeDisks(this.#directories);
     if (fault === undefined) this.#readOnly.clear();
-    const needsRestart = fault !== undefined && (await this.#hasOutdatedMount());
+    const needsRestart = fault !== undefined && !isDiskStalled(fault) && (await this.#hasOutdatedMount());
     const trouble = needsRestart ? outdatedMount : fault;
     this.#isProbing = false;
     if (trouble === this.#trouble) return;

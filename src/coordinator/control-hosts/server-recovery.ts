@@ -2,6 +2,7 @@
  * Names the trouble of a NATS server that can't store, and restarts the server of this host once its disk works again.
  * nats-server does not recover from a failed write. It also limits its storage by the space that was free at its start.
  */
+import { isDiskStalled } from "../../core/status/disk-trouble.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { isAbort } from "../../runtime/retry.ts";
@@ -75,7 +76,8 @@ export class ServerRecovery {
     const { trouble, freeBytes = ampleBytes } = (await server?.probeDisk()) ?? {};
     const run = this.#runOf(server?.pid, freeBytes);
     if (trouble !== undefined) {
-      run.hasDiskFailed = true;
+      // The server continues by itself after a stall.
+      run.hasDiskFailed ||= !isDiskStalled(trouble);
       return this.#note(`NATS ${trouble}`);
     }
     const cause = outdatedBy(run, freeBytes) ?? (await this.#lastingFault(run, signal));

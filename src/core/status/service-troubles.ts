@@ -1,13 +1,15 @@
 /** The troubles that coordinators and trackers report about their own hosts. Pure. */
+import { diskAdvice } from "./disk-trouble.ts";
 import { isRunning, type Layout } from "./layout.ts";
 
 export function serviceTroubles({ coordinators, trackers }: Layout): { text: string; next: string } | undefined {
   const troubled = [...coordinators, ...trackers].filter((one) => isRunning(one) && one.trouble !== undefined);
   if (troubled.length === 0) return undefined;
   // The services of a host mostly share one disk.
-  const texts = [...Map.groupBy(troubled, ({ host }) => host)].map(([host, [first]]) => `${host}: ${first?.trouble}.`);
+  const firsts = [...Map.groupBy(troubled, ({ host }) => host).values()].flatMap((ofHost) => ofHost.slice(0, 1));
+  const advice = new Set(firsts.map(({ trouble }) => diskAdvice(trouble)));
   return {
-    text: texts.join(" "),
-    next: "free space on that disk, or make it writable; baton's services then continue",
+    text: firsts.map(({ host, trouble }) => `${host}: ${trouble}.`).join(" "),
+    next: `${[...advice].join("; ")}; baton's services then continue`,
   };
 }

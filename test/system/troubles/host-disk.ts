@@ -1,8 +1,8 @@
-/** The disk of one host: an ext4 file system in a sparse file. The folder `run` is in memory, as /run is. */
+/** The disk of one host: an ext4 or XFS file system in a sparse file. The folder `run` is in memory, as /run is. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { appendFileSync } from "node:fs";
-import { mkdir, rm, truncate, writeFile } from "node:fs/promises";
+import { mkdir, rename, rm, truncate, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { runCommand, tryCommand } from "../../../services/lab/command.ts";
 
@@ -11,17 +11,31 @@ const diskBytes = 8 * 1024 ** 3;
 const blockBytes = 4_096;
 const refillIntervalMs = 50;
 
+export type FileSystem = "ext4" | "xfs";
+
+const formats: Readonly<Record<FileSystem, { readonly make: readonly string[]; readonly mount: string }>> = {
+  ext4: { make: ["-q", "-m", "0", "-E", "lazy_itable_init=1,lazy_journal_init=1"], mount: "loop,noinit_itable" },
+  // After a power cut, another mount namespace may still have the old copy.
+  xfs: { make: ["-q"], mount: "loop,nouuid" },
+};
+
 export class HostDisk implements AsyncDisposable {
   readonly #directory: string;
+  readonly #fileSystem: FileSystem;
+  readonly #image: string;
   readonly #filler: string;
   readonly #unmount: () => Promise<unknown>;
   #refill: NodeJS.Timeout | undefined;
+  #isStalled = false;
 
-  private constructor(directory: string) {
+  private constructor(directory: string, fileSystem: FileSystem) {
     this.#directory = directory;
+    this.#fileSystem = fileSystem;
+    this.#image = `${directory}.image`;
     this.#filler = join(directory, "filler");
     // The input also ends if the test's process is killed.
-    const guard = spawn("sh", ["-c", 'read -r _; umount --lazy "$0"', directory], {
+    const cleanUp = 'read -r _; mountpoint -q "$0" && fsfreeze --unfreeze "$0"; umount --lazy "$0"; rm -f "$1"';
+    const guard = spawn("sh", ["-c", cleanUp, directory, this.#image], {
       stdio: ["pipe", "ignore", "ignore"],
       detached: true,
     });
@@ -32,18 +46,46 @@ export class HostDisk implements AsyncDisposable {
     };
   }
 
-  static async mount(directory: string): Promise<HostDisk> {
-    const image = `${directory}.image`;
+  /** The image lies beside the directory. If that is on another HostDisk, a stall of that one makes this one's device hang. */
+  static async mount(directory: string, fileSystem: FileSystem = "ext4"): Promise<HostDisk> {
     await mkdir(directory);
-    await writeFile(image, "");
-    await truncate(image, diskBytes);
-    await runCommand("mkfs.ext4", ["-q", "-m", "0", "-E", "lazy_itable_init=1,lazy_journal_init=1", image]);
-    await runCommand("mount", ["-o", "loop,noinit_itable", image, directory]);
-    const disk = new HostDisk(directory);
-    await rm(image);
-    await mkdir(join(directory, "run"));
-    await runCommand("mount", ["-t", "tmpfs", "-o", "size=16m,mode=755", "run", join(directory, "run")]);
+    await using onFailure = new AsyncDisposableStack();
+    const disk = onFailure.use(new HostDisk(directory, fileSystem));
+    await writeFile(disk.#image, "");
+    await truncate(disk.#image, diskBytes);
+    await runCommand(`mkfs.${fileSystem}`, [...formats[fileSystem].make, disk.#image]);
+    await disk.#mount();
+    onFailure.move();
     return disk;
+  }
+
+  /** Every write waits until {@link thaw}, and no signal ends a process that waits. Reads work. */
+  async stall(): Promise<void> {
+    await this.#expectMounted();
+    await runCommand("fsfreeze", ["--freeze", this.#directory]);
+    this.#isStalled = true;
+  }
+
+  /** Does nothing unless the disk is stalled. */
+  async thaw(): Promise<void> {
+    if (this.#isStalled) await runCommand("fsfreeze", ["--unfreeze", this.#directory]);
+    this.#isStalled = false;
+  }
+
+  /**
+   * Loses all that the kernel has not written to the device, and mounts the rest again. `powerOff` must end the processes that use
+   * the disk. Their writes fail with EIO until then, so pause them before if they must not react.
+   */
+  async cutPower(powerOff: () => Promise<void>): Promise<void> {
+    await this.#expectMounted();
+    // Without -f, the shutdown does not write the journal.
+    await runCommand("xfs_io", ["-x", "-c", "shutdown", this.#directory]);
+    await powerOff();
+    // The mount namespaces of other hosts keep the old file system, so the new one needs another file.
+    await runCommand("cp", ["--sparse=always", this.#image, `${this.#image}.cut`]);
+    await rename(`${this.#image}.cut`, this.#image);
+    await runCommand("umount", ["--lazy", "--no-canonicalize", this.#directory]);
+    await this.#mount();
   }
 
   /** Takes all free blocks, and those that become free later, as a growing log does. */
@@ -73,6 +115,18 @@ export class HostDisk implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     clearInterval(this.#refill);
     await this.#unmount();
+  }
+
+  async #mount(): Promise<void> {
+    const run = join(this.#directory, "run");
+    await runCommand("mount", ["-o", formats[this.#fileSystem].mount, this.#image, this.#directory]);
+    await mkdir(run, { recursive: true });
+    await runCommand("mount", ["-t", "tmpfs", "-o", "size=16m,mode=755", "run", run]);
+  }
+
+  /** Otherwise a freeze or a shutdown would hit the machine's own file system. */
+  async #expectMounted(): Promise<void> {
+    await runCommand("mountpoint", ["-q", this.#directory]);
   }
 
   #takeFreeBlocks(): void {

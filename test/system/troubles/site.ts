@@ -100,6 +100,7 @@ export class Site implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await using _cluster = this.cluster;
+    for (const { disk } of this.#machines.values()) await disk.thaw();
     for (const [host, { disk }] of this.#machines) {
       await using _disk = disk;
       await this.cluster.powerOff(host);
