@@ -26,10 +26,10 @@ x-node: &node
 services:
   nats:
     image: nats:2.15.1
-    command: ["--jetstream", "--store_dir", "/data"]
+    command: ["--config", "/etc/baton/nats.conf"]
     restart: unless-stopped
     ports: ["4222:4222"]
-    volumes: ["nats:/data"]
+    volumes: ["./packaging/compose:/etc/baton:ro", "nats:/data"]
 
   tracker1:
     <<: *baton

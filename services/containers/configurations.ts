@@ -2,6 +2,7 @@
 
 import { relative } from "node:path";
 import type { NodeRole } from "../../src/cluster/authority/role.ts";
+import { syncSetting } from "../../src/cluster/bus/nats-sync.ts";
 import { ports } from "../../src/core/api/ports.ts";
 import { formatPrefix } from "../../src/core/flow/address.ts";
 import {
@@ -112,7 +113,7 @@ export function natsServerConfiguration(plan: ClusterPlan, machine: PlannedMachi
     `server_name: ${machine.name}`,
     `listen: "0.0.0.0:${ports.nats}"`,
     `http: "${adminEndpoint}"`,
-    `jetstream { store_dir: "${dataDirectory}" }`,
+    `jetstream { store_dir: "${dataDirectory}", ${syncSetting} }`,
     `include "${relative(ownDirectory, files.natsUsers)}"`,
     // With a `cluster` section, a single server would wait for others.
     ...(routes.length > 1 ? cluster : []),

@@ -2,6 +2,7 @@
 
 import { basename } from "node:path";
 import { stringify } from "yaml";
+import { syncSetting } from "../../src/cluster/bus/nats-sync.ts";
 import { ports } from "../../src/core/api/ports.ts";
 import { shippedDrivers } from "../../src/core/remap/edges/driver-contract.ts";
 import { fabricPrefixes, mappedAddresses, probeSource, publicPrefixes } from "./addresses.ts";
@@ -189,7 +190,7 @@ function natsConfig(plan: LabPlan, directory: LabDirectory, host: Host): string 
     `server_name: ${host.name}`,
     `listen: "0.0.0.0:${ports.nats}"`,
     `http: "127.0.0.1:${natsMonitorPort}"`,
-    `jetstream { store_dir: "${directory.data(host.name)}", max_memory_store: 64MB, max_file_store: 16GB }`,
+    `jetstream { store_dir: "${directory.data(host.name)}", max_memory_store: 64MB, max_file_store: 16GB, ${syncSetting} }`,
   ];
   if (plan.options.secure) {
     const { file, pidFile } = natsAccessOf(directory);

@@ -112,6 +112,11 @@ async function runChecks(shell: Shell, options: DoctorOptions): Promise<CheckRes
     checkPaths(endpoints.length > 0 ? endpoints : ofHost, ownNames, signal),
   ]);
   const disks = await (await import("../doctor/disks.ts")).checkDisks(options.config);
+  const sync = await (await import("../doctor/nats-sync.ts")).checkSync(
+    servers.map(withoutLogin),
+    options.config,
+    signal,
+  );
   return [
     ...host,
     ...disks,
@@ -121,6 +126,7 @@ async function runChecks(shell: Shell, options: DoctorOptions): Promise<CheckRes
     ...nodes.map(ofCluster),
     ...paths,
     ...nats.flat(),
+    ...sync,
   ];
 }
 

@@ -1,4 +1,5 @@
 /** Drafts the configuration of a service for a host, as text with comments. Pure. */
+import { syncSetting } from "../../../src/cluster/bus/nats-sync.ts";
 import { serviceNames } from "../../../src/core/api/control-host.ts";
 import { ports } from "../../../src/core/api/ports.ts";
 import { familyOf, formatPrefix, isPrivateAddress, type Prefix } from "../../../src/core/flow/address.ts";
@@ -91,7 +92,8 @@ const bodies: Readonly<Record<DraftedService, (parts: Parts) => readonly string[
     `server_name: "${host}"`,
     `listen: "${formatEndpoint(fabric.address, ports.nats)}"`,
     "# baton stores addresses, remaps and flow events here.",
-    'jetstream { store_dir: "/var/lib/baton/nats" }',
+    "# With sync_interval, NATS flushes each write before it confirms it. The two `enabled` let version 2.9 ignore that setting.",
+    `jetstream { store_dir: "/var/lib/baton/nats", ${syncSetting} }`,
   ],
   tracker: ({ host, fabric, control, options }) => {
     const name = options.name ?? serviceNames(host).tracker;

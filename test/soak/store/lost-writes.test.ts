@@ -2,7 +2,7 @@
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { newNatsServer } from "../../support/nats-server.ts";
-import { Disk, hasLoopDevices } from "../../system/power/disk.ts";
+import { Disk, hasLoopDevices, removeSyncSetting } from "../../system/power/disk.ts";
 import {
   address,
   beginCluster,
@@ -82,11 +82,16 @@ describe("a secure cluster", { timeout: 1_200_000 }, () => {
   });
 
   it.skipIf(!newNatsServer || !hasLoopDevices)(
-    "keeps a remap and a revocation when its three control hosts lose their power (F12, A4)",
+    "keeps a remap and a revocation when its three control hosts lose their power, and NATS has not flushed (F12, A4)",
     async () => {
       const hosts = ["c1", "c2", "c3"];
       await using cluster = await TypedCluster.create({ name, controlHosts: hosts.length });
       await using cleanUp = new AsyncDisposableStack();
+      const boot = async (): Promise<void> => {
+        for (const host of hosts) await cluster.powerOn(host);
+        for (const host of hosts)
+          for (const service of ["nats", "tracker", "coordinator"]) await cluster.restart(host, service);
+      };
       const disks: Disk[] = [];
       for (const host of hosts) {
         mkdirSync(cluster.at(host));
@@ -96,6 +101,10 @@ describe("a secure cluster", { timeout: 1_200_000 }, () => {
       for (const host of hosts.slice(1)) await cluster.add("c1", host, "control");
       // These disks are too small for the connection events. All else must work.
       const withoutEvents = streamNames.filter((stream) => stream !== "BATON_CONNECTIONS");
+      await expectCopies(cluster, "c3", hosts, withoutEvents);
+      for (const host of hosts) await cluster.powerOff(host);
+      for (const host of hosts) removeSyncSetting(cluster.at(host, "nats.conf"));
+      await boot();
       await expectCopies(cluster, "c3", hosts, withoutEvents);
       const status = async () => (await cluster.run("c3", ["status", "--json"])).stdout;
       await expect.poll(status, soon).toContain("c1: NATS has no room for BATON_CONNECTIONS");
@@ -107,9 +116,7 @@ describe("a secure cluster", { timeout: 1_200_000 }, () => {
       await Promise.all(hosts.map((host) => cluster.powerOff(host)));
       await Promise.all(disks.map((disk) => disk.losePower()));
       await cluster.connect("at-b", address);
-      for (const host of hosts) await cluster.powerOn(host);
-      for (const host of hosts)
-        for (const service of ["nats", "tracker", "coordinator"]) await cluster.restart(host, service);
+      await boot();
 
       await expectHolder(cluster, "vm-b");
       expect(hosts.map((host) => cluster.log(host, "coordinator")).join()).toContain("the store has lost writes");

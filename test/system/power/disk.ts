@@ -1,12 +1,18 @@
 /** A directory on a disk of its own, which can lose its power: it then has only what the kernel had written to the device. */
-import { existsSync } from "node:fs";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { rename, rm, truncate, writeFile } from "node:fs/promises";
 import { runCommand } from "../../../services/lab/command.ts";
+import { syncSetting } from "../../../src/cluster/bus/nats-sync.ts";
 
 /** Most containers have none. */
 export const hasLoopDevices: boolean = existsSync("/dev/loop-control");
 
 const diskBytes = 1024 * 1024 * 1024;
+
+/** Lets a NATS server confirm writes before they are on its disk, as version 2.9 does. The server must not run. */
+export function removeSyncSetting(file: string): void {
+  writeFileSync(file, readFileSync(file, "utf8").replace(`, ${syncSetting}`, ""));
+}
 
 export class Disk implements AsyncDisposable {
   readonly #directory: string;

@@ -1,6 +1,7 @@
 /**
  * A lab whose control hosts lose their power: NATS servers, coordinators and trackers are killed together, and their disks
  * lose what was not synchronised. Nodes reach the coordinators through a slow proxy, so that every phase lasts long enough.
+ * NATS does not flush its writes here, so the leader must recover them from the nodes.
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -18,7 +19,7 @@ import type { Client } from "../../../services/lab/traffic/driver.ts";
 import { GatewayStateDisk } from "../../../src/gateway/state-disk.ts";
 import { LabFixture, publicAddress, until } from "../lab-fixture.ts";
 import { expectWhole } from "../live-remap.ts";
-import { Disk } from "./disk.ts";
+import { Disk, removeSyncSetting } from "./disk.ts";
 
 /** The moment of a cut: when the coordinator's log shows that the remap has reached this phase or stage. */
 export const moments = [
@@ -110,6 +111,7 @@ export class PowerCuts implements AsyncDisposable {
     this.#cleanUp.defer(() => rmSync(images, { recursive: true, force: true }));
     for (const kind of ["coordinator", "tracker", "nats"] as const)
       await Promise.all(this.#services(kind).map((service) => stopService(lab, service, AbortSignal.timeout(stepMs))));
+    for (const { name } of this.#services("nats")) removeSyncSetting(lab.directory.config(name));
     for (const { host } of this.#services("nats", "tracker"))
       this.#disks.push(this.#cleanUp.use(await Disk.under(lab.directory.data(host), join(images, host))));
     for (const { host } of this.#services("coordinator")) await this.#slowDown(host, delayMs);
