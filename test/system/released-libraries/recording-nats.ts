@@ -2,7 +2,8 @@
  * A NATS server, and a record of what a library asks of it. Each stream has a few messages at a subject that no subscription
  * selects. So a subscription shows its start in the consumer that it creates, and it asks for messages only if it follows.
  */
-import { type ConsumerConfig, connect, type JetStreamManager, StorageType } from "nats";
+import { type ConsumerConfig, connect, type JetStreamManager, type NatsConnection, type Payload, StorageType } from "nats";
+import { vi } from "vitest";
 import type { BatonEvents } from "../../../src/sdk/events/events.ts";
 import { startNatsServer } from "../../support/nats-server.ts";
 import type { Caller } from "./comparison.ts";
@@ -35,6 +36,19 @@ function selectionOf({ filter_subject, deliver_policy, opt_start_seq, opt_start_
   return { filter_subject, deliver_policy, opt_start_seq, opt_start_time, name: rest.durable_name, isPushed };
 }
 
+/**
+ * Reports what any connection of this process publishes. A subscriber would not do: the server may answer a request before it has
+ * passed that request on.
+ */
+function onPublished(sample: NatsConnection, report: (subject: string, payload?: Payload) => void): Disposable {
+  const prototype: NatsConnection = Object.getPrototypeOf(sample);
+  const { publish } = prototype;
+  return vi.spyOn(prototype, "publish").mockImplementation(function (this: NatsConnection, subject, payload, options) {
+    publish.call(this, subject, payload, options);
+    report(subject, payload);
+  });
+}
+
 export interface RecordingNats extends AsyncDisposable {
   callerOf(Events: typeof BatonEvents): Caller;
 }
@@ -42,17 +56,17 @@ export interface RecordingNats extends AsyncDisposable {
 export async function startRecordingNats(): Promise<RecordingNats> {
   const resources = new AsyncDisposableStack();
   const { servers } = resources.use(await startNatsServer());
-  const watcher = resources.adopt(await connect({ servers: [...servers] }), (one) => one.close());
-  const manager = await watcher.jetstreamManager();
+  const connection = resources.adopt(await connect({ servers: [...servers] }), (one) => one.close());
+  const manager = await connection.jetstreamManager();
   await addStreams(manager);
   let created: { readonly stream_name: string; readonly config: ConsumerConfig }[] = [];
   let onPull = (): void => undefined;
-  watcher.subscribe("$JS.API.CONSUMER.>", {
-    callback(_error, message) {
-      if (message.subject.includes(".CREATE.")) created.push(message.json());
-      if (message.subject.includes(".MSG.NEXT.")) onPull();
-    },
-  });
+  resources.use(
+    onPublished(connection, (subject, payload) => {
+      if (subject.includes(".CREATE.")) created.push(JSON.parse(Buffer.from(payload ?? "").toString()));
+      if (subject.includes(".MSG.NEXT.")) onPull();
+    }),
+  );
 
   async function resultOf(events: BatonEvents, method: string, args: readonly unknown[]): Promise<string> {
     const pulled = new Promise<string>((resolve) => {
@@ -73,7 +87,6 @@ export async function startRecordingNats(): Promise<RecordingNats> {
       const events = await Events.connect(servers);
       try {
         const result = await resultOf(events, method, args);
-        await watcher.flush();
         const reader = created.findLast(({ config }) => reads(config));
         const position = created.find(({ config }) => config.durable_name?.startsWith("position-"));
         const subscription = position?.config.durable_name;
@@ -84,7 +97,6 @@ export async function startRecordingNats(): Promise<RecordingNats> {
         return { refused: String(error) };
       } finally {
         await events.close();
-        await watcher.flush();
         for (const stream of new Set(created.map((one) => one.stream_name))) await removeConsumers(manager, stream);
       }
     };
