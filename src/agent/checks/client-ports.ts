@@ -3,7 +3,7 @@ import type { IpAddress } from "../../core/flow/address.ts";
 import type { Flow, FlowKey } from "../../core/flow/flow.ts";
 import type { Port } from "../../core/flow/port.ts";
 import { ArrivalCount } from "../../core/serving/arrivals.ts";
-import type { Destination, ListenerFacts } from "../../core/serving/server-ports.ts";
+import { type Destination, type ListenerFacts, usuallyNeedsClients } from "../../core/serving/server-ports.ts";
 import type { Clock } from "../../runtime/clock.ts";
 
 export interface ClientPortsParts {
@@ -46,7 +46,8 @@ export class ClientPorts {
   /** Takes a client's TCP connection that has ended in order. A short one is over before an update reads the flows. */
   onEnded({ address, port, peerPort }: FlowKey): void {
     const watched = this.#watched.get(address);
-    if (watched?.tcpPorts.has(port) !== true) return;
+    // The next update may be the first that lists the port's server.
+    if (watched === undefined || !(watched.tcpPorts.has(port) || usuallyNeedsClients("tcp", port))) return;
     const others = watched.ends.get(port)?.filter((end) => end.peerPort !== peerPort) ?? [];
     watched.ends.set(port, [...others, { peerPort, atMs: this.#parts.clock.monotonicMs() }].slice(-endsKeptMax));
   }
@@ -60,14 +61,13 @@ export class ClientPorts {
     const found = new Map<Port, IpAddress[]>();
     for (const { address, destination } of arrivals) {
       const listeners = listenersAt(destination);
-      if (listeners.length === 0) continue;
       const known = this.#watched.get(address);
       const watched: Watched =
         known?.destination === destination.address
           ? known
           : { destination: destination.address, seenMs: new Map(), tcpPorts: new Set(), ends: new Map() };
       next.set(address, watched);
-      this.#read(address, watched, listeners, Math.ceil(flowsPerUpdate / arrivals.length));
+      if (listeners.length > 0) this.#read(address, watched, listeners, Math.ceil(flowsPerUpdate / arrivals.length));
       this.#forget(watched, listeners);
       for (const port of watched.seenMs.keys()) found.set(port, [...(found.get(port) ?? []), destination.address]);
     }
@@ -95,6 +95,7 @@ export class ClientPorts {
 
   #forget(watched: Watched, listeners: readonly ListenerFacts[]): void {
     const nowMs = this.#parts.clock.monotonicMs();
+    if (listeners.length === 0) watched.round = undefined;
     const listening = new Set(listeners.map(({ protocol, port }) => `${protocol}/${port}`));
     watched.tcpPorts = new Set(listeners.flatMap(({ protocol, port }) => (protocol === "tcp" ? port : [])));
     for (const port of watched.ends.keys()) if (!watched.tcpPorts.has(port)) watched.ends.delete(port);

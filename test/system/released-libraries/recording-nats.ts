@@ -2,7 +2,14 @@
  * A NATS server, and a record of what a library asks of it. Each stream has a few messages at a subject that no subscription
  * selects. So a subscription shows its start in the consumer that it creates, and it asks for messages only if it follows.
  */
-import { type ConsumerConfig, connect, type JetStreamManager, type NatsConnection, type Payload, StorageType } from "nats";
+import {
+  type ConsumerConfig,
+  connect,
+  type JetStreamManager,
+  type NatsConnection,
+  type Payload,
+  StorageType,
+} from "nats";
 import { vi } from "vitest";
 import type { BatonEvents } from "../../../src/sdk/events/events.ts";
 import { startNatsServer } from "../../support/nats-server.ts";

@@ -78,7 +78,11 @@ export const brokenHosts: readonly Broken[] = [
     service: httpAt(50_051),
     inCi: ["cluster", "drain"],
     refusals: atBothSteps("no-server", /listens? (there )?at tcp\/50051/),
-    harm: stopServer,
+    async harm(scene, host) {
+      // Such a port counts once the holder's agent has seen connections end there, which may be one listing later.
+      await scene.site.untilKnown();
+      return await stopServer(scene, host);
+    },
   },
   {
     name: "no server at udp/51820",

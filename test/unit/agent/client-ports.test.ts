@@ -56,6 +56,13 @@ it("counts three short connections within a minute, each of them once", () => {
   expect(host.update()).toEqual(found);
 });
 
+it("counts the short connections that have ended before a server was first listed", () => {
+  const host = new Host();
+  host.update([]);
+  for (const peerPort of [1, 2, 3]) host.ports.onEnded({ ...key, peerPort });
+  expect(host.update()).toEqual(found);
+});
+
 it("reads a large table in several updates", () => {
   const host = new Host();
   host.flows = [...new Array<Flow>(flowsPerUpdate).fill({ ...flow, key: { ...key, port: 443 } }), flow];
