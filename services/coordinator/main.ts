@@ -48,7 +48,7 @@ import { loadConfig, printConfig } from "../../src/runtime/config.ts";
 import { createLog, type Logger } from "../../src/runtime/log.ts";
 import { version } from "../../src/runtime/version.ts";
 import { type Audit, openAuthority } from "./authority.ts";
-import { watchDisks } from "./disks.ts";
+import { type Disks, watchDisks } from "./disks.ts";
 import { type CoordinatorMetrics, coordinatorMetrics } from "./metrics.ts";
 import { watchCoordinatorReach } from "./reach.ts";
 import { Store } from "./store.ts";
@@ -100,7 +100,7 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
   const publishing = new Publishing({ config, bus, layout, processId, store, metrics, clock, random, log });
   const parts = { config, bus, store, renewal, trackers, processId, endpoint, publishing, metrics, clock, log };
   const services: ServiceSources = { members: () => membership.members(), assignment: () => epochs.current };
-  const coordinator: Coordinator = assemble(parts, () => ({ authority, membership }), services);
+  const coordinator: Coordinator = assemble(parts, () => ({ authority, membership, disks }), services);
   const onBug = (error: unknown): void => log.error({ error }, "a call failed");
   await using membership = await openMembership(config, endpoint, log);
   membership.register(metrics.registry);
@@ -111,7 +111,7 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
   const clocks = new ClockReadings(clock);
   const ofControl = { config, bus, membership, endpoint, hasLeader: () => coordinator.settled, audit, log };
   const { authority, control } = (await openAuthority(ofControl, clocks, () => coordinator.storedNodes)) ?? {};
-  await using disks = watchDisks(parts, control?.keeper);
+  await using disks = watchDisks({ ...parts, membership }, control?.keeper);
   membership.publishTrouble(() => disks.trouble() ?? publishing.trouble);
   using _reach = watchCoordinatorReach({ ...parts, membership, services });
   using proxy = new LeaderProxy(() => (coordinator.leader === undefined ? coordinator.otherLeader() : undefined));
@@ -248,6 +248,7 @@ interface CoreParts {
 interface LaterParts {
   readonly authority: ClusterAuthority | undefined;
   readonly membership: ClusterMembership;
+  readonly disks: Disks;
 }
 
 function assemble(parts: CoreParts, later: () => LaterParts, services: ServiceSources): Coordinator {
@@ -269,6 +270,7 @@ function assemble(parts: CoreParts, later: () => LaterParts, services: ServiceSo
     shards: config.shards,
     endpoint,
     leaseMs: config.leaseMs,
+    shouldYield: () => later().disks.shouldYield(),
     projection: { fabric: config.fabric, publicPrefixes: config.publicPrefixes, probeSource: config.probeSource },
     bounds: config.bounds,
     brake: config.failover,

@@ -41,6 +41,8 @@ export class SimulatedCoordinator {
   readonly errors: string[] = [];
   readonly audits: StoredAudit[] = [];
   readonly clock: SimulatedClock;
+  /** Its disk has a trouble, and that of another coordinator has none. */
+  shouldYield = false;
   readonly #end = new AbortController();
   #hasCrashed = false;
 
@@ -78,6 +80,7 @@ export class SimulatedCoordinator {
         { level: "error", base: null, timestamp: false, serializers: { error: String } },
         { write: (line) => void this.errors.push(line) },
       ),
+      shouldYield: () => this.shouldYield,
       ...settings,
     });
     void this.coordinator.run(signal);

@@ -13,7 +13,7 @@ import type { HostKeys } from "./host-keys.ts";
 import { clusterNameOf, configured, hasSection, routeFiles, storeDirectoryIn, withoutPeers } from "./nats-conf.ts";
 import type { ControlHost, ServerSetting } from "./plan.ts";
 import type { RestartableServer, StoreDisk } from "./server-recovery.ts";
-import { probeStoreDisk } from "./store-disk.ts";
+import { StoreDiskProbe } from "./store-disk.ts";
 
 export interface LocalServerOptions {
   /** nats.conf. */
@@ -66,16 +66,19 @@ export function writeServerFiles(file: string, { host, keys, setting }: ServerTa
 
 export class LocalServer implements RestartableServer {
   readonly #options: LocalServerOptions;
+  readonly #disk: StoreDiskProbe;
   /** An earlier process may have written the files and ended before the signal. */
   #needsReload = true;
   /** Id of the server that was told to end. */
   #stopped: string | undefined;
   #startDueMs: number | undefined;
+  #killedPid: number | undefined;
   #wasRunning = false;
   #hasCrashed = false;
 
   constructor(options: LocalServerOptions) {
     this.#options = options;
+    this.#disk = new StoreDiskProbe(options.file, options.stateDirectory);
   }
 
   get file(): string {
@@ -104,7 +107,7 @@ export class LocalServer implements RestartableServer {
   }
 
   probeDisk(): Promise<StoreDisk | undefined> {
-    return probeStoreDisk(this.file, this.#options.stateDirectory);
+    return this.#disk.probe();
   }
 
   /** Resolves when a new server runs. */
@@ -116,6 +119,23 @@ export class LocalServer implements RestartableServer {
     const killAtMs = clock.monotonicMs() + stopMs;
     while (this.pid === pid && clock.monotonicMs() < killAtMs) await clock.sleep(pollMs, signal);
     if (this.pid === pid) process.kill(pid, "SIGKILL");
+    await this.#awaitSuccessor(pid, signal);
+  }
+
+  /** At SIGTERM the server would wait for its disk, and serve its clients meanwhile. */
+  kill(): void {
+    const { pid } = this;
+    if (pid === undefined) return;
+    process.kill(pid, "SIGKILL");
+    this.#killedPid = pid;
+  }
+
+  start(signal: AbortSignal): Promise<void> {
+    return this.#awaitSuccessor(this.#killedPid, signal);
+  }
+
+  async #awaitSuccessor(pid: number | undefined, signal: AbortSignal): Promise<void> {
+    const { clock } = this.#options;
     this.#startDueMs = undefined;
     const giveUpAtMs = clock.monotonicMs() + 2 * startMs;
     while ((this.pid ?? pid) === pid) {

@@ -79,6 +79,12 @@ export function storeHosts(plan: ControlPlan): readonly ControlHost[] {
   return isClustered(plan) ? stayingHosts(plan) : plan.hosts.filter(({ name }) => name === plan.store.host);
 }
 
+/** Whether the hosts of these coordinators have more than half of the store's servers. */
+export function haveMajority(plan: ControlPlan, coordinators: readonly string[]): boolean {
+  const hosts = storeHosts(plan);
+  return 2 * hosts.filter(({ coordinator }) => coordinators.includes(coordinator)).length > hosts.length;
+}
+
 /** A leaving host that the store no longer needs. */
 export function releasedHost(plan: ControlPlan): ControlHost | undefined {
   return plan.hosts.find(({ name, isLeaving }) => isLeaving && name !== plan.store.host);

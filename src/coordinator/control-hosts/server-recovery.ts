@@ -1,7 +1,11 @@
 /**
  * Names the trouble of a NATS server that can't store, and restarts the server of this host once its disk works again.
  * nats-server does not recover from a failed write. It also limits its storage by the space that was free at its start.
+ *
+ * A server whose disk stalls is killed if the other servers can go on without it. It would stay in the cluster, and its readers
+ * would get heartbeats but no new messages. The other servers would also give it new readers, which then get nothing.
  */
+
 import { isDiskStalled } from "../../core/status/disk-trouble.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
@@ -9,7 +13,8 @@ import { isAbort } from "../../runtime/retry.ts";
 
 export interface StoreDisk {
   readonly trouble: string | undefined;
-  readonly freeBytes: number;
+  /** Undefined while the disk stalls. */
+  readonly freeBytes?: number;
 }
 
 export interface RestartableServer {
@@ -18,6 +23,10 @@ export interface RestartableServer {
   /** Undefined if the directory of the store is not known. */
   probeDisk(): Promise<StoreDisk | undefined>;
   restart(signal: AbortSignal): Promise<void>;
+  /** Does not wait, because the process ends only when its writes return. */
+  kill(): void;
+  /** After {@link kill}. Resolves when a new server runs. */
+  start(signal: AbortSignal): Promise<void>;
 }
 
 export interface ServerRecoveryOptions {
@@ -25,6 +34,8 @@ export interface ServerRecoveryOptions {
   readonly server: RestartableServer | undefined;
   /** Why the server stores nothing. Rejects if it can't be asked. */
   readonly writeFault: (signal: AbortSignal) => Promise<string | undefined>;
+  /** Whether the servers of hosts without a trouble are a majority. Default: no. */
+  readonly isDispensable?: () => boolean;
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -50,6 +61,7 @@ export class ServerRecovery {
   readonly #options: ServerRecoveryOptions;
   #run: Run | undefined;
   #restartedMs = Number.NEGATIVE_INFINITY;
+  #isKilled = false;
   #trouble: string | undefined;
 
   constructor(options: ServerRecoveryOptions) {
@@ -74,10 +86,17 @@ export class ServerRecovery {
   async #check(signal: AbortSignal): Promise<void> {
     const { server, clock } = this.#options;
     const { trouble, freeBytes = ampleBytes } = (await server?.probeDisk()) ?? {};
+    if (isDiskStalled(trouble)) {
+      this.#note(`NATS ${trouble}`);
+      return this.#killIfDispensable();
+    }
+    if (this.#isKilled) {
+      this.#isKilled = false;
+      await server?.start(signal);
+    }
     const run = this.#runOf(server?.pid, freeBytes);
     if (trouble !== undefined) {
-      // The server continues by itself after a stall.
-      run.hasDiskFailed ||= !isDiskStalled(trouble);
+      run.hasDiskFailed = true;
       return this.#note(`NATS ${trouble}`);
     }
     const cause = outdatedBy(run, freeBytes) ?? (await this.#lastingFault(run, signal));
@@ -88,6 +107,14 @@ export class ServerRecovery {
     this.#restartedMs = clock.monotonicMs();
     await server?.restart(signal);
     this.#runOf(server?.pid, freeBytes);
+  }
+
+  #killIfDispensable(): void {
+    const { server, isDispensable, log } = this.#options;
+    if (server?.pid === undefined || isDispensable?.() !== true) return;
+    if (!this.#isKilled) log.warn("killing nats-server, so that its clients use the other servers");
+    this.#isKilled = true;
+    server.kill();
   }
 
   #runOf(pid: number | undefined, freeBytes: number): Run {

@@ -4,6 +4,8 @@
  * A coordinator claims a term by creating the key `lease.<term>`, and a {@link LeaseRenewal} renews it. The leader stops by
  * its own clock well before the others may take over by theirs. Each clock is only compared with itself, so the clocks need
  * not agree.
+ *
+ * A coordinator whose disk has a trouble yields: it resigns, and claims a term only if no other coordinator does.
  */
 
 import type { KvBucket } from "../../cluster/bus/kv.ts";
@@ -42,6 +44,8 @@ export interface ElectionOptions {
   readonly highestNodeTerm: () => bigint;
   /** A lease that was not renewed for this long has expired. */
   readonly leaseMs: number;
+  /** Whether another coordinator is better able to lead. Default: no. */
+  readonly shouldYield?: () => boolean;
   readonly renewal: LeaseRenewal;
   readonly clock: Clock;
   readonly random: () => number;
@@ -56,6 +60,8 @@ export const stopShare = 0.65;
 /** Pause after an attempt to claim a term has failed. */
 const retryMs = 50;
 const electionJitterMs = 150;
+/** A coordinator that has won although it yielded leads this long before it lets the others try again. */
+const yieldAgainMs = 60_000;
 
 export class Election {
   readonly #options: ElectionOptions;
@@ -78,7 +84,7 @@ export class Election {
 
   /** Waits until the newest lease is released or has expired, then claims the next term. Throws as {@link Mirror.reached}. */
   async win(signal: AbortSignal): Promise<Term> {
-    const { bucket, mirror, renewal, clock, random } = this.#options;
+    const { bucket, mirror, renewal, leaseMs, shouldYield, clock, random } = this.#options;
     await mirror.reached(0, signal);
     await abortable(renewal.ready, signal);
     const news = new News();
@@ -86,7 +92,8 @@ export class Election {
     for (;;) {
       const newest = this.newest();
       if (newest === undefined || newest.lease.released || this.#expired()) {
-        await clock.sleep(random() * electionJitterMs, signal);
+        const yields = shouldYield?.() === true;
+        await clock.sleep((yields ? leaseMs : 0) + random() * electionJitterMs, signal);
         if (newest !== undefined && (await abortable(this.#hasMissedRenewal(newest.term, newest.lease), signal)))
           await mirror.passedLease(newest.lease, signal);
         else if (this.newest()?.term === newest?.term) {
@@ -94,7 +101,7 @@ export class Election {
           const lease = this.#options.newLease();
           const beganMs = renewal.nowMs();
           const created = await bucket.create(leaseKey(term), this.#encode(lease, 0, false), signal);
-          if (created.kind === "created") return this.#hold(term, lease, beganMs, signal);
+          if (created.kind === "created") return this.#hold(term, lease, beganMs, yields, signal);
           await mirror.reachedTerm(term, signal);
         }
         await clock.sleep(retryMs, signal);
@@ -136,7 +143,7 @@ export class Election {
     return this.#options.leaseMs - (now - this.#seen.sinceMs);
   }
 
-  #hold(term: bigint, lease: string, beganMs: number, outer: AbortSignal): Term {
+  #hold(term: bigint, lease: string, beganMs: number, hasYielded: boolean, outer: AbortSignal): Term {
     const { renewal, leaseMs, process } = this.#options;
     const end = new AbortController();
     // Not `AbortSignal.any`: its signal asks all its sources whenever it is read, and a leader reads it before every action.
@@ -146,18 +153,15 @@ export class Election {
     renewal.hold(leaseKey(term), this.#lease(lease, 0, false), process, beganMs);
     const held = (): boolean => !signal.aborted && renewal.ageMs() < leaseMs * stopShare;
     const resign = (reason: string): void => end.abort(new Error(reason));
-    void this.#watchOver(term, held, signal, resign);
-    return { term, lease, signal, held, resign };
+    const own: Term = { term, lease, signal, held, resign };
+    void this.#watchOver(own, hasYielded ? yieldAgainMs : 0);
+    return own;
   }
 
-  /** Ends the term when the lease is too old or another coordinator has a newer one. */
-  async #watchOver(
-    term: bigint,
-    held: () => boolean,
-    signal: AbortSignal,
-    resign: (reason: string) => void,
-  ): Promise<void> {
-    const { renewal, leaseMs, clock } = this.#options;
+  /** Ends the term when the lease is too old, another coordinator has a newer one, or this one should yield. */
+  async #watchOver({ term, held, signal, resign }: Term, yieldAfterMs: number): Promise<void> {
+    const { renewal, leaseMs, shouldYield, clock } = this.#options;
+    const yieldFromMs = clock.monotonicMs() + yieldAfterMs;
     const news = new News();
     using _leases = this.#onLease(news.notify);
     try {
@@ -166,6 +170,8 @@ export class Election {
         if (newest !== undefined && newest.term > term)
           return resign(`${newest.lease.leader} holds the newer term ${newest.term}`);
         if (!held()) return resign(`the lease of term ${term} could not be renewed in time`);
+        if (clock.monotonicMs() >= yieldFromMs && shouldYield?.() === true)
+          return resign("this coordinator can't write to its disk, and another one can");
         await news.waitAtMost(clock, Math.max(1, Math.ceil(leaseMs * stopShare - renewal.ageMs())), signal);
       }
     } catch (error) {

@@ -90,11 +90,9 @@ export function findingsOf(facts: Facts, layout: Layout): readonly Finding[] {
 function noLeader({ nodes, control }: Facts, layout: Layout): Observation | undefined {
   if (nodes !== undefined) return undefined;
   const effect = "No remap can begin or go on. The nodes keep forwarding packets.";
-  if (layout.coordinators.length === 1 && layout.coordinators[0]?.trouble !== undefined)
-    return {
-      text: `No coordinator leads. ${effect}`,
-      next: `mend the trouble of ${layout.coordinators[0].host} first`,
-    };
+  const troubled = troubledControlHosts(layout);
+  if (troubled.length > 0 && 2 * troubled.length >= layout.coordinators.length)
+    return { text: `No coordinator leads. ${effect}`, next: mendFirst(troubled) };
   if (control.storeTrouble !== "" && control.controlChange !== undefined)
     return {
       text: `The store is closed or down while the control hosts change. ${effect}`,
@@ -103,13 +101,30 @@ function noLeader({ nodes, control }: Facts, layout: Layout): Observation | unde
   if (control.storeTrouble !== "")
     return {
       text: `${control.coordinator} can't use the store: ${control.storeTrouble}. ${effect}`,
-      next: "start NATS; of several servers, more than half must run. If its data is lost:  baton restore FILE",
+      next: storeAdvice(layout),
     };
   const cause = control.leader === "" ? "No coordinator leads." : `The leader ${control.leader} does not answer.`;
   return {
     text: `${cause} ${effect}`,
     next: `ask again in ten seconds; then read /readyz and the log of each coordinator:  ${logCommand("coordinator")}`,
   };
+}
+
+function troubledControlHosts({ coordinators }: Layout): readonly string[] {
+  return coordinators.filter((one) => isRunning(one) && one.trouble !== undefined).map(({ host }) => host);
+}
+
+function mendFirst(hosts: readonly string[]): string {
+  return `mend the trouble of ${listed(hosts)} first`;
+}
+
+/** A server whose disk stalls still answers, and its host needs some seconds to name the disk. */
+function storeAdvice(layout: Layout): string {
+  const troubled = troubledControlHosts(layout);
+  const silent = layout.natsServers.filter(({ host, version }) => version === "" && !troubled.includes(host));
+  if (silent.length > 0 || layout.natsServers.length === 0)
+    return "start NATS; of several servers, more than half must run. If its data is lost:  baton restore FILE";
+  return `ask again in ten seconds; then read the log of each NATS server:  ${logCommand("nats")}`;
 }
 
 function controlHostsChange({ control: { controlChange } }: Facts): Observation | undefined {
@@ -206,10 +221,8 @@ function noNodes(facts: Facts): Observation | undefined {
   return { text: "The store is empty: no agent or gateway has connected yet.", next: `in a new cluster:  ${add}` };
 }
 
-function servicesDown(
-  { access, control }: Facts,
-  { coordinators, trackers, natsServers }: Layout,
-): Observation | undefined {
+function servicesDown({ access, control }: Facts, layout: Layout): Observation | undefined {
+  const { coordinators, trackers, natsServers } = layout;
   const down = [
     ...[...coordinators, ...trackers].filter((one) => !isRunning(one)).map(({ host, role }) => ({ host, what: role })),
     ...natsServers.filter(({ version }) => version === "").map(({ host }) => ({ host, what: "NATS server" })),
@@ -224,6 +237,7 @@ function servicesDown(
       : `Services don't answer on ${listed(hosts.map((host) => `${host} (${onHost(host).join(", ")})`))}.`;
   if (control.controlChange !== undefined && control.storeTrouble !== "")
     return { text, next: "services may wait for the store: ask again when it is open" };
+  if (hosts.every((host) => troubledControlHosts(layout).includes(host))) return { text, next: mendFirst(hosts) };
   const start = down.length === 1 ? "start it" : "start them";
   if (access === undefined) return { text, next: start };
   // Only a control host has both a coordinator and a tracker.

@@ -61,8 +61,16 @@ export class StoreServer implements RestartableServer {
   }
 
   async restart(): Promise<void> {
+    this.kill();
+    await this.start();
+  }
+
+  kill(): void {
     this.#store.stop();
     this.#onStop();
+  }
+
+  async start(): Promise<void> {
     this.#store.clock.after(restartMs, () => Object.assign(this.#store, { isUp: true }));
   }
 

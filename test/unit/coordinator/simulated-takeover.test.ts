@@ -207,3 +207,37 @@ describe("a leader", () => {
     await cluster.clock.until("another leader", () => cluster.leaders.some((leader) => leader !== first), 300);
   });
 });
+
+describe("a coordinator whose disk has a trouble (F16)", () => {
+  it.each([1, 2, 3])("gives the lead away sooner than a lease expires, and leaves it there, seed %i", async (seed) => {
+    const cluster = await serving(seed);
+    const first = await cluster.leader();
+    first.shouldYield = true;
+    await cluster.clock.advance(leaseMs / 2);
+    expect(cluster.leaders).toHaveLength(1);
+    const second = await cluster.leader();
+    expect(second).not.toBe(first);
+    second.crash();
+    const third = await cluster.leader();
+    expect(third).not.toBe(first);
+    const term = third.coordinator.leader?.term;
+    first.shouldYield = false;
+    await cluster.clock.advance(3 * leaseMs);
+    expect(third.coordinator.leader?.term).toBe(term);
+  });
+
+  it("leads if no other one does, and lets the others try again after a minute", async () => {
+    const cluster = await serving();
+    const first = await cluster.leader();
+    for (const other of cluster.coordinators) if (other !== first) other.crash();
+    first.shouldYield = true;
+    await cluster.clock.advance(2 * leaseMs);
+    const term = first.coordinator.leader?.term;
+    expect(term).toBeDefined();
+    const other = cluster.start();
+    await cluster.clock.advance(50_000);
+    expect(first.coordinator.leader?.term).toBe(term);
+    await cluster.clock.advance(10_000);
+    expect(cluster.leaders).toEqual([other]);
+  });
+});

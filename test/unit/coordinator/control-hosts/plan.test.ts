@@ -4,6 +4,7 @@ import { changeText } from "../../../../src/coordinator/control-hosts/change-tex
 import {
   type ControlPlan,
   dueMove,
+  haveMajority,
   moveRetryMs,
   natsEndpoints,
   releasedHost,
@@ -174,4 +175,14 @@ describe("the plan of the control hosts", () => {
     expect(founded(restored, three, nowMs).hosts).toHaveLength(1);
     expect(founded(restored, undefined, nowMs + 60_000).number).toBeGreaterThan(four.number);
   });
+});
+
+it("counts only the servers with the store towards a majority (B13)", () => {
+  const have = (plan: ControlPlan, ...names: string[]) =>
+    haveMajority(
+      plan,
+      names.map((name) => `${name}-coordinator`),
+    );
+  expect([have(three, "c2", "c3"), have(three, "c2", "c9"), have(two, "c2")]).toEqual([true, false, false]);
+  expect([have(four, "c2", "c3", "c4"), have(four, "c2", "c3")]).toEqual([true, false]);
 });

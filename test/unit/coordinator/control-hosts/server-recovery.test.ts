@@ -2,10 +2,12 @@
 import { pino } from "pino";
 import { describe, expect, it } from "vitest";
 import { ServerRecovery, type StoreDisk } from "../../../../src/coordinator/control-hosts/server-recovery.ts";
+import { stalledDisk } from "../../../../src/core/status/disk-trouble.ts";
 import { SimulatedClock } from "../../../support/simulated-clock.ts";
 
 const roomy: StoreDisk = { trouble: undefined, freeBytes: 5e9 };
 const full: StoreDisk = { trouble: "can't write to /store: no space left on device", freeBytes: 0 };
+const stalled: StoreDisk = { trouble: `can't write to /store: ${stalledDisk}` };
 const minuteMs = 60_000;
 
 class Host {
@@ -13,17 +15,20 @@ class Host {
   readonly recovery: ServerRecovery;
   disk = roomy;
   isManaged = true;
+  isDispensable = false;
+  isRunning = true;
   restarts = 0;
   fault = (): string | undefined => undefined;
 
   constructor() {
     const log = pino({ enabled: false });
-    this.recovery = new ServerRecovery({ server: this, writeFault: async () => this.fault(), clock: this.clock, log });
+    const asked = { writeFault: async () => this.fault(), isDispensable: () => this.isDispensable };
+    this.recovery = new ServerRecovery({ server: this, ...asked, clock: this.clock, log });
     void this.recovery.run(new AbortController().signal);
   }
 
   get pid(): number | undefined {
-    return this.isManaged ? 100 + this.restarts : undefined;
+    return this.isManaged && this.isRunning ? 100 + this.restarts : undefined;
   }
 
   async probeDisk(): Promise<StoreDisk> {
@@ -31,6 +36,15 @@ class Host {
   }
 
   async restart(): Promise<void> {
+    this.restarts++;
+  }
+
+  kill(): void {
+    this.isRunning = false;
+  }
+
+  async start(): Promise<void> {
+    this.isRunning = true;
     this.restarts++;
   }
 
@@ -71,5 +85,40 @@ describe("the recovery of a NATS server (B8)", () => {
     host.isManaged = false;
     host.fault = () => "no space left on device";
     expect(await host.minuteWith(roomy)).toEqual([0, expect.stringMatching(/no space left.*restart nats-server when/)]);
+  });
+});
+
+describe("a NATS server whose disk stalls (B13)", () => {
+  it("keeps running while the cluster needs it, and needs no restart afterwards", async () => {
+    const host = new Host();
+    expect(await host.minuteWith(stalled)).toEqual([0, `NATS ${stalled.trouble}`]);
+    expect(host.isRunning).toBe(true);
+    expect(await host.minuteWith(roomy)).toEqual([0, undefined]);
+  });
+
+  it("is killed when the others can go on without it, and starts once when the disk works", async () => {
+    const host = new Host();
+    await host.minuteWith(stalled);
+    host.isDispensable = true;
+    expect(await host.minuteWith(stalled)).toEqual([0, `NATS ${stalled.trouble}`]);
+    expect(host.isRunning).toBe(false);
+    expect(await host.minuteWith(roomy)).toEqual([1, undefined]);
+    expect(host.isRunning).toBe(true);
+  });
+
+  it("is killed again if its supervisor starts it during the stall", async () => {
+    const host = new Host();
+    host.isDispensable = true;
+    await host.minuteWith(stalled);
+    await host.start();
+    await host.minuteWith(stalled);
+    expect(host.isRunning).toBe(false);
+  });
+
+  it("is not killed for a disk that refuses writes", async () => {
+    const host = new Host();
+    host.isDispensable = true;
+    await host.minuteWith(full);
+    expect(host.isRunning).toBe(true);
   });
 });

@@ -3,6 +3,7 @@ import { statusJson, statusLines } from "../../../../services/cli/render/status.
 import { renderLines } from "../../../../services/cli/render/text.ts";
 import type { ControlStatus, ServiceStatus } from "../../../../src/core/api/status.ts";
 import type { GatewayView, InstanceView } from "../../../../src/core/api/views.ts";
+import { stalledDisk } from "../../../../src/core/status/disk-trouble.ts";
 import type { CertificateFact, Facts, NodeFacts } from "../../../../src/core/status/facts.ts";
 import { judge } from "../../../../src/core/status/judge.ts";
 import { ip } from "../../cluster/rpc/remap-samples.ts";
@@ -79,6 +80,17 @@ function cluster({ hosts: size = 3, dead, control, nodes, certificates = [] }: S
       credentials: [...services.map(({ role, name }) => certificate(role, name)), ...certificates],
     },
   };
+}
+
+/** `silent`: the hosts whose NATS servers don't answer. */
+function withStalls(facts: Facts, stalled: readonly string[], silent: readonly string[]): Facts {
+  const isAt = (hosts: readonly string[], address: string): boolean => hosts.includes(`c${address.at(-1)}`);
+  const trouble = `can't write to /var/lib/baton: ${stalledDisk}`;
+  const services = facts.control.services.map((one) => (isAt(stalled, one.address) ? { ...one, trouble } : one));
+  const natsServers = facts.control.natsServers.map((one) =>
+    isAt(silent, one.address) ? { ...one, version: "" } : one,
+  );
+  return { ...facts, control: { ...facts.control, services, natsServers } };
 }
 
 const screen = (facts: Facts, columns = 0): string[] =>
@@ -217,6 +229,25 @@ describe("the health", () => {
     expect(verdict(facts)).toEqual(["failing", "no-leader"]);
     expect(screen(facts).join("\n")).toContain("c1-coordinator can't use the store: no connection to NATS");
     expect(screen(facts).join("\n")).not.toContain("survive");
+  });
+
+  it.each([
+    { hosts: 1, stalled: [], silent: [], advice: /^ask again/ },
+    { hosts: 1, stalled: [], silent: ["c1"], advice: /^start NATS.*baton restore/ },
+    { hosts: 1, stalled: ["c1"], silent: [], advice: /^mend the trouble of c1 first/ },
+    { hosts: 3, stalled: ["c1"], silent: ["c1"], advice: /^ask again/ },
+    { hosts: 3, stalled: ["c1"], silent: ["c2"], advice: /^start NATS/ },
+    { hosts: 3, stalled: ["c1", "c2"], silent: ["c1"], advice: /^mend the trouble of c1 and c2 first/ },
+  ])("without a store, with stalled disks at $stalled and silent NATS at $silent of $hosts hosts", (row) => {
+    const facts = cluster({ hosts: row.hosts, control: { storeTrouble: "TIMEOUT", leader: "" } });
+    const { findings } = judge({ ...withStalls(facts, row.stalled, row.silent), nodes: undefined });
+    expect(findings.find(({ id }) => id === "no-leader")?.next).toMatch(row.advice);
+  });
+
+  it("does not advise to start a NATS server on a stalled disk (B13)", () => {
+    const advice = (stalled: readonly string[]) =>
+      judge(withStalls(cluster(), stalled, ["c2"])).findings.find(({ id }) => id === "services-down")?.next;
+    expect([advice(["c2"]), advice(["c3"])]).toEqual(["mend the trouble of c2 first", "start it"]);
   });
 });
 
