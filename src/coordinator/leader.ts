@@ -32,6 +32,7 @@ import { TermHistory } from "./election/term-history.ts";
 import { Evacuations } from "./evacuations/evacuations.ts";
 import { Failovers } from "./failovers/failovers.ts";
 import { FailureReturns } from "./failovers/failure-returns.ts";
+import { StandbyLists } from "./failovers/standby-lists.ts";
 import { WatchedNodes } from "./failovers/watched-nodes.ts";
 import { leaderTicks } from "./leader-ticks.ts";
 import { paceNodes, paceOf } from "./nodes/node-pace.ts";
@@ -89,6 +90,7 @@ export interface Leader {
   readonly rollCall: RollCall;
   readonly drift: DriftWatch;
   readonly failovers: Failovers;
+  readonly standbyLists: StandbyLists;
   readonly returns: FailureReturns;
   readonly snapshots: Snapshots;
   readonly owners: OwnerLookups;
@@ -159,7 +161,8 @@ export async function takeOver(term: Term, options: LeaderOptions): Promise<Lead
   const failovers = new Failovers({ ...parts, nodes, brake: options.brake ?? defaultBrake, events, clock, log });
   const returns = new FailureReturns({ ...parts, clock, log });
   const owners = new OwnerLookups(cluster, clock);
-  return { term: term.term, ...parts, evacuations, adoption, rollCall, drift, failovers, returns, snapshots, owners };
+  const ofFailovers = { failovers, returns, standbyLists: new StandbyLists({ ...parts, turns, clock, log }) };
+  return { term: term.term, ...parts, ...ofFailovers, evacuations, adoption, rollCall, drift, snapshots, owners };
 }
 
 function watchedNodesOf(cluster: ClusterState, recovered: Recovered, options: LeaderOptions): WatchedNodes {
@@ -277,6 +280,7 @@ export async function lead(leader: Leader, term: Term, options: LeaderOptions): 
       leader.evacuations.advanceAll();
       leader.drift.advance();
       leader.failovers.advance();
+      leader.standbyLists.advance();
       leader.returns.advance();
       forgetting.advance();
     }

@@ -1,5 +1,5 @@
 /** `baton addresses set`: changes the group, the standbys and the checks of addresses. */
-import { type Command, InvalidArgumentError } from "commander";
+import { type Command, InvalidArgumentError, Option } from "commander";
 import type { AddressUpdate } from "../../../src/core/api/requests.ts";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { callForEach } from "../address-calls.ts";
@@ -16,12 +16,13 @@ import { type CommonOptions, type Shell, usableEndpoints, withCoordinators } fro
 interface SetOptions extends CommonOptions {
   readonly group?: string | false;
   readonly standby?: readonly string[] | false;
+  readonly standbyPrefix?: string;
   readonly onFailover?: "follow" | "cut";
   readonly check?: readonly string[] | false;
 }
 
 const optionGroups: OptionGroups = {
-  Failover: ["--standby", "--no-standby", "--check", "--no-check", "--on-failover"],
+  Failover: ["--standby", "--standby-prefix", "--no-standby", "--check", "--no-check", "--on-failover"],
   "Addresses that move together": ["--group", "--no-group"],
 };
 
@@ -39,6 +40,10 @@ export function addSet(group: Command, host: Host): void {
     examples: [
       { command: "baton addresses set 203.0.113.10 --group web", what: "move it with the other addresses of web" },
       { command: "baton addresses set 203.0.113.10 --standby vm-b,vm-c", what: "fail over when its host dies" },
+      {
+        command: "baton addresses set 203.0.113.10 --standby-prefix web-",
+        what: "fail over within an autoscaling group",
+      },
       { command: "baton addresses set 203.0.113.10 --check tcp:443", what: "also when its server fails" },
     ],
   })
@@ -46,6 +51,11 @@ export function addSet(group: Command, host: Host): void {
     .option("--group <name>", "addresses with the same group move together", groupArgument)
     .option("--no-group", "take the address out of its group")
     .option("--standby <instances>", "instances to fail over to, in order: vm-b,vm-c", namesArgument)
+    .addOption(
+      new Option("--standby-prefix <prefix>", "fail over to the instances whose names begin so, also to later ones")
+        .argParser(prefixArgument)
+        .conflicts("standby"),
+    )
     .option("--no-standby", "never fail over")
     .addOption(checkOption("fail over if it fails at the holder, and move only to an instance at which it passes"))
     .option("--no-check", "remove the checks")
@@ -79,7 +89,7 @@ async function set(shell: Shell, addresses: readonly IpAddress[], options: SetOp
         else terminal.lines(addressTable(views));
         for (const warning of new Set(views.flatMap(({ warnings = [] }) => warnings)))
           terminal.note(`warning: ${warning}`);
-        if (!options.standby || shell.signal.aborted) return;
+        if (!(options.standby || options.standbyPrefix) || shell.signal.aborted) return;
         const { gatherRisks } = await import("../status/failover-risks.ts");
         for (const risk of await gatherRisks(shell, await usableEndpoints(shell, options), views))
           terminal.note(`warning: ${risk}`);
@@ -93,15 +103,23 @@ function groupArgument(text: string): string {
   return text;
 }
 
+function prefixArgument(text: string): string {
+  if (text.trim() === "")
+    throw new InvalidArgumentError("Expected the beginning of names, such as web-. To remove it, use --no-standby.");
+  return text.trim();
+}
+
 function namesArgument(text: string, earlier: readonly string[] | false = []): readonly string[] {
   const names = text.split(/[\s,]+/).filter((name) => name !== "");
   if (names.length === 0)
     throw new InvalidArgumentError("Expected names of instances. To remove them, use --no-standby.");
+  if (text.includes("*"))
+    throw new InvalidArgumentError("Expected names of instances. For all with a prefix, use --standby-prefix.");
   return [...(earlier || []), ...names];
 }
 
-function updateOf({ group, standby, check, onFailover }: SetOptions): AddressUpdate {
-  if ((group ?? standby ?? check ?? onFailover) === undefined)
+function updateOf({ group, standby, standbyPrefix, check, onFailover }: SetOptions): AddressUpdate {
+  if ((group ?? standby ?? standbyPrefix ?? check ?? onFailover) === undefined)
     throw new CommandFailed(
       exitCodes.wrongUsage,
       "no setting is given",
@@ -110,6 +128,7 @@ function updateOf({ group, standby, check, onFailover }: SetOptions): AddressUpd
   return {
     ...(group !== undefined && { group: group || "" }),
     ...(standby !== undefined && { standbys: standby || [] }),
+    ...(standbyPrefix !== undefined && { standbyPrefix }),
     ...(check !== undefined && { checks: check || [] }),
     ...(onFailover && { onFailover }),
   };

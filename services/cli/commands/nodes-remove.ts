@@ -19,7 +19,8 @@ export function registerRemove(group: Command, host: Host): void {
     summary: "take an instance or a control host out of the cluster, also a dead one",
     details:
       "The command refuses while the instance has an address or connections, so drain it first.\n\n" +
-      "baton takes the instance off all lists of standbys, moves its shards to other hosts, revokes its certificates, and removes it from the list of instances.",
+      "baton takes the instance off all lists of standbys, moves its shards to other hosts, revokes its certificates, and removes it from the list of instances. " +
+      "If it was the last standby of an address, its name stays there, and baton status warns until you change the standbys.",
     examples: [
       { command: "baton nodes remove vm-c", what: "retire an instance" },
       { command: "baton nodes remove c1", what: "the other control hosts take over its work" },

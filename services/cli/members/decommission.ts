@@ -2,6 +2,7 @@
 import type { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
 import { type Use, useText } from "../../../src/core/api/use.ts";
 import type { InstanceView } from "../../../src/core/api/views.ts";
+import { standbyChoices } from "../../../src/core/inventory/standbys.ts";
 import { mayBeSwitchedOff } from "../../../src/core/maintenance/verdict.ts";
 import { listed } from "../../../src/core/status/words.ts";
 import { awaitShards, hostedShards } from "../evacuation/shards.ts";
@@ -19,7 +20,8 @@ const pollMs = 250;
 /** Empty if there is no such instance. */
 export function decommissionInstance(shell: Shell, options: CommonOptions, name: string): Promise<readonly Removal[]> {
   return withCoordinators(shell, options, async (coordinators) => {
-    const instance = (await coordinators.listInstances()).find((one) => one.name === name);
+    const instances = await coordinators.listInstances();
+    const instance = instances.find((one) => one.name === name);
     if (instance === undefined) return [];
     await refuseIfUsed(coordinators, instance);
     warnOf(shell, objectionsTo(instance));
@@ -27,12 +29,14 @@ export function decommissionInstance(shell: Shell, options: CommonOptions, name:
     await withdraw(shell, options, coordinators, instance);
     await revoke(shell, options, name);
     await removeWhenDisconnected(shell, coordinators, name);
+    const remaining = new Set(instances.flatMap((one) => (one.name === name ? [] : one.name)));
     const withoutStandby = covered
-      .filter(({ instance: holder, standbys = [] }) => standbys.every((one) => one === name || one === holder))
+      .filter(({ instance: holder, standbys = [] }) => standbys.every((one) => one === holder || !remaining.has(one)))
       .map(({ address }) => address);
+    const [first] = withoutStandby;
     const lines = [
       `The instance ${name} is revoked and removed.`,
-      ...(withoutStandby.length > 0 ? [`No standby is left for ${listed(withoutStandby)}.`] : []),
+      ...(first ? [`No standby is left for ${listed(withoutStandby)}. To decide, ${standbyChoices(first)}`] : []),
       `If ${name} still runs, stop its agent: systemctl disable --now baton-agent`,
     ];
     return [{ json: { withoutStandby }, lines }];

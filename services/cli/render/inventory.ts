@@ -19,6 +19,7 @@ export function addressJson(view: AddressView): Json {
     ...(view.relay !== undefined && { relay: view.relay }),
     ...(view.group !== undefined && { group: view.group }),
     ...(view.standbys && { standbys: view.standbys }),
+    ...(view.standbyPrefix && { standbyPrefix: view.standbyPrefix }),
     ...(view.checks && { checks: view.checks }),
     ...(view.takenBy && { takenBy: view.takenBy }),
     ...(view.onFailover && { onFailover: view.onFailover }),
@@ -31,6 +32,7 @@ export function addressJson(view: AddressView): Json {
 const settingTexts: Readonly<Record<string, (view: AddressView) => string>> = {
   GROUP: ({ group = "" }) => group,
   STANDBYS: ({ standbys = [] }) => standbys.join(","),
+  "STANDBY PREFIX": ({ standbyPrefix = "" }) => standbyPrefix,
   CHECKS: ({ checks = [] }) => checks.join(" "),
   "ON FAILOVER": ({ onFailover }) => onFailover ?? "",
 };
@@ -113,6 +115,7 @@ export function instanceJson(view: InstanceView): Json {
     addresses: [...view.addresses],
     connected: view.connected,
     ...(view.cordoned === true && { cordoned: true }),
+    ...(view.leftInOrder === true && { leftInOrder: true }),
     ...(view.lastSeenMs !== undefined && { lastSeen: timeText(view.lastSeenMs) }),
     version: view.version,
     ...troubleJson(view),

@@ -62,6 +62,7 @@ const settings = z.object({
   address: text,
   group: text.exactOptional(),
   standbys: words.exactOptional(),
+  standbyPrefix: text.exactOptional(),
   checks: z.array(z.string()).readonly().exactOptional(),
   onFailover: z.enum(["follow", "cut"]).exactOptional(),
 });

@@ -37,23 +37,30 @@ export function usualEdge({ addresses, gateways }: Pick<Tables, "addresses" | "g
   return most?.[0] ?? (gateways.size > 0 ? gatewaysEdge : "lan");
 }
 
-/** The settings as a person types them. */
-export type SettingTexts = Readonly<Record<keyof AddressUpdate, string>>;
+/** The settings as a person types them. A standby prefix is a pattern in place of the names: `web-*`. */
+export type SettingTexts = Readonly<Record<Exclude<keyof AddressUpdate, "standbyPrefix">, string>>;
 
 export function settingTexts({
   group = "",
   standbys = [],
+  standbyPrefix,
   checks = [],
   onFailover = "follow",
 }: AddressUpdate): SettingTexts {
-  return { group, standbys: standbys.join(", "), checks: checks.join(" "), onFailover };
+  const names = standbyPrefix === undefined ? standbys.join(", ") : `${standbyPrefix}*`;
+  return { group, standbys: names, checks: checks.join(" "), onFailover };
+}
+
+function standbyUpdateOf(text: string): AddressUpdate {
+  const standbyPrefix = /^\s*([^\s,*]+)\*\s*$/.exec(text)?.[1];
+  return standbyPrefix === undefined ? { standbys: text.split(/[\s,]+/).filter(Boolean) } : { standbyPrefix };
 }
 
 /** Only the fields that were edited, so that somebody else's change of the others stays. */
 export function updateOf(before: SettingTexts, { group, standbys, checks, onFailover }: SettingTexts): AddressUpdate {
   return {
     ...(group !== before.group && { group: group.trim() }),
-    ...(standbys !== before.standbys && { standbys: standbys.split(/[\s,]+/).filter(Boolean) }),
+    ...(standbys !== before.standbys && standbyUpdateOf(standbys)),
     // The path of a URL may contain a comma.
     ...(checks !== before.checks && { checks: checks.split(/,?\s+|,(?=tcp:|https?:|$)|(?<!\/\S*),/i).filter(Boolean) }),
     ...(onFailover !== before.onFailover && { onFailover: onFailover === "cut" ? "cut" : "follow" }),
@@ -61,13 +68,14 @@ export function updateOf(before: SettingTexts, { group, standbys, checks, onFail
 }
 
 /** The options of `baton addresses set`. */
-export function updateWords({ group, standbys, checks, onFailover }: AddressUpdate): readonly string[] {
+export function updateWords({ group, standbys, standbyPrefix, checks, onFailover }: AddressUpdate): readonly string[] {
   const option = (name: string, value: string | undefined): string[] => {
     if (value === undefined) return [];
     return value === "" ? [`--no-${name}`] : [`--${name}`, value];
   };
   return [
     ...option("standby", standbys?.join(",")),
+    ...option("standby-prefix", standbyPrefix),
     ...(checks?.length === 0 ? [""] : (checks ?? [])).flatMap((check) => option("check", check)),
     ...option("on-failover", onFailover),
     ...option("group", group),

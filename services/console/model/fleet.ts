@@ -137,9 +137,9 @@ function isRisk({ cause }: Explanation): boolean {
 }
 
 function troublesOf(row: InstanceRow, leaving: readonly RemapRow[], arriving: readonly RemapRow[]): string[] {
-  const { connected, heldBack } = row;
+  const { connected, leftInOrder, heldBack } = row;
   return [
-    ...(connected ? [] : ["Its agent is not connected"]),
+    ...(connected || leftInOrder ? [] : ["Its agent is not connected"]),
     ...(heldBack === undefined ? [] : [`It is held back: ${heldBack}`]),
     ...troublesIn(row).flatMap((trouble) => (isRisk(trouble) ? [] : trouble.text)),
     ...leaving.flatMap(({ stall }) => stall?.message ?? []),

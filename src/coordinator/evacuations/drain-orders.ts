@@ -1,7 +1,8 @@
-/** Tells the agents of draining instances that their addresses have left, and when to run their hooks (SPEC V32). */
-import { type HostDrain, hostDrainOf } from "../../core/evacuation/drain-view.ts";
+/** Tells the agents of draining instances that their addresses have left, and when to run their hooks (SPEC V32). Notes who may leave. */
+import { type HostDrain, hostDrainOf, isReadyToLeave } from "../../core/evacuation/drain-view.ts";
 import type { EvacuationRecord } from "../../core/evacuation/progress.ts";
 import { isHookDue } from "../../core/maintenance/drain-hook.ts";
+import { isSourceLost } from "../../core/remap/phase.ts";
 import type { RemapState } from "../../core/remap/record.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { ClusterState } from "../state/cluster-state.ts";
@@ -35,11 +36,27 @@ export class DrainOrders {
   }
 
   review(): void {
+    this.#cluster.readyToLeave.clear();
     for (const [instance, drain] of this.#drains) {
       this.#advance(instance, drain);
       const { id, isHookDue } = drain;
       this.#cluster.setHostDrain(instance, isHookDue === undefined ? undefined : { id, isHookDue });
+      if (this.#isReadyToLeave(instance, drain)) this.#cluster.readyToLeave.add(instance);
     }
+  }
+
+  #isReadyToLeave(instance: string, drain: HostDrain): boolean {
+    const cluster = this.#cluster;
+    const node = cluster.nodes.get(instance);
+    if (node === undefined) return false;
+    const open = cluster.openRemapsAt(instance).map(({ record }) => record);
+    const own = [...drain.remaps].flatMap((id) => cluster.remaps.get(id)?.record ?? []);
+    return isReadyToLeave(drain, {
+      isCordoned: cluster.inventory.cordoned.has(instance),
+      isInUse: cluster.heldBy(instance).length > 0 || open.some(({ source }) => source === instance),
+      wasLost: own.some(isSourceLost),
+      lastSeenMs: node.lastSeenMs,
+    });
   }
 
   /** An order outlasts the remaps, so that the drain can still report how the hook has ended. */

@@ -189,9 +189,9 @@ export class Failovers {
       sinceMs.set(address, this.#troubledSinceMs.get(address) ?? nowMs);
       const known = troubles.get(holder.instance) ?? [];
       const isNew = known.every(({ text }) => text !== trouble.text);
+      const isLasting = guarded.loss !== undefined || nowMs - (sinceMs.get(address) ?? nowMs) >= troubleMs;
       if (aborted !== undefined) troubles.set(holder.instance, [aborted, ...known].slice(0, namedMax));
-      else if (nowMs - (sinceMs.get(address) ?? nowMs) >= troubleMs && known.length < namedMax && isNew)
-        troubles.set(holder.instance, [...known, trouble]);
+      else if (isLasting && known.length < namedMax && isNew) troubles.set(holder.instance, [...known, trouble]);
     }
     for (const state of cluster.openRemaps()) {
       const name = state.live.bypass?.instance;

@@ -4,6 +4,7 @@ import { type Departures, departedInstances } from "../../core/failover/departed
 import { fallbackOf } from "../../core/failover/fallback.ts";
 import { type FedSource, type Guarded, peerEnds, watchOrders } from "../../core/failover/guarded.ts";
 import { type AddressRecord, choosePrivate, type InstanceAddress } from "../../core/inventory/inventory.ts";
+import { standbyLoss } from "../../core/inventory/standbys.ts";
 import type { ClaimOrder, LanAddress } from "../../core/node/claim.ts";
 import type { ClientWatch } from "../../core/node/clients.ts";
 import { type BarrierRequest, noWatch, type WatchOrder } from "../../core/node/state.ts";
@@ -22,7 +23,8 @@ export function guardedAddresses(cluster: ClusterState): Guarded[] {
     record.relay || isShared(record) ? record.address : [],
   );
   return [...new Set([...settings.keys(), ...steered])].flatMap((address) => {
-    const { standbys: names = [], checks = [] } = settings.get(address) ?? {};
+    const chosen = settings.get(address) ?? {};
+    const { standbys: names = [], checks = [] } = chosen;
     const remaps = cluster.addressRemaps(address);
     const fallback = remaps && fallbackOf(remaps, checks, cluster.world);
     const isImplicit = names.length === 0;
@@ -34,6 +36,7 @@ export function guardedAddresses(cluster: ClusterState): Guarded[] {
     const relay = remaps.split?.ports === undefined ? relayOf(remaps) : undefined;
     return {
       ...{ address, holder: { instance: holder, private: own, generation }, standbys, fallback, isImplicit },
+      loss: standbyLoss(address, chosen, holder, cluster.inventory),
       // A share bypasses a sick target without a move.
       checks: isImplicit && fallback?.kind === "share" ? [] : checks,
       // Only named standbys allow a change at the gateways of a relayed address.

@@ -7,12 +7,14 @@ import type { AddressView, GatewayView, HeldBack, InstanceView } from "../../cor
 import { standbyRefusals, standbyWarnings } from "../../core/failover/guarded.ts";
 import { type IpAddress, sortedIpAddresses } from "../../core/flow/address.ts";
 import { type NodeRecord, unknownInstance } from "../../core/inventory/inventory.ts";
-import { planSettings, withoutStandby } from "../../core/inventory/settings.ts";
+import { planSettings } from "../../core/inventory/settings.ts";
+import { withoutStandby } from "../../core/inventory/standbys.ts";
 import { holderOf, placementOf } from "../../core/remap/address-remaps.ts";
 import { clientTroubles } from "../../core/remap/holder-clients.ts";
 import { hasEnded, isPending } from "../../core/remap/phase.ts";
 import { strandedTexts } from "../../core/remap/renumbering.ts";
 import { addressViewOf } from "../../core/remap/view.ts";
+import { withChosenStandbys } from "../failovers/standby-lists.ts";
 import { standbysOf } from "../failovers/watched-nodes.ts";
 import type { FencedNode } from "../nodes/fenced-node.ts";
 import type { Reconciler } from "../reconciler.ts";
@@ -62,9 +64,10 @@ export class InventoryRequests {
       const view = this.address(address);
       if (!planned.ok)
         return reject((view ? undefined : floating.refusal(address, "UNKNOWN_ADDRESS")) ?? planned.error);
-      const settings = planned.value;
-      const [refusal] =
-        view && (update.standbys ?? update.checks) ? standbyRefusals({ ...view, ...update }, world) : [];
+      const settings = withChosenStandbys(address, planned.value, this.#cluster);
+      const isWatchChanged = update.standbys || update.standbyPrefix || update.checks;
+      const after = view && { ...view, standbys: [], checks: [], ...settings };
+      const [refusal] = after && isWatchChanged ? standbyRefusals(after, world) : [];
       if (refusal !== undefined) return reject(refusal);
       const changed = await this.#storeSettings(address, settings, by);
       if (!changed.ok) return changed;
@@ -208,20 +211,20 @@ export class InventoryRequests {
   }
 
   #storeSettings(address: IpAddress, settings: AddressUpdate, by: string): Promise<Result<unknown>> {
-    const { group = null, standbys, checks, onFailover } = settings;
+    const { group = null, standbys, standbyPrefix, checks, onFailover } = settings;
     const entry = { by, address, group, standbys: standbys?.join() ?? null, checks: checks?.join(" ") ?? null };
-    const audit = { action: "address-update", entry: { ...entry, ...(onFailover && { onFailover }) } };
+    const optional = { ...(standbyPrefix && { standbyPrefix }), ...(onFailover && { onFailover }) };
+    const audit = { action: "address-update", entry: { ...entry, ...optional } };
     return this.#reconciler.change({ kind: "address-settings", address, settings }, audit);
   }
 
   async #withdrawStandby(name: string, by: string): Promise<Result<void>> {
-    for (const [address, settings] of [...this.#cluster.inventory.settings]) {
+    const { inventory } = this.#cluster;
+    for (const [address, settings] of [...inventory.settings]) {
       if (!settings.standbys?.includes(name)) continue;
-      const changed = await this.#storeSettings(
-        address,
-        withoutStandby(settings, name, this.address(address)?.instance),
-        by,
-      );
+      const standbys = withoutStandby(settings.standbys, name, this.address(address)?.instance, inventory);
+      if (standbys.includes(name)) continue;
+      const changed = await this.#storeSettings(address, { ...settings, standbys }, by);
       if (!changed.ok) return changed;
     }
     return accept(undefined);
@@ -265,6 +268,7 @@ export class InventoryRequests {
       ]),
       ...(this.#cluster.inventory.cordoned.has(name) && { cordoned: true }),
       ...this.#cluster.drainView(name),
+      ...(node?.connected !== true && this.#cluster.readyToLeave.has(name) && { leftInOrder: true }),
       flowsUnknown: node?.connected !== true || status?.flowsUnpublished === true,
       ...(status?.tracking?.bySnapshot && { flowsOnDemand: true }),
       ...(coveredAddresses.length > 0 && { coveredAddresses }),

@@ -67,6 +67,8 @@ export class ClusterState implements Holdings {
   reach: Reach | undefined;
   /** By the name of each instance that is drained, or is being resumed. */
   readonly drains = new Map<string, CurrentDrain>();
+  /** Instances whose agents may disconnect, because their drains have ended. */
+  readonly readyToLeave: Set<string> = new Set();
   /** Addresses that a standby is ready to take over without a leader. */
   covered: ReadonlySet<IpAddress> = new Set();
   /** The instances whose takeovers are not adopted yet. */

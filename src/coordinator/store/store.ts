@@ -7,12 +7,13 @@ import type { InventoryEntry } from "../../core/inventory/inventory.ts";
 import type { RemapRecord } from "../../core/remap/record.ts";
 import { type Clock, nextTurn } from "../../runtime/clock.ts";
 import { type Audit, type EvacuationStore, type RemapStore, type StoredAudit, StoreFault } from "../dependencies.ts";
-import { withEarlierPolicy, withEarlierSettings } from "./later-settings.ts";
+import { withEarlierPolicy } from "./later-settings.ts";
 import {
   acceptedKey,
   encodeEntry,
   encodeNodeEntry,
   encodeRemap,
+  encodeSettingsEntry,
   evacuationKey,
   type History,
   historyKey,
@@ -74,10 +75,11 @@ export class LeaderStore implements RemapStore, EvacuationStore {
 
   async putInventory(entry: InventoryEntry, audit?: Audit): Promise<void> {
     const write = entry.kind === "address-set" || entry.kind === "address-removed" ? ++this.#writesBegun : undefined;
-    const encode: Encode<InventoryEntry> = (value, writer, stored) =>
-      value.kind === "node-set"
-        ? encodeNodeEntry(value.record, writer, stored)
-        : encodeEntry(value, writer, stored, write, withEarlierSettings(value));
+    const encode: Encode<InventoryEntry> = (value, writer, stored) => {
+      if (value.kind === "node-set") return encodeNodeEntry(value.record, writer, stored);
+      if (value.kind === "address-settings") return encodeSettingsEntry(value, writer, stored);
+      return encodeEntry(value, writer, stored, write);
+    };
     await this.#create(inventoryKey(++this.#lastEntry), entry, audit, encode);
     this.#writes = Math.max(this.#writes, write ?? 0);
   }

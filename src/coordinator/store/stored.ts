@@ -20,7 +20,7 @@ import type { RemapRecord } from "../../core/remap/record.ts";
 import { withRetirementAsStage, withRetirementInDrain } from "../../core/remap/retirement.ts";
 import type { StoredAudit } from "../dependencies.ts";
 import { compatibleRemap } from "./compatible-remap.ts";
-import { withEarlierPolicy } from "./later-settings.ts";
+import { withEarlierPolicy, withEarlierSettings } from "./later-settings.ts";
 import {
   besideFieldsIn,
   besideSchema,
@@ -119,6 +119,7 @@ const inventoryEntry: CompleteSchema<InventoryEntry> = complete(
       settings: z.strictObject({
         group: z.exactOptional(text),
         standbys: z.exactOptional(z.array(text)),
+        standbyPrefix: z.exactOptional(text),
         checks: z.exactOptional(z.array(storedCheck)),
         onFailover: z.exactOptional(z.literal("cut")),
       }),
@@ -162,6 +163,7 @@ export type Restore = z.infer<typeof restore>;
 /** The records about one address; see ../adoption/receipt.ts. */
 const addressRecords = z.object({ entry: inventoryEntry, remaps: z.array(recordSchema) });
 type AddressRecords = { readonly entry: InventoryEntry; readonly remaps: readonly RemapRecord[] };
+type SettingsEntry = Extract<InventoryEntry, { readonly kind: "address-settings" }>;
 
 export const leaseKey = (term: bigint): string => `lease.${term}`;
 export const acceptedKey = (term: bigint): string => `accepted.${term}`;
@@ -203,6 +205,14 @@ export function encodeEntry(
 /** Versions up to 0.6.0 refuse a node's record with a `host`, so that field stands beside the value. */
 export function encodeNodeEntry({ host, ...record }: NodeRecord, writer: string, audit?: StoredAudit): Uint8Array {
   return encode({ writer, value: { kind: "node-set", record }, audit, host });
+}
+
+/** Version 0.7.0 refuses settings with a `standbyPrefix`, so that field stands beside the value. */
+export function encodeSettingsEntry(entry: SettingsEntry, writer: string, audit?: StoredAudit): Uint8Array {
+  const { standbyPrefix, ...settings } = entry.settings;
+  const later = { ...entry, settings };
+  const earlier = withEarlierSettings(later);
+  return encode({ writer, value: earlier, audit, ...laterForm(later, earlier), standbyPrefix });
 }
 
 /** Version 0.3.0 reads `earlier`, and ignores `later`; see later-settings.ts. */
@@ -264,6 +274,7 @@ const envelopeForm = z
     later: z.unknown().optional(),
     whole: z.unknown().optional(),
     host: z.unknown().optional(),
+    standbyPrefix: z.unknown().optional(),
     audit: z.exactOptional(storedAudit),
     /** See src/core/remap/withdrawal.ts. */
     group: z.exactOptional(z.array(z.string())),
@@ -271,14 +282,15 @@ const envelopeForm = z
     write: z.exactOptional(count),
     sourceRetiring: trueOrAbsent,
   })
-  .transform(({ later, whole, host, ...envelope }) => ({
+  .transform(({ later, whole, host, standbyPrefix, ...envelope }) => ({
     ...envelope,
-    value: withHost(later ?? whole ?? envelope.value, host),
+    value: withField(withField(later ?? whole ?? envelope.value, "record", { host }), "settings", { standbyPrefix }),
   }));
 
-/** The inverse of {@link encodeNodeEntry}. */
-function withHost(value: unknown, host: unknown): unknown {
-  return host === undefined ? value : { ...Object(value), record: { ...Object(value).record, host } };
+/** Puts a field that stands beside the value back into its `part`. */
+function withField(value: unknown, part: string, field: object): unknown {
+  if (Object.values(field).includes(undefined)) return value;
+  return { ...Object(value), [part]: { ...Object(value)[part], ...field } };
 }
 
 const utf8 = new TextDecoder();

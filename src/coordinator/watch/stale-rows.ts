@@ -17,6 +17,7 @@ export class StaleRows implements Disposable {
   readonly #failoverTroubles = new Copy<string, readonly Explanation[]>();
   readonly #nameTroubles = new Copy<string, string>();
   readonly #drains = new Copy<string, string>();
+  readonly #readyToLeave = new Copy<string, unknown>();
   readonly #ofAll = new Copy<string, unknown>();
   readonly #takers = new Copy<IpAddress, unknown>();
   readonly #covered = new Copy<IpAddress, unknown>();
@@ -49,6 +50,7 @@ export class StaleRows implements Disposable {
     this.#nameTroubles.update(this.#cluster.nameTroubles, (name) => this.instances.add(name));
     const drainOf = (name: string): [string, string] => [name, JSON.stringify(this.#cluster.drainView(name))];
     this.#drains.update(new Map(Array.from(this.#cluster.drains.keys(), drainOf)), (name) => this.instances.add(name));
+    this.#readyToLeave.update(this.#cluster.readyToLeave, (name) => this.instances.add(name));
     const noteAddress = (address: IpAddress): void => this.#noteAddress(address);
     this.#takers.update(new Map(Array.from(takers, ([address, { instance }]) => [address, instance])), noteAddress);
     this.#covered.update(covered, noteAddress);

@@ -118,6 +118,11 @@ export interface AddressUpdate {
   readonly group?: string;
   /** Instances to which the address moves when its holder fails, in order of preference. */
   readonly standbys?: readonly string[];
+  /**
+   * The standbys are the instances whose names begin with this text, also those that join later. The cluster keeps `standbys`
+   * up to date. An update with `standbys` removes the prefix, and one with an empty prefix keeps the present names.
+   */
+  readonly standbyPrefix?: string;
   /** The holder fails if one of them does, and a standby is healthy if all pass there. */
   readonly checks?: readonly Check[];
   /** What a failover does with the holder's connections. Default: `follow`. */

@@ -83,6 +83,8 @@ export interface InstanceView extends HeldBack, TroubleLists {
   readonly cordoned?: boolean;
   /** It is cordoned after a drain, so its host may go off at any time. */
   readonly drained?: boolean;
+  /** It is not connected, after a drain that has ended. That may be its drain at shutdown. */
+  readonly leftInOrder?: boolean;
   /** For each address that its drain or its resume has moved. Soon after a resume, only those whose clients fail. */
   readonly movedClients?: readonly ClientEvidence[];
   /** What its agent says once the addresses of a drain have left. */

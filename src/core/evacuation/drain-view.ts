@@ -56,6 +56,8 @@ export interface HostDrain {
   readonly id: string;
   readonly remaps: ReadonlySet<string>;
   readonly isShutdown: boolean;
+  /** When its newest record was stored, by the wall clock. */
+  readonly storedAtMs: number;
 }
 
 /** Undefined from the start of a resume or an inverse on. `own`: the instance's evacuations, oldest first. */
@@ -70,7 +72,27 @@ export function hostDrainOf(own: readonly EvacuationRecord[]): HostDrain | undef
   const [first] = current;
   if (first === undefined || own.slice(-1).some((one) => one.undo && isOpen(one))) return undefined;
   const remaps = new Set(current.flatMap(({ moves }) => moves.flatMap(({ remap }) => remap ?? [])));
-  return { id: first.id, remaps, isShutdown: current.at(-1)?.drain === undefined };
+  const { drain, storedAtMs } = current.at(-1) ?? first;
+  return { id: first.id, remaps, isShutdown: drain === undefined, storedAtMs };
+}
+
+export interface LeavingFacts {
+  readonly isCordoned: boolean;
+  /** It holds an address, or is the source of an open remap. */
+  readonly isInUse: boolean;
+  /** A remap of the drain has given the host up, with its connections. */
+  readonly wasLost: boolean;
+  /** By the wall clock. Undefined if this leader has never heard its agent. */
+  readonly lastSeenMs: number | undefined;
+}
+
+/** A shutdown sets no cordon. An agent that is still heard this long after such a drain is in service again. */
+const shutdownMs = 120_000;
+
+/** Whether it is in order that the instance's agent disconnects (SPEC W20). */
+export function isReadyToLeave({ isShutdown, storedAtMs }: HostDrain, facts: LeavingFacts): boolean {
+  const { isCordoned, isInUse, wasLost, lastSeenMs = 0 } = facts;
+  return !isInUse && !wasLost && (isCordoned || (isShutdown && lastSeenMs < storedAtMs + shutdownMs));
 }
 
 export type DrainView = Pick<InstanceView, "drained" | "movedClients" | "drainStatus">;

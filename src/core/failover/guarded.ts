@@ -33,6 +33,8 @@ export interface Guarded {
   readonly fallback?: Fallback | undefined;
   /** Nobody has named a standby. */
   readonly isImplicit?: boolean;
+  /** Why no standby is left, and what the operator can do. */
+  readonly loss?: string | undefined;
   /** If it dies, the gateways send the address to the holder. */
   readonly relay?: InstanceAddress | undefined;
 }

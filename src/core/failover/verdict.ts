@@ -78,8 +78,9 @@ export function obstacleAt(standby: InstanceAddress, guarded: Guarded, facts: Fa
 
 /** What would keep the address from failing over; undefined if nothing would. */
 export function troubleOf(guarded: Guarded, facts: FailoverFacts): Explanation | undefined {
-  const { address, holder, standbys } = guarded;
+  const { address, holder, standbys, loss } = guarded;
   if (guarded.isImplicit) return undefined;
+  if (loss !== undefined) return { cause: "no-standby", text: `${address} has no healthy standby: ${loss}` };
   const obstacles = standbys.map((standby) => obstacleAt(standby, guarded, facts));
   if (obstacles.every((obstacle) => obstacle !== undefined)) {
     const why =

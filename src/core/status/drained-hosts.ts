@@ -4,7 +4,7 @@ import { mayBeSwitchedOff } from "../maintenance/verdict.ts";
 import type { Facts } from "./facts.ts";
 import { factsOfInstance } from "./instance-facts.ts";
 import type { Observation } from "./observation.ts";
-import { listed } from "./words.ts";
+import { listed, subject } from "./words.ts";
 
 interface Drained {
   readonly name: string;
@@ -24,6 +24,16 @@ export function drainedAndFree(facts: Facts): Observation | undefined {
   const names = drainedIn(facts).flatMap(({ name, reason }) => (reason === undefined ? name : []));
   if (names.length === 0) return undefined;
   return { text: `You can switch ${listed(names)} off.`, next: `baton resume ${names[0]}  afterwards` };
+}
+
+export function leftInOrder({ nodes, access }: Facts): Observation | undefined {
+  const names = (nodes?.instances ?? []).flatMap((one) => (one.leftInOrder ? one.name : []));
+  if (names.length === 0) return undefined;
+  const removal = `baton ${access === undefined ? "instances rm" : "nodes remove"} ${names[0]}`;
+  return {
+    text: `${subject(names, "has", "have")} left after a drain.`,
+    next: `baton resume ${names[0]}  when it is back. If it is gone for good:  ${removal}`,
+  };
 }
 
 function observationOf(drained: Drained | undefined): Observation | undefined {

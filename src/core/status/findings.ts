@@ -7,7 +7,7 @@ import { brokenPaths } from "./broken-paths.ts";
 import { clientsUnserved, unservedCause } from "./clients.ts";
 import { cloneCause, clones } from "./clones.ts";
 import { certificatesFinding, clocksFinding, hasDateFault, nodeRoles } from "./dates.ts";
-import { drainedAndFree, drainedButNeeded, stillDraining } from "./drained-hosts.ts";
+import { drainedAndFree, drainedButNeeded, leftInOrder, stillDraining } from "./drained-hosts.ts";
 import type { Facts, NodeFacts } from "./facts.ts";
 import { abortedCause, failoversAbort } from "./failovers.ts";
 import { isRunning, type Layout, validCertificates } from "./layout.ts";
@@ -71,6 +71,7 @@ const checks: readonly Check[] = [
   ["authority-expires", "warning", authorityExpires],
   ["still-draining", "note", stillDraining],
   ["drained-and-free", "note", drainedAndFree],
+  ["left-in-order", "note", leftInOrder],
   ["store-adopted", "note", storeAdopted],
   ["no-nodes", "note", noNodes],
   ["nats-too-old-to-grow", "note", (facts, layout) => (hasCopies(facts) ? undefined : natsTooOld(facts, layout))],
@@ -314,7 +315,7 @@ function gatewaysDown({ nodes }: Facts): Observation | undefined {
 }
 
 function agentsDown(facts: Facts): Observation | undefined {
-  const down = (facts.nodes?.instances ?? []).filter(({ connected }) => !connected);
+  const down = (facts.nodes?.instances ?? []).filter((one) => !one.connected && !one.leftInOrder);
   if (down.length === 0) return undefined;
   const addresses = down.reduce((sum, one) => sum + one.addresses.length, 0);
   const names = down.toSorted((a, b) => b.addresses.length - a.addresses.length).map(({ name }) => name);

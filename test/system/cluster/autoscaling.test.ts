@@ -6,6 +6,7 @@ import { parse } from "yaml";
 import { type CommandResult, tryCommand } from "../../../services/lab/command.ts";
 import type { ReusableTokenView } from "../../../src/cluster/authority/reusable-token.ts";
 import type { Credential } from "../../../src/cluster/rpc/client/authority-client.ts";
+import { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
 import type { AddressView, InstanceView, MemberView } from "../../../src/core/api/views.ts";
 import { repositoryRoot } from "../../check/files.ts";
 import { expectShown } from "../../walkthrough/output.ts";
@@ -30,6 +31,8 @@ afterAll(async () => await cluster?.[Symbol.asyncDispose]());
 const ask = <T>(...args: string[]): Promise<T> => cluster.eventually<T>("c1", args);
 const instances = async (): Promise<Record<string, boolean>> =>
   Object.fromEntries((await ask<InstanceView[]>("instances")).map(({ name, connected }) => [name, connected]));
+const status = async (): Promise<string> => (await cluster.run("c1", ["status"])).stdout.replace(/\s+/g, " ");
+const mapping = async (): Promise<AddressView | undefined> => (await ask<AddressView[]>("addresses"))[0];
 const tryJoin = (host: string, ...more: string[]): Promise<CommandResult> =>
   cluster.run(host, ["join", invitation.endpoint, invitation.token, "--directory", cluster.at(host), ...more]);
 
@@ -87,7 +90,7 @@ it("two hosts join with one token, which refuses another prefix, an existing nam
   await expect.poll(instances, patience).toEqual({ "web-a": true, [second]: true });
 });
 
-it("a killed standby that hosts shards is forgotten and revoked, and the cluster is healthy again (W14)", async () => {
+it("a killed standby that hosts shards is forgotten and revoked, and the status asks for a decision (W14, W19)", async () => {
   await ask("addresses", "add", `${covered}/24`, "--instance", "web-a", "--edge", "lan");
   await ask("addresses", "set", covered, "--standby", second);
   const copies = async (): Promise<number> => {
@@ -97,10 +100,11 @@ it("a killed standby that hosts shards is forgotten and revoked, and the cluster
   await expect.poll(copies, patience).toBeGreaterThan(0);
   await cluster.kill("vm-b", "agent");
   await expect.poll(instances, patience).toEqual({ "web-a": true });
-  await expect.poll(() => ask("status"), patience).toMatchObject({ health: "healthy" });
+  await expect.poll(status, patience).toMatch(new RegExp(`is degraded.*${second} was removed.*--no-standby`));
+  await ask("addresses", "set", covered, "--no-standby");
+  await expect.poll(status, patience).toContain("is healthy");
   const own = (await ask<Credential[]>("nodes")).filter(({ name }) => name === second);
   expect(new Set(own.map(({ revoked }) => revoked))).toEqual(new Set([true]));
-  expect((await ask<AddressView[]>("addresses"))[0]?.standbys ?? []).toEqual([]);
 });
 
 it("a forgotten host learns why it is refused and joins again, while a dead holder of an address is kept", async () => {
@@ -113,5 +117,44 @@ it("a forgotten host learns why it is refused and joins again, while a dead hold
   await expect.poll(instances, patience).toEqual({ "web-a": false, [second]: true });
   const tokens = await ask<ReusableTokenView[]>("nodes", "tokens");
   expect(tokens.find(({ id }) => id === invitation.id)?.hosts).toEqual(["web-a", second]);
-  expect((await cluster.run("c1", ["status"])).stdout).toContain("web-a is not connected, with 1 public address");
+  expect(await status()).toContain("web-a is not connected, with 1 public address");
+});
+
+/** A new, empty host joins the group under the name. */
+async function scaleOut(host: string, name: string, ...more: string[]): Promise<void> {
+  const { command } = await ask<{ command: string }>("nodes", "add-token", "web-", "--limit", "1");
+  await cluster.replace(host);
+  await cluster.join(host, [command, "--name", name, ...more].join(" "));
+  await cluster.serve();
+  await expect.poll(async () => (await mapping())?.standbys, patience).toContain(name);
+}
+
+it("an instance that drains at its shutdown leaves the cluster healthy (W20)", async () => {
+  await cluster.restart("vm-a", "agent");
+  await typed("c1", blockWith(page, "--standby-prefix"));
+  await scaleOut("vm-c", "web-c", "--hosting");
+  await ask("remap", covered, "--to", "web-c", "--linger", "200ms", "--yes", "--wait", "completed");
+  await typed("vm-c", `baton drain-at-shutdown 30s --now --directory ${cluster.at("vm-c")}`);
+  await cluster.stop("vm-c", "agent");
+  await cluster.destroy("vm-c");
+  await expect.poll(status, patience).toMatch(/is healthy.*web-c has left after a drain/);
+});
+
+it("the address still fails over after every instance of its group was replaced (W18)", async () => {
+  const expectFailover = async (host: string, to: string, server: string): Promise<void> => {
+    using client = new BatonClient([`unix:${cluster.at("c1", "run/coordinator.sock")}`]);
+    // Only the standby `to` is alive. It takes over only from a holder that it has heard.
+    const guarded = async () => (await client.listInstances()).flatMap(({ coveredAddresses = [] }) => coveredAddresses);
+    await expect.poll(guarded, patience).toEqual([covered]);
+    await cluster.destroy(host);
+    await expect.poll(mapping, patience).toMatchObject({ instance: to });
+    await cluster.connect(to, covered);
+    await cluster.expectAlive(to, server);
+  };
+  expect(await mapping()).toMatchObject({ instance: "web-a" });
+  await cluster.destroy("vm-b");
+  await scaleOut("vm-c", "web-d");
+  await expectFailover("vm-a", "web-d", "vm-c");
+  await scaleOut("vm-b", "web-e");
+  await expectFailover("vm-c", "web-e", "vm-b");
 });

@@ -70,7 +70,7 @@ describe("two machines on a LAN", { timeout: 300_000 }, () => {
     await cluster.client.close(group);
   });
 
-  it("retire an instance with one command, but not while it has connections (W13, W14)", async () => {
+  it("retire an instance with one command, but not while it has connections (W13, W14, W19)", async () => {
     // A UDP flow of an earlier test would hold a drain for two minutes.
     const brief = ["--linger", "200ms", "--udp-idle", "1s"];
     const remap = (to: string, phase: string) =>
@@ -89,6 +89,8 @@ describe("two machines on a LAN", { timeout: 300_000 }, () => {
       withoutStandby: [address],
     });
     expect(await cluster.done("vm-a", ["instances"])).toMatchObject([{ name: "vm-a" }]);
+    await expect.poll(() => pair.status(), patiently).toMatch(/is degraded.*vm-b was removed.*--no-standby/);
+    await cluster.done("vm-a", ["addresses", "set", address, "--no-standby"]);
     await expect.poll(() => pair.status(), patiently).toContain("is healthy");
     expect(await cluster.run("vm-a", ["nodes", "remove", "vm-b"])).toMatchObject({
       code: 3,

@@ -12,10 +12,16 @@ it.each([
   [{}, ""],
   [{ standbys: " ", checks: "", group: "" }, "--no-standby --no-check --no-group"],
   [{ standbys: "b c,d," }, "--standby b,c,d"],
+  [{ standbys: " web-* " }, "--standby-prefix web-"],
   [{ checks: "ready,live, http:80/a,b,tcp:1" }, "--check ready --check live --check http:80/a,b --check tcp:1"],
 ])("changes only the settings that were edited: %o", (edits, words) => {
   const before = settingTexts({ group: "web", standbys: ["a"], checks: ["tcp:80"] });
   expect(updateWords(updateOf(before, { ...before, ...edits })).join(" ")).toBe(words);
+});
+
+it("shows a standby prefix in place of its names, so that saving another setting keeps it", () => {
+  const before = settingTexts({ standbyPrefix: "web-", standbys: ["web-a"] });
+  expect([before.standbys, updateOf(before, { ...before, group: "g" })]).toEqual(["web-*", { group: "g" }]);
 });
 
 it("lists a standby that has taken an address as its holder", () => {

@@ -97,7 +97,7 @@ function SettingsDialog({ row }: { readonly row: AddressRow }): JSX.Element {
   const options = updateWords(update);
   const others = [...tables.instances.keys()].filter((name) => name !== row.instance).slice(0, 2);
   const result = (saved: AddressRow): ComponentChildren => {
-    const isRisky = update.standbys?.length && needsLeader(saved);
+    const isRisky = (update.standbys?.length || update.standbyPrefix) && needsLeader(saved);
     const warnings = [
       ...(saved.warnings ?? []),
       ...(isRisky ? failoverRisks(saved, notes.status?.singleFailures ?? []) : []),
@@ -120,7 +120,10 @@ function SettingsDialog({ row }: { readonly row: AddressRow }): JSX.Element {
       run={() => ask("setAddress", { address: row.address, ...update })}
       result={result}
     >
-      <p>The address moves to the first healthy standby when its holder's host dies, or when a check fails there.</p>
+      <p>
+        The address moves to the first healthy standby when its holder's host dies, or when a check fails there. A
+        prefix with a star, such as web-*, stands for the instances of an autoscaling group.
+      </p>
       <Field
         label="Standbys, in order"
         hint={others.length > 0 ? `none, or such as ${others.join(", ")}` : "none"}

@@ -40,6 +40,7 @@ export function AddressView({ name: address }: { readonly name: string }): JSX.E
     Group: row?.group && <a href={`/addresses?q=${encodeURIComponent(row.group)}`}>{row.group}</a>,
     "On failover": row?.onFailover,
     [wording.standbys]: <InstanceLinks names={standbys} none="none" />,
+    "Standby prefix": row?.standbyPrefix,
     Checks: row?.checks?.join(", "),
     Relay: row?.relay && <InstanceLink name={row.relay} />,
     Ports: row?.ports?.map(({ port, instance }) => `${port} at ${instance}`).join(", "),

@@ -483,7 +483,9 @@ export class BatonClient implements Disposable {
   async updateAddress(address: string, update: AddressUpdate, options?: CallOptions): Promise<AddressView> {
     const fields = updateToProto(readArgument(requests.addressUpdate, update));
     const request = { ...readNames({ address }), ...fields, requestedBy: this.#requestedBy };
-    return valid(addressFromProto(await this.#calls.change(InventoryServiceClient, "updateAddress", request, options)));
+    const answer = await this.#calls.change(InventoryServiceClient, "updateAddress", request, options);
+    if (fields.standbyPrefix && answer.standbyPrefix === "") throw lackOfOption("standbyPrefix");
+    return valid(addressFromProto(answer));
   }
 
   async removeAddress(address: string, options?: CallOptions): Promise<void> {

@@ -35,6 +35,7 @@ export function addressToProto(view: AddressView): AddressMessage {
   const mappings = ports.map(({ private: own, ...mapping }) => ({ relay: "", ...mapping, privateAddress: own }));
   return {
     takenBy: "",
+    standbyPrefix: "",
     ...same,
     privateAddress,
     remap,
@@ -60,6 +61,7 @@ export function addressFromProto(message: AddressMessage): Result<AddressView, s
     ...(message.edge !== undefined && { edge: readEdge(message.edge) }),
     ...(message.group !== "" && { group: readName("group", message.group) }),
     ...(message.standbys.length > 0 && { standbys: readStandbys(message.standbys) }),
+    ...(message.standbyPrefix !== "" && { standbyPrefix: readName("standby_prefix", message.standbyPrefix) }),
     ...(checkTextsOf(message).length > 0 && { checks: readChecks("checks", checkTextsOf(message)) }),
     ...(message.takenBy !== "" && { takenBy: readName("taken_by", message.takenBy) }),
     ...(message.cutOnFailover && { onFailover: "cut" as const }),
@@ -79,22 +81,29 @@ function readStandbys(names: readonly string[]): readonly string[] {
   return [...new Set(readList("standbys", names, standbysMax, (name, field) => readName(field, name)))];
 }
 
+/** People also write a prefix as a pattern, such as `web-*`. */
+function readStandbyPrefix(text: string): string {
+  return text === "" ? "" : readName("standby_prefix", text.replace(/(?<=.)\*$/, "")).toLowerCase();
+}
+
 type UpdateMessage = Omit<UpdateAddressRequest, "address" | "requestedBy">;
 
-export function updateToProto({ group, standbys, checks, onFailover }: AddressUpdate): UpdateMessage {
+export function updateToProto({ group, standbys, standbyPrefix, checks, onFailover }: AddressUpdate): UpdateMessage {
   return {
     group,
     standbys: standbys && { values: [...standbys] },
+    standbyPrefix,
     checks: checks && { values: [...checks] },
     cutOnFailover: onFailover && onFailover === "cut",
   };
 }
 
 /** Throws a FieldFault. */
-export function readUpdate({ group, standbys, checks, cutOnFailover }: UpdateMessage): AddressUpdate {
+export function readUpdate({ group, standbys, standbyPrefix, checks, cutOnFailover }: UpdateMessage): AddressUpdate {
   return {
     ...(group !== undefined && { group: group === "" ? "" : readName("group", group).toLowerCase() }),
     ...(standbys && { standbys: readStandbys(standbys.values) }),
+    ...(standbyPrefix !== undefined && { standbyPrefix: readStandbyPrefix(standbyPrefix) }),
     ...(checks && { checks: readChecks("checks", checks.values) }),
     ...(cutOnFailover !== undefined && { onFailover: cutOnFailover ? "cut" : "follow" }),
   };
@@ -150,6 +159,7 @@ export function instanceToProto(view: InstanceView): InstanceMessage {
     coveredAddresses: [...(view.coveredAddresses ?? [])],
     cordoned: view.cordoned ?? false,
     drained: view.drained ?? false,
+    leftInOrder: view.leftInOrder ?? false,
     drainStatus: view.drainStatus && drainStatusToProto(view.drainStatus),
     movedClients: clientEvidenceToProto(view.movedClients),
   };
@@ -176,6 +186,7 @@ export function instanceFromProto(message: InstanceMessage): Result<InstanceView
     }),
     ...(message.cordoned && { cordoned: true }),
     ...(message.drained && { drained: true }),
+    ...(message.leftInOrder && { leftInOrder: true }),
     ...(message.drainStatus && { drainStatus: readDrainStatus(message.drainStatus) }),
     ...(message.movedClients.length > 0 && {
       movedClients: readClientEvidence("moved_clients", message.movedClients),

@@ -95,6 +95,7 @@ export const ownEvacuationRequest = fields<OwnEvacuationRequest>({
 export const addressUpdate = fields<AddressUpdate>({
   group: text,
   standbys: listOf(text),
+  standbyPrefix: text,
   checks,
   // `isCritical && "cut"` also takes an earlier "cut" back.
   onFailover: (field, value) =>

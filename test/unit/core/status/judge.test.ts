@@ -178,6 +178,7 @@ describe("the health", () => {
     ["healthy nats-too-old-to-grow", { hosts: 1, control: { natsServers: old.slice(0, 1) } }],
     ["degraded gateways-down", { nodes: { gateways: [gateway("gw1"), gateway("gw2", { connected: false })] } }],
     ["degraded agents-down", { nodes: { instances: [instance("vm-a", { connected: false })] } }],
+    ["healthy left-in-order", { nodes: { instances: [instance("vm-a", { connected: false, leftInOrder: true })] } }],
     ["degraded node-troubles", { nodes: { instances: [instance("vm-a", { troubles: ["a firewall"] })] } }],
     [
       "failing failover-aborts",

@@ -38,8 +38,13 @@ export interface Address {
     | undefined;
   /** Addresses with the same group move together; empty: none. */
   group: string;
-  /** Instances to which the address moves when its holder fails, in order of preference. */
+  /**
+   * Instances to which the address moves when its holder fails, in order of preference.
+   * The last one stays here after its instance was removed.
+   */
   standbys: string[];
+  /** The leader fills `standbys` with the instances whose names begin with this; empty: an operator has named them. */
+  standbyPrefix: string;
   /** Checks that decide about a failover and apply to every remap, as in RemapPolicy. */
   checks: string[];
   /** A failover resets the holder's connections instead of following them. */
@@ -130,8 +135,18 @@ export interface AddAddressRequest {
 /** An absent field stays as it is. An empty one is removed. */
 export interface UpdateAddressRequest {
   address: string;
-  group?: string | undefined;
-  standbys: Texts | undefined;
+  group?:
+    | string
+    | undefined;
+  /** Setting it removes the standby prefix. */
+  standbys:
+    | Texts
+    | undefined;
+  /**
+   * See Address. Refused together with names in `standbys`. An empty one keeps the present names.
+   * Coordinators up to version 0.7.0 ignore it, so check that the answer has it.
+   */
+  standbyPrefix?: string | undefined;
   checks: Texts | undefined;
   cutOnFailover?: boolean | undefined;
   requestedBy: string;
@@ -182,7 +197,11 @@ export interface Instance {
   /** For each address that its drain or its open resume has moved. */
   movedClients: MovedClients[];
   /** What its agent says once the addresses of a drain have left. */
-  drainStatus: DrainStatus | undefined;
+  drainStatus:
+    | DrainStatus
+    | undefined;
+  /** It is not connected, after a drain that has ended. That may be its drain at shutdown. */
+  leftInOrder: boolean;
 }
 
 /** A draining host's hook, and the connections that stay. */
@@ -336,6 +355,7 @@ function createBaseAddress(): Address {
     edge: undefined,
     group: "",
     standbys: [],
+    standbyPrefix: "",
     checks: [],
     cutOnFailover: false,
     warnings: [],
@@ -378,6 +398,9 @@ export const Address: MessageFns<Address> = {
     }
     for (const v of message.standbys) {
       writer.uint32(82).string(v!);
+    }
+    if (message.standbyPrefix !== "") {
+      writer.uint32(354).string(message.standbyPrefix);
     }
     for (const v of message.checks) {
       writer.uint32(90).string(v!);
@@ -490,6 +513,14 @@ export const Address: MessageFns<Address> = {
             message.standbys.push(reader.string());
             continue;
           }
+          case 44: {
+            if (tag !== 354) {
+              break;
+            }
+
+            message.standbyPrefix = reader.string();
+            continue;
+          }
           case 11: {
             if (tag !== 90) {
               break;
@@ -561,6 +592,7 @@ export const Address: MessageFns<Address> = {
       : undefined;
     message.group = object.group ?? "";
     message.standbys = object.standbys?.map((e) => e) || [];
+    message.standbyPrefix = object.standbyPrefix ?? "";
     message.checks = object.checks?.map((e) => e) || [];
     message.cutOnFailover = object.cutOnFailover ?? false;
     message.warnings = object.warnings?.map((e) => e) || [];
@@ -1305,6 +1337,7 @@ function createBaseUpdateAddressRequest(): UpdateAddressRequest {
     address: "",
     group: undefined,
     standbys: undefined,
+    standbyPrefix: undefined,
     checks: undefined,
     cutOnFailover: undefined,
     requestedBy: "",
@@ -1321,6 +1354,9 @@ export const UpdateAddressRequest: MessageFns<UpdateAddressRequest> = {
     }
     if (message.standbys !== undefined) {
       Texts.encode(message.standbys, writer.uint32(26).fork()).join();
+    }
+    if (message.standbyPrefix !== undefined) {
+      writer.uint32(330).string(message.standbyPrefix);
     }
     if (message.checks !== undefined) {
       Texts.encode(message.checks, writer.uint32(34).fork()).join();
@@ -1371,6 +1407,14 @@ export const UpdateAddressRequest: MessageFns<UpdateAddressRequest> = {
             message.standbys = Texts.decode(reader, reader.uint32());
             continue;
           }
+          case 41: {
+            if (tag !== 330) {
+              break;
+            }
+
+            message.standbyPrefix = reader.string();
+            continue;
+          }
           case 4: {
             if (tag !== 34) {
               break;
@@ -1417,6 +1461,7 @@ export const UpdateAddressRequest: MessageFns<UpdateAddressRequest> = {
     message.standbys = (object.standbys !== undefined && object.standbys !== null)
       ? Texts.fromPartial(object.standbys)
       : undefined;
+    message.standbyPrefix = object.standbyPrefix ?? undefined;
     message.checks = (object.checks !== undefined && object.checks !== null)
       ? Texts.fromPartial(object.checks)
       : undefined;
@@ -1610,6 +1655,7 @@ function createBaseInstance(): Instance {
     drained: false,
     movedClients: [],
     drainStatus: undefined,
+    leftInOrder: false,
   };
 }
 
@@ -1668,6 +1714,9 @@ export const Instance: MessageFns<Instance> = {
     }
     if (message.drainStatus !== undefined) {
       DrainStatus.encode(message.drainStatus, writer.uint32(338).fork()).join();
+    }
+    if (message.leftInOrder !== false) {
+      writer.uint32(344).bool(message.leftInOrder);
     }
     return writer;
   },
@@ -1821,6 +1870,14 @@ export const Instance: MessageFns<Instance> = {
             message.drainStatus = DrainStatus.decode(reader, reader.uint32());
             continue;
           }
+          case 43: {
+            if (tag !== 344) {
+              break;
+            }
+
+            message.leftInOrder = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1859,6 +1916,7 @@ export const Instance: MessageFns<Instance> = {
     message.drainStatus = (object.drainStatus !== undefined && object.drainStatus !== null)
       ? DrainStatus.fromPartial(object.drainStatus)
       : undefined;
+    message.leftInOrder = object.leftInOrder ?? false;
     return message;
   },
 };
