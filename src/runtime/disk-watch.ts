@@ -2,9 +2,10 @@
 import { randomUUID } from "node:crypto";
 import { constants, type FileHandle, open, statfs, unlink } from "node:fs/promises";
 import { join } from "node:path";
-import { isDiskStalled, stalledDisk } from "../core/status/disk-trouble.ts";
+import { isDiskStalled } from "../core/status/disk-trouble.ts";
 import { systemClock } from "./clock.ts";
 import { diskFaultOf } from "./disk-fault.ts";
+import { limitWrite } from "./disk-limit.ts";
 import { isUnderSystemd } from "./lifetime.ts";
 import type { Logger } from "./log.ts";
 import { isFileSystemReadOnly } from "./mounts.ts";
@@ -20,9 +21,6 @@ const blockBytes = 4_096;
 const probeIntervalMs = 5_000;
 /** The directories of one file system share a flush. */
 const flushIntervalMinMs = 4_000;
-const tickMs = 500;
-/** A step is overdue after 7 s. Ticks measure them, because a process that is paused or gets no processor time misses its ticks. */
-const overdueTicks = 14;
 /** O_TMPFILE of open(2). */
 const unnamedFlags = 0o20000000 | constants.O_DIRECTORY | constants.O_WRONLY;
 const fileMode = 0o600;
@@ -32,7 +30,7 @@ const outdatedMount = "baton's services have started on a read-only disk, and ne
 const written = new Map<string, { readonly atMs: number; readonly device: number }>();
 /** When the last flush of each file system began. */
 const flushedMs = new Map<number, number>();
-/** The result of the one probe that runs. A write that hangs keeps a thread of libuv's pool, which has only four. */
+/** The result of the one probe that runs, until its write has ended. A write that hangs keeps a thread of libuv's pool, which has only four. */
 let running: Promise<string | undefined> | undefined;
 
 /**
@@ -45,31 +43,11 @@ export async function probeDisks(directories: readonly string[]): Promise<string
       const earlier = await running;
       if (isDiskStalled(earlier)) return earlier;
     }
-    const fault = await startProbe(directory);
+    running = limitWrite(systemClock, directory, (onProgress) => writeProbe(directory, onProgress));
+    const fault = await running;
     if (fault !== undefined) return fault;
   }
   return undefined;
-}
-
-function startProbe(directory: string): Promise<string | undefined> {
-  running = new Promise((resolve) => {
-    const end = (cause: string | undefined): void => resolve(cause && `can't write to ${directory}: ${cause}`);
-    let ticks = 0;
-    const timer = systemClock.every(tickMs, () => {
-      if (++ticks < overdueTicks) return;
-      timer[Symbol.dispose]();
-      end(stalledDisk);
-    });
-    const onProgress = (): void => {
-      ticks = 0;
-    };
-    void writeProbe(directory, onProgress).then((cause) => {
-      timer[Symbol.dispose]();
-      running = undefined;
-      end(cause);
-    });
-  });
-  return running;
 }
 
 /** Returns the disk's error. A frozen file system blocks the new file, and a device that hangs blocks only the flush. */
@@ -90,6 +68,8 @@ async function writeProbe(directory: string, onProgress: () => void): Promise<st
     written.delete(directory);
     flushedMs.clear();
     return diskFaultOf(error);
+  } finally {
+    running = undefined;
   }
 }
 

@@ -1,5 +1,6 @@
 /** The few settings of this host's services that commands and libraries need to find their cluster. */
 import { existsSync } from "node:fs";
+import { dirname } from "node:path";
 import { z } from "zod";
 import { readConfigDocument } from "./config-file.ts";
 import { configFile, hostFiles } from "./host-paths.ts";
@@ -33,6 +34,16 @@ export type HostSettings = Readonly<Partial<Record<(typeof serviceRoles)[number]
 export function hostSettings(directory: string | undefined): HostSettings {
   const files = serviceRoles.map((role) => [role, configFile(hostFiles(directory), role)] as const);
   return Object.fromEntries(files.flatMap(([role, file]) => (existsSync(file) ? [[role, settingsOf(file)]] : [])));
+}
+
+/** Where the services keep their data. */
+export function writtenDirectories(settings: HostSettings): string[] {
+  const named = Object.values(settings).flatMap(({ stateDirectory, dataDirectory, authority }) => [
+    stateDirectory,
+    dataDirectory,
+    authority && dirname(authority.file),
+  ]);
+  return [...new Set(named)].filter((one) => one !== undefined);
 }
 
 /** A file that this user can't read counts as that of a secure cluster. */

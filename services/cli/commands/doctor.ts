@@ -91,7 +91,7 @@ async function runChecks(shell: Shell, options: DoctorOptions): Promise<CheckRes
   // On a member, only its own checks decide the exit code. The leader's reports may be about other hosts, or older than a fix.
   const ofCluster = (result: CheckResult): CheckResult =>
     isMember && result.state === "failed" ? { ...result, state: "limited" } : result;
-  const [host, coordinators, nodes, nats, dates, paths] = await Promise.all([
+  const [host, coordinators, nodes, nats, dates, paths, disks] = await Promise.all([
     Promise.all([
       hostChecks.checkNode(),
       hostChecks.checkPrivileges(),
@@ -110,8 +110,8 @@ async function runChecks(shell: Shell, options: DoctorOptions): Promise<CheckRes
     Promise.all(servers.map(checkServer)),
     memberChecks.checkHostDates(options.config, signal),
     checkPaths(endpoints.length > 0 ? endpoints : ofHost, ownNames, signal),
+    import("../doctor/disks.ts").then(({ checkDisks }) => checkDisks(options.config)),
   ]);
-  const disks = await (await import("../doctor/disks.ts")).checkDisks(options.config);
   const sync = await (await import("../doctor/nats-sync.ts")).checkSync(
     servers.map(withoutLogin),
     options.config,

@@ -1,27 +1,24 @@
 /** Checks that the disks of this host's services accept writes. */
 import { accessSync, constants } from "node:fs";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import { readOrNothing } from "../../../src/coordinator/authority/nats-users-file.ts";
 import { storeDirectoryIn } from "../../../src/coordinator/control-hosts/nats-conf.ts";
+import { diskAdvice } from "../../../src/core/status/disk-trouble.ts";
 import { diskFaultOf } from "../../../src/runtime/disk-fault.ts";
 import { probeDisks } from "../../../src/runtime/disk-watch.ts";
-import { hostSettings } from "../../../src/runtime/host-settings.ts";
+import { hostSettings, writtenDirectories } from "../../../src/runtime/host-settings.ts";
+import { findStalledDisk } from "../stalled-disk.ts";
 import type { CheckResult } from "./check.ts";
 
 /** Empty if this user sees no directory of a service. */
 export async function checkDisks(configDirectory: string): Promise<CheckResult[]> {
   const name = "disks";
-  const named = Object.values(hostSettings(configDirectory)).flatMap(({ stateDirectory, dataDirectory, authority }) => [
-    stateDirectory,
-    dataDirectory,
-    authority && dirname(authority.file),
-  ]);
   const store = storeDirectoryIn(readOrNothing(join(configDirectory, "nats.conf")) ?? "");
-  const directories = [...new Set([store, ...named])].filter((one) => one !== undefined).filter(mayWrite);
+  const directories = [store, ...writtenDirectories(hostSettings(configDirectory))].filter(mayWrite);
   if (directories.length === 0) return [];
-  const found = await probeDisks(directories);
+  const found = (await findStalledDisk(directories)) ?? (await probeDisks(directories));
   if (found === undefined) return [{ name, state: "ok", found: "the directories of the services accept writes" }];
-  return [{ name, state: "failed", found, next: "free space on that disk, or make it writable" }];
+  return [{ name, state: "failed", found, next: diskAdvice(found) }];
 }
 
 /** Also true if only the disk forbids it. */

@@ -22,13 +22,17 @@ import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { table } from "../render/table.ts";
 import { type Line, paint } from "../render/text.ts";
 import type { Shell } from "../shell.ts";
+import { judgeDisks } from "../stalled-disk.ts";
 import { addHint, type FloatingOptions, type HostConfig, readFloating } from "./host-config.ts";
 
 export async function list({ terminal }: Shell, options: FloatingOptions): Promise<ExitCode> {
-  const { views, lines, troubles } = describeHost(await readFloating(options));
-  const remedies = Object.values(troubles)
-    .flat()
-    .flatMap(({ found, next }) => [[], [paint(found, "red")], [`next: ${next}`]]);
+  const config = await readFloating(options);
+  const ofDisk = await judgeDisks(config === undefined || options.json ? [] : [config.stateDirectory]);
+  const { views, lines, troubles } = describeHost(config);
+  const remedies = [
+    ...ofDisk.map(({ text, next }) => ({ found: text, next })),
+    ...Object.values(troubles).flat(),
+  ].flatMap(({ found, next }) => [[], [paint(found, "red")], [`next: ${next}`]]);
   if (options.json) terminal.json(views);
   else if (views.length === 0) terminal.lines([[`No floating addresses. Add one: ${addHint}`]]);
   else terminal.lines([...lines, ...remedies]);

@@ -5,12 +5,14 @@ import { count } from "../../../src/core/status/words.ts";
 import type { CountReader } from "../../../src/floating/counting/count-reader.ts";
 import { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
 import { findPortRisks } from "../../../src/floating/ports/undecided.ts";
+import { hostSettings, writtenDirectories } from "../../../src/runtime/host-settings.ts";
 import { version } from "../../../src/runtime/version.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { agentFile, readFloating } from "../floating/host-config.ts";
 import { describeHost, type HostDescription } from "../floating/list.ts";
 import { findingLines } from "../render/status.ts";
 import type { CommonOptions, Shell } from "../shell.ts";
+import { judgeDisks } from "../stalled-disk.ts";
 
 export async function judgeFloating(
   env: NodeJS.ProcessEnv,
@@ -37,7 +39,9 @@ export async function findPortNotes(env: NodeJS.ProcessEnv): Promise<Finding[]> 
 }
 
 export async function showFloating({ terminal, env }: Shell, options: CommonOptions): Promise<ExitCode> {
-  const { views: addresses, lines, findings: faults } = await judgeFloating(env);
+  const ofDisks = await judgeDisks(writtenDirectories(hostSettings(env["BATON_DIRECTORY"])));
+  const { views: addresses, lines, findings: ofAddresses } = await judgeFloating(env);
+  const faults = [...ofDisks, ...ofAddresses];
   const findings = [...faults, ...(await findPortNotes(env))];
   const health = faults.length === 0 ? "healthy" : "degraded";
   if (options.json)

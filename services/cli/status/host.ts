@@ -10,7 +10,7 @@ import { listed } from "../../../src/core/status/words.ts";
 import { gatewayStateFile } from "../../../src/gateway/config.ts";
 import { GatewayStateDisk } from "../../../src/gateway/state-disk.ts";
 import { lockHolderPid } from "../../../src/host/kernel/host-lock.ts";
-import { type HostSettings, hostSettings } from "../../../src/runtime/host-settings.ts";
+import { type HostSettings, hostSettings, writtenDirectories } from "../../../src/runtime/host-settings.ts";
 import { type FileContent, readStateFile } from "../../../src/runtime/state-file.ts";
 import { version } from "../../../src/runtime/version.ts";
 import { localAddresses } from "../backup/saved-host.ts";
@@ -18,6 +18,7 @@ import { findingLines } from "../render/status.ts";
 import { table } from "../render/table.ts";
 import type { Line } from "../render/text.ts";
 import type { Shell } from "../shell.ts";
+import { judgeDisks } from "../stalled-disk.ts";
 import { findPortNotes, judgeFloating } from "./floating.ts";
 import { judgeHostDates } from "./host-dates.ts";
 
@@ -49,6 +50,7 @@ export async function reportHost({ env, terminal, clock, signal }: Shell): Promi
   const services = Object.entries(settings).map(([role, { name = "" }]) => ({ role, name }));
   const findings = [
     ...(await judgeHostDates(settings, clock.timeout(clockWaitMs, signal))),
+    ...(await judgeDisks(writtenDirectories(settings))),
     ...(await stoppedNode(settings)),
   ];
   const unreadable = (error: unknown): undefined => {

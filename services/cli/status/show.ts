@@ -1,5 +1,7 @@
 /** `baton status`: finds the cluster, or else this host's floating addresses, and prints the judgement. */
 
+import { dirname } from "node:path";
+import { ownIdentity } from "../../../src/cluster/authority/own-identity.ts";
 import { CallFailed, hasCause } from "../../../src/cluster/rpc/client/failover.ts";
 import type { Finding } from "../../../src/core/status/findings.ts";
 import { type Health, judge } from "../../../src/core/status/judge.ts";
@@ -18,6 +20,7 @@ import {
   type Shell,
   usableEndpoints,
 } from "../shell.ts";
+import { findStalledDisk } from "../stalled-disk.ts";
 import { gatherFacts } from "./gather.ts";
 
 export interface StatusOptions extends CommonOptions {
@@ -40,7 +43,7 @@ export async function showStatus(shell: Shell, options: StatusOptions): Promise<
     if (named.length + own.length + fallback.length === 0 && hostKind(env).kind === "floating")
       return await (await import("./floating.ts")).showFloating(shell, options);
     const endpoints = fallback.length > 0 ? fallback : await usableEndpoints(shell, options);
-    await using _learning = own.length > 0 ? await learnEndpoints(endpoints) : undefined;
+    await using _learning = own.length > 0 ? learnUnlessStalled(endpoints) : undefined;
     const facts = await gatherFacts(shell, endpoints).catch((error: unknown) => {
       throw ofHost.length > 0 ? withUpgradeAdvice(error) : error;
     });
@@ -55,6 +58,15 @@ export async function showStatus(shell: Shell, options: StatusOptions): Promise<
     if (!signal.aborted) await showUnknown(shell, options, error);
     throw error;
   }
+}
+
+/** Learning may write beside the person's identity, and the command would then wait for that disk. */
+function learnUnlessStalled(endpoints: readonly string[]): AsyncDisposable {
+  const file = ownIdentity()?.file;
+  const learning = findStalledDisk(file === undefined ? [] : [dirname(file)]).then((trouble) =>
+    trouble === undefined ? learnEndpoints(endpoints) : undefined,
+  );
+  return { [Symbol.asyncDispose]: async () => await (await learning)?.[Symbol.asyncDispose]() };
 }
 
 /** Coordinators of 0.3.0 refuse the roles of nodes. */

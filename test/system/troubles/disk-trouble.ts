@@ -7,17 +7,19 @@ import { patiently } from "./site.ts";
 import type { Row, Trouble } from "./trouble.ts";
 
 export interface DiskTrouble extends Pick<Trouble, "name" | "roleInCi" | "begin" | "end" | "failsOver"> {
-  /** The system's words for the error. */
+  /** The words for the error. */
   readonly error: string;
   /** The services of the host start while the trouble lasts. */
   readonly isAtBoot?: true;
+  /** No write of NATS fails, so its log has no error. */
+  readonly isUnseenByNats?: true;
 }
 
 const addedBefore = "10.77.0.110";
 const addedMeanwhile = "10.77.0.111";
 const often = { ...patiently, interval: 200 };
 
-export function diskTrouble({ error, isAtBoot, begin, ...rest }: DiskTrouble): Trouble {
+export function diskTrouble({ error, isAtBoot, isUnseenByNats, begin, ...rest }: DiskTrouble): Trouble {
   let earlierLogLength = 0;
   return {
     ...rest,
@@ -28,7 +30,7 @@ export function diskTrouble({ error, isAtBoot, begin, ...rest }: DiskTrouble): T
     },
     cause: ({ host }) => new RegExp(`${host}: .*can't write to .*: ${error}`),
     async meanwhile(row) {
-      if (row.role === "control host" && !isAtBoot)
+      if (row.role === "control host" && !isAtBoot && !isUnseenByNats)
         await expect.poll(() => natsLog(row).slice(earlierLogLength), often).toContain(error);
       const { stdout } = await row.site.cluster.run(row.host, ["doctor", "--json"]);
       const failed = { state: "failed", found: expect.stringContaining(error) };

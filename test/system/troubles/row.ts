@@ -21,6 +21,7 @@ export async function runRow(site: Site, trouble: Trouble, role: Role): Promise<
     const texts = (await site.status(row.observer)).findings.map(({ text }) => text).join("\n");
     expect(texts, `status must name the cause, and says: ${texts}\n`).toMatch(trouble.cause(row));
   }, patiently);
+  console.log(`${trouble.name} at the ${role}: named after ${Math.round(performance.now() - begunMs)} ms`);
   await trouble.meanwhile?.(row);
   const server = await connectMeanwhile(site, failsOver);
   await trouble.end?.(row);

@@ -7,6 +7,7 @@ import { offForAMonth } from "./kinds/off-for-a-month.ts";
 import { partition } from "./kinds/partition.ts";
 import { pause } from "./kinds/pause.ts";
 import { bootWithReadOnlyDisk, readOnlyDisk } from "./kinds/read-only-disk.ts";
+import { stalledDisk } from "./kinds/stalled-disk.ts";
 import { clockAhead, clockBehind } from "./kinds/wrong-clock.ts";
 import type { Trouble } from "./trouble.ts";
 
@@ -16,6 +17,7 @@ export const troubles: readonly Trouble[] = [
   unseenFullDisk,
   readOnlyDisk,
   bootWithReadOnlyDisk,
+  stalledDisk,
   // Before "clock ahead", after which the certificates of a control host last for years.
   offForAMonth,
   clockAhead,

@@ -63,6 +63,13 @@ describe("the recovery of a NATS server (B8)", () => {
     expect(await host.minuteWith(roomy)).toEqual([1, undefined]);
   });
 
+  it("names a stalled disk, and leaves the server alone afterwards", async () => {
+    const host = new Host();
+    const trouble = "can't write to /var/lib/baton/nats: the disk does not answer";
+    expect(await host.minuteWith({ ...roomy, trouble })).toEqual([0, `NATS ${trouble}`]);
+    expect(await host.minuteWith(roomy)).toEqual([0, undefined]);
+  });
+
   it("restarts a server that began with little space when there is more", async () => {
     const host = new Host();
     await host.minuteWith(full);
