@@ -109,12 +109,17 @@ export class ConnectionEvents implements ConnectionSink {
     this.traffic = traffic;
     traffic.isCounted = host.countsTraffic();
     this.lastRun = new LastRun(parts, saved);
-    const onLost = (): void => this.#reportGap("stream-lost", this.#startedAtMs);
+    const onLost = (address: IpAddress, fromMs: number): void => {
+      const period = clockHistory.readingsSince(clockHistory.steadyOf(fromMs));
+      // The history of the clock may not reach back so far.
+      queue.addGap(address, { cause: "stream-lost", ...period, fromMs: Math.min(fromMs, period.fromMs) });
+      this.sender.wake();
+    };
     const prepare = async (): Promise<void> => {
       await traffic.finish(host.readEvents);
       await datagrams.finish(host.readEvents);
     };
-    this.sender = new EventSender({ ...parts, queue, onLost, prepare });
+    this.sender = new EventSender({ ...parts, queue, confirmed: saved?.confirmed, onLost, prepare });
     this.log = new ConnectionLog({
       instance,
       queue,
@@ -257,6 +262,7 @@ export class ConnectionEvents implements ConnectionSink {
       if (await host.readEvents()) this.#readUntilMs = nowMs;
       this.log.keepSideFlowsOf(observer().addresses);
       await this.#reportMissed(signal);
+      this.sender.wakeIfUnchecked();
       if (counts.removed < next.events) continue;
       await this.#save({
         kernel: host.kernel,
@@ -264,6 +270,7 @@ export class ConnectionEvents implements ConnectionSink {
         isRecovered: next.isRecovered,
         countsBytes: countedByDefault(this.lastRun.saved),
         clock: this.#clockHistory.periods,
+        confirmed: this.sender.confirmed,
         completeUntilMs: this.#clockHistory.readingsSince(next.untilMs).fromMs,
       });
       const untilMs = Math.min(this.#readUntilMs, ...this.#missed.values());

@@ -1,6 +1,6 @@
 /**
  * What a run of the agent leaves for the next one. The file exists while connection events are on. Its time of modification
- * says until when they are complete, so that the agent need not write to it all the time.
+ * says until when they are complete, so that the agent need not write to it while it has no events.
  */
 import { readFileSync, statSync } from "node:fs";
 import { rename, rm, utimes, writeFile } from "node:fs/promises";
@@ -17,6 +17,10 @@ const runSchema = z.object({
   /** Absent: the host has had connection events since version 0.5.0, which left the counting to the operator. */
   countsBytes: z.boolean().optional(),
   clock: z.array(z.object({ offsetMs: z.number(), fromMs: z.number(), untilMs: z.number() })).optional(),
+  /** See confirmed-batches.ts. Versions up to 0.7.0 leave it out. */
+  confirmed: z
+    .array(z.object({ address: addressField, sequence: z.int().min(1), checksum: z.int(), sinceMs: z.number() }))
+    .optional(),
 });
 
 export type Run = z.infer<typeof runSchema> & { readonly completeUntilMs: number };

@@ -60,7 +60,7 @@ async function lastBefore(read: ReadFrom, later: StoredMessage, timeMs: number):
 }
 
 /** A message that is not valid has none. */
-export function eventsOf({ data }: StoredMessage): readonly ConnectionEvent[] {
+export function eventsOf({ data }: Pick<StoredMessage, "data">): readonly ConnectionEvent[] {
   try {
     return connectionBatch.parse(JSON.parse(new TextDecoder().decode(data))).events;
   } catch {

@@ -14,6 +14,7 @@ import type { FloatingAddress } from "../../../src/host/dataplane/floating/layou
 import { connectionMark, defaultMarkMask, type MarkLayout, markLayout } from "../../../src/host/dataplane/nft/mark.ts";
 import { bypassesTracking } from "../../../src/host/dataplane/nft/virtual-services.ts";
 import { lookupsOf } from "../../support/lookups.ts";
+import { MemoryEventStream } from "../../support/memory-event-stream.ts";
 import { SimulatedClock } from "../../support/simulated-clock.ts";
 import { agentState, ip, plain } from "../host/dataplane/agent-states.ts";
 
@@ -33,18 +34,24 @@ const ownOpen = (tcpState: ConntrackRecord["tcpState"], status = 6) =>
     { protocol: "tcp", tcpState, status, mark: connectionMark(marks, "new", 2n) },
   );
 
-async function start(addresses: readonly FloatingAddress[] = [], saved?: Run, countBytes?: boolean) {
+async function start(
+  addresses: readonly FloatingAddress[] = [],
+  saved?: Run,
+  countBytes?: boolean,
+  stream = new MemoryEventStream(),
+) {
   const [clock, stop] = [new SimulatedClock(), new AbortController()];
+  // A later run begins after the last one.
+  if (saved?.confirmed?.length) clock.jump(60_000);
   const common = { instance: "vm-a", clock, log: pino({ enabled: false }) };
   const kernel = { isSubscribed: true, hasUntracked: false, added: [] as string[], countsBytes: false };
   const [events, tracked]: [ConnectionEvent[], unknown[]] = [[], []];
   const runs: Run[] = [];
   const nothing = async () => undefined;
   const none = async () => [];
-  const publish = async (_: string, data: Buffer) =>
-    BigInt(events.push(...connectionBatch.parse(JSON.parse(data.toString())).events));
+  stream.onPublish = (data) => events.push(...connectionBatch.parse(JSON.parse(Buffer.from(data).toString())).events);
   const stores = {
-    bus: { publish, hasStream: async () => true, storedMessage: nothing },
+    bus: stream,
     file: { read: () => saved, write: async (run: Run) => runs.push(run) },
   } as unknown as Pick<ConnectionEventsParts, "bus" | "file" | "trackers">;
   const connections: ConnectionEvents = new ConnectionEvents({
@@ -134,6 +141,28 @@ describe("gaps", () => {
     const atMs = clock.nowMs();
     expect(await feed(datagram(1, {}, own), datagram(2, {}, own))).toEqual(["opened", "buffer-full"]);
     expect(isInGap(atMs)).toBe(true);
+  });
+
+  it("cover the events that NATS has lost while the agent did not run (T17)", async () => {
+    const stream = new MemoryEventStream();
+    const first = await start([], undefined, undefined, stream);
+    const lostMs = first.clock.nowMs();
+    await first.feed(datagram(1, {}, own));
+    await first.clock.advance(20_000);
+    stream.messages.length = 0;
+    const next = await start([], { ...(first.runs.at(-1) ?? expect.fail()), isRecovered: false }, undefined, stream);
+    const [gap] = next.events.flatMap((event) => (event.event === "gap" && event.cause === "stream-lost" ? event : []));
+    expect([Date.parse(gap?.from ?? "") <= lostMs, Date.parse(gap?.to ?? "") >= lostMs]).toEqual([true, true]);
+  });
+
+  it("come within a minute for a quiet address, although the connection to NATS has lasted (T17)", async () => {
+    const stream = new MemoryEventStream();
+    const { clock, feed, isInGap } = await start([], undefined, undefined, stream);
+    const lostMs = clock.nowMs();
+    await feed(datagram(1, {}, own));
+    stream.messages.length = 0;
+    await clock.advance(60_000);
+    expect([await feed(), isInGap(lostMs)]).toEqual([["opened", "stream-lost"], true]);
   });
 
   it.each([
