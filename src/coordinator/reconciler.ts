@@ -8,7 +8,7 @@
 import type { RemapOrder } from "../core/api/requests.ts";
 import { accept, type Result, reject } from "../core/api/result.ts";
 import type { LayoutMap } from "../core/flow/layout.ts";
-import type { InventoryEntry } from "../core/inventory/inventory.ts";
+import { type InventoryEntry, withRevision } from "../core/inventory/inventory.ts";
 import type { NodeHello, NodeStatus } from "../core/node/status.ts";
 import { instancesOf } from "../core/remap/address-remaps.ts";
 import type { RemapRecord, Wait } from "../core/remap/record.ts";
@@ -117,7 +117,8 @@ export class Reconciler {
   }
 
   /** Stores an inventory entry and applies it. */
-  async change(entry: InventoryEntry, audit?: Audit): Promise<Result<InventoryEntry>> {
+  async change(wanted: InventoryEntry, audit?: Audit): Promise<Result<InventoryEntry>> {
+    const entry = withRevision(this.#cluster.inventory, wanted, audit && this.#dependencies.clock.nowMs());
     try {
       await this.#dependencies.store.putInventory(entry, audit);
     } catch (error) {

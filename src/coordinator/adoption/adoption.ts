@@ -97,7 +97,7 @@ export class Adoption {
       const opened = openReceipt(receipt, seal);
       const newer = opened && newerRecords(recordsOf(cluster, address), [opened], 0);
       if (opened === undefined) request.isUsable = false;
-      else if (newer?.entry !== undefined || newer?.remaps.length) request.news.set(address, opened);
+      else if (newer?.entry || newer?.settings || newer?.remaps.length) request.news.set(address, opened);
     }
     request.isComplete = !more;
   }

@@ -71,21 +71,23 @@ export async function storeFindings(
  * The leader may crash between two writes. A later generation without an earlier remap would say that this remap has
  * ended, and a remap can't begin before its address is mapped.
  */
-async function storeRecords({ entry, remaps }: AddressRecords, store: RemapStore): Promise<void> {
+async function storeRecords({ entry, settings, remaps }: AddressRecords, store: RemapStore): Promise<void> {
   const first = remaps.filter((record) => isFlipped(record) || hasEnded(record));
   for (const record of first) await store.putRemap(record);
   if (entry !== undefined) await store.putInventory(entry);
+  if (settings !== undefined) await store.putInventory(settings);
   for (const record of remaps) if (!first.includes(record)) await store.putRemap(record);
 }
 
 /** For the log and the audit. */
 export function summaryOf(findings: readonly Finding[]): string {
-  const named = findings.slice(0, namedMax).map(({ address, newer: { entry, remaps } }) => {
+  const named = findings.slice(0, namedMax).map(({ address, newer: { entry, settings, remaps } }) => {
     const remap = remaps.at(-1);
     if (entry?.kind === "address-removed") return `${address} was removed`;
     if (entry !== undefined && (remap === undefined || hasEnded(remap)))
       return `${address} is at ${entry.record.instance}`;
-    return `the remap of ${address} to ${remap?.target} is ${remap?.phase.kind}`;
+    if (remap === undefined || (settings !== undefined && hasEnded(remap))) return `${address} has newer settings`;
+    return `the remap of ${address} to ${remap.target} is ${remap.phase.kind}`;
   });
   return [...named, ...(findings.length > namedMax ? [`and ${findings.length - namedMax} more`] : [])].join("; ");
 }

@@ -2,7 +2,7 @@
  * Decides what the store must take from the receipts of an address. Only the content decides, so the order in which nodes
  * connect does not matter, and an old receipt changes nothing. Pure.
  */
-import type { InventoryEntry } from "../../core/inventory/inventory.ts";
+import type { InventoryEntry, SettingsEntry } from "../../core/inventory/inventory.ts";
 import { lostEndRemark } from "../../core/remap/figures.ts";
 import { hasEnded, isFlipped } from "../../core/remap/phase.ts";
 import type { RemapRecord } from "../../core/remap/record.ts";
@@ -12,6 +12,7 @@ export type AddressEntry = Extract<InventoryEntry, { readonly kind: "address-set
 /** The records about an address at one moment. `remaps` has all that were open then. */
 export interface AddressRecords {
   readonly entry?: AddressEntry;
+  readonly settings?: SettingsEntry;
   readonly remaps: readonly RemapRecord[];
 }
 
@@ -45,13 +46,18 @@ export function newerRecords(
     const step = Math.max(record.step + (isOver ? 1 : 0), (known?.step ?? 0) + 1);
     return [{ ...(isOver ? ended(record, entry, nowMs) : withRemark(record, adoptedRemark)), step }];
   });
-  return { remaps, ...(entry !== stored.entry && entry !== undefined && { entry }) };
+  const settings = newestSettings(all, entry);
+  return {
+    remaps,
+    ...(entry !== stored.entry && entry !== undefined && { entry }),
+    ...(settings !== stored.settings && settings !== undefined && { settings }),
+  };
 }
 
 /** Whether the records change any node's orders. If not, they only complete the list of ended remaps. */
-export function changesOrders(stored: AddressRecords, { entry, remaps }: AddressRecords): boolean {
+export function changesOrders(stored: AddressRecords, { entry, settings, remaps }: AddressRecords): boolean {
   const isOpen = (id: string): boolean => stored.remaps.some((record) => record.id === id && !hasEnded(record));
-  return entry !== undefined || remaps.some((record) => !hasEnded(record) || isOpen(record.id));
+  return (entry ?? settings) !== undefined || remaps.some((record) => !hasEnded(record) || isOpen(record.id));
 }
 
 /** A flip outweighs an abort by a leader that did not know of it. A remap that has ended stays as it is otherwise. */
@@ -71,6 +77,17 @@ function newestEntry(all: readonly AddressRecords[], remaps: readonly RemapRecor
   let newest: AddressEntry | undefined;
   for (const { entry } of all)
     if (entry !== undefined && !isUndone(entry) && (newest === undefined || rank(entry) > rank(newest))) newest = entry;
+  return newest;
+}
+
+/** An address that is not mapped can only lose its settings. Of equal revisions the first counts, which is the store's. */
+function newestSettings(all: readonly AddressRecords[], entry: AddressEntry | undefined): SettingsEntry | undefined {
+  let newest: SettingsEntry | undefined;
+  for (const { settings } of all) {
+    if (settings === undefined || (entry?.kind !== "address-set" && Object.keys(settings.settings).length > 0))
+      continue;
+    if (newest === undefined || (settings.revision ?? 0) > (newest.revision ?? 0)) newest = settings;
+  }
   return newest;
 }
 

@@ -1,5 +1,6 @@
 /**
- * Keeps the nodes' receipts current: gateways get those of all addresses, and instances those in which they have a part.
+ * Keeps the nodes' receipts current: gateways get those of all addresses, and instances those in which they have a part
+ * or for which they are standbys.
  *
  * Invariant: a node has the receipts behind a state before it has the state. A node that connects gets only those that
  * have changed since its watermark.
@@ -61,9 +62,10 @@ export class ReceiptIssuer implements ReceiptSource {
 
   /** A node gets the receipt even if its state is unchanged, so that the gateways don't hold the only record of a flip. */
   noteChange(address: IpAddress, instances: readonly string[]): void {
-    const { nodes, world } = this.#options.cluster();
+    const { nodes, world, inventory } = this.#options.cluster();
+    const standbys = inventory.settings.get(address)?.standbys ?? [];
     this.#options.changed.set(address, this.position);
-    for (const name of [...instances, ...world.gateways.keys()]) {
+    for (const name of [...instances, ...standbys, ...world.gateways.keys()]) {
       const node = nodes.get(name);
       if (node?.session !== undefined && this.#due.get(node.session)?.add(address)) this.#supplySoon(node);
     }
@@ -104,9 +106,16 @@ export class ReceiptIssuer implements ReceiptSource {
 
   #lacking({ name, kind, watermark }: FencedNode): readonly string[] {
     const { changed, history, cluster } = this.#options;
-    const all = kind === "gateway" ? [...changed.keys()] : cluster().addressesAt(name);
+    const all = kind === "gateway" ? [...changed.keys()] : addressesOf(name, cluster());
     // The positions of a lease that the store has lost can't be compared with the store's.
     if (watermark === undefined || !history.hasLease(watermark)) return all;
     return all.filter((address) => !isBefore(changed.get(address) ?? watermark, watermark));
   }
+}
+
+function addressesOf(instance: string, cluster: ClusterState): readonly IpAddress[] {
+  const addresses = new Set(cluster.addressesAt(instance));
+  for (const [address, { standbys }] of cluster.inventory.settings)
+    if (standbys?.includes(instance)) addresses.add(address);
+  return [...addresses];
 }

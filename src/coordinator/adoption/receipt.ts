@@ -25,18 +25,24 @@ export interface Watermark {
 
 /** What the leader knows of an address. */
 export function recordsOf(cluster: ClusterState, address: IpAddress): AddressRecords {
-  const { addresses, removedGenerations } = cluster.inventory;
+  const { addresses, removedGenerations, settings, settingsRevisions } = cluster.inventory;
   const record = addresses.get(address);
   const generation = removedGenerations.get(address);
   const remaps = cluster.rememberedOf(address).map((state) => state.record);
-  if (record !== undefined) return { entry: { kind: "address-set", record }, remaps };
-  return generation === undefined ? { remaps } : { entry: { kind: "address-removed", address, generation }, remaps };
+  const revision = settingsRevisions.get(address);
+  const rest: AddressRecords =
+    revision === undefined
+      ? { remaps }
+      : { remaps, settings: { kind: "address-settings", address, settings: settings.get(address) ?? {}, revision } };
+  if (record !== undefined) return { entry: { kind: "address-set", record }, ...rest };
+  return generation === undefined ? rest : { entry: { kind: "address-removed", address, generation }, ...rest };
 }
 
 export function sealReceipt(cluster: ClusterState, address: IpAddress, kind: NodeKind, seal: Seal): Uint8Array {
-  const { entry = { kind: "address-removed", address, generation: 0n }, remaps: all } = recordsOf(cluster, address);
-  const remaps = remapsToKeep(all, generationOf(entry), kind);
-  return seal.close(`receipt ${address}`, encodeAddressRecords({ entry, remaps }));
+  const records = recordsOf(cluster, address);
+  const { entry = { kind: "address-removed", address, generation: 0n } } = records;
+  const remaps = remapsToKeep(records.remaps, generationOf(entry), kind);
+  return seal.close(`receipt ${address}`, encodeAddressRecords({ ...records, entry, remaps }));
 }
 
 /** Undefined if the receipt is not one of this cluster, or is from a later version. */

@@ -123,6 +123,8 @@ export class ClusterState implements Holdings {
     for (const [address, generation] of inventory.removedGenerations)
       this.#inventory.removedGenerations.set(address, generation);
     for (const [address, settings] of inventory.settings) this.#inventory.settings.set(address, settings);
+    for (const [address, revision] of inventory.settingsRevisions)
+      this.#inventory.settingsRevisions.set(address, revision);
     for (const name of inventory.cordoned) this.#inventory.cordoned.add(name);
     let loaded = 0;
     for (const record of inventory.nodes.values()) {
@@ -348,6 +350,7 @@ export class ClusterState implements Holdings {
         return;
       case "address-settings":
         for (const listener of this.#listeners) listener.address(entry.address);
+        this.onRecord?.(entry.address, [...this.instancesAt(entry.address)]);
         return;
       case "cordon":
         for (const listener of this.#listeners) listener.node(entry.name);

@@ -74,10 +74,10 @@ export class LeaderStore implements RemapStore, EvacuationStore {
   }
 
   async putInventory(entry: InventoryEntry, audit?: Audit): Promise<void> {
-    const write = entry.kind === "address-set" || entry.kind === "address-removed" ? ++this.#writesBegun : undefined;
+    const write = entry.kind.startsWith("address-") ? ++this.#writesBegun : undefined;
     const encode: Encode<InventoryEntry> = (value, writer, stored) => {
       if (value.kind === "node-set") return encodeNodeEntry(value.record, writer, stored);
-      if (value.kind === "address-settings") return encodeSettingsEntry(value, writer, stored);
+      if (value.kind === "address-settings") return encodeSettingsEntry(value, writer, stored, write);
       return encodeEntry(value, writer, stored, write);
     };
     await this.#create(inventoryKey(++this.#lastEntry), entry, audit, encode);

@@ -282,7 +282,7 @@ export class StoredCluster {
     if (known > 0n) this.#obsolete.add(acceptedKey(known > term ? term : known));
   }
 
-  #putEntry(key: string, n: number, { value, writer, write }: Envelope): void {
+  #putEntry(key: string, n: number, { value, writer, write, revision, audit }: Envelope): void {
     let entry: InventoryEntry;
     try {
       entry = decodeInventoryEntry(key, value);
@@ -294,6 +294,11 @@ export class StoredCluster {
     if (entry.kind === "address-set") this.#positions.putWrite(entry.record.address, writer, write);
     if (entry.kind === "address-removed") this.#positions.putWrite(entry.address, writer, write);
     if (!this.#noteEntry(n, subjectOf(entry))) return;
+    if (entry.kind === "address-settings") {
+      this.#positions.putSettings(entry.address, writer, write);
+      // Versions up to 0.7.0 store no revision.
+      entry = { ...entry, revision: revision ?? audit?.atMs ?? 0 };
+    }
     applyEntry(this.#inventory, entry);
     this.#removals.put(key, subjectOf(entry), entry);
   }

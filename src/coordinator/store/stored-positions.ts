@@ -14,10 +14,12 @@ export interface RecoveredPositions {
 }
 
 const unknownWrites = Number.MAX_SAFE_INTEGER;
+const afterAllWrites: Written = { term: 2n ** 64n, writes: unknownWrites };
 
 export class StoredPositions {
   readonly #discard: (key: string) => void;
   readonly #changed = new Map<string, Written>();
+  readonly #withoutReceipt = new Set<string>();
   /** By term, since the newest history. */
   readonly #writes = new Map<bigint, number>();
   /** The newest term whose leader did not number its writes. */
@@ -42,6 +44,15 @@ export class StoredPositions {
     else if (term > this.#unnumberedTerm) this.#unnumberedTerm = term;
   }
 
+  /** Versions up to 0.7.0 put no settings into receipts. So every leader sends the receipt of such an address again. */
+  putSettings(address: string, writer: string, write: number | undefined): void {
+    if (write === undefined) this.#withoutReceipt.add(address);
+    else {
+      this.#withoutReceipt.delete(address);
+      this.putWrite(address, writer, write);
+    }
+  }
+
   /** Of several histories the newest is valid, in whatever order they come. */
   putHistory(key: string, term: bigint, n: number, history: History): void {
     const known = this.#newest;
@@ -61,6 +72,8 @@ export class StoredPositions {
       return writes === undefined ? [] : [{ term, lease, writes }];
     });
     const positions = newestPositions([...(history?.marks ?? []), ...later]);
-    return { history: { ...history, marks: positions }, changed: new Map(this.#changed) };
+    const changed = new Map(this.#changed);
+    for (const address of this.#withoutReceipt) changed.set(address, afterAllWrites);
+    return { history: { ...history, marks: positions }, changed };
   }
 }

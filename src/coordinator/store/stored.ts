@@ -14,7 +14,7 @@ import { evacuationPhases, isOpen, moveStates } from "../../core/api/evacuation.
 import { storedCheck, storedPort } from "../../core/api/option.ts";
 import { storedPolicy } from "../../core/api/policy.ts";
 import type { EvacuationRecord } from "../../core/evacuation/progress.ts";
-import type { InventoryEntry, NodeRecord } from "../../core/inventory/inventory.ts";
+import type { InventoryEntry, NodeRecord, SettingsEntry } from "../../core/inventory/inventory.ts";
 import { hasEnded } from "../../core/remap/phase.ts";
 import type { RemapRecord } from "../../core/remap/record.ts";
 import { withRetirementAsStage, withRetirementInDrain } from "../../core/remap/retirement.ts";
@@ -86,6 +86,19 @@ const evacuationRecord: CompleteSchema<EvacuationRecord> = complete(
   }),
 );
 
+const settingsEntry = z.strictObject({
+  kind: z.literal("address-settings"),
+  address,
+  settings: z.strictObject({
+    group: z.exactOptional(text),
+    standbys: z.exactOptional(z.array(text)),
+    standbyPrefix: z.exactOptional(text),
+    checks: z.exactOptional(z.array(storedCheck)),
+    onFailover: z.exactOptional(z.literal("cut")),
+  }),
+  revision: z.exactOptional(z.number()),
+});
+
 const inventoryEntry: CompleteSchema<InventoryEntry> = complete(
   z.discriminatedUnion("kind", [
     z.strictObject({
@@ -113,17 +126,7 @@ const inventoryEntry: CompleteSchema<InventoryEntry> = complete(
       }),
     }),
     z.strictObject({ kind: z.literal("node-removed"), name: text }),
-    z.strictObject({
-      kind: z.literal("address-settings"),
-      address,
-      settings: z.strictObject({
-        group: z.exactOptional(text),
-        standbys: z.exactOptional(z.array(text)),
-        standbyPrefix: z.exactOptional(text),
-        checks: z.exactOptional(z.array(storedCheck)),
-        onFailover: z.exactOptional(z.literal("cut")),
-      }),
-    }),
+    settingsEntry,
     z.strictObject({ kind: z.literal("cordon"), name: text, cordoned: z.boolean() }),
   ]),
 );
@@ -161,9 +164,16 @@ const restore = z.object({
 export type Restore = z.infer<typeof restore>;
 
 /** The records about one address; see ../adoption/receipt.ts. */
-const addressRecords = z.object({ entry: inventoryEntry, remaps: z.array(recordSchema) });
-type AddressRecords = { readonly entry: InventoryEntry; readonly remaps: readonly RemapRecord[] };
-type SettingsEntry = Extract<InventoryEntry, { readonly kind: "address-settings" }>;
+const addressRecords = z.object({
+  entry: inventoryEntry,
+  settings: z.exactOptional(settingsEntry),
+  remaps: z.array(recordSchema),
+});
+type AddressRecords = {
+  readonly entry: InventoryEntry;
+  readonly settings?: SettingsEntry;
+  readonly remaps: readonly RemapRecord[];
+};
 
 export const leaseKey = (term: bigint): string => `lease.${term}`;
 export const acceptedKey = (term: bigint): string => `accepted.${term}`;
@@ -207,12 +217,17 @@ export function encodeNodeEntry({ host, ...record }: NodeRecord, writer: string,
   return encode({ writer, value: { kind: "node-set", record }, audit, host });
 }
 
-/** Version 0.7.0 refuses settings with a `standbyPrefix`, so that field stands beside the value. */
-export function encodeSettingsEntry(entry: SettingsEntry, writer: string, audit?: StoredAudit): Uint8Array {
+/** Versions up to 0.7.0 refuse settings with a `revision` or a `standbyPrefix`, so those fields stand beside the value. */
+export function encodeSettingsEntry(
+  { revision, ...entry }: SettingsEntry,
+  writer: string,
+  audit?: StoredAudit,
+  write?: number,
+): Uint8Array {
   const { standbyPrefix, ...settings } = entry.settings;
   const later = { ...entry, settings };
   const earlier = withEarlierSettings(later);
-  return encode({ writer, value: earlier, audit, ...laterForm(later, earlier), standbyPrefix });
+  return encode({ writer, value: earlier, audit, write, ...laterForm(later, earlier), standbyPrefix, revision });
 }
 
 /** Version 0.3.0 reads `earlier`, and ignores `later`; see later-settings.ts. */
@@ -247,12 +262,12 @@ export function encodeRemap(
   });
 }
 
-export function encodeAddressRecords({ entry, remaps }: AddressRecords): Uint8Array {
+export function encodeAddressRecords({ entry, settings, remaps }: AddressRecords): Uint8Array {
   const records = remaps.map((remap) => {
     const { record } = splitRemap(withRetirementAsStage(remap));
     return hasEnded(remap) ? withEarlierPolicy(record) : record;
   });
-  return encode({ entry, remaps: records, ...receiptFieldsOf(remaps) });
+  return encode({ entry, settings, remaps: records, ...receiptFieldsOf(remaps) });
 }
 
 export function encode(envelope: object): Uint8Array {
@@ -280,6 +295,8 @@ const envelopeForm = z
     group: z.exactOptional(z.array(z.string())),
     /** Number of the write among those about addresses and remaps in its term. Versions up to 0.2.0 leave it out. */
     write: z.exactOptional(count),
+    /** Of an address's settings. */
+    revision: z.exactOptional(z.number()),
     sourceRetiring: trueOrAbsent,
   })
   .transform(({ later, whole, host, standbyPrefix, ...envelope }) => ({
@@ -334,10 +351,10 @@ export function decodeHistory(key: string, value: unknown): History {
 export function decodeAddressRecords(address: string, data: Uint8Array): AddressRecords {
   return readable(`the records of ${address}`, () => {
     const json = jsonOf(data);
-    const { entry, remaps } = addressRecords.parse(json);
+    const { remaps, ...entries } = addressRecords.parse(json);
     const fields = receiptFieldsSchema.parse(json);
     return {
-      entry,
+      ...entries,
       remaps: remaps.map((record) => ({ ...withRetirementInDrain(record), ...besideFieldsIn(fields, record.id) })),
     };
   });

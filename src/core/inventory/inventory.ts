@@ -55,7 +55,17 @@ export interface Inventory {
   readonly nodes: ReadonlyMap<string, NodeRecord>;
   /** What operators have set. Addresses without any setting are missing. */
   readonly settings: ReadonlyMap<IpAddress, AddressUpdate>;
+  /** The revision of each address's settings, also of empty ones. */
+  readonly settingsRevisions: ReadonlyMap<IpAddress, number>;
   readonly cordoned: ReadonlySet<string>;
+}
+
+export interface SettingsEntry {
+  readonly kind: "address-settings";
+  readonly address: IpAddress;
+  readonly settings: AddressUpdate;
+  /** Of two entries for an address, the later one has the higher revision. The leader sets it when it stores the entry. */
+  readonly revision?: number;
 }
 
 /** A change of the inventory in its stored form. */
@@ -64,7 +74,7 @@ export type InventoryEntry =
   | { readonly kind: "address-removed"; readonly address: IpAddress; readonly generation: bigint }
   | { readonly kind: "node-set"; readonly record: NodeRecord }
   | { readonly kind: "node-removed"; readonly name: string }
-  | { readonly kind: "address-settings"; readonly address: IpAddress; readonly settings: AddressUpdate }
+  | SettingsEntry
   | { readonly kind: "cordon"; readonly name: string; readonly cordoned: boolean };
 
 /** A private address of an instance that a public address uses. */
@@ -80,6 +90,7 @@ export interface InventoryTables extends Inventory {
   readonly removedGenerations: Map<IpAddress, bigint>;
   readonly nodes: Map<string, NodeRecord>;
   readonly settings: Map<IpAddress, AddressUpdate>;
+  readonly settingsRevisions: Map<IpAddress, number>;
   readonly cordoned: Set<string>;
 }
 
@@ -89,12 +100,13 @@ export function emptyInventory(): InventoryTables {
     removedGenerations: new Map(),
     nodes: new Map(),
     settings: new Map(),
+    settingsRevisions: new Map(),
     cordoned: new Set(),
   };
 }
 
 export function applyEntry(tables: InventoryTables, entry: InventoryEntry): void {
-  const { addresses, removedGenerations, nodes, settings, cordoned } = tables;
+  const { addresses, removedGenerations, nodes, settings, settingsRevisions, cordoned } = tables;
   switch (entry.kind) {
     case "address-set":
       addresses.set(entry.record.address, entry.record);
@@ -110,6 +122,7 @@ export function applyEntry(tables: InventoryTables, entry: InventoryEntry): void
       nodes.delete(entry.name);
       return;
     case "address-settings":
+      settingsRevisions.set(entry.address, entry.revision ?? 0);
       if (Object.keys(entry.settings).length === 0) settings.delete(entry.address);
       else settings.set(entry.address, entry.settings);
       return;
@@ -120,6 +133,15 @@ export function applyEntry(tables: InventoryTables, entry: InventoryEntry): void
     default:
       entry satisfies never;
   }
+}
+
+/**
+ * Gives new settings their revision. An operator's change takes the time as its revision, so that it also outweighs changes
+ * that the store has lost. A change by the leader alone has no `requestedAtMs`, and does not.
+ */
+export function withRevision(inventory: Inventory, entry: InventoryEntry, requestedAtMs = 0): InventoryEntry {
+  if (entry.kind !== "address-settings") return entry;
+  return { ...entry, revision: Math.max((inventory.settingsRevisions.get(entry.address) ?? 0) + 1, requestedAtMs) };
 }
 
 /** Identifies what an entry describes. A later entry with the same subject replaces an earlier one. */

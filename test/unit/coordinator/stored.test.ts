@@ -4,6 +4,7 @@ import {
   decodeRemap,
   encodeEntry,
   encodeRemap,
+  encodeSettingsEntry,
   evacuationKey,
   inventoryKey,
   leaseKey,
@@ -212,6 +213,29 @@ describe("the coordinators' store", () => {
     // New keys are numbered from these.
     expect(recover(left).lastEntry).toBe(1_100);
     expect(left.has(leaseKey(900_000n))).toBe(true);
+  });
+});
+
+describe("the revision of settings (F12)", () => {
+  const entry = { kind: "address-settings", address: publicA, settings: { group: "web" } } as const;
+
+  it("stands beside the value, where version 0.7.0 ignores it", () => {
+    const data = encodeSettingsEntry({ ...entry, revision: 9 }, "leader 1", undefined, 6);
+    expect(JSON.parse(Buffer.from(data).toString())).toEqual({
+      writer: "leader 1",
+      value: entry,
+      write: 6,
+      revision: 9,
+    });
+    const { inventory, changed } = recover(new Map([[inventoryKey(1), data]]));
+    expect([inventory.settingsRevisions.get(publicA), changed.get(publicA)]).toEqual([9, { term: 1n, writes: 6 }]);
+  });
+
+  it("is the time of the audit for settings of version 0.7.0, whose receipts every leader sends", () => {
+    const data = encodeEntry(entry, "leader 1", { action: "address-update", entry: {}, atMs: 7 });
+    const { inventory, changed } = recover(new Map([[inventoryKey(1), data]]));
+    expect(inventory.settingsRevisions.get(publicA)).toBe(7);
+    expect(changed.get(publicA)?.term).toBeGreaterThan(2n ** 63n);
   });
 });
 

@@ -1,6 +1,7 @@
 /** Real coordinators in simulated time, whose store loses its last writes or is replaced by an old backup. */
 import { describe, expect, it, onTestFinished } from "vitest";
 import { defaultPolicy, type RemapPolicy } from "../../../../src/core/api/policy.ts";
+import type { AddressUpdate } from "../../../../src/core/api/requests.ts";
 import type { IpAddress } from "../../../../src/core/flow/address.ts";
 import { ReceiptBook } from "../../../../src/core/node/receipts.ts";
 import { hasSwitched } from "../../../../src/core/node/state.ts";
@@ -268,6 +269,84 @@ describe("a power cut", () => {
     await site.complete(id, "vm-a");
     expect(await site.mappings()).toEqual({ [publicA]: "vm-b" });
     expect(site.harm.filter((harm) => / back| again/.test(harm))).toEqual([]);
+  });
+});
+
+describe("lost settings of an address (F12)", () => {
+  const settings = { group: "web", standbys: ["vm-b"], checks: ["tcp:443"], onFailover: "cut" } as const;
+  const settingsIn = ({ state }: Site) => state?.inventory.settings.get(publicA);
+
+  /** Returns the revision of the store before the change. */
+  async function set(site: Site, update: AddressUpdate): Promise<number> {
+    const before = site.store.revision;
+    await site.ask((leader) => leader.updateAddress(publicA, update, "test"));
+    await site.clock.advance(50);
+    return before;
+  }
+
+  it.each([
+    ["its holder", ["gw1", "gw2", "vm-b"]],
+    ["a standby", ["gw1", "gw2", "vm-a"]],
+    ["a gateway", ["vm-a", "vm-b"]],
+  ])("come back from %s", async (_, without) => {
+    const site = await Site.open({}, without);
+    await site.recover(await set(site, settings));
+    expect(settingsIn(site)).toEqual(settings);
+    const entry = { changes: `${publicA} has newer settings` };
+    expect(site.coordinators.at(-1)?.audits).toMatchObject([{ action: "adopted", entry }]);
+    site.expectNoHarm();
+  });
+
+  it("include a standby prefix", async () => {
+    const site = await Site.open();
+    await site.recover(await set(site, { standbyPrefix: "vm-" }));
+    expect(settingsIn(site)).toEqual({ standbyPrefix: "vm-", standbys: expect.arrayContaining(["vm-b", "vm-c"]) });
+  });
+
+  it("include a last standby that was removed, so the address still wants a failover", async () => {
+    const site = await Site.open();
+    const backup = await set(site, { standbys: ["vm-c"] });
+    site.cutOff.add("vm-c");
+    await site.clock.until("vm-c to be missed", () => site.state?.nodes.get("vm-c")?.connected === false);
+    await site.ask((leader) => leader.removeInstance("vm-c", "test"));
+    await site.recover(backup);
+    expect(settingsIn(site)).toEqual({ standbys: ["vm-c"] });
+  });
+
+  it("include their removal", async () => {
+    const site = await Site.open();
+    await set(site, { standbys: ["vm-b"] });
+    await site.recover(await set(site, { standbys: [] }));
+    expect(settingsIn(site)).toBeUndefined();
+  });
+
+  it("do not return to an address that was removed and added again", async () => {
+    const site = await Site.open();
+    await set(site, settings);
+    const backup = site.store.revision;
+    await site.ask((leader) => leader.removeAddress(publicA, "test"));
+    await site.add(publicA, "vm-c");
+    await site.recover(backup);
+    expect([await site.mappings(), settingsIn(site)]).toEqual([{ [publicA]: "vm-c" }, undefined]);
+  });
+
+  it("do not replace what an operator has set since the loss", async () => {
+    const site = await Site.open({}, ["gw1", "gw2", "vm-a"]);
+    const backup = await set(site, { group: "first" });
+    await set(site, settings);
+    site.cutOff.add("vm-b");
+    await site.recover(backup);
+    await set(site, { standbys: ["vm-c"] });
+    site.cutOff.clear();
+    await site.clock.advance(longMs);
+    expect([settingsIn(site), site.heldBack]).toEqual([{ standbys: ["vm-c"] }, []]);
+  });
+
+  it("cause no adoption if the store has them", async () => {
+    const site = await Site.open();
+    await set(site, settings);
+    await site.recover(site.store.revision);
+    expect([site.state?.term, site.coordinators.at(-1)?.audits, settingsIn(site)]).toEqual([2n, [], settings]);
   });
 });
 
