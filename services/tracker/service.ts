@@ -24,6 +24,7 @@ import { type Assignment, shardsOf } from "../../src/core/placement/assignment.t
 import type { EpochHistory } from "../../src/core/placement/epoch-log.ts";
 import type { ReplicaPhase } from "../../src/core/placement/replica-phase.ts";
 import { needsOfTracker, servicesOf } from "../../src/core/reach/needs.ts";
+import { isDiskStalled } from "../../src/core/status/disk-trouble.ts";
 import { serveAdmin } from "../../src/runtime/admin.ts";
 import { systemClock } from "../../src/runtime/clock.ts";
 import { DiskWatch } from "../../src/runtime/disk-watch.ts";
@@ -76,6 +77,7 @@ export async function serveTracker(options: TrackerServiceOptions, signal: Abort
   await using store = new FlowStore(join(config.dataDirectory, "flows"));
   await using bus = connectBus({ servers: config.nats.servers, learns: true, name: `tracker ${config.name}`, log });
   using peers = new TrackerPeers();
+  using disk = new DiskWatch([config.dataDirectory], log);
   const metrics = trackerMetrics({ shards: () => tracker.status(), epoch: () => tracker.assignment?.epoch });
   const tracker = new Tracker({
     name: config.name,
@@ -89,6 +91,7 @@ export async function serveTracker(options: TrackerServiceOptions, signal: Abort
     rebuildSettleMs: config.rebuild.settleMs,
     onBatch: metrics.applied,
     onPhase: (shard, phase) => publishPhase(bus, tracker, log, shard, phase),
+    isDiskStalled: (): boolean => isDiskStalled(disk.trouble),
   });
   const file = new EpochFile(join(config.dataDirectory, "epoch"), config.shards, log);
   const remembered = await file.read();
@@ -97,12 +100,10 @@ export async function serveTracker(options: TrackerServiceOptions, signal: Abort
   await keeper.begin();
   await using membership = await openMembership?.();
   membership?.register(metrics.registry);
-  using disk = membership && new DiskWatch([config.dataDirectory], log);
-  membership?.publishTrouble(() => disk?.trouble ?? keeper.failure);
+  membership?.publishTrouble(() => disk.trouble ?? keeper.failure);
   using _reach = membership && watchTrackerReach(options, membership, tracker, bus);
   const stream = new StreamHealth(log);
-  const streamFaults = (): string[] => (bus.connected && stream.fault !== undefined ? [stream.fault] : []);
-  const ready = (): string[] => [...identityTroubles(), ...streamFaults(), ...reasonsNotReady(bus, tracker, keeper)];
+  const ready = (): string[] => [...memberTroubles(bus, stream), ...reasonsNotReady(bus, tracker, keeper, disk)];
   const onBug = (error: unknown): void => log.error({ error }, "a call failed");
   await using _server = await serveGrpc({
     endpoints: config.listen,
@@ -133,14 +134,14 @@ export async function serveTracker(options: TrackerServiceOptions, signal: Abort
       log.error({ key, reason }, "skipped an epoch record that can't be read");
     },
   });
-  const keeping: Promise<void>[] = [
+  const keeping = [
     epochs.run(stop),
     followEpochs(epochs, tracker, file, log, stop),
+    tracker.keepSubstitutes(stop),
     keepIdentity(keeperOptions(options, membership), stop),
   ];
   try {
-    const ensured = (until: AbortSignal): Promise<void> =>
-      ensureFlowStream(bus, config, first === undefined ? "keep" : "set", stream, until);
+    const ensured = (until: AbortSignal): Promise<void> => ensureFlowStream(bus, options, stream, until);
     await ensured(signal);
     keeping.push(keepFlowStream(ensured, stop));
     await keeper.run(signal);
@@ -181,6 +182,7 @@ function coordinatorsOf(membership: ClusterMembership | undefined): readonly str
     .flatMap(({ services }) => services["grpc"] ?? []);
 }
 
+/** The file has a loop of its own, because a tracker whose disk stalls must learn that it has lost its shards. */
 async function followEpochs(
   epochs: EpochHistory,
   tracker: Tracker,
@@ -188,15 +190,18 @@ async function followEpochs(
   log: Logger,
   stop: AbortSignal,
 ): Promise<void> {
-  try {
-    for await (const next of epochs.changes(stop)) {
-      tracker.adopt(next, epochs.earlier);
-      log.info({ epoch: String(next.epoch), shards: shardsOf(next, tracker.name).length }, "following a new epoch");
-      await file.write(next);
+  const follow = async (take: (next: Assignment) => void | Promise<void>): Promise<void> => {
+    try {
+      for await (const next of epochs.changes(stop)) await take(next);
+    } catch (error) {
+      if (!isAbort(error, stop)) throw error;
     }
-  } catch (error) {
-    if (!isAbort(error, stop)) throw error;
-  }
+  };
+  const adopt = (next: Assignment): void => {
+    tracker.adopt(next, epochs.earlier);
+    log.info({ epoch: String(next.epoch), shards: shardsOf(next, tracker.name).length }, "following a new epoch");
+  };
+  await Promise.all([follow(adopt), follow((next) => file.write(next))]);
 }
 
 function announceAudit(bus: NatsBus, action: string, entry: Readonly<Record<string, string>>): void {
@@ -210,8 +215,13 @@ function publishPhase(bus: NatsBus, tracker: Tracker, log: Logger, shard: number
   announceClusterEvent(bus, `shard-${phase}`, { shard, tracker: tracker.name, epoch }, systemClock.nowMs());
 }
 
-function reasonsNotReady(bus: NatsBus, tracker: Tracker, keeper: StoreKeeper): string[] {
+function memberTroubles(bus: NatsBus, { fault }: StreamHealth): string[] {
+  return [...identityTroubles(), ...(bus.connected && fault !== undefined ? [fault] : [])];
+}
+
+function reasonsNotReady(bus: NatsBus, tracker: Tracker, keeper: StoreKeeper, { trouble }: DiskWatch): string[] {
   if (keeper.failure !== undefined) return [keeper.failure];
+  if (trouble !== undefined && isDiskStalled(trouble)) return [trouble];
   if (bus.trouble !== undefined) return [bus.trouble];
   if (tracker.assignment === undefined) return ["no epoch is known yet, so the holders of the shards are unknown"];
   const behind = tracker.status().filter(isBehind);
@@ -255,11 +265,11 @@ class StreamHealth {
 
 async function ensureFlowStream(
   bus: NatsBus,
-  config: TrackerSetup,
-  existing: ExistingStream,
+  { setup: config, first }: TrackerServiceOptions,
   health: StreamHealth,
   signal: AbortSignal,
 ): Promise<void> {
+  const existing: ExistingStream = first === undefined ? "keep" : "set";
   const ensure = config.identity === undefined ? createFlowStream : requestFlowStream;
   await retry(() => ensure(bus, streamLimits(config.stream), existing, signal), {
     signal,

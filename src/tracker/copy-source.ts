@@ -4,6 +4,7 @@
  */
 import { type Assignment, holdersOf, type TrackerMember } from "../core/placement/assignment.ts";
 import type { PeerReplica } from "../core/placement/peers.ts";
+import { isCaughtUp } from "../core/placement/replica-phase.ts";
 
 /** Trackers that may have a copy of the shard: the current holders, then those of earlier epochs, newest first. */
 export function candidatesFor(
@@ -36,7 +37,8 @@ export type CopySourceChoice =
   | { readonly kind: "nobody" };
 
 /**
- * Chooses among the trackers that answer for the shard: complete copies first, then the one with the highest position.
+ * Chooses among the trackers that answer for the shard: complete copies first, then those that follow the stream, then the one
+ * with the highest position.
  */
 export function chooseCopySource(asked: readonly Asked[]): CopySourceChoice {
   const able = asked.flatMap(({ tracker, replica }) =>
@@ -44,7 +46,9 @@ export function chooseCopySource(asked: readonly Asked[]): CopySourceChoice {
   );
   able.sort(
     (a, b) =>
-      Number(b.replica.complete) - Number(a.replica.complete) || (a.replica.applied < b.replica.applied ? 1 : -1),
+      Number(b.replica.complete) - Number(a.replica.complete) ||
+      Number(b.replica.lag !== undefined) - Number(a.replica.lag !== undefined) ||
+      (a.replica.applied < b.replica.applied ? 1 : -1),
   );
   const [best] = able;
   if (best !== undefined) return { kind: "found", tracker: best.tracker };
@@ -58,6 +62,16 @@ export function chooseCopySource(asked: readonly Asked[]): CopySourceChoice {
 
 function canProvide({ phase }: PeerReplica): boolean {
   return phase === "serving" || phase === "leaving";
+}
+
+/** The tracker that should answer in place of a copy that makes no progress at this position. */
+export function chooseSubstitute(
+  asked: readonly { readonly tracker: TrackerMember; readonly replica: PeerReplica | undefined }[],
+  position: bigint,
+): TrackerMember | undefined {
+  const isAhead = (replica: PeerReplica): boolean =>
+    canProvide(replica) && isCaughtUp({ ...replica, taken: false }) && replica.applied > position;
+  return asked.find(({ replica }) => replica !== undefined && isAhead(replica))?.tracker;
 }
 
 /** Replaying a stream of at most this many messages is faster than a transfer. */

@@ -10,10 +10,11 @@
  * {@link DatabaseFault}s.
  */
 import { randomBytes } from "node:crypto";
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { mkdir, readdir, readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { Level } from "level";
 import type { ShardRow } from "../core/placement/peers.ts";
+import { systemClock } from "../runtime/clock.ts";
 import { isCheckpointDue, PageReader, pagesOf, putDirections, takeDirections } from "./checkpoint.ts";
 import { DatabaseFault, storeFault } from "./database-fault.ts";
 import { applyMessage } from "./message.ts";
@@ -66,12 +67,16 @@ const directoryMode = 0o700;
 /** Limits of one read or write while a shard is loaded or its checkpoint is stored. */
 const partRowsMax = 2_000;
 const partBytesMax = 262_144;
+/** A write is small, and does not wait for a flush. So even a slow disk needs a small part of this time. */
+const overdueMs = 3_000;
 
 type PutRow = { type: "put"; key: Buffer; value: Buffer };
 
 export class FlowStore implements AsyncDisposable {
   readonly #directory: string;
   readonly #logs = new Map<number, ShardLog>();
+  /** The writes that have not returned, oldest first. */
+  readonly #writes = new Set<{ readonly beganMs: number }>();
   #db: Level<Buffer, Buffer> | undefined;
 
   /** Call {@link reopen} before any other method. */
@@ -85,17 +90,23 @@ export class FlowStore implements AsyncDisposable {
     return store;
   }
 
+  /** A write has not returned for seconds. The writes of all shards wait for it. */
+  get isOverdue(): boolean {
+    const [oldest] = this.#writes;
+    return oldest !== undefined && systemClock.monotonicMs() - oldest.beganMs >= overdueMs;
+  }
+
   /** Opens the database, or closes and opens it again, with the content of the disk. */
   async reopen(): Promise<void> {
     await this.#close();
     this.#logs.clear();
     let db: Level<Buffer, Buffer> | undefined;
     try {
-      mkdirSync(this.#directory, { recursive: true, mode: directoryMode });
-      checkHead(this.#directory);
+      await mkdir(this.#directory, { recursive: true, mode: directoryMode });
+      await checkHead(this.#directory);
       db = new Level(this.#directory, { keyEncoding: "buffer", valueEncoding: "buffer" });
       await db.open();
-      checkLog(this.#directory);
+      await checkLog(this.#directory);
     } catch (error) {
       await db?.close();
       throw storeFault(this.#directory, error);
@@ -106,7 +117,7 @@ export class FlowStore implements AsyncDisposable {
   /** Deletes the database and creates an empty one. */
   async discard(): Promise<void> {
     await this.#close();
-    rmSync(this.#directory, { recursive: true, force: true });
+    await rm(this.#directory, { recursive: true, force: true });
     await this.reopen();
   }
 
@@ -151,7 +162,7 @@ export class FlowStore implements AsyncDisposable {
         const value = encodeMessage(messages[n - 1]?.sequence ?? log.sequence, data);
         return put(messageKey(shard, sequence), value);
       });
-      await db.batch([...rows, put(positionKey(shard), encodePosition(position, log.checkpoint))]);
+      await this.#timed(db.batch([...rows, put(positionKey(shard), encodePosition(position, log.checkpoint))]));
     });
     log.sequence = position.sequence;
     for (const { data } of messages) log.bytes += data.length;
@@ -174,12 +185,12 @@ export class FlowStore implements AsyncDisposable {
         part.push(put(pageKey(shard, id, pages++), page));
         bytes += page.length;
         if (bytes < partBytesMax) continue;
-        await db.batch(part);
+        await this.#timed(db.batch(part));
         part = [];
         bytes = 0;
       }
       const checkpoint = { id, sequence: position.sequence, pages };
-      await db.batch([...part, put(positionKey(shard), encodePosition(position, checkpoint))]);
+      await this.#timed(db.batch([...part, put(positionKey(shard), encodePosition(position, checkpoint))]));
       await this.#clear(db, shard, checkpoint);
       this.#logs.set(shard, { checkpoint, sequence: position.sequence, bytes: 0 });
     });
@@ -238,11 +249,11 @@ export class FlowStore implements AsyncDisposable {
           position = copied;
         } else rows.push(copied);
       }
-      await this.#use((db) => db.batch(rows));
+      await this.#use((db) => this.#timed(db.batch(rows)));
     }
     if (position === undefined) throw new RecordFault(`received shard ${shard} without a position`);
     const last = position;
-    await this.#use((db) => db.batch([last]));
+    await this.#use((db) => this.#timed(db.batch([last])));
   }
 
   async wipe(shard: number): Promise<void> {
@@ -260,6 +271,12 @@ export class FlowStore implements AsyncDisposable {
    */
   async #clear(db: Level<Buffer, Buffer>, shard: number, { id, sequence }: Checkpoint): Promise<void> {
     for (const range of [earlierMessages(shard, sequence), ...pagesOfOthers(shard, id)]) await db.clear(range);
+  }
+
+  async #timed(writing: Promise<void>): Promise<void> {
+    const write = { beganMs: systemClock.monotonicMs() };
+    this.#writes.add(write);
+    await writing.finally(() => this.#writes.delete(write));
   }
 
   async #close(): Promise<void> {
@@ -283,17 +300,16 @@ function notOpen(directory: string): DatabaseFault {
 }
 
 /** Without the file CURRENT, LevelDB would create a new database and still replay the last log of the old one. */
-function checkHead(directory: string): void {
-  const names = readdirSync(directory);
+async function checkHead(directory: string): Promise<void> {
+  const names = await readdir(directory);
   if (names.includes("CURRENT") || !names.some((name) => /^\d+\.(?:log|ldb)$|^MANIFEST-/.test(name))) return;
   throw damage("the directory has tables or logs, but no file CURRENT");
 }
 
 /** LevelDB skips batches that it can't read, and reports this only in its own log. */
-function checkLog(directory: string): void {
-  const log = join(directory, "LOG");
-  if (!existsSync(log)) return;
-  const [loss] = /\S+: dropping \d+ bytes; .*/.exec(readFileSync(log, "utf8")) ?? [];
+async function checkLog(directory: string): Promise<void> {
+  if (!(await readdir(directory)).includes("LOG")) return;
+  const [loss] = /\S+: dropping \d+ bytes; .*/.exec(await readFile(join(directory, "LOG"), "utf8")) ?? [];
   if (loss !== undefined) throw damage(loss);
 }
 

@@ -10,6 +10,7 @@ import { type Bus, BusError, type BusMessage, type StreamRange } from "../cluste
 import { encodeResyncRequest } from "../cluster/bus/resync-request.ts";
 import type { IpAddress } from "../core/flow/address.ts";
 import { flowStreamName, flowSubject, resyncAllSubject, resyncSubject } from "../core/flow/events.ts";
+import { abortable } from "../runtime/abortable.ts";
 import type { Clock } from "../runtime/clock.ts";
 import type { Logger } from "../runtime/log.ts";
 import { everyPulse } from "../runtime/pulse.ts";
@@ -19,6 +20,7 @@ import type { FlowChanges } from "./flow-changes.ts";
 import type { FlowStore, StoredShard } from "./flow-store.ts";
 import { applyMessage } from "./message.ts";
 import { type Position, RecordFault } from "./record.ts";
+import { StreamCheck } from "./stream-check.ts";
 import { ShardTable } from "./table.ts";
 import { Waiters } from "./waiters.ts";
 
@@ -64,7 +66,7 @@ export interface ReplicaStatus {
   readonly committed: bigint;
   /**
    * Messages of the stream that are not applied yet, as last reported by the stream. Undefined: the copy does not
-   * follow the stream.
+   * follow the stream, or makes no progress.
    */
   readonly lag: number | undefined;
   readonly flows: number;
@@ -88,6 +90,9 @@ export class ShardReplica {
   readonly #options: ReplicaOptions;
   readonly #waiters = new Waiters();
   readonly #feeds = new Set<FlowFeed>();
+  readonly #check: StreamCheck;
+  /** Ends the present consumer. Undefined: there is none. */
+  #consumer: AbortController | undefined;
   #table = new ShardTable();
   #position: Position | undefined;
   #rebuildingSinceMs: number | undefined;
@@ -97,6 +102,15 @@ export class ShardReplica {
 
   constructor(options: ReplicaOptions) {
     this.#options = options;
+    this.#check = new StreamCheck({
+      ...options,
+      reached: (sequence, signal) => this.reached(sequence, signal),
+      onStalled: () => {
+        this.#lag = undefined;
+        // NATS may put the next consumer on another server.
+        this.#consumer?.abort(new BusError(`the copy of shard ${options.shard} makes no progress`));
+      },
+    });
   }
 
   get shard(): number {
@@ -110,7 +124,7 @@ export class ShardReplica {
 
   /** Messages that are not applied yet; undefined if unknown. */
   get lag(): number | undefined {
-    return this.#lag;
+    return this.#options.store.isOverdue ? undefined : this.#lag;
   }
 
   get table(): ShardTable {
@@ -124,15 +138,22 @@ export class ShardReplica {
 
   /** Why the table may differ from the instances' kernels, as far as it concerns this owner; undefined if no reason is known. */
   whyBehind(owner?: string): string | undefined {
-    const { bus, shard } = this.#options;
+    const { bus, shard, store } = this.#options;
     const gaps = [...this.#table.brokenSenders()].filter((sender) => owner === undefined || sender === owner);
+    if (store.isOverdue) return "waits for its disk";
     if (!bus.connected) return "has no connection to NATS";
     if (bus.isStalled === true) return "uses a NATS server that does not reach the majority of the NATS servers";
     if (this.#rebuildingSinceMs !== undefined) return `is rebuilding shard ${shard}`;
     if (this.#lag === undefined) return `has not caught up with the events of shard ${shard}`;
     if (this.#lag > batchMessagesMax) return `is ${this.#lag} messages behind in shard ${shard}`;
+    if (this.#check.isUnanswered) return "gets no answer from NATS";
     if (gaps.length === 0) return undefined;
     return `has missed events of ${gaps.slice(0, namedSendersMax).join(", ")}, and waits for a snapshot`;
+  }
+
+  /** Compares the copy with the stream, so that {@link whyBehind} knows of a stall. Returns early if the signal aborts. */
+  async confirm(signal: AbortSignal): Promise<void> {
+    if (this.whyBehind() === undefined) await abortable(this.#check.run(), signal).catch(() => undefined);
   }
 
   status(): ReplicaStatus {
@@ -140,7 +161,7 @@ export class ShardReplica {
       shard: this.#options.shard,
       applied: this.#table.sequence,
       committed: this.#position?.sequence ?? 0n,
-      lag: this.#lag,
+      lag: this.lag,
       flows: this.#table.size,
       complete: this.complete,
     };
@@ -198,7 +219,10 @@ export class ShardReplica {
 
   /** Follows the stream until the signal aborts. Call {@link load} before. Throws only if the database fails. */
   async run(signal: AbortSignal): Promise<void> {
-    using _asking = everyPulse(this.#options.clock, resyncPaceMs, () => this.#askForSnapshots());
+    using _asking = everyPulse(this.#options.clock, resyncPaceMs, () => {
+      this.#askForSnapshots();
+      this.#checkIfDue();
+    });
     try {
       const end = await retry(() => this.#followUntilFault(signal), {
         signal,
@@ -227,6 +251,8 @@ export class ShardReplica {
     } catch (error) {
       if (error instanceof BusError) throw error;
       return error;
+    } finally {
+      this.#consumer = undefined;
     }
   }
 
@@ -237,14 +263,16 @@ export class ShardReplica {
     const range = await this.#compare(signal);
     const last = await bus.lastSequence(stream, subject, signal);
     this.#lag = last > this.#table.sequence ? undefined : 0;
-    const wanted = { stream, subject, identity: range.identity, signal, batchMax: batchMessagesMax };
+    this.#consumer = new AbortController();
+    this.#check.noteProgress();
+    const stop = AbortSignal.any([signal, this.#consumer.signal]);
+    const wanted = { stream, subject, identity: range.identity, signal: stop, batchMax: batchMessagesMax };
     const consume = (isIdle: boolean) => bus.consume({ ...wanted, from: this.#table.sequence + 1n, isIdle });
     let hasLostBus = false;
     using _status = bus.onStatus((connected) => {
       hasLostBus ||= !connected;
     });
-    // Most shards of a small cluster have no address, and never get a flow.
-    if (this.#table.size === 0 && !this.#hasChanged)
+    if (this.#isUnused)
       for await (const messages of consume(true)) {
         await this.#applyAll(messages);
         if (this.#hasChanged) break;
@@ -252,6 +280,16 @@ export class ShardReplica {
     if (hasLostBus) throw new BusError(`the connection was lost while consuming ${subject}`);
     for await (const messages of consume(false)) await this.#applyAll(messages);
     return new Error("the bus ended consuming without a reason");
+  }
+
+  /** Most shards of a small cluster have no address, and never get a flow. */
+  get #isUnused(): boolean {
+    return this.#table.size === 0 && !this.#hasChanged;
+  }
+
+  #checkIfDue(): void {
+    if (this.#consumer?.signal.aborted !== false) return;
+    this.#check.runIfDue(!this.#isUnused || !this.#waiters.isEmpty || this.#lag === undefined);
   }
 
   /** Ensures that the stored shard matches the stream's history. */
@@ -356,13 +394,14 @@ export class ShardReplica {
 
   #reach(position: Position): void {
     this.#position = position;
+    this.#check.noteProgress();
     this.#waiters.reach(position.sequence);
   }
 
   #askForSnapshots(): void {
     const { bus, shard, clock, rebuildSettleMs } = this.#options;
     // Messages that are not applied yet may contain the snapshots.
-    if (this.#lag !== 0) return;
+    if (this.lag !== 0) return;
     if (this.#rebuildingSinceMs !== undefined) {
       bus.announce(resyncAllSubject, encodeResyncRequest({ shard, reason: "the tracker is rebuilding the shard" }));
       // The next batch clears the stored flag. A restart before that only repeats the requests.

@@ -10,6 +10,7 @@
 import { BusError } from "../cluster/bus/bus.ts";
 import { flowStreamName } from "../core/flow/events.ts";
 import { type Assignment, holdersOf, type TrackerMember } from "../core/placement/assignment.ts";
+import type { Peers } from "../core/placement/peers.ts";
 import {
   caughtUpLagMax,
   isCaughtUp,
@@ -21,7 +22,7 @@ import { abortable } from "../runtime/abortable.ts";
 import type { Permits } from "../runtime/permits.ts";
 import { isAbort } from "../runtime/retry.ts";
 import { ChangeLog } from "./change-log.ts";
-import { type Asked, candidatesFor, chooseCopySource, isReplayCheaper } from "./copy-source.ts";
+import { type Asked, candidatesFor, chooseCopySource, chooseSubstitute, isReplayCheaper } from "./copy-source.ts";
 import { DatabaseFault } from "./database-fault.ts";
 import type { FlowStore } from "./flow-store.ts";
 import { type ReplicaOptions, type ReplicaStatus, ShardReplica } from "./replica.ts";
@@ -65,6 +66,8 @@ export class ShardCopy {
   #phase: ReplicaPhase = "joining";
   /** The tracker that answers until this copy has caught up. */
   #copySource: TrackerMember | undefined;
+  /** The tracker that answers while this copy makes no progress. */
+  #substitute: TrackerMember | undefined;
   #taken = false;
   /** Aborted and replaced at every change of the phase. */
   #turn = new AbortController();
@@ -84,11 +87,12 @@ export class ShardCopy {
   }
 
   get copySource(): TrackerMember | undefined {
-    return this.#phase === "joining" || this.#phase === "tailing" ? this.#copySource : undefined;
+    const source = this.#phase === "joining" || this.#phase === "tailing" ? this.#copySource : undefined;
+    return source ?? this.#substitute;
   }
 
   get answers(): boolean {
-    return this.#phase === "serving" || this.#phase === "leaving" || (this.#phase === "tailing" && !this.#copySource);
+    return this.#phase !== "joining" && this.#phase !== "gone" && this.copySource === undefined;
   }
 
   /** No message is known to be missing, and at most a few are left to apply. */
@@ -112,6 +116,23 @@ export class ShardCopy {
     this.#turn = new AbortController();
     turn.abort();
     this.#options.onPhase(this.shard, phase);
+  }
+
+  /** A copy that makes no progress refers its callers and watchers to a holder that is further, as long as there is one. */
+  async reviewSubstitute(report: (endpoint: string) => ReturnType<Peers["report"]>): Promise<void> {
+    const { epochs, self, shard, log } = this.#options;
+    const current = epochs()?.current;
+    const isStalled = (): boolean =>
+      this.replica.lag === undefined && this.#phase !== "joining" && this.#phase !== "gone";
+    const others = current !== undefined && isStalled() ? candidatesFor(shard, self, current, []) : [];
+    const asked = await Promise.all(
+      others.map(async (tracker) => ({ tracker, replica: (await report(tracker.endpoint))?.replicas.get(shard) })),
+    );
+    const hasAnswered = this.answers;
+    this.#substitute = isStalled() ? chooseSubstitute(asked, this.replica.status().committed) : undefined;
+    if (!hasAnswered || this.answers) return;
+    log.warn({ shard, to: this.#substitute?.name }, "a copy of a shard makes no progress; referring its callers");
+    this.replica.release();
   }
 
   /** Loads the stored shard at the start, and again after a database fault. Throws if the database fails. */

@@ -10,6 +10,8 @@ import type { ReplicaPhase } from "../core/placement/replica-phase.ts";
 import type { Clock } from "../runtime/clock.ts";
 import type { Logger } from "../runtime/log.ts";
 import { Permits } from "../runtime/permits.ts";
+import { nextPulse } from "../runtime/pulse.ts";
+import { isAbort } from "../runtime/retry.ts";
 import type { ChangeLog } from "./change-log.ts";
 import type { FlowStore } from "./flow-store.ts";
 import type { AppliedBatch, ShardReplica } from "./replica.ts";
@@ -29,6 +31,8 @@ export interface TrackerOptions {
   readonly rebuildSettleMs: number;
   readonly onBatch: (batch: AppliedBatch) => void;
   readonly onPhase?: (shard: number, phase: ReplicaPhase) => void;
+  /** The disk completes no writes. A tracker without new messages would not notice that by itself. */
+  readonly isDiskStalled?: () => boolean;
 }
 
 /** Which tracker callers should ask instead. */
@@ -41,6 +45,7 @@ export interface Elsewhere {
 
 /** Shards that one tracker copies from others at a time. The limit leaves both trackers time for their other work. */
 export const handoffsMax = 2;
+const substituteCheckMs = 2_000;
 
 export class Tracker {
   readonly #options: TrackerOptions;
@@ -128,9 +133,10 @@ export class Tracker {
     return { epoch: current.epoch, tracker };
   }
 
-  /** Status of all copies, sorted by shard. */
+  /** Status of all copies, sorted by shard. On a stalled disk none counts as caught up, so the coordinators move them away. */
   status(): ShardCopyStatus[] {
-    return [...this.#hosted.values()].map((hosted) => hosted.status()).sort((a, b) => a.shard - b.shard);
+    const copies = [...this.#hosted.values()].map((hosted) => hosted.status()).sort((a, b) => a.shard - b.shard);
+    return this.#options.isDiskStalled?.() === true ? copies.map((copy) => ({ ...copy, lag: undefined })) : copies;
   }
 
   /** Loads all stored shards, so that they can be queried. Throws if the database fails. */
@@ -156,6 +162,28 @@ export class Tracker {
     }
     await Promise.all(tasks);
     if (failed.signal.aborted) throw failed.signal.reason;
+  }
+
+  /** Finds substitutes for the copies that make no progress, until the signal aborts. It also works while the database does not. */
+  async keepSubstitutes(signal: AbortSignal): Promise<void> {
+    const { clock, peers } = this.#options;
+    try {
+      for (;;) {
+        await nextPulse(clock, substituteCheckMs, signal);
+        const reports = new Map<string, ReturnType<Peers["report"]>>();
+        const report = (endpoint: string): ReturnType<Peers["report"]> => {
+          const asked = reports.get(endpoint) ?? peers.report(endpoint, [], signal);
+          reports.set(endpoint, asked);
+          return asked;
+        };
+        const concerned = [...this.#hosted.values()].filter(
+          ({ replica, answers }) => replica.lag === undefined || !answers,
+        );
+        await Promise.all(concerned.map((hosted) => hosted.reviewSubstitute(report)));
+      }
+    } catch (error) {
+      if (!isAbort(error, signal)) throw error;
+    }
   }
 
   #host(shard: number): void {

@@ -11,6 +11,10 @@ interface Waiter {
 export class Waiters {
   readonly #waiters = new Set<Waiter>();
 
+  get isEmpty(): boolean {
+    return this.#waiters.size === 0;
+  }
+
   async wait(sequence: bigint, signal: AbortSignal): Promise<boolean> {
     if (signal.aborted || this.#waiters.size >= waitersMax) return false;
     const { promise, resolve } = Promise.withResolvers<boolean>();

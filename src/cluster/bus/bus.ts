@@ -78,6 +78,8 @@ export interface Bus extends AsyncDisposable {
   readonly connected: boolean;
   /** The bus is connected, but its server does not reach the leaders of the streams. Consumers may get no new messages. */
   readonly isStalled?: boolean;
+  /** NATS has several servers. A consumer may then read a copy of its stream that is behind. */
+  readonly isClustered?: boolean;
   /** Called at each change of {@link connected}. */
   onStatus(listener: (connected: boolean) => void): Disposable;
 

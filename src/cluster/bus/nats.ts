@@ -81,6 +81,7 @@ export class NatsBus implements Bus {
   readonly #pool: ServerPool;
   readonly #log: Logger | undefined;
   readonly #refusals: NatsRefusals;
+  #established: NatsConnection | undefined;
   #connected = false;
   /** Aborts when the present connection is lost. */
   #lost = new AbortController();
@@ -135,6 +136,10 @@ export class NatsBus implements Bus {
 
   get isStalled(): boolean {
     return this.#connected && this.#pool.isFailing;
+  }
+
+  get isClustered(): boolean {
+    return this.#established?.info?.cluster !== undefined;
   }
 
   /** Why there is no connection, or what the server has just refused; otherwise undefined. */
@@ -300,6 +305,7 @@ export class NatsBus implements Bus {
   }
 
   #follow(connection: NatsConnection): void {
+    this.#established = connection;
     this.#setConnected(true);
     const watch = async (): Promise<void> => {
       for await (const status of connection.status()) {

@@ -51,10 +51,13 @@ import {
   shardAsked,
   unknownEpoch,
   waitForPositions,
+  waitLimit,
 } from "./tracker-wait.ts";
 import { watchFlows } from "./tracker-watch.ts";
 
 const limitMax = 0xffff_ffff;
+/** Share of a listing's time that the comparison with the stream may take. */
+const confirmShare = 0.5;
 
 export interface TrackerServiceOptions {
   readonly tracker: Tracker;
@@ -100,6 +103,7 @@ async function* list(tracker: Tracker, request: ListFlowsRequest, context: CallC
   }));
   if (!asked.ok) throw new Refusal({ code: "INVALID_ARGUMENT", message: asked.error });
   const shard = shardAsked(tracker, asked.value.address, asked.value.layout, request.of?.shard);
+  if (request.notices) await replicaFor(tracker, shard).confirm(waitLimit(context, confirmShare));
   const replica = await caughtUp(tracker, shard, asked.value.atLeast, context);
   checkPlace(tracker, replica, asked.value.address, asked.value.layout);
   const positions = [{ shard: replica.shard, sequence: replica.table.sequence }];

@@ -90,16 +90,21 @@ export const unknownEpoch: DetailedError = {
 export async function waitForPositions(
   tracker: Tracker,
   positions: readonly ShardPosition[],
-  { signal, deadlineMs }: CallContext,
+  context: CallContext,
 ): Promise<ShardPosition[]> {
   if (positions.length === 0) return [];
-  const leftMs = Math.max(0, Math.min(waitMaxMs, (deadlineMs - Date.now()) * waitShare));
-  const stop = systemClock.timeout(Math.trunc(leftMs), signal);
+  const stop = waitLimit(context, waitShare);
   const waits = positions.map(async (position) => {
     const reached = await tracker.replica(position.shard)?.reached(position.sequence, stop);
     return reached === true ? [] : [position];
   });
   return (await Promise.all(waits)).flat();
+}
+
+/** Aborts when this share of the call's remaining time has passed. */
+export function waitLimit({ signal, deadlineMs }: CallContext, share: number): AbortSignal {
+  const leftMs = Math.max(0, Math.min(waitMaxMs, (deadlineMs - Date.now()) * share));
+  return systemClock.timeout(Math.trunc(leftMs), signal);
 }
 
 /** The shard's copy, once it has reached the positions requested for this shard. Throws a {@link Refusal}. */

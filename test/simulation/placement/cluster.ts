@@ -62,6 +62,8 @@ export class Member {
   isAlive = true;
   /** Its tracker answers calls, and makes no copy. */
   isStuck = false;
+  /** The copies that its tracker served when its disk stalled. They keep their phase, and have no known lag. */
+  stalledCopies: ReadonlySet<number> = new Set();
   /** It is stuck, or others can't reach it. Only the checks read this. */
   isUseless = false;
   hosting: Candidate["hosting"] = "ready";

@@ -85,6 +85,39 @@ export const hostScenarios: readonly PlacementScenario[] = [
       }),
   },
   {
+    name: "stalled-disk",
+    about:
+      "a disk stalls: its host has no primary after a minute, keeps only copies that no other host takes, and has shards after the repair (P18)",
+    wanted,
+    run: (context) => {
+      const { cluster, checks, random } = context;
+      const hasThirdHost = random.chance(0.5);
+      begin(context, "reserve");
+      joinInstances(context, hasThirdHost ? "bc" : "b");
+      pass(context, 20 * minuteMs);
+      const member = memberOf(context, "b");
+      checks.cause();
+      Object.assign(member, { isStuck: true, isUseless: true, stalledCopies: new Set(member.caughtUp) });
+      member.caughtUp.clear();
+      const hasPrimary = (): boolean => cluster.current?.holders.some(({ primary }) => primary.name === "b") === true;
+      within(context, minuteMs, "b has no primary", () => !hasPrimary());
+      if (hasThirdHost)
+        within(context, moveMs, "two other hosts serve each shard", () => shardsApart(context) === shards);
+      for (let minute = 0; minute < 20; minute++) {
+        checks.cause();
+        pass(context, minuteMs);
+        if (hasPrimary()) checks.fail("b has a primary on its stalled disk");
+        if (!hasThirdHost && copiesOf(context, "b") < shards) checks.fail("b has lost a copy that no other host takes");
+      }
+      Object.assign(member, { isStuck: false, stalledCopies: new Set() });
+      for (const shard of member.held) cluster.copies.resume(member, shard);
+      // The copies that it has kept catch up all at once, which P7 does not limit.
+      within(context, minuteMs, "b has caught up", () => member.caughtUp.size === member.held.size);
+      member.isUseless = false;
+      heals(context, "b");
+    },
+  },
+  {
     name: "isolated-leader",
     about: "the leader reaches no tracker on another host, but the trackers reach each other: no shard moves (P19)",
     wanted,

@@ -84,10 +84,10 @@ export class SimulatedLeader {
       .map(({ name }) => ({ service: "tracker", endpoint: this.#endpointOf(name), fault: "no-connection" }));
   }
 
-  #reportOf({ name, known, held, caughtUp, isStuck }: Member): PeerReport {
+  #reportOf({ name, known, held, caughtUp, isStuck, stalledCopies }: Member): PeerReport {
     const replicaOf = (shard: number): PeerReplica =>
-      caughtUp.has(shard)
-        ? { phase: "serving", lag: 0, flows: 1, complete: true, applied: 1n }
+      caughtUp.has(shard) || stalledCopies.has(shard)
+        ? { phase: "serving", lag: caughtUp.has(shard) ? 0 : undefined, flows: 1, complete: true, applied: 1n }
         : { phase: "joining", lag: undefined, flows: 0, complete: false, applied: 0n };
     const replicas = new Map([...held].map((shard) => [shard, replicaOf(shard)]));
     const transferSteps = isStuck ? 0n : BigInt(Math.round(this.#cluster.nowMs));

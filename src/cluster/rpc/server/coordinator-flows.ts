@@ -118,8 +118,9 @@ async function* list(
   if (taken?.ok === false) throw new Refusal(taken.error);
   const reasons: string[] = [];
   const patience = Number.isFinite(context.deadlineMs) ? {} : { reachWithinMs };
-  const onBehind = (reason: string): void => void reasons.push(reason);
-  const pages = trackers.list(query, { ...optionsOf(context), ...patience, ...(request.notices && { onBehind }) });
+  // With this option a tracker first compares its copy with the stream. So a current copy answers before one that stalls.
+  const onBehind = (reason: string): void => void (request.notices && reasons.push(reason));
+  const pages = trackers.list(query, { ...optionsOf(context), ...patience, onBehind });
   try {
     const first = pages.next();
     // Without a first page, the caller would conclude that the coordinator does not answer.
