@@ -266,7 +266,11 @@ export async function lead(leader: Leader, term: Term, options: LeaderOptions): 
   const { signal } = term;
   try {
     const delayMs = 2 * paceOf(leader.cluster.nodes.size).reconnectWithinMs;
-    void removeObsoleteKeys({ ...options, delayMs, signal });
+    const isMoving = (): boolean =>
+      leader.cluster
+        .openRemaps()
+        .some(({ record }) => ["preparing", "arming", "switching"].includes(record.phase.kind));
+    void removeObsoleteKeys({ ...options, delayMs, isMoving, signal });
     void paceNodes(leader.cluster, options.clock, signal);
     const forgetting = new Forgetting({ ...options, ...leader });
     const nextTick = leaderTicks(options, signal);

@@ -3,6 +3,7 @@
  * old finished remaps, replaced inventory entries, old leases.
  *
  * Removing is slow compared to creating keys, and never urgent: at most {@link removedAtOnce} removals run at a time.
+ * NATS flushes the writes of a bucket one after the other. So removals wait for a while if an address is about to move.
  */
 
 import type { KvBucket } from "../../cluster/bus/kv.ts";
@@ -15,6 +16,8 @@ import type { Mirror } from "./mirror.ts";
 const removedAtOnce = 16;
 /** Pause between two looks for obsolete keys. */
 const pauseMs = 500;
+/** Pauses in a row while addresses move. A remap that is stuck must not stop the removals. */
+const pausesMax = 10;
 /** Pause after a removal has failed. */
 const retryMs = 5_000;
 
@@ -23,6 +26,8 @@ export interface ObsoleteKeysOptions {
   readonly mirror: Pick<Mirror, "stored">;
   /** Time before the first removal, in which the nodes connect to a new leader. */
   readonly delayMs: number;
+  /** Whether a remap has not reached its drain yet. */
+  isMoving(): boolean;
   readonly signal: AbortSignal;
   readonly clock: Clock;
   readonly log: Logger;
@@ -44,9 +49,16 @@ export async function removeObsoleteKeys(options: ObsoleteKeysOptions): Promise<
       if (failed !== undefined) {
         log.warn({ error: failed.reason }, "could not remove obsolete keys from the store; trying again");
         await clock.sleep(retryMs, signal);
-      } else if (!isMoreDue) await nextPulse(clock, pauseMs, signal);
+      } else if (!isMoreDue) await pause(options);
     }
   } catch (error) {
     if (!isAbort(error, signal)) throw error;
+  }
+}
+
+async function pause({ isMoving, clock, signal }: ObsoleteKeysOptions): Promise<void> {
+  for (let pauses = 0; pauses < pausesMax; pauses++) {
+    await nextPulse(clock, pauseMs, signal);
+    if (!isMoving()) return;
   }
 }
