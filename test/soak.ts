@@ -26,7 +26,8 @@ interface Options extends RunnerOptions {
 }
 
 /** Variables that change what the tests do. A run with one of them has results of its own. */
-const settings = /^(?:CHAOS_\w+|DEB|DEBIAN_VERSION|PACKAGES|BATON_(?:NATS_SERVER|SIMULATION_SEEDS|DRAIN_SECONDS))$/;
+const settings =
+  /^(?:CHAOS_\w+|DEB|DEBIAN_VERSION|PACKAGES|POWER_CUTS|BATON_(?:NATS_SERVER|SIMULATION_SEEDS|DRAIN_SECONDS))$/;
 
 const command: Command = runnerCommand("npm run soak --")
   .argument("[names...]", "parts, or paths of files")

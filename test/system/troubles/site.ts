@@ -13,7 +13,7 @@ import { repositoryRoot } from "../../check/files.ts";
 import { expectCopies } from "../secure/grown-cluster.ts";
 import { type Initialized, TypedCluster, waitMs } from "../secure/typed-cluster.ts";
 import { HostClock } from "./host-clock.ts";
-import { HostDisk } from "./host-disk.ts";
+import { type FileSystem, HostDisk } from "./host-disk.ts";
 
 export const address = "10.77.0.100";
 export const instances: readonly string[] = ["vm-a", "vm-b"];
@@ -42,12 +42,12 @@ export class Site implements AsyncDisposable {
     this.controlHosts = Array.from({ length: controlHosts }, (_, index) => `c${index + 1}`);
   }
 
-  static async start(controlHosts: 1 | 3): Promise<Site> {
+  static async start(controlHosts: 1 | 3, fileSystem: FileSystem = "ext4"): Promise<Site> {
     const name = `baton-t-ill${process.pid.toString(36)}`;
     const cluster = await TypedCluster.create({ name, controlHosts, edge: "lan", isSupervised: true });
     await using onFailure = new AsyncDisposableStack();
     const site = onFailure.use(new Site(cluster, controlHosts));
-    await site.#install();
+    await site.#install(fileSystem);
     onFailure.move();
     return site;
   }
@@ -66,7 +66,13 @@ export class Site implements AsyncDisposable {
     return runCommand("ip", ["netns", "exec", hostOf(this.cluster.lab, host).namespace, ...words]);
   }
 
-  /** After `cluster.powerOff`. */
+  /** The hosts stop at the same moment, and their disks lose what was not flushed. */
+  async cutPower(hosts: readonly string[]): Promise<void> {
+    for (const host of hosts) this.cluster.signal(host, "SIGSTOP");
+    await Promise.all(hosts.map((host) => this.machine(host).disk.cutPower(() => this.cluster.powerOff(host))));
+  }
+
+  /** After `cluster.powerOff` or {@link cutPower}. */
   async boot(host: string): Promise<void> {
     await this.cluster.powerOn(host);
     this.#removeSpareFile(host);
@@ -113,11 +119,11 @@ export class Site implements AsyncDisposable {
     rmSync(spareOf(this.cluster.at(host, "state/agent/sysctls.json")), { force: true });
   }
 
-  async #install(): Promise<void> {
+  async #install(fileSystem: FileSystem): Promise<void> {
     const { cluster, controlHosts } = this;
     for (const host of this.hosts) {
       const clock = new HostClock(`${cluster.at(host)}.clock`);
-      this.#machines.set(host, { clock, disk: await HostDisk.mount(cluster.at(host)) });
+      this.#machines.set(host, { clock, disk: await HostDisk.mount(cluster.at(host), fileSystem) });
       cluster.hostVariables.set(host, { ...clock.variables, BATON_DIRECTORY: cluster.at(host) });
     }
     const own = ["--address", cluster.address("c1"), "--directory", cluster.at("c1")];

@@ -6,6 +6,7 @@ import { hungJetStream, pausedNats } from "./kinds/hung-nats.ts";
 import { offForAMonth } from "./kinds/off-for-a-month.ts";
 import { partition } from "./kinds/partition.ts";
 import { pause } from "./kinds/pause.ts";
+import { powerCut } from "./kinds/power-cut.ts";
 import { bootWithReadOnlyDisk, readOnlyDisk } from "./kinds/read-only-disk.ts";
 import { stalledDisk } from "./kinds/stalled-disk.ts";
 import { clockAhead, clockBehind } from "./kinds/wrong-clock.ts";
@@ -18,6 +19,7 @@ export const troubles: readonly Trouble[] = [
   readOnlyDisk,
   bootWithReadOnlyDisk,
   stalledDisk,
+  powerCut,
   // Before "clock ahead", after which the certificates of a control host last for years.
   offForAMonth,
   clockAhead,

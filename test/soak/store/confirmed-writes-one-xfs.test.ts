@@ -1,0 +1,3 @@
+import { testPowerCuts } from "./confirmed-writes.ts";
+
+testPowerCuts(1, "xfs");
