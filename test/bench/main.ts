@@ -16,6 +16,7 @@ import { benchEvents, eventsDefaults, eventsTable } from "./events.ts";
 import { benchFailover, failoverDefaults, failoverTable } from "./failover.ts";
 import { Installation } from "./floating/installation.ts";
 import { benchFloating, floatingDefaults, floatingTable } from "./floating.ts";
+import { benchFlush, flushDefaults, flushParts, flushTable } from "./flush.ts";
 import { benchFollow, followDefaults, followParts, followTable } from "./follow.ts";
 import { benchFootprint, footprintDefaults, footprintTable } from "./footprint.ts";
 import { benchGateway, gatewayBenchTable, gatewayDefaults } from "./gateway.ts";
@@ -88,6 +89,8 @@ const usage = `usage: npm run bench -- NAME [--json] [OPTIONS]
              --rounds ${switchDefaults.rounds}
   lan-remap  time of a remap between healthy hosts on a LAN, beside another checkout
              --rounds ${lanRemapDefaults.rounds}  --peer FOLDER
+  flush    cost of NATS's flushes: a remap on a simulated slow disk, and many short connections
+             --rounds ${flushDefaults.rounds}  --only ${flushParts.join("|")}  --delay ${flushDefaults.delayMs} (ms of a flush)  --rate ${flushDefaults.rate}  --seconds ${flushDefaults.seconds}
   addresses  a host gives many addresses to another: keepalived alone, a pair and a cluster
              --count ${addressesDefaults.counts.join("|")} (one size)  --only ${addressesDefaults.ways.join("|")}
   drain    time of baton drain between healthy hosts of a pair and of a cluster, beside another checkout
@@ -359,6 +362,21 @@ const measurements: Readonly<
       };
     },
   },
+  flush: {
+    options: ["rounds", "only", "delay", "rate", "seconds"],
+    of: ({ only, ...values }) => {
+      const rounds = Math.trunc(within(values["rounds"] ?? flushDefaults.rounds, 1, 1_000));
+      const delayMs = Math.trunc(within(values["delay"] ?? flushDefaults.delayMs, 1, 1_000));
+      const rate = within(values["rate"] ?? flushDefaults.rate, 1, 100_000);
+      const seconds = within(values["seconds"] ?? flushDefaults.seconds, 1, 60);
+      const parts = flushParts.filter((name) => (only ?? name) === name);
+      if (parts.length === 0) throw new RangeError(`there is no part ${only}`);
+      return async (surroundings) => {
+        const result = await benchFlush({ parts, rounds, delayMs, rate, seconds, ...surroundings });
+        return { result, table: flushTable(result) };
+      };
+    },
+  },
   addresses: {
     options: ["count", "only"],
     of: ({ count, only }) => {
@@ -416,6 +434,7 @@ function readArguments(): { json: boolean; measure: Measurement } | undefined {
         only: option,
         rate: option,
         budget: option,
+        delay: option,
         flows: option,
         mappings: option,
         agents: option,
