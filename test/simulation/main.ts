@@ -5,6 +5,7 @@
 
 import { controlPlaneUsage, simulateControlPlane } from "./control-plane/command.ts";
 import { brokenPaths } from "./control-plane/paths/scenario.ts";
+import { storage } from "./control-plane/storage/scenario.ts";
 import { gossipUsage, simulateGossip } from "./gossip-command.ts";
 import { badCables } from "./incidents/bad-cables.ts";
 import { lanIncidents } from "./incidents/scenario.ts";
@@ -20,6 +21,7 @@ const commands: Readonly<Record<string, (args: readonly string[]) => Holds | Pro
   incidents: (args) => simulateControlPlane(args, lanIncidents),
   "bad-cables": (args) => simulateControlPlane(args, badCables),
   paths: (args) => simulateControlPlane(args, brokenPaths),
+  storage: (args) => simulateControlPlane(args, storage),
 };
 
 async function main([name = "", ...args]: readonly string[]): Promise<number> {

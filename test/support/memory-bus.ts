@@ -60,6 +60,15 @@ export class MemoryBus implements Bus {
     this.#wake();
   }
 
+  /** Loses the messages after this sequence, like a server that starts from an old snapshot. */
+  returnTo(name: string, sequence: bigint): void {
+    const stream = this.#stream(name);
+    stream.messages = stream.messages.filter((message) => message.sequence <= sequence);
+    stream.bytes = stream.messages.reduce((sum, { data }) => sum + data.length, 0);
+    stream.ids = new Map([...stream.ids].filter(([, known]) => known.sequence <= sequence));
+    stream.last = sequence;
+  }
+
   onStatus(listener: (connected: boolean) => void): Disposable {
     this.#statusListeners.add(listener);
     return { [Symbol.dispose]: () => void this.#statusListeners.delete(listener) };

@@ -27,7 +27,10 @@ export interface SimulatedCoordinatorOptions {
   /** Makes the path of a connection to the store. With it, the lease has a connection of its own, as in the product. */
   readonly storePath?: () => KvPath;
   readonly settings?: Partial<
-    Pick<CoordinatorOptions, "bounds" | "drivers" | "revokedNodes" | "ephemeralHosts" | "gossiping" | "services">
+    Pick<
+      CoordinatorOptions,
+      "bounds" | "drivers" | "revokedNodes" | "ephemeralHosts" | "gossiping" | "services" | "shouldYield"
+    >
   >;
 }
 

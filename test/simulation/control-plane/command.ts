@@ -6,7 +6,7 @@ import { controlPlane, type RunResult, runSeed } from "./run.ts";
 export const controlPlaneUsage = [
   "npm run simulate -- control-plane [--seed N] [--seeds COUNT] [--keep-going] [--transcript] [--json]",
   ...Object.entries(faults).map(([name, { about }]) => `  ${name.padEnd(18)} ${about}`),
-  "npm run simulate -- incidents, bad-cables or paths, with the same options",
+  "npm run simulate -- incidents, bad-cables, paths or storage, with the same options",
 ].join("\n");
 
 const options = {

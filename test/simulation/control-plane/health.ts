@@ -50,12 +50,12 @@ function withoutLayoutTroubles(
   return { ...instance, troubleCauses: [], ...troubleLists(troubles) };
 }
 
-function controlOf({ leaders, coordinators, store, storeServer, layout }: World): ControlStatus {
+function controlOf(world: World): ControlStatus {
+  const { leaders, coordinators, store } = world;
   const leader = leaders[0]?.name ?? "";
   const services = [...coordinators.values()].map(({ name, hasCrashed, coordinator }): ServiceStatus => {
     const state = hasCrashed ? "dead" : coordinator.settled ? "ready" : "not-ready";
-    const trouble = name === layout.coordinators[0] ? storeServer.trouble : undefined;
-    return { name, role: "coordinator", address: name, state, version: "", trouble };
+    return { name, role: "coordinator", address: name, state, version: "", trouble: world.troubleOf(name) };
   });
   return {
     coordinator: leader,

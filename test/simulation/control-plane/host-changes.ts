@@ -8,6 +8,7 @@ import { hasPart } from "../../../src/core/remap/projection.ts";
 import { judge } from "../../../src/core/status/judge.ts";
 import { ip } from "../../support/fake-cluster.ts";
 import { askForName, helloOfOtherHost, otherHostKinds } from "../../support/other-host.ts";
+import type { Layout } from "./layout.ts";
 import type { SimulatedNode } from "./node.ts";
 import type { World } from "./world.ts";
 
@@ -45,11 +46,16 @@ export function bootClone(world: World, forMs: number): string | undefined {
   return `${kind} copy of ${original.name}${restarts ? ", whose agent restarts" : ""}`;
 }
 
-/** The agent's configuration is corrected, and the host keeps its connections. Only translated addresses can't follow. */
+/** Translated addresses can't follow an instance to other private addresses. */
+export function allowsRenumbering({ addresses }: Layout): boolean {
+  return addresses.every(({ edge }) => edge === "lan" || edge === "routed");
+}
+
+/** The agent's configuration is corrected, and the host keeps its connections. */
 export function renumber(world: World, forMs: number): string | undefined {
   const { random, clock, agents, layout, ledger } = world;
   const agent = random.pick(agents.filter(({ isRunning }) => isRunning));
-  if (agent === undefined || layout.addresses.some(({ edge }) => edge !== "lan" && edge !== "routed")) return undefined;
+  if (agent === undefined || !allowsRenumbering(layout)) return undefined;
   const next = (own: IpAddress): IpAddress => ip(own.replace(/\d+$/, (last) => String(Number(last) + 10)));
   const ownAddresses = agent.ownAddresses.map(next);
   // Nothing answers at the old address any more.

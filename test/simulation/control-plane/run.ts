@@ -50,7 +50,7 @@ export interface Troubles {
 export interface Scenario {
   /** The argument of `npm run simulate`. */
   readonly name: string;
-  worldOf(random: Random): World;
+  worldOf(random: Random): World | Promise<World>;
   beforeSetUp?(world: World, fail: Fail): void;
   begin(world: World, fail: Fail, seed: number): Troubles;
 }
@@ -73,7 +73,7 @@ const hastyEvery = 5;
 const expectedErrors = /no change of the store|StoreFault|is held back|can't move back|have failed within/;
 
 export async function runSeed(seed: number, wholeTranscript = false, scenario = controlPlane): Promise<RunResult> {
-  const world = scenario.worldOf(new Random(seed));
+  const world = await scenario.worldOf(new Random(seed));
   const { clock, transcript, ledger, layout } = world;
   let violation: Violation | undefined;
   const fail = (rule: string, what: string): void => {

@@ -4,6 +4,7 @@
  */
 import { isFlipped } from "../../../src/core/remap/phase.ts";
 import { type Fault, type FaultName, faults } from "./faults.ts";
+import { allowsRenumbering } from "./host-changes.ts";
 import type { WorldEvent } from "./surroundings.ts";
 import { connectClient } from "./traffic.ts";
 import { type Call, type Workload, type WorkloadName, workloads } from "./workloads.ts";
@@ -56,6 +57,8 @@ export class Schedule {
       .flatMap((at) => names[at] ?? []);
     // Most faults of the control plane need a takeover.
     if (random.chance(0.5)) chosen.push("coordinator-crash");
+    // Few layouts allow it, so a few hundred seeds might otherwise have none.
+    if (allowsRenumbering(world.layout) && random.chance(0.25)) chosen.push("renumbering");
     for (let count = 1 + random.below(faultsMax); count > 0; count--) {
       const name = random.pick(chosen) as FaultName;
       this.#at(random.chance(0.6) ? random.pick(moments) : undefined, () => this.#cause(name));

@@ -56,9 +56,8 @@ export class StoreServer implements RestartableServer {
     this.#fullUntilMs = Math.max(this.#fullUntilMs, this.#store.clock.monotonicMs() + forMs);
   }
 
-  async probeDisk(): Promise<StoreDisk> {
-    return this.#isFull ? { trouble: fault, freeBytes: 0 } : { trouble: undefined, freeBytes: 1e10 };
-  }
+  probeDisk = async (): Promise<StoreDisk | undefined> =>
+    this.#isFull ? { trouble: fault, freeBytes: 0 } : { trouble: undefined, freeBytes: 1e10 };
 
   async restart(): Promise<void> {
     this.kill();

@@ -5,9 +5,9 @@ import type { ServiceSources } from "../../../src/coordinator/reach/leader-reach
 import { decodeLease, decodeRemap, leaseKey, readEnvelope } from "../../../src/coordinator/store/stored.ts";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
 import type { Clock } from "../../../src/runtime/clock.ts";
-import { MemoryKv } from "../../support/memory-kv.ts";
+import { type KvPath, MemoryKv } from "../../support/memory-kv.ts";
 import { SimulatedClock } from "../../support/simulated-clock.ts";
-import { SimulatedCoordinator } from "../../support/simulated-coordinator.ts";
+import { SimulatedCoordinator, type SimulatedCoordinatorOptions } from "../../support/simulated-coordinator.ts";
 import type { Random } from "../random.ts";
 import { bounds, drivenEdge, type Layout } from "./layout.ts";
 import { Ledger } from "./ledger.ts";
@@ -33,9 +33,9 @@ export class World implements Surroundings, Disposable {
   readonly layout: Layout;
   readonly random: Random;
   readonly network: Network;
-  readonly agents: readonly SimulatedNode[];
+  readonly agents: SimulatedNode[];
   readonly gateways: readonly SimulatedNode[];
-  readonly nodes: readonly SimulatedNode[];
+  readonly nodes: SimulatedNode[];
   /** The newest process of each coordinator. */
   readonly coordinators = new Map<string, SimulatedCoordinator>();
   /** All processes of coordinators that have ever run. */
@@ -102,17 +102,32 @@ export class World implements Surroundings, Disposable {
       ...{ name, clock, store: this.store, tracker: this.#tracker(name, clock) },
       random: this.random.fork(this.processes.length),
       sealKey: this.layout.isSecure ? "secret" : undefined,
-      storePath: () => this.network.storePath(name, clock),
+      storePath: () => this.storePath(name, clock),
       settings: {
         bounds: this.layout.bounds ?? bounds,
         revokedNodes: () => this.revoked,
         ...(this.services && { services: this.services }),
         drivers: new Map([[drivenEdge, this.provider.driver(name, clock)]]),
+        ...this.equip(name, clock),
       },
     });
     this.coordinators.set(name, started);
     this.processes.push(started);
     if (name === this.layout.coordinators[0]) this.storeServer.watchFrom(clock);
+  }
+
+  /** What the coordinator reports about its own host. */
+  troubleOf(name: string): string | undefined {
+    return name === this.layout.coordinators[0] ? this.storeServer.trouble : undefined;
+  }
+
+  protected storePath(host: string, clock: Clock): KvPath {
+    return this.network.storePath(host, clock);
+  }
+
+  /** Starts the further parts of a coordinator's process, and returns the settings that connect them. */
+  protected equip(_name: string, _clock: Clock): SimulatedCoordinatorOptions["settings"] {
+    return {};
   }
 
   #closeConnections(): void {

@@ -32,8 +32,8 @@ const retransmission = { firstMs: 200, maxMs: 6_400 } as const;
 
 export const badCables: Scenario = {
   name: "bad-cables",
-  worldOf(random) {
-    const world = lanIncidents.worldOf(random);
+  async worldOf(random) {
+    const world = await lanIncidents.worldOf(random);
     const hasRouter = random.chance(0.75);
     for (const host of hostsOf(world)) host.hasRouter = hasRouter;
     return world;

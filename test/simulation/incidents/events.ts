@@ -53,7 +53,19 @@ function retire(world: World, host: Host): (() => void) | undefined {
   });
   return () => {
     lan.claims.isRevoked = world.random.chance(0.5);
+    world.clock.every(removalRetryMs, () => endFailoversWithout(world, name));
   };
+}
+
+/** An address keeps the name of its last standby, and the status warns until the operator decides (W19). */
+function endFailoversWithout({ leaders }: World, removed: string): void {
+  for (const { coordinator, clock } of leaders) {
+    const inventory = coordinator.leader?.cluster.inventory;
+    if (inventory === undefined || inventory.nodes.has(removed)) continue;
+    for (const [address, { standbys }] of inventory.settings)
+      if (standbys?.includes(removed))
+        clock.defer(() => void coordinator.updateAddress(address, { standbys: [] }, "operator"));
+  }
 }
 
 export function reboot(world: World, host: Host, forMs: number): () => void {

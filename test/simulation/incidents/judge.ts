@@ -112,13 +112,16 @@ export class Judge {
       );
   }
 
-  /** Of several open remaps from the dead host, the newest has its connections. */
+  /** Of several open remaps from the dead host, the newest has its connections. One may flip just after the host's death. */
   #noteLosses(): void {
     for (const { name, lost } of hostsOf(this.#world).filter(({ hasPower }) => !hasPower))
       for (const [address, count] of lost) {
-        const last = this.#world.ledger
+        const flipped = this.#world.ledger
           .remapsOf(address)
-          .findLast((one) => isFlipped(one) && [one.source, one.target].includes(name));
+          .filter((one) => isFlipped(one) && [one.source, one.target].includes(name));
+        const last = flipped.pop();
+        for (const earlier of flipped)
+          if (earlier.source === name && !hasEnded(earlier)) this.#losses.delete(earlier.id);
         if (count > 0 && last?.source === name && !hasEnded(last)) this.#losses.set(last.id, count);
       }
   }

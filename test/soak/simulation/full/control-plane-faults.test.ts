@@ -11,6 +11,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { repositoryRoot } from "../../../check/files.ts";
 import { brokenPaths } from "../../../simulation/control-plane/paths/scenario.ts";
 import { controlPlane, runSeed, type Scenario } from "../../../simulation/control-plane/run.ts";
+import { storage } from "../../../simulation/control-plane/storage/scenario.ts";
 import { lanIncidents } from "../../../simulation/incidents/scenario.ts";
 
 interface KnownFault {
@@ -140,6 +141,30 @@ const knownFaults: readonly KnownFault[] = [
     to: "",
     shows: /^unnamed cause/,
     scenario: brokenPaths,
+  },
+  {
+    fault: "a copy that waits for its disk, and does not say so",
+    file: "src/tracker/replica.ts",
+    from: 'if (store.isOverdue) return "waits for its disk";',
+    to: "if (store.isOverdue) return undefined;",
+    shows: /^wrong list/,
+    scenario: storage,
+  },
+  {
+    fault: "a slow disk that counts as stalled",
+    file: "src/runtime/disk-limit.ts",
+    from: "++ticks === overdueTicks",
+    to: "true",
+    shows: /^false alarm/,
+    scenario: storage,
+  },
+  {
+    fault: "a leader that keeps the lead on a stalled disk",
+    file: "src/coordinator/election/election.ts",
+    from: "clock.monotonicMs() >= yieldFromMs",
+    to: "false",
+    shows: /^stalled leader/,
+    scenario: storage,
   },
 ];
 
