@@ -8,6 +8,7 @@ import type { Agent } from "../../src/agent/agent.ts";
 import { removeSshTunnels } from "../../src/agent/channels/ssh-tunnels.ts";
 import { claimDirectoryIn } from "../../src/agent/claims/claim-file.ts";
 import { removeKernelClaims } from "../../src/agent/claims/kernel-claims.ts";
+import { takeRequestFolder } from "../../src/agent/claims/take-requests.ts";
 import { type AgentConfig, agentConfigSchema, agentStateFile } from "../../src/agent/config.ts";
 import { runFileIn } from "../../src/agent/connections/run-file.ts";
 import { flowEventMetrics } from "../../src/agent/flows/flow-events.ts";
@@ -35,9 +36,11 @@ import { isTakenByUser, openOptionalPort } from "../../src/host/kernel/sockets/o
 import { notifyReady } from "../../src/host/kernel/systemd-notify.ts";
 import { answerRehearsals } from "../../src/host/rehearsal/responder.ts";
 import { serveAdmin } from "../../src/runtime/admin.ts";
+import { removeBootFile } from "../../src/runtime/boot-file.ts";
 import { loadConfig, printConfig } from "../../src/runtime/config.ts";
 import { followConfig } from "../../src/runtime/config-follow.ts";
 import { probeDisks } from "../../src/runtime/disk-watch.ts";
+import { besideIdentity, FileMirror } from "../../src/runtime/file-mirror.ts";
 import { onDrainSignal } from "../../src/runtime/lifetime.ts";
 import { createLog, type Logger } from "../../src/runtime/log.ts";
 import { isAbort, sleep } from "../../src/runtime/retry.ts";
@@ -51,6 +54,7 @@ import { floatingMetrics } from "./floating-metrics.ts";
 import { hostingMetrics } from "./hosting-metrics.ts";
 import { subscribePackets } from "./kernel-events.ts";
 import { agentMetrics } from "./metrics.ts";
+import { agentFolders } from "./mirrored-folders.ts";
 import type { RunOptions } from "./run-options.ts";
 
 export async function run(options: RunOptions): Promise<number> {
@@ -110,11 +114,11 @@ async function cleanUp(config: AgentConfig, kernel: KernelState, log: Logger): P
     receiptFileIn(config.stateDirectory),
     runFileIn(config.stateDirectory),
     hostFileIn(config.stateDirectory),
-    sysctlFile(config),
     wireguardFile(config),
     lowMarksFile(config),
   ];
   for (const file of files) await rm(file, { force: true });
+  removeBootFile(sysctlFile(config));
   await rm(claimDirectoryIn(config.stateDirectory), { recursive: true, force: true });
   new AddressStateFiles(config).remove();
   log.info("removed everything that baton had added to the kernel");
@@ -189,6 +193,7 @@ async function serve(
   if (fault !== undefined) throw fault;
   if (rehearsalPort !== undefined)
     resources.use(await openOptionalPort(rehearsalPort, log, () => answerRehearsals(name, rehearsalPort)));
+  resources.use(await mirrorFiles(config, log));
   const client = parts.connect();
   flowEventMetrics(registry, parts.flowEvents);
   agentMetrics(registry, { ...parts, connected: () => client.endpoint !== undefined });
@@ -219,6 +224,11 @@ async function serve(
   await connectionEvents;
   if (failed.signal.aborted) throw failed.signal.reason;
   log.info("agent stops; its rules stay in the kernel and keep forwarding");
+}
+
+function mirrorFiles({ stateDirectory, identity }: AgentConfig, log: Logger): Promise<FileMirror> {
+  const folders = [...agentFolders(stateDirectory), takeRequestFolder(stateDirectory), ...besideIdentity(identity)];
+  return FileMirror.open(folders, log);
 }
 
 async function followHosting(hosting: Hosting, configFile: string, signal: AbortSignal): Promise<void> {

@@ -12,11 +12,13 @@ import { SavedSysctls } from "../../src/host/kernel/sysctl.ts";
 import { notifyReady } from "../../src/host/kernel/systemd-notify.ts";
 import { systemClock } from "../../src/runtime/clock.ts";
 import { loadConfig, printConfig } from "../../src/runtime/config.ts";
+import { FileMirror } from "../../src/runtime/file-mirror.ts";
 import { createLog, type Logger } from "../../src/runtime/log.ts";
 import { isAbort } from "../../src/runtime/retry.ts";
 import { prepareStateDirectory } from "../../src/runtime/state-file.ts";
 import { warnBeforeCleanup } from "./cleanup-warnings.ts";
 import { awaitPeers } from "./floating-start.ts";
+import { agentFolders } from "./mirrored-folders.ts";
 import type { RunOptions } from "./run-options.ts";
 
 export async function run(options: RunOptions): Promise<number> {
@@ -59,6 +61,7 @@ async function serve(
     config.admin && (await (await import("./floating-metrics.ts")).serveFloatingAdmin(config.admin.listen, agent, log));
   log.info({ floating: config.floating.map(({ address }) => address) }, "agent started");
   using hook = new DrainHook(config, log);
+  await using _mirror = await FileMirror.open(agentFolders(config.stateDirectory), log);
   const tick = async (): Promise<void> => {
     await agent.tick(signal);
     hook.follow(() => [agent.side]);

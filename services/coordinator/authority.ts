@@ -1,7 +1,6 @@
 /** The coordinator's part in the cluster's authority: its files and its records in NATS. */
 
-import { readFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { z } from "zod";
 import { Identity, readSecretFile, writeSecretFile } from "../../src/cluster/authority/identity.ts";
 import type { NatsTls } from "../../src/cluster/authority/nats-configuration.ts";
@@ -14,12 +13,13 @@ import type { ClockReadings } from "../../src/cluster/rpc/server/clock-readings.
 import { accessBucketName } from "../../src/coordinator/authority/access-store.ts";
 import { type AuthorityKeys, ClusterAuthority } from "../../src/coordinator/authority/cluster-authority.ts";
 import { keepNatsCertificate } from "../../src/coordinator/authority/nats-certificate.ts";
-import { NatsUsersFile } from "../../src/coordinator/authority/nats-users-file.ts";
+import { NatsUsersFile, readOrNothing } from "../../src/coordinator/authority/nats-users-file.ts";
 import type { StoredNodes } from "../../src/coordinator/authority/reusable-tokens.ts";
 import type { CoordinatorConfig } from "../../src/coordinator/config.ts";
 import { type ControlPlan, natsEndpoints, storeHosts } from "../../src/coordinator/control-hosts/plan.ts";
 import { formatPrefix } from "../../src/core/flow/address.ts";
 import { systemClock } from "../../src/runtime/clock.ts";
+import { besideIdentity, filesWritten, type MirroredFolder } from "../../src/runtime/file-mirror.ts";
 import type { Logger } from "../../src/runtime/log.ts";
 import { ServiceError } from "../../src/runtime/service-error.ts";
 import { type Control, type ControlParts, openControl } from "./control.ts";
@@ -59,14 +59,11 @@ export async function openAuthority(
   const authority: ClusterAuthority = new ClusterAuthority({
     keys,
     known: readRecords(recordsFile),
-    onRecords: (records) => writeSecretFile(recordsFile, `${JSON.stringify(records)}\n`),
+    onRecords: (records) => storeRecords(recordsFile, records),
     onNatsUsers: async (users, trust, plainAtFirst) => {
-      try {
-        natsUsers?.write(users, trust, plainAtFirst, control.keeper?.admission());
-      } finally {
-        // Revocations apply at once, also on a full disk, so that a revoked administrator can't add another one.
-        identity.replace({ trust: { ...identity.trust, revoked: trust.revoked } });
-      }
+      // Revocations apply at once, also on a full disk, so that a revoked administrator can't add another one.
+      identity.replace({ trust: { ...identity.trust, revoked: trust.revoked } });
+      await natsUsers?.write(users, trust, plainAtFirst, control.keeper?.admission());
     },
     onKeys: keysKeeper(keys, config, natsUsers, log),
     natsOutside: (trusted) => serversOutside(trusted, settingsOf(parts, authority.plans.plan).nats, identity),
@@ -98,6 +95,17 @@ export async function openAuthority(
   const control = openControl(parts, authority, identity);
   await authority.host.renewInvalid(identity);
   return { authority, control };
+}
+
+/** The files that a running coordinator keeps in its memory. */
+export function coordinatorFolders({ identity, authority }: CoordinatorConfig): readonly MirroredFolder[] {
+  const folders = [...besideIdentity(identity), ...besideIdentity(authority?.file)];
+  if (authority !== undefined)
+    folders.push({ directory: dirname(authority.file), covers: (name) => name.endsWith(".json") });
+  if (authority?.natsUsersFile === undefined) return folders;
+  const { natsUsersFile } = authority;
+  const covers = (name: string): boolean => name === basename(natsUsersFile) || /\.(?:conf|pem|key)$/.test(name);
+  return [...folders, { directory: dirname(natsUsersFile), covers }];
 }
 
 /** `baton init` and `baton join` put the identities of a host into one directory. */
@@ -144,6 +152,7 @@ function keysKeeper(
   const keep = async (keys: AuthorityKeys, trusted: string): Promise<void> => {
     if (keys.key !== stored) writeSecretFile(file, `${JSON.stringify(keys)}\n`);
     stored = keys.key;
+    await filesWritten(file);
     if (natsUsers === undefined || !(await keepNatsCertificate(options, keys, trusted, systemClock.nowMs()))) return;
     log.info("renewed the certificate of nats-server");
     natsUsers.noteOutdated();
@@ -166,6 +175,11 @@ function readKeys(file: string): AuthorityKeys {
   );
 }
 
+function storeRecords(file: string, records: Readonly<Record<string, string>>): Promise<void> {
+  writeSecretFile(file, `${JSON.stringify(records)}\n`);
+  return filesWritten(file);
+}
+
 function readRecords(file: string): Readonly<Record<string, string>> {
   const parsed = z.record(z.string(), z.string()).safeParse(safeJson(readOrNothing(file) ?? "{}"));
   return parsed.success ? parsed.data : {};
@@ -174,14 +188,6 @@ function readRecords(file: string): Readonly<Record<string, string>> {
 function safeJson(text: string): unknown {
   try {
     return JSON.parse(text);
-  } catch {
-    return undefined;
-  }
-}
-
-function readOrNothing(file: string): string | undefined {
-  try {
-    return readFileSync(file, "utf8");
   } catch {
     return undefined;
   }

@@ -45,9 +45,10 @@ import { type Layout, layoutOf } from "../../src/core/flow/layout.ts";
 import { serveAdmin } from "../../src/runtime/admin.ts";
 import { type Clock, systemClock } from "../../src/runtime/clock.ts";
 import { loadConfig, printConfig } from "../../src/runtime/config.ts";
+import { FileMirror } from "../../src/runtime/file-mirror.ts";
 import { createLog, type Logger } from "../../src/runtime/log.ts";
 import { version } from "../../src/runtime/version.ts";
-import { type Audit, openAuthority } from "./authority.ts";
+import { type Audit, coordinatorFolders, openAuthority } from "./authority.ts";
 import { type Disks, watchDisks } from "./disks.ts";
 import { type CoordinatorMetrics, coordinatorMetrics } from "./metrics.ts";
 import { watchCoordinatorReach } from "./reach.ts";
@@ -80,6 +81,7 @@ export async function run(options: RunOptions): Promise<number> {
     return 0;
   }
   const log = createLog({ service: "coordinator", name: loaded.value.name, level: loaded.value.log.level });
+  await using _mirror = await FileMirror.open(coordinatorFolders(loaded.value), log);
   await serve(loaded.value, log, options.signal);
   return 0;
 }

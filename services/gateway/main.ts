@@ -5,7 +5,7 @@
 
 import { randomBytes } from "node:crypto";
 import { rm } from "node:fs/promises";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { setImmediate, setInterval } from "node:timers/promises";
 import { adoptIdentity, identityTroubles, keepIdentity } from "../../src/cluster/rpc/client/identity-keeper.ts";
 import { NodeClient, type NodeClientEvent } from "../../src/cluster/rpc/client/node-client.ts";
@@ -39,6 +39,7 @@ import { Prover } from "../../src/host/proof/prover.ts";
 import { serveAdmin } from "../../src/runtime/admin.ts";
 import { systemClock } from "../../src/runtime/clock.ts";
 import { loadConfig, printConfig } from "../../src/runtime/config.ts";
+import { besideIdentity, FileMirror } from "../../src/runtime/file-mirror.ts";
 import { KeptState } from "../../src/runtime/kept-state.ts";
 import { createLog, type Logger } from "../../src/runtime/log.ts";
 import { isAbort } from "../../src/runtime/retry.ts";
@@ -157,6 +158,7 @@ async function serve(config: GatewayConfig, log: Logger, signal: AbortSignal): P
   const failed = new AbortController();
   await using _proofs = await receiveProofs(prover, report, failed);
   report();
+  await using _mirror = await mirrorFiles(config, log);
   log.info({ version }, "started");
   await runTogether(signal, failed, [
     (ended) => applyStates(client.states(ended), { gateway, keepForwarding, report }, kept),
@@ -166,6 +168,11 @@ async function serve(config: GatewayConfig, log: Logger, signal: AbortSignal): P
   // The last write must end before the files are merged.
   await kept[Symbol.asyncDispose]();
   await disk.merge().catch((error: unknown) => log.warn({ error }, "could not merge the files of the saved state"));
+}
+
+function mirrorFiles(config: GatewayConfig, log: Logger): Promise<FileMirror> {
+  const covers = (name: string): boolean => name === basename(sysctlFile(config));
+  return FileMirror.open([{ directory: config.stateDirectory, covers }, ...besideIdentity(config.identity)], log);
 }
 
 function receiveProofs(prover: Prover, report: () => void, failed: AbortController): Promise<NflogSubscription> {

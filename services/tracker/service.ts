@@ -28,6 +28,7 @@ import { isDiskStalled } from "../../src/core/status/disk-trouble.ts";
 import { serveAdmin } from "../../src/runtime/admin.ts";
 import { systemClock } from "../../src/runtime/clock.ts";
 import { DiskWatch } from "../../src/runtime/disk-watch.ts";
+import { besideIdentity, FileMirror } from "../../src/runtime/file-mirror.ts";
 import type { Logger } from "../../src/runtime/log.ts";
 import { nextPulse } from "../../src/runtime/pulse.ts";
 import { isAbort, retry } from "../../src/runtime/retry.ts";
@@ -72,6 +73,11 @@ const streamCheckMs = 5_000;
 
 /** Serves until the signal aborts. */
 export async function serveTracker(options: TrackerServiceOptions, signal: AbortSignal): Promise<void> {
+  await using _mirror = await FileMirror.open(besideIdentity(options.setup.identity), options.log);
+  await serve(options, signal);
+}
+
+async function serve(options: TrackerServiceOptions, signal: AbortSignal): Promise<void> {
   const { setup: config, log, first, openMembership, onServing } = options;
   const isSecure = adoptIdentity({ file: config.identity, listen: config.listen, log }) !== undefined;
   await using store = new FlowStore(join(config.dataDirectory, "flows"));

@@ -1,11 +1,12 @@
 /** The files in which an agent tells its successor and the command line which addresses it serves. */
-import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import type { IpAddress } from "../core/flow/address.ts";
 import { allPeersMax, type FloatingAddress } from "../host/dataplane/floating/layout.ts";
+import { readBootFile, removeBootFile, writeBootFile } from "../runtime/boot-file.ts";
 import { addressField } from "../runtime/config-fields.ts";
-import { readDurableFile, writeDurableFile } from "../runtime/durable-file.ts";
+import { hasDurableFile, listDurableFiles, removeDurableFile } from "../runtime/durable-file.ts";
 
 export interface AddressState {
   readonly pid: number;
@@ -30,6 +31,8 @@ const stateSchema = z.object({
   fault: z.string().optional(),
 });
 
+export const forcedDirectoryIn = (stateDirectory: string): string => join(stateDirectory, "floating-forced");
+
 export class AddressStateFiles {
   readonly #file: string;
   /** A directory with an empty file for each address that the agent must remove without a drain. */
@@ -38,13 +41,13 @@ export class AddressStateFiles {
 
   constructor({ stateDirectory }: { readonly stateDirectory: string }) {
     this.#file = join(stateDirectory, "floating-addresses.json");
-    this.#forced = join(stateDirectory, "floating-forced");
+    this.#forced = forcedDirectoryIn(stateDirectory);
   }
 
   /** Undefined if the file is missing or unusable. */
   read(onUnusable?: (message: string) => void): AddressState | undefined {
     try {
-      const text = readDurableFile(this.#file);
+      const text = readBootFile(this.#file);
       return text === undefined ? undefined : stateSchema.parse(JSON.parse(text));
     } catch (error) {
       onUnusable?.(`${this.#file} can't be used, so removed addresses and peers don't drain: ${error}`);
@@ -54,7 +57,7 @@ export class AddressStateFiles {
 
   write(state: AddressState): void {
     const text = `${JSON.stringify(state)}\n`;
-    if (text !== this.#written) writeDurableFile(this.#file, text);
+    if (text !== this.#written) writeBootFile(this.#file, text);
     this.#written = text;
   }
 
@@ -64,16 +67,17 @@ export class AddressStateFiles {
   }
 
   withoutForced(addresses: readonly FloatingAddress[]): FloatingAddress[] {
-    return addresses.filter(({ address }) => !existsSync(join(this.#forced, address)));
+    return addresses.filter(({ address }) => !hasDurableFile(join(this.#forced, address)));
   }
 
   /** Undoes {@link force} for the address, or for all addresses if none is given. */
   clearForced(address?: IpAddress): void {
-    rmSync(join(this.#forced, address ?? ""), { recursive: true, force: true });
+    for (const name of address === undefined ? listDurableFiles(this.#forced) : [address])
+      removeDurableFile(join(this.#forced, name));
   }
 
   remove(): void {
-    this.clearForced();
-    rmSync(this.#file, { force: true });
+    rmSync(this.#forced, { recursive: true, force: true });
+    removeBootFile(this.#file);
   }
 }

@@ -135,7 +135,7 @@ export function openAgentParts(config: FloatingSettings, context: AgentContext):
     clock,
     host: hostOf(kernelReader, roles, clock),
     handover: {
-      keep: () => keepHandover(config, kernelReader),
+      keep: () => keepHandover(config, kernelReader, log),
       endFailedDrain: () => endFailedDrain(config, kernelReader, log),
     },
     events,

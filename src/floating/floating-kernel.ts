@@ -1,5 +1,4 @@
 /** Keeps the kernel's rules, routes, tunnels and sysctls in step with the floating addresses and this host's roles. */
-import { existsSync } from "node:fs";
 import { addressFamilies, familyOf, type IpAddress } from "../core/flow/address.ts";
 import { canTakeFastPath } from "../host/dataplane/floating/fast-path.ts";
 import { type FloatingLayout, type Peer, partOf } from "../host/dataplane/floating/layout.ts";
@@ -8,6 +7,7 @@ import { defaultMarks, markLayout } from "../host/dataplane/nft/mark.ts";
 import { findDevice, listDevices, type NetworkDevice } from "../host/kernel/devices/device.ts";
 import { readForeignTracking } from "../host/kernel/nftables/tracking-rules.ts";
 import type { SavedSysctls } from "../host/kernel/sysctl.ts";
+import { readBootFile } from "../runtime/boot-file.ts";
 import type { Clock } from "../runtime/clock.ts";
 import type { Logger } from "../runtime/log.ts";
 import { ArpSenders } from "./arp-senders.ts";
@@ -207,7 +207,7 @@ export class FloatingKernel implements Disposable {
     const hasRules = addressFamilies.some(
       (family) => this.#parts.kernelReader.keysIn(family, restingSet) !== undefined,
     );
-    if (this.layout === undefined && !hasRules && !existsSync(sysctlFile(this.#config))) return false;
+    if (this.layout === undefined && !hasRules && readBootFile(sysctlFile(this.#config)) === undefined) return false;
     // Only the socket that has written the guard can remove it.
     if (this.layout !== undefined) this.tables.restore({ ...this.layout, addresses: [], peers: [] }, []);
     this.#parts.sysctls.restore();

@@ -1,7 +1,7 @@
 /** A file in which the agent tells the commands what it knows now. It counts only while the agent keeps writing it. */
-import { readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { z } from "zod";
 import { networkIdentity, systemBootId } from "../host/kernel/network-identity.ts";
+import { readDurableFile, removeDurableFile, writeDurableFile } from "../runtime/durable-file.ts";
 import { lookTime } from "./history/history-file.ts";
 
 /** An older file is that of an agent that was killed or stopped. */
@@ -21,7 +21,7 @@ export class LiveFile<Content extends object> {
 
   read(): Content | undefined {
     try {
-      const content: unknown = JSON.parse(readFileSync(this.#path, "utf8"));
+      const content: unknown = JSON.parse(readDurableFile(this.#path) ?? "");
       const { boot, uptimeMs } = stampSchema.parse(content);
       const isValid = boot === this.#boot && Math.abs(lookTime().uptimeMs - uptimeMs) < validMs;
       return isValid ? this.#schema.parse(content) : undefined;
@@ -30,14 +30,13 @@ export class LiveFile<Content extends object> {
     }
   }
 
-  /** Undefined removes the file. It is written without fsync, because fsync may block for seconds. */
+  /** Undefined removes the file. */
   write(content: Content | undefined): void {
     try {
       if (content !== undefined) {
         const text = JSON.stringify({ boot: this.#boot, uptimeMs: lookTime().uptimeMs, ...content });
-        writeFileSync(`${this.#path}.new`, text, { mode: 0o600 });
-        renameSync(`${this.#path}.new`, this.#path);
-      } else if (this.#isWritten) rmSync(this.#path, { force: true });
+        writeDurableFile(this.#path, text, { flush: false });
+      } else if (this.#isWritten) removeDurableFile(this.#path);
       this.#isWritten = content !== undefined;
     } catch {
       // On a full disk the file expires, and the commands do without it.

@@ -5,18 +5,18 @@
  * The whole state is written again when the changes have become long.
  */
 import { existsSync } from "node:fs";
-import { open, readFile, rm } from "node:fs/promises";
+import { readFile, rm } from "node:fs/promises";
 import type { DesiredStateOf } from "../cluster/rpc/codec/desired-state.ts";
 import { desiredStateCodec } from "../cluster/rpc/codec/desired-state.ts";
 import { encodeGatewayChange, GatewayChangeReader } from "../cluster/rpc/codec/gateway-change-codec.ts";
 import { checkedContents, checkedRecord } from "../runtime/checked-records.ts";
+import { appendToFile, inDiskQueue } from "../runtime/disk-queue.ts";
 import { type FileContent, readStateFile, writeStateFile } from "../runtime/state-file.ts";
 
 type Desired = DesiredStateOf<"gateway">;
 
 const codec = desiredStateCodec("gateway");
 const changesBytesMax = 1_048_576;
-const fileMode = 0o600;
 
 export class GatewayStateDisk {
   readonly #file: string;
@@ -48,12 +48,10 @@ export class GatewayStateDisk {
     if (record === undefined || this.#changesBytes + record.length > changesBytesMax) {
       await writeStateFile(this.#file, desired, codec);
       // Changes that a crash leaves behind rest on another state, and are skipped.
-      await rm(this.#changesFile, { force: true });
+      await inDiskQueue(() => rm(this.#changesFile, { force: true }));
       this.#changesBytes = 0;
     } else {
-      await using file = await open(this.#changesFile, "a", fileMode);
-      await file.writeFile(record);
-      await file.datasync();
+      await inDiskQueue(() => appendToFile(this.#changesFile, [record]));
       this.#changesBytes += record.length;
     }
     this.#written = desired;

@@ -2,6 +2,7 @@
  * Keeps the newest state on disk, without letting its caller wait for the disk. One write runs at a time, and of the states
  * that arrive meanwhile only the newest is written. A failed write is retried until it succeeds or a newer state replaces it.
  */
+import { isDiskOverdue } from "./disk-queue.ts";
 
 export interface KeptStateOptions<State> {
   /** Rejects if the state could not be written. */
@@ -23,9 +24,9 @@ export class KeptState<State> implements AsyncDisposable {
     this.#options = options;
   }
 
-  /** True if the last write has failed. After a reboot, an older state would be loaded. */
+  /** True if the last write has failed, or the present one is overdue. After a reboot, an older state would be loaded. */
   get behind(): boolean {
-    return this.#failed;
+    return this.#failed || (this.#writing !== undefined && isDiskOverdue());
   }
 
   keep(state: State): void {
@@ -35,8 +36,12 @@ export class KeptState<State> implements AsyncDisposable {
   }
 
   /** Resolves when the newest state is on disk, or its write has failed. */
-  async [Symbol.asyncDispose](): Promise<void> {
+  async settled(): Promise<void> {
     await this.#writing;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.settled();
     clearTimeout(this.#timer);
   }
 

@@ -7,9 +7,9 @@
  */
 import { createHash } from "node:crypto";
 import { accessSync, constants, mkdirSync } from "node:fs";
-import { type FileHandle, mkdir, open, rename } from "node:fs/promises";
-import { dirname } from "node:path";
+import { type FileHandle, open } from "node:fs/promises";
 import type { Result } from "../core/api/result.ts";
+import { inDiskQueue, privateDirectoryMode, replaceFile } from "./disk-queue.ts";
 import { ServiceError } from "./service-error.ts";
 
 export interface FileCodec<T> {
@@ -26,14 +26,11 @@ export type FileContent<T> =
 /** Maximum size of a file. A state is smaller, because the message that delivered it has at most 16 MiB. */
 const fileBytesMax = 64 * 1024 * 1024;
 const headerForm = /^baton-state 1 ([0-9a-f]{64})$/;
-/** Only the owner may read a state, because it describes the network. */
-const fileMode = 0o600;
-const directoryMode = 0o700;
 
 /** Creates the directory if it is missing. @throws ServiceError if it can't be created or written */
 export function prepareStateDirectory(directory: string): void {
   try {
-    mkdirSync(directory, { recursive: true, mode: directoryMode });
+    mkdirSync(directory, { recursive: true, mode: privateDirectoryMode });
     accessSync(directory, constants.R_OK | constants.W_OK | constants.X_OK);
   } catch (error) {
     const cause = error instanceof Error ? error.message : String(error);
@@ -59,22 +56,10 @@ export async function readStateFile<T>(path: string, codec: FileCodec<T>): Promi
   return decoded.ok ? { kind: "found", value: decoded.value } : damaged(path, decoded.error);
 }
 
-/** Resolves when the value is on disk. Only one writer may run at a time. Creates the directory if it is missing. */
+/** Resolves when the value is on disk. Creates the directory if it is missing. */
 export async function writeStateFile<T>(path: string, value: T, codec: FileCodec<T>): Promise<void> {
   const body = codec.encode(value);
-  const directory = dirname(path);
-  const fresh = `${path}.new`;
-  await mkdir(directory, { recursive: true, mode: directoryMode });
-  {
-    await using file = await open(fresh, "w", fileMode);
-    await file.writeFile(`baton-state 1 ${sha256(body)}\n`);
-    await file.writeFile(body);
-    await file.sync();
-  }
-  await rename(fresh, path);
-  // A rename survives a crash only after its directory was flushed.
-  await using handle = await open(directory, "r");
-  await handle.sync();
+  await inDiskQueue(() => replaceFile(path, [`baton-state 1 ${sha256(body)}\n`, body], { makesDirectory: true }));
 }
 
 async function openIfThere(path: string): Promise<FileHandle | undefined> {

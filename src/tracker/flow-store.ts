@@ -15,6 +15,7 @@ import { join } from "node:path";
 import { Level } from "level";
 import type { ShardRow } from "../core/placement/peers.ts";
 import { systemClock } from "../runtime/clock.ts";
+import { Permits } from "../runtime/permits.ts";
 import { isCheckpointDue, PageReader, pagesOf, putDirections, takeDirections } from "./checkpoint.ts";
 import { DatabaseFault, storeFault } from "./database-fault.ts";
 import { applyMessage } from "./message.ts";
@@ -69,6 +70,8 @@ const partRowsMax = 2_000;
 const partBytesMax = 262_144;
 /** A write is small, and does not wait for a flush. So even a slow disk needs a small part of this time. */
 const overdueMs = 3_000;
+/** A write to a stalled disk keeps a thread of libuv's pool. LevelDB runs one write at a time anyway. */
+const writesAtOnceMax = 2;
 
 type PutRow = { type: "put"; key: Buffer; value: Buffer };
 
@@ -77,6 +80,7 @@ export class FlowStore implements AsyncDisposable {
   readonly #logs = new Map<number, ShardLog>();
   /** The writes that have not returned, oldest first. */
   readonly #writes = new Set<{ readonly beganMs: number }>();
+  readonly #permits = new Permits(writesAtOnceMax);
   #db: Level<Buffer, Buffer> | undefined;
 
   /** Call {@link reopen} before any other method. */
@@ -131,7 +135,7 @@ export class FlowStore implements AsyncDisposable {
       const stored = await db.get(key);
       if (stored === undefined) {
         // Rows without a position are left over from an interrupted transfer.
-        await db.clear(shardRange(shard));
+        await this.#inTurn(() => db.clear(shardRange(shard)));
         return { table: new ShardTable(), position: undefined };
       }
       const { position, checkpoint } = decodePosition(unseal(key, stored));
@@ -162,7 +166,7 @@ export class FlowStore implements AsyncDisposable {
         const value = encodeMessage(messages[n - 1]?.sequence ?? log.sequence, data);
         return put(messageKey(shard, sequence), value);
       });
-      await this.#timed(db.batch([...rows, put(positionKey(shard), encodePosition(position, log.checkpoint))]));
+      await this.#timed(() => db.batch([...rows, put(positionKey(shard), encodePosition(position, log.checkpoint))]));
     });
     log.sequence = position.sequence;
     for (const { data } of messages) log.bytes += data.length;
@@ -185,12 +189,12 @@ export class FlowStore implements AsyncDisposable {
         part.push(put(pageKey(shard, id, pages++), page));
         bytes += page.length;
         if (bytes < partBytesMax) continue;
-        await this.#timed(db.batch(part));
+        await this.#timed(() => db.batch(part));
         part = [];
         bytes = 0;
       }
       const checkpoint = { id, sequence: position.sequence, pages };
-      await this.#timed(db.batch([...part, put(positionKey(shard), encodePosition(position, checkpoint))]));
+      await this.#timed(() => db.batch([...part, put(positionKey(shard), encodePosition(position, checkpoint))]));
       await this.#clear(db, shard, checkpoint);
       this.#logs.set(shard, { checkpoint, sequence: position.sequence, bytes: 0 });
     });
@@ -249,16 +253,16 @@ export class FlowStore implements AsyncDisposable {
           position = copied;
         } else rows.push(copied);
       }
-      await this.#use((db) => this.#timed(db.batch(rows)));
+      await this.#use((db) => this.#timed(() => db.batch(rows)));
     }
     if (position === undefined) throw new RecordFault(`received shard ${shard} without a position`);
     const last = position;
-    await this.#use((db) => this.#timed(db.batch([last])));
+    await this.#use((db) => this.#timed(() => db.batch([last])));
   }
 
   async wipe(shard: number): Promise<void> {
     this.#logs.delete(shard);
-    await this.#use((db) => db.clear(shardRange(shard)));
+    await this.#use((db) => this.#inTurn(() => db.clear(shardRange(shard))));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -270,19 +274,26 @@ export class FlowStore implements AsyncDisposable {
    * crash.
    */
   async #clear(db: Level<Buffer, Buffer>, shard: number, { id, sequence }: Checkpoint): Promise<void> {
-    for (const range of [earlierMessages(shard, sequence), ...pagesOfOthers(shard, id)]) await db.clear(range);
+    for (const range of [earlierMessages(shard, sequence), ...pagesOfOthers(shard, id)])
+      await this.#inTurn(() => db.clear(range));
   }
 
-  async #timed(writing: Promise<void>): Promise<void> {
+  async #timed(work: () => Promise<void>): Promise<void> {
     const write = { beganMs: systemClock.monotonicMs() };
     this.#writes.add(write);
-    await writing.finally(() => this.#writes.delete(write));
+    await this.#inTurn(work).finally(() => this.#writes.delete(write));
+  }
+
+  async #inTurn(work: () => Promise<void>): Promise<void> {
+    using _permit = await this.#permits.take(new AbortController().signal);
+    await work();
   }
 
   async #close(): Promise<void> {
     const db = this.#db;
     this.#db = undefined;
-    await db?.close();
+    // The writes that wait for their turn come first.
+    await this.#inTurn(async () => await db?.close());
   }
 
   async #use<T>(work: (db: Level<Buffer, Buffer>) => Promise<T>): Promise<T> {

@@ -58,7 +58,7 @@ function turnOn(limitMs: number, powerOffMs: number): void {
   const write = (file: string, ...lines: string[]): void => {
     mkdirSync(dirname(file), { recursive: true });
     const text = ["# To remove this file: baton drain-at-shutdown off", ...lines, ""].join("\n");
-    writeDurableFile(file, text, { mode: 0o644, uid: 0, gid: 0 });
+    writeDurableFile(file, text, { access: { mode: 0o644, uid: 0, gid: 0 } });
   };
   write(
     dropInOf(unit),

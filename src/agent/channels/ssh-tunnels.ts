@@ -3,7 +3,7 @@
  *
  * The owner's end runs a server of its own for each link, which accepts only the key of the other end and only this device.
  * The holder's end connects to it. The processes continue when the agent stops, as all forwarding does. The next run finds
- * them by the files of their link.
+ * them by the files of their link, which are in /run, so that a stalled disk delays no remap.
  */
 import { spawn, spawnSync } from "node:child_process";
 import { accessSync, constants, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -13,11 +13,14 @@ import type { Link } from "../../core/node/state.ts";
 import { sshDeviceNumber, sshPort } from "../../host/dataplane/nft/names.ts";
 import { tunPath } from "../../host/kernel/devices/tun.ts";
 import { requireTcpPort } from "../../host/kernel/sockets/taken-port.ts";
+import { spareOf } from "../../runtime/boot-file.ts";
+import { inDiskQueue, removeFolder } from "../../runtime/disk-queue.ts";
+import { writeAtOnce } from "../../runtime/durable-file.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { loadSshKey, publicKeyLine } from "./ssh-key.ts";
 
 export interface SshTunnelsParts {
-  /** Holds the key, and a directory for each link. */
+  /** Holds the key. Versions up to 0.7.0 also had the directory of each link there. */
   readonly directory: string;
   readonly log: Logger;
 }
@@ -36,6 +39,7 @@ export class SshTunnels implements Disposable {
   private constructor(parts: SshTunnelsParts, publicKey: string) {
     this.#parts = parts;
     this.#publicKey = publicKey;
+    adoptEarlierLinks(parts.directory);
     this.#timer = setInterval(() => this.#restart(), restartMs).unref();
   }
 
@@ -57,7 +61,7 @@ export class SshTunnels implements Disposable {
   /** OpenSSH's server would fail only after the state was reported as applied. @throws PortTaken */
   requirePorts(links: readonly Link[]): void {
     for (const { id, kind, ownerEnd, peerEndpoint, peerPrivate } of links) {
-      const isNew = kind === "ssh" && ownerEnd && !linkDirectories(this.#parts).includes(String(id));
+      const isNew = kind === "ssh" && ownerEnd && !linksIn(spareOf(this.#parts.directory)).includes(String(id));
       if (isNew) requireTcpPort(sshPort(id), familyOf(peerEndpoint ?? peerPrivate));
     }
   }
@@ -66,7 +70,8 @@ export class SshTunnels implements Disposable {
   sync(links: readonly Link[]): void {
     this.#links = links.filter(({ kind }) => kind === "ssh");
     const wanted = new Set(this.#links.map(({ id }) => String(id)));
-    for (const name of linkDirectories(this.#parts)) if (!wanted.has(name)) end(join(this.#parts.directory, name));
+    const running = spareOf(this.#parts.directory);
+    for (const name of linksIn(running)) if (!wanted.has(name)) end(this.#parts.directory, name);
     this.#restart();
   }
 
@@ -77,8 +82,9 @@ export class SshTunnels implements Disposable {
 
   #restart(): void {
     for (const link of this.#links) {
-      const directory = join(this.#parts.directory, String(link.id));
-      if (runningProcess(directory) === undefined) this.#start(link, directory);
+      const { directory } = this.#parts;
+      const name = String(link.id);
+      if (runningProcess(directory, name) === undefined) this.#start(link, linkDirectory(directory, name));
     }
   }
 
@@ -99,8 +105,19 @@ export class SshTunnels implements Disposable {
 
 /** Ends all tunnels and deletes their files and the key. */
 export function removeSshTunnels(directory: string): void {
-  for (const name of linkDirectories({ directory })) end(join(directory, name));
-  rmSync(directory, { recursive: true, force: true });
+  adoptEarlierLinks(directory);
+  for (const name of linksIn(spareOf(directory))) end(directory, name);
+  for (const each of [spareOf(directory), directory]) rmSync(each, { recursive: true, force: true });
+}
+
+/** A running tunnel of an earlier version still needs its files. The first start after its end removes them. */
+function adoptEarlierLinks(directory: string): void {
+  for (const name of linksIn(directory)) {
+    const earlier = join(directory, name);
+    const pid = processOf(earlier, [earlier]);
+    if (pid === undefined) void inDiskQueue(() => removeFolder(earlier)).catch(() => undefined);
+    else writeAtOnce(pidFile(linkDirectory(directory, name)), String(pid), { makesDirectory: true });
+  }
 }
 
 function serverCommand(link: Link, directory: string, key: string): [string, ...string[]] {
@@ -188,27 +205,37 @@ function findObstacle(parts: SshTunnelsParts): string | undefined {
   return undefined;
 }
 
-/** The tunnel's process, if it still runs. Its command line contains the directory of its link. */
-function runningProcess(directory: string): number | undefined {
+function runningProcess(directory: string, name: string): number | undefined {
+  const own = linkDirectory(directory, name);
+  return processOf(own, [own, join(directory, name)]);
+}
+
+/** The tunnel's process, if it still runs. Its command line contains one of the `places`. */
+function processOf(directory: string, places: readonly string[]): number | undefined {
   try {
     const pid = Number(readFileSync(pidFile(directory), "utf8"));
-    return readFileSync(`/proc/${pid}/cmdline`, "utf8").includes(`${directory}/`) ? pid : undefined;
+    const commandLine = readFileSync(`/proc/${pid}/cmdline`, "utf8");
+    return places.some((place) => commandLine.includes(`${place}/`)) ? pid : undefined;
   } catch {
     return undefined;
   }
 }
 
-function end(directory: string): void {
-  const pid = runningProcess(directory);
+function end(directory: string, name: string): void {
+  const pid = runningProcess(directory, name);
   try {
     if (pid !== undefined) process.kill(-pid, "SIGTERM");
   } catch {
     // It has just ended.
   }
-  rmSync(directory, { recursive: true, force: true });
+  rmSync(linkDirectory(directory, name), { recursive: true, force: true });
 }
 
-function linkDirectories({ directory }: Pick<SshTunnelsParts, "directory">): readonly string[] {
+function linkDirectory(directory: string, name: string): string {
+  return join(spareOf(directory), name);
+}
+
+function linksIn(directory: string): readonly string[] {
   try {
     return readdirSync(directory).filter((name) => /^\d+$/.test(name));
   } catch {

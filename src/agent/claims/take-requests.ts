@@ -1,8 +1,9 @@
 /** How `baton addresses take` talks to the agent of its host: by two files in the state directory, which only root can write. */
-import { existsSync, mkdirSync, readdirSync, rmSync } from "node:fs";
+import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { type IpAddress, parseIpAddress } from "../../core/flow/address.ts";
-import { readDurableFile, writeDurableFile } from "../../runtime/durable-file.ts";
+import { listDurableFiles, readDurableFile, removeDurableFile, writeDurableFile } from "../../runtime/durable-file.ts";
+import type { MirroredFolder } from "../../runtime/file-mirror.ts";
 import { claimDirectoryIn } from "./claim-file.ts";
 
 export interface TakeRequest {
@@ -12,6 +13,10 @@ export interface TakeRequest {
 
 /** The agent ignores an older request, whose command may have been killed. */
 export const takeDeadlineMs = 20_000;
+
+export function takeRequestFolder(stateDirectory: string): MirroredFolder {
+  return { directory: claimDirectoryIn(stateDirectory), covers: (name) => /\.(?:take|force|answer)$/.test(name) };
+}
 
 export class TakeRequests {
   readonly #directory: string;
@@ -35,13 +40,13 @@ export class TakeRequests {
 
   /** Returns each request once. */
   collect(nowMs: number): TakeRequest[] {
-    return (existsSync(this.#directory) ? readdirSync(this.#directory) : []).flatMap((name) => {
+    return listDurableFiles(this.#directory).flatMap((name) => {
       const [, text = "", kind] = /^(.+)\.(take|force)$/.exec(name) ?? [];
       const address = parseIpAddress(text);
       const file = join(this.#directory, name);
       if (address === undefined) return [];
       const ageMs = nowMs - Number(readDurableFile(file));
-      rmSync(file, { force: true });
+      removeDurableFile(file);
       return Math.abs(ageMs) < takeDeadlineMs ? { address, isForced: kind === "force" } : [];
     });
   }

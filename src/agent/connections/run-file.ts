@@ -7,6 +7,7 @@ import { rename, rm, utimes, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { z } from "zod";
 import { addressField } from "../../runtime/config-fields.ts";
+import { inDiskQueue, unlessOverdue } from "../../runtime/disk-queue.ts";
 
 const runSchema = z.object({
   /** Boot and network namespace. No connection outlives them. */
@@ -45,7 +46,17 @@ export class RunFile {
     }
   }
 
-  async write({ completeUntilMs, ...run }: Run): Promise<void> {
+  /** Rejects if the write fails or is overdue. */
+  write(run: Run): Promise<void> {
+    return unlessOverdue(this.#path, () => inDiskQueue(() => this.#write(run)));
+  }
+
+  /** Rejects like {@link write}. */
+  remove(): Promise<void> {
+    return unlessOverdue(this.#path, () => inDiskQueue(() => this.#remove()));
+  }
+
+  async #write({ completeUntilMs, ...run }: Run): Promise<void> {
     const text = JSON.stringify(run);
     const time = new Date(completeUntilMs);
     const fresh = `${this.#path}.new`;
@@ -60,7 +71,7 @@ export class RunFile {
     this.#written = text;
   }
 
-  async remove(): Promise<void> {
+  async #remove(): Promise<void> {
     this.#written = "";
     await rm(this.#path, { force: true });
   }

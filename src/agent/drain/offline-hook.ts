@@ -9,6 +9,7 @@ import { z } from "zod";
 import { hookOutcomes, type OfflineReport } from "../../core/api/remap.ts";
 import type { HookReport } from "../../core/node/status.ts";
 import { failedHook, runHook } from "../../host/hooks/run.ts";
+import { unlessOverdue } from "../../runtime/disk-queue.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { type FileCodec, readStateFile, writeStateFile } from "../../runtime/state-file.ts";
 
@@ -60,7 +61,7 @@ export class OfflineHook {
 
   async #ensure(id: string): Promise<void> {
     const { command, timeoutMs, instance, file, log } = this.#parts;
-    const stored = await readStateFile(file, runCodec);
+    const stored = await unlessOverdue(file, () => readStateFile(file, runCodec));
     if (stored.kind === "found" && stored.value.id === id) {
       this.#finish(
         id,
@@ -75,12 +76,12 @@ export class OfflineHook {
       this.#finish(id, { outcome: "not-run", message: "not run: the instance has no offlineHook configured" });
       return;
     }
-    await writeStateFile(file, { id }, runCodec);
+    await unlessOverdue(file, () => writeStateFile(file, { id }, runCodec));
     log.info({ id, command }, "taking this host offline");
     const report = await runHook({ command, timeoutMs }, { BATON_REMAP: id, BATON_INSTANCE: instance });
     this.#isDone = report.outcome === "done";
     log.info({ id, ...report }, "the command that takes this host offline has ended");
-    await writeStateFile(file, { id, report }, runCodec).catch((error: unknown) => {
+    await unlessOverdue(file, () => writeStateFile(file, { id, report }, runCodec)).catch((error: unknown) => {
       log.error({ error }, "could not save the outcome of the command");
     });
     this.#finish(id, report);

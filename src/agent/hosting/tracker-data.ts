@@ -6,18 +6,25 @@
  * longer holds any copy.
  */
 import { existsSync } from "node:fs";
-import { rm } from "node:fs/promises";
 import { join } from "node:path";
+import { inDiskQueue, removeFolder } from "../../runtime/disk-queue.ts";
 
 export class TrackerData {
   readonly #directory: string;
+  #exists: boolean;
 
   constructor(directory: string) {
     this.#directory = directory;
+    this.#exists = existsSync(join(directory, "flows"));
   }
 
   exists(): boolean {
-    return existsSync(join(this.#directory, "flows"));
+    return this.#exists;
+  }
+
+  /** Call it when a tracker starts, which creates its database. */
+  noteUse(): void {
+    this.#exists = true;
   }
 
   /**
@@ -25,6 +32,7 @@ export class TrackerData {
    * removal.
    */
   async remove(): Promise<void> {
-    for (const name of ["epoch", "flows"]) await rm(join(this.#directory, name), { recursive: true, force: true });
+    for (const name of ["epoch", "flows"]) await inDiskQueue(() => removeFolder(join(this.#directory, name)));
+    this.#exists = false;
   }
 }

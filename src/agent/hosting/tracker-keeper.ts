@@ -123,6 +123,7 @@ export class TrackerKeeper {
         this.#noteReport();
       });
       this.#process = tracker;
+      this.#options.data.noteUse();
       void tracker.ended.then((ending) => {
         how = ending;
         this.#news.notify();

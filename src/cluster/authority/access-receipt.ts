@@ -3,7 +3,7 @@
  * whenever these have other ones. See GetTrustRequest in authority.proto.
  */
 import { createHash } from "node:crypto";
-import { readFileSync } from "node:fs";
+import { readDurableFile } from "../../runtime/durable-file.ts";
 import { writeSecretFile } from "./identity.ts";
 
 export interface HeldReceipts {
@@ -39,7 +39,7 @@ export class AccessReceiptFile {
   constructor(identityFile: string | undefined) {
     this.#file = identityFile && `${identityFile}.receipts`;
     try {
-      const lines = readFileSync(this.#file ?? "", "utf8").split("\n");
+      const lines = (readDurableFile(this.#file ?? "") ?? "").split("\n");
       this.#receipts = lines.filter((line) => line !== "").map((line) => Buffer.from(line, "base64"));
     } catch {
       this.#receipts = [];

@@ -4,11 +4,11 @@
  */
 
 import { X509Certificate } from "node:crypto";
-import { closeSync, fstatSync, mkdirSync, openSync, readFileSync } from "node:fs";
-import { dirname } from "node:path";
+import { closeSync, fstatSync, openSync, readFileSync } from "node:fs";
 import { createSecureContext, type SecureContext } from "node:tls";
 import { z } from "zod";
 import { writeDurableFile } from "../../runtime/durable-file.ts";
+import { mirrorOf, type SmallFile } from "../../runtime/file-mirror.ts";
 import { ServiceError, systemCodeOf } from "../../runtime/service-error.ts";
 import { nodeRoles, type Subject, userRoles } from "./role.ts";
 import { issuerIn, parseAuthorities } from "./trusted-authorities.ts";
@@ -48,7 +48,6 @@ export type Trust = z.infer<typeof trustSchema>;
 export type IdentityContent = z.infer<typeof identitySchema>;
 
 /** Only the owner may read or write an identity. */
-const directoryMode = 0o700;
 const othersMask = 0o077;
 
 export class Identity {
@@ -203,9 +202,9 @@ function readIdentity(file: string): IdentityContent {
 
 /** Throws a ServiceError if the file can't be read, or if others can read it. */
 export function readSecretFile(file: string, what: string): string {
-  let handle: number;
+  let found: Pick<SmallFile, "text" | "mode">;
   try {
-    handle = openSync(file, "r");
+    found = readWithMode(file);
   } catch (error) {
     const cause = systemCodeOf(error) ?? "unknown error";
     const origin =
@@ -214,10 +213,21 @@ export function readSecretFile(file: string, what: string): string {
         : "`baton join` writes it";
     throw new ServiceError(`${what} ${file}: can't be read (${cause}); ${origin}`);
   }
+  if ((found.mode & othersMask) !== 0)
+    throw new ServiceError(`${what} ${file}: other users can read it; run  chmod 600 ${file}`);
+  return found.text;
+}
+
+function readWithMode(file: string): Pick<SmallFile, "text" | "mode"> {
+  const mirror = mirrorOf(file);
+  if (mirror !== undefined) {
+    const found = mirror.read(file);
+    if (found === undefined) throw Object.assign(new Error(`${file} does not exist`), { code: "ENOENT" });
+    return found;
+  }
+  const handle = openSync(file, "r");
   try {
-    if ((fstatSync(handle).mode & othersMask) !== 0)
-      throw new ServiceError(`${what} ${file}: other users can read it; run  chmod 600 ${file}`);
-    return readFileSync(handle, "utf8");
+    return { mode: fstatSync(handle).mode, text: readFileSync(handle, "utf8") };
   } finally {
     closeSync(handle);
   }
@@ -225,6 +235,5 @@ export function readSecretFile(file: string, what: string): string {
 
 /** After a crash, the file has either the old or the new content. */
 export function writeSecretFile(file: string, text: string): void {
-  mkdirSync(dirname(file), { recursive: true, mode: directoryMode });
-  writeDurableFile(file, text, undefined, `${file}.${process.pid}.new`);
+  writeDurableFile(file, text, { temporary: `${file}.${process.pid}.new`, makesDirectory: true });
 }

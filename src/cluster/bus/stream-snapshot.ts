@@ -4,7 +4,6 @@
  *
  * Chunks are read and written synchronously. On a busy host, a further turn of the event loop for each would add minutes.
  */
-import { readSync, writeFileSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { createInbox, type NatsConnection } from "nats";
 import { z } from "zod";
@@ -81,8 +80,9 @@ export async function saveStream(
       // The reply subject ends with the number of the chunk. The last chunk has none.
       if (chunk.reply && !chunk.reply.endsWith(`.${number}`))
         throw new BusError(`could not ${what}: a part was lost on the way`);
-      writeFileSync(handle.fd, chunk.data);
+      // The server sends the next chunk meanwhile.
       chunk.respond();
+      await handle.writeFile(chunk.data);
     }
     await handle.sync();
     return saved;
@@ -106,14 +106,17 @@ export async function restoreStream(
     const { deliver_subject: subject } = restoreSchema.parse(
       await ask(connection, { what, subject: `$JS.API.STREAM.RESTORE.${config.name}`, data: request }, signal),
     );
-    const buffer = Buffer.alloc(chunkSizeOf(connection, restoredChunkBytes));
+    const readChunk = () => handle.read(Buffer.alloc(chunkSizeOf(connection, restoredChunkBytes)));
+    let read = await readChunk();
     const unanswered = "the NATS server that began the restore does not take its data: try again";
     for (let chunk = 0, isEnd = false; !isEnd; chunk++) {
       const send = chunk === 0 ? askWhenSubscribed : ask;
-      const bytesRead = readSync(handle.fd, buffer);
+      const { buffer, bytesRead } = read;
       isEnd = bytesRead === 0;
       const timeoutMs = isEnd ? unpackTimeoutMs : answerTimeoutMs;
-      await send(connection, { what, subject, data: buffer.subarray(0, bytesRead), timeoutMs, unanswered }, signal);
+      const request = { what, subject, data: buffer.subarray(0, bytesRead), timeoutMs, unanswered };
+      // On a busy host, each further turn of the event loop would slow the restore.
+      [read] = await Promise.all([readChunk(), send(connection, request, signal)]);
     }
   } finally {
     await handle.close();

@@ -2,8 +2,8 @@
  * The servers that a member has learnt from the coordinators. They are saved beside its identity, in IDENTITY.endpoints.
  * The coordinators are saved in the identity too, where earlier versions read them.
  */
-import { readFileSync } from "node:fs";
 import { z } from "zod";
+import { readDurableFile } from "../../runtime/durable-file.ts";
 import { isLoopback, parseEndpoint } from "../../runtime/endpoint.ts";
 import {
   byKind,
@@ -75,8 +75,8 @@ export class KnownEndpoints {
     const { file, content } = this.#identity;
     if (file === undefined) return;
     try {
-      const text = readFileSync(endpointsFile(file), "utf8");
-      if (text === this.#text) return;
+      const text = readDurableFile(endpointsFile(file));
+      if (text === undefined || text === this.#text) return;
       this.#text = text;
       const { cluster, missingSinceMs, ...lists } = fileSchema.parse(JSON.parse(text));
       if (cluster === content.cluster) this.#adopt({ ...usable(lists), missingSinceMs });

@@ -54,7 +54,7 @@ export interface ClusterAuthorityOptions {
   /** Records that an earlier run has saved on this host. */
   readonly known: Readonly<Record<string, string>>;
   /** Called with all records after every change. */
-  readonly onRecords: (records: Readonly<Record<string, string>>) => void;
+  readonly onRecords: (records: Readonly<Record<string, string>>) => void | Promise<void>;
   /** Called with all users of NATS after every change, and regularly. Resolves when nats-server knows them. */
   readonly onNatsUsers: (users: readonly NatsUser[], trust: Trust, plainAtFirst: boolean) => Promise<void>;
   /** Called before `onNatsUsers`, with the authority of the coordinators' certificates, and all that nodes trust. */
@@ -180,7 +180,7 @@ export class ClusterAuthority implements AuthorityApi {
     try {
       await onNatsUsers(withReloadCheck(this.users, this.#keys.current.key), this.#trust(), this.#plainAtFirst);
       const { changes } = this.#records;
-      if (changes !== this.#keptChanges) onRecords(this.#records.entries());
+      if (changes !== this.#keptChanges) await onRecords(this.#records.entries());
       this.#keptChanges = changes;
     } catch (error) {
       log.error({ error }, "could not apply a change of the cluster's members on this host");

@@ -4,7 +4,7 @@
  */
 
 import { createPrivateKey, createPublicKey, X509Certificate } from "node:crypto";
-import { closeSync, constants, existsSync, fsyncSync, ftruncateSync, openSync, writeFileSync } from "node:fs";
+import { constants, open } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { Authority } from "../../cluster/authority/certificate.ts";
 import type { NatsTls } from "../../cluster/authority/nats-configuration.ts";
@@ -16,6 +16,9 @@ import {
   parseAuthorities,
 } from "../../cluster/authority/trusted-authorities.ts";
 import { faultAt, validityOf } from "../../cluster/authority/validity.ts";
+import { inDiskQueue, unlessOverdue } from "../../runtime/disk-queue.ts";
+import { hasDurableFile } from "../../runtime/durable-file.ts";
+import { mirrorOf } from "../../runtime/file-mirror.ts";
 import { readOrNothing, replacePublicFile } from "./nats-users-file.ts";
 
 export interface NatsCertificateOptions {
@@ -41,7 +44,7 @@ export async function keepNatsCertificate(
   if (certificate !== undefined && generationOf(certificate) > generationOf(authority.certificate)) return false;
   const authorityFile = join(dirname(tls.certificateFile), authorityFileName);
   const isTrustChanged =
-    existsSync(authorityFile) && replacePublicFile(authorityFile, parseAuthorities(trusted).trusted.join("\n"));
+    hasDurableFile(authorityFile) && replacePublicFile(authorityFile, parseAuthorities(trusted).trusted.join("\n"));
   const held = certificate === undefined ? [] : namesIn(certificate);
   const isOwn = certificate !== undefined && key !== undefined && issuerIn(authority.certificate, certificate);
   const isComplete =
@@ -56,7 +59,7 @@ export async function keepNatsCertificate(
     : undefined;
   const { issueNatsKeys } = await import("./enrolment.ts");
   const issued = await issueNatsKeys(authority, [...held, ...places], nowMs, kept);
-  if (kept === undefined) overwrite(tls.keyFile, issued.key);
+  if (kept === undefined) await unlessOverdue(tls.keyFile, () => inDiskQueue(() => overwrite(tls.keyFile, issued.key)));
   replacePublicFile(tls.certificateFile, issued.certificate);
   return true;
 }
@@ -76,13 +79,10 @@ function readPair({ certificateFile, keyFile }: NatsTls): { certificate?: string
 }
 
 /** Keeps the file's group, by which nats-server reads it: the coordinator may not give a new file to that group. */
-function overwrite(file: string, text: string): void {
-  const handle = openSync(file, constants.O_WRONLY | constants.O_CREAT, keyMode);
-  try {
-    writeFileSync(handle, text);
-    ftruncateSync(handle, Buffer.byteLength(text));
-    fsyncSync(handle);
-  } finally {
-    closeSync(handle);
-  }
+async function overwrite(file: string, text: string): Promise<void> {
+  await using handle = await open(file, constants.O_WRONLY | constants.O_CREAT, keyMode);
+  await handle.writeFile(text);
+  await handle.truncate(Buffer.byteLength(text));
+  await handle.sync();
+  await mirrorOf(file)?.reread(file);
 }

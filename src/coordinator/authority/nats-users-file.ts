@@ -5,13 +5,13 @@
  * nats-server 2.9.10 can drop requests during the reload. baton's services repeat theirs within six seconds.
  */
 import { randomUUID } from "node:crypto";
-import { readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Trust } from "../../cluster/authority/identity.ts";
 import { addsAccount, type NatsTls, natsConfiguration } from "../../cluster/authority/nats-configuration.ts";
 import type { NatsUser } from "../../cluster/authority/nats-permissions.ts";
 import type { Clock } from "../../runtime/clock.ts";
-import { writeDurableFile } from "../../runtime/durable-file.ts";
+import { readDurableFile, writeDurableFile } from "../../runtime/durable-file.ts";
+import { filesWritten } from "../../runtime/file-mirror.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { readPid } from "../../runtime/pid-file.ts";
 import type { Admission } from "../control-hosts/admission.ts";
@@ -48,8 +48,13 @@ export class NatsUsersFile {
     this.#reported = "";
   }
 
-  /** `plainAtFirst`: the cluster began without certificates. `admission`: of a control host. */
-  write(members: readonly NatsUser[], { plainAccepted }: Trust, plainAtFirst: boolean, admission?: Admission): void {
+  /** `plainAtFirst`: the cluster began without certificates. `admission`: of a control host. Rejects if the disk lacks the files. */
+  async write(
+    members: readonly NatsUser[],
+    { plainAccepted }: Trust,
+    plainAtFirst: boolean,
+    admission?: Admission,
+  ): Promise<void> {
     const { file, pidFile, tls, clock, log } = this.#options;
     const { isOpen = true, hostUsers = [], systemKeys = [], isFirstGeneration = true } = admission ?? {};
     const users = [...(isOpen ? members : []), ...hostUsers];
@@ -57,14 +62,19 @@ export class NatsUsersFile {
     const text = natsConfiguration(users, anonymous, plainAccepted ? undefined : tls, systemKeys);
     if (text === this.#signalled) return;
     // The operator includes this file instead, after moving the streams out of the global account.
+    const accountsFile = join(dirname(file), accountsFileName);
     const isAccountsChanged =
-      anonymous === "nothing" &&
-      this.#replace(join(dirname(file), accountsFileName), natsConfiguration(users, "refused", tls));
+      anonymous === "nothing" && this.#replace(accountsFile, natsConfiguration(users, "refused", tls));
     const isChanged = this.#replace(file, text) || isAccountsChanged;
     if (!isChanged && this.#signalled === undefined && this.#reported === undefined) {
       this.#signalled = text;
       return;
     }
+    // If the wait fails, the next call must send the signal.
+    this.#signalled = undefined;
+    this.#reported ??= "";
+    await filesWritten(file, accountsFile, tls.keyFile, tls.certificateFile);
+    if (text === this.#signalled) return;
     try {
       process.kill(readPid(pidFile), "SIGHUP");
       this.#signalled = text;
@@ -97,13 +107,16 @@ export class NatsUsersFile {
 /** Returns false if the file has this text already. */
 export function replacePublicFile(file: string, text: string): boolean {
   if (text === readOrNothing(file)) return false;
-  writeDurableFile(file, text, { mode: fileMode, uid: -1, gid: -1 }, `${file}.${randomUUID()}.new`);
+  writeDurableFile(file, text, {
+    access: { mode: fileMode, uid: -1, gid: -1 },
+    temporary: `${file}.${randomUUID()}.new`,
+  });
   return true;
 }
 
 export function readOrNothing(file: string): string | undefined {
   try {
-    return readFileSync(file, "utf8");
+    return readDurableFile(file);
   } catch {
     return undefined;
   }

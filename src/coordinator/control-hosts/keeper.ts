@@ -3,6 +3,7 @@
 import { removeServer } from "../../cluster/bus/stream-copies.ts";
 import { writeFaultOfPeer } from "../../cluster/bus/write-fault.ts";
 import { accept, type Result } from "../../core/api/result.ts";
+import { filesWritten } from "../../runtime/file-mirror.ts";
 import { nextPulse } from "../../runtime/pulse.ts";
 import { isAbort } from "../../runtime/retry.ts";
 import { type Admission, admissionOf, closedAdmission } from "./admission.ts";
@@ -112,6 +113,7 @@ export class ControlKeeper {
     if (!nats.ok) return nats;
     const keys = await createHostKeys(own.address, clock.nowMs());
     if (this.#keys === undefined) this.#keep(keys);
+    await filesWritten(this.#options.keysFile);
     if (this.#situation() !== undefined) return accept(undefined);
     const created = await plans.createPlan(
       founded(describeFirstHost(own, nats.value, this.#keys ?? keys), plans.plan, clock.nowMs()),
@@ -164,11 +166,11 @@ export class ControlKeeper {
   async #step(signal: AbortSignal): Promise<void> {
     const { server, saved, clock } = this.#options;
     const situation = this.#situation();
-    if (situation === undefined) return this.hasLeft ? server.leave() : await this.#replaceLostHost(signal);
+    if (situation === undefined) return this.hasLeft ? await server.leave() : await this.#replaceLostHost(signal);
     const { plan, host } = situation;
     if (plan.number !== this.#seen.number) this.#seen = { number: plan.number, atMs: clock.monotonicMs(), restored: 0 };
     const setting = serverOf(plan, host);
-    if (setting === undefined) return server.leave();
+    if (setting === undefined) return await server.leave();
     const isRestoring = this.#move.isRestoring(plan);
     const isAwaited = server.hasCrashed(plan.move !== undefined) || isRestoring;
     // nats-server logs an error for each greeting, so the host asks for none while nothing changes.
@@ -178,7 +180,7 @@ export class ControlKeeper {
     if (isReady) this.#appliedNumber = plan.number;
     if (isRestoring) return await this.#restore(situation, isReady, signal);
     if (plan.move !== undefined) return await this.#saveOrCancel(situation, signal);
-    if (saved.generation !== undefined) saved.discard();
+    if (saved.generation !== undefined) await saved.discard();
     if (!isReady) throw new Error(`the NATS server of ${host.name} does not run`);
     if (setting.isOpen && setting.generation > this.#flushedGeneration) {
       await server.flush(signal);

@@ -1,12 +1,13 @@
 /** The nats-server of this host: writes its configuration, and makes it reload or restart. */
 import { execFile, spawn } from "node:child_process";
-import { closeSync, mkdirSync, openSync, readFileSync, statSync } from "node:fs";
+import { closeSync, mkdirSync, openSync, readFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { promisify } from "node:util";
 import { greetingOf } from "../../cluster/bus/nats-greeting.ts";
 import { natsProgram } from "../../cluster/bus/nats-program.ts";
 import type { Clock } from "../../runtime/clock.ts";
-import { readDurableFile, writeDurableFile } from "../../runtime/durable-file.ts";
+import { modifiedAtMs, readDurableFile, writeDurableFile } from "../../runtime/durable-file.ts";
+import { filesWritten } from "../../runtime/file-mirror.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { readPid } from "../../runtime/pid-file.ts";
 import type { HostKeys } from "./host-keys.ts";
@@ -57,11 +58,17 @@ export function writeServerFiles(file: string, { host, keys, setting }: ServerTa
           [routes.key, keys.route.key],
           [routes.peers, peers],
         ] as const)),
-    [file, configured(readFileSync(file, "utf8"), host, setting, routes)],
+    [file, configured(readConf(file), host, setting, routes)],
   ];
   const changed = texts.filter(([path, text]) => readDurableFile(path) !== text);
   for (const [path, text] of changed) writeDurableFile(path, text);
   return changed.length > 0;
+}
+
+function readConf(file: string): string {
+  const text = readDurableFile(file);
+  if (text === undefined) throw new Error(`${file} does not exist`);
+  return text;
 }
 
 export class LocalServer implements RestartableServer {
@@ -73,6 +80,7 @@ export class LocalServer implements RestartableServer {
   #stopped: string | undefined;
   #startDueMs: number | undefined;
   #killedPid: number | undefined;
+  #needsStop = false;
   #wasRunning = false;
   #hasCrashed = false;
 
@@ -87,7 +95,7 @@ export class LocalServer implements RestartableServer {
 
   /** Whether the server has the store that the cluster began with. */
   get isFirstGeneration(): boolean {
-    return !hasSection(readFileSync(this.file, "utf8"));
+    return !hasSection(readConf(this.file));
   }
 
   /** Whether the running server has read this configuration, and not another one. */
@@ -153,8 +161,7 @@ export class LocalServer implements RestartableServer {
   hasCrashed(isMoving: boolean): boolean {
     const { file, usersFile, clock } = this.#options;
     const isRunning = this.usesFile();
-    const isFresh = (path: string): boolean =>
-      Math.abs(clock.nowMs() - (statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0)) < reloadMs;
+    const isFresh = (path: string): boolean => Math.abs(clock.nowMs() - (modifiedAtMs(path) ?? 0)) < reloadMs;
     if (this.#wasRunning && !isRunning) this.#hasCrashed ||= isMoving || [file, usersFile].some(isFresh);
     this.#wasRunning = isRunning;
     return this.#hasCrashed;
@@ -166,6 +173,7 @@ export class LocalServer implements RestartableServer {
    */
   async ensure(task: ServerTask, isAwaited: boolean, signal: AbortSignal): Promise<boolean> {
     if (writeServerFiles(this.file, task)) this.#needsReload = true;
+    await filesWritten(...Object.values(routeFiles(dirname(this.file))), this.file, this.#options.usersFile);
     const greeting = await greetingOf(task.host.endpoints.nats, signal);
     if (greeting === undefined) {
       if (isAwaited || this.#stopped !== undefined) this.#startUnlessSupervised();
@@ -185,16 +193,21 @@ export class LocalServer implements RestartableServer {
   }
 
   /** After the host has left. A reload can't close the port of the routes, so the server ends. */
-  leave(): void {
-    const text = readFileSync(this.file, "utf8");
-    if (withoutPeers(text) === text) return;
-    writeDurableFile(this.file, withoutPeers(text));
+  async leave(): Promise<void> {
+    const text = readConf(this.file);
+    if (withoutPeers(text) !== text) {
+      writeDurableFile(this.file, withoutPeers(text));
+      this.#needsStop = true;
+    }
+    if (!this.#needsStop) return;
+    await filesWritten(this.file);
+    this.#needsStop = false;
     if (this.usesFile()) process.kill(readPid(this.#options.pidFile), "SIGTERM");
   }
 
   /** JetStream would take minutes to flush a new store. */
   async flush(signal: AbortSignal): Promise<void> {
-    const directory = storeDirectoryIn(readFileSync(this.file, "utf8"));
+    const directory = storeDirectoryIn(readConf(this.file));
     await promisify(execFile)("sync", ["--file-system", directory], { signal }).catch((error: unknown) => {
       signal.throwIfAborted();
       this.#options.log.warn({ error, directory }, "could not flush the new store to the disk");

@@ -1,5 +1,5 @@
 /** All streams of the store, in a directory of the host that moves it. */
-import { mkdirSync, rmSync } from "node:fs";
+import { mkdir } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { NatsConnection } from "nats";
 import { z } from "zod";
@@ -8,7 +8,8 @@ import { withoutSpareRoom } from "../../cluster/bus/history-size.ts";
 import { translated } from "../../cluster/bus/nats-fault.ts";
 import { roomTrialStream } from "../../cluster/bus/stream-room.ts";
 import { restoreStream, savedStreamSchema, saveStream, streamNames } from "../../cluster/bus/stream-snapshot.ts";
-import { readDurableFile, writeDurableFile } from "../../runtime/durable-file.ts";
+import { inDiskQueue, removeFolder, replaceFile } from "../../runtime/disk-queue.ts";
+import { readDurableFile } from "../../runtime/durable-file.ts";
 
 const requestTimeoutMs = 10_000;
 const restoredAtOnce = 8;
@@ -46,9 +47,9 @@ export class SavedStore {
 
   /** Throws BusError, also if somebody has written to a stream meanwhile. */
   async save(connection: NatsConnection, generation: number, signal: AbortSignal): Promise<void> {
-    this.discard();
-    mkdirSync(this.#directory, { recursive: true, mode: 0o700 });
-    const streams = [];
+    await this.discard();
+    await inDiskQueue(() => mkdir(this.#directory, { recursive: true, mode: 0o700 }));
+    const streams: z.infer<typeof savedStreamSchema>[] = [];
     for (const name of await streamNames(connection, signal)) {
       if (name === roomTrialStream) continue;
       const { config, state } = await saveStream(connection, name, this.#fileOf(name), signal);
@@ -61,7 +62,7 @@ export class SavedStore {
       if (now.state.last_seq !== state.last_seq)
         throw new BusError(`the stream ${config.name} changed while it was saved`);
     }
-    writeDurableFile(this.#contentsFile, JSON.stringify({ generation, streams }));
+    await inDiskQueue(() => replaceFile(this.#contentsFile, JSON.stringify({ generation, streams })));
     this.#contents = { generation, streams };
   }
 
@@ -106,11 +107,11 @@ export class SavedStore {
   }
 
   /** After a crash, the streams must not be restored over a store that has been open since. */
-  discard(): void {
-    if (this.#contents !== undefined) writeDurableFile(this.#contentsFile, "");
+  async discard(): Promise<void> {
+    if (this.#contents !== undefined) await inDiskQueue(() => replaceFile(this.#contentsFile, ""));
     this.#contents = undefined;
     this.#restored.names.clear();
-    rmSync(this.#directory, { recursive: true, force: true });
+    await inDiskQueue(() => removeFolder(this.#directory));
   }
 
   get #contentsFile(): string {

@@ -159,7 +159,7 @@ export class StoreMove {
       await saved.verify(connection);
     });
     await server.flush(signal);
-    saved.discard();
+    await saved.discard();
     await plans.adoptPlan(plan);
     const hosts = storeHosts(plan).map(({ name }) => name);
     audit("store-moved", { by: host.name, hosts: hosts.join(", ") });

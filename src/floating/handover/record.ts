@@ -37,15 +37,15 @@ export type HandoverRecord = z.infer<typeof recordSchema>;
 export const isOfThisBoot = ({ boot }: HandoverRecord): boolean => boot === networkIdentity(systemBootId());
 
 export class HandoverFile {
-  readonly #file: string;
+  readonly path: string;
 
   constructor({ stateDirectory }: { readonly stateDirectory: string }) {
-    this.#file = join(stateDirectory, "floating-handover.json");
+    this.path = join(stateDirectory, "floating-handover.json");
   }
 
   /** A damaged file counts as one of an earlier boot. */
   read(): HandoverRecord | undefined {
-    const text = readBootFile(this.#file);
+    const text = readBootFile(this.path);
     if (text === "") return { boot: "", mover: "commands" };
     try {
       return text === undefined ? undefined : recordSchema.parse(JSON.parse(text));
@@ -57,12 +57,12 @@ export class HandoverFile {
   /** Keeps the other fields. */
   update(fields: Omit<HandoverRecord, "boot">): void {
     const record = { ...this.read(), ...fields, boot: networkIdentity(systemBootId()) };
-    const isOnDisk = writeBootFile(this.#file, `${JSON.stringify(record)}\n`);
+    const isOnDisk = writeBootFile(this.path, `${JSON.stringify(record)}\n`);
     // The effect of `mover.drain` may outlast a reboot. An empty file records the drain, and fits on a full disk.
-    if (!isOnDisk && record.mover === "commands") writeFileSync(this.#file, "", { mode: 0o600 });
+    if (!isOnDisk && record.mover === "commands") writeFileSync(this.path, "", { mode: 0o600 });
   }
 
   remove(): void {
-    removeBootFile(this.#file);
+    removeBootFile(this.path);
   }
 }

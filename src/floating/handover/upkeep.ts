@@ -3,6 +3,7 @@
 import type { HostSockets } from "../../host/connections/listeners.ts";
 import { areInForce, haveFloors, holdTable, vrrpTable } from "../../host/dataplane/floating/vrrp-rules.ts";
 import { listObjects } from "../../host/kernel/nftables/nft-objects.ts";
+import { mirrorOf } from "../../runtime/file-mirror.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { failedCheck, readElection, setHoldRules, setVrrpRules } from "../movers/keepalived.ts";
 import { DrainRequestFile } from "../planned/drain-request.ts";
@@ -12,36 +13,58 @@ import { HandoverFile, isOfThisBoot } from "./record.ts";
 
 type Directory = { readonly stateDirectory: string };
 
+interface VrrpRules {
+  readonly hasRules: boolean;
+  readonly hasFloors: boolean;
+}
+
 /**
  * Ends a handover that a reboot has undone. Restores the rules for keepalived after a reboot or a firewall has removed them, and
  * removes those that a saved firewall has loaded. Returns whether the rules have floors.
  */
-export function keepHandover(directory: Directory, sockets: HostSockets): boolean {
+export function keepHandover(directory: Directory, sockets: HostSockets, log: Pick<Logger, "warn">): boolean {
   const file = new HandoverFile(directory);
   const found = file.read();
   if (found !== undefined && found.mover !== "commands" && !found.outlastsBoot && !isOfThisBoot(found)) file.remove();
-  keepHolds(directory, sockets);
+  keepHolds(directory, sockets, log);
   const { chains } = listObjects(sockets.netfilter, vrrpTable);
-  let hasRules = areInForce(chains);
-  let hasFloors = hasRules && haveFloors(chains);
+  const hasRules = areInForce(chains);
   if (!hasRules && chains.length > 0) setVrrpRules(false);
-  // A command may change the file meanwhile. It does so before it changes the rules.
-  for (;;) {
+  const wanted = (): VrrpRules & { readonly floors: ReturnType<typeof floorsInForce> } => {
     const record = file.read();
-    const needsRules = record?.mover === "keepalived";
-    const floors = needsRules ? floorsInForce(sockets, record) : [];
-    const needsFloors = floors.length > 0;
-    if (hasRules === needsRules && hasFloors === needsFloors) return hasFloors;
-    setVrrpRules(needsRules, floors);
-    hasRules = needsRules;
-    hasFloors = needsFloors;
-  }
+    const floors = record?.mover === "keepalived" ? floorsInForce(sockets, record) : [];
+    return { hasRules: record?.mover === "keepalived", hasFloors: floors.length > 0, floors };
+  };
+  // A command may change the file meanwhile. It does so before it changes the rules.
+  const mend = (present: VrrpRules): void =>
+    afterReading(file.path, log, () => {
+      const next = wanted();
+      if (areSame(present, next)) return;
+      setVrrpRules(next.hasRules, next.floors);
+      mend(next);
+    });
+  const present = { hasRules, hasFloors: hasRules && haveFloors(chains) };
+  const first = wanted();
+  if (!areSame(present, first)) mend(present);
+  return first.hasFloors;
 }
 
-function keepHolds(directory: Directory, sockets: HostSockets): void {
+function areSame(one: VrrpRules, other: VrrpRules): boolean {
+  return one.hasRules === other.hasRules && one.hasFloors === other.hasFloors;
+}
+
+function keepHolds(directory: Directory, sockets: HostSockets, log: Pick<Logger, "warn">): void {
   const { chains } = listObjects(sockets.netfilter, holdTable);
-  const holds = new HoldFile(directory).read();
-  if (holds.length > 0 ? !areInForce(chains) : chains.length > 0) setHoldRules(holds);
+  const file = new HoldFile(directory);
+  const areWrong = (): boolean => (file.read().length > 0 ? !areInForce(chains) : chains.length > 0);
+  if (areWrong()) afterReading(file.path, log, () => (areWrong() ? setHoldRules(file.read()) : undefined));
+}
+
+/** The agent's mirror may still lack what a command has just written. The agent must not undo that command's rules. */
+function afterReading(path: string, log: Pick<Logger, "warn">, work: () => void): void {
+  const reading = mirrorOf(path)?.reread(path);
+  if (reading === undefined) work();
+  else reading.then(work).catch((error: unknown) => log.warn({ error }, "could not restore the rules for keepalived"));
 }
 
 /**
@@ -51,7 +74,7 @@ function keepHolds(directory: Directory, sockets: HostSockets): void {
 export function endFailedDrain(directory: Directory, sockets: HostSockets, log: Pick<Logger, "warn">): void {
   const file = new HandoverFile(directory);
   if (!file.read()?.floors?.length) return;
-  const hasFloors = keepHandover(directory, sockets);
+  const hasFloors = keepHandover(directory, sockets, log);
   if (!hasFloors || readElection().failure !== "old") return;
   file.remove();
   setVrrpRules(false);

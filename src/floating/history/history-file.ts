@@ -1,8 +1,12 @@
 /** The file with a host's last moves. The agent and the commands that cut both change it, and neither waits for the other. */
 import { renameSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { readFile, rename, rm, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { networkIdentity, systemBootId } from "../../host/kernel/network-identity.ts";
+import { inDiskQueue } from "../../runtime/disk-queue.ts";
 import { readDurableFile } from "../../runtime/durable-file.ts";
+import { mirrorOf } from "../../runtime/file-mirror.ts";
+import { systemCodeOf } from "../../runtime/service-error.ts";
 import {
   type History,
   historySchema,
@@ -34,6 +38,7 @@ export class HistoryFile {
   readonly #looks = new Map<string, string>();
   #unsaved: readonly Observation[] = [];
   #hasWarned = false;
+  #isQueued = false;
 
   constructor(directory: Directory, warn: (message: string) => void) {
     this.#path = historyPath(directory);
@@ -45,16 +50,23 @@ export class HistoryFile {
     return this.#read().moves;
   }
 
-  /** Returns false if another process is writing. The next call then saves these observations too. */
+  /** Returns false if another process is writing, and in the agent. If they are still unsaved, the next call saves these observations too. */
   note(observations: readonly Observation[]): boolean {
     this.#unsaved = [...this.#unsaved, ...observations.filter((each) => this.#isNew(each))].slice(-unsavedMax);
+    if (this.#unsaved.length === 0) return true;
     try {
-      return this.#unsaved.length === 0 || this.#save();
+      if (mirrorOf(this.#path) === undefined) return this.#save();
+      this.#saveLater();
+      return false;
     } catch (error) {
-      if (!this.#hasWarned) this.#warn(`could not write ${this.#path}, so the history lacks moves: ${error}`);
-      this.#hasWarned = true;
+      this.#noteFailure(error);
       return true;
     }
+  }
+
+  #noteFailure(error: unknown): void {
+    if (!this.#hasWarned) this.#warn(`could not write ${this.#path}, so the history lacks moves: ${error}`);
+    this.#hasWarned = true;
   }
 
   #isNew(seen: Observation): boolean {
@@ -65,13 +77,12 @@ export class HistoryFile {
     return text !== last;
   }
 
-  #read(): History {
-    return this.#unsaved.reduce(observe, inBoot(this.#saved(), this.#boot));
+  #read(text = readDurableFile(this.#path)): History {
+    return this.#unsaved.reduce(observe, inBoot(this.#parse(text), this.#boot));
   }
 
   /** A crash of the host may leave the file empty. */
-  #saved(): History {
-    const text = readDurableFile(this.#path);
+  #parse(text: string | undefined): History {
     try {
       return historySchema.parse(JSON.parse(text ?? ""));
     } catch {
@@ -95,5 +106,34 @@ export class HistoryFile {
     this.#unsaved = [];
     this.#hasWarned = false;
     return true;
+  }
+
+  #saveLater(): void {
+    if (this.#isQueued) return;
+    this.#isQueued = true;
+    inDiskQueue(() => this.#saveInQueue()).catch((error: unknown) => this.#noteFailure(error));
+  }
+
+  /** As `#save`, for the agent, whose main thread must not wait for the disk. */
+  async #saveInQueue(): Promise<void> {
+    this.#isQueued = false;
+    if (this.#unsaved.length === 0) return;
+    const lock = `${this.#path}.new`;
+    const lockedAtMs = (await stat(lock).catch(() => undefined))?.mtimeMs;
+    if (lockedAtMs !== undefined && Math.abs(Date.now() - lockedAtMs) > lockMaxMs) await rm(lock, { force: true });
+    try {
+      await writeFile(lock, "", { flag: "wx", mode: 0o600 });
+    } catch (error) {
+      if (systemCodeOf(error) === "EEXIST") return;
+      throw error;
+    }
+    const text = await readFile(this.#path, "utf8").catch((error: unknown) =>
+      systemCodeOf(error) === "ENOENT" ? "" : Promise.reject(error),
+    );
+    const saved = new Set(this.#unsaved);
+    await writeFile(lock, `${JSON.stringify(this.#read(text))}\n`);
+    await rename(lock, this.#path);
+    this.#unsaved = this.#unsaved.filter((each) => !saved.has(each));
+    this.#hasWarned = false;
   }
 }

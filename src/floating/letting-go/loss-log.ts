@@ -2,12 +2,11 @@
  * Records the connections that this host has let go, or the stalls that it has only warned of: in the log, in counters, and in a
  * file for the command line.
  */
-import { renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import type { IpAddress } from "../../core/flow/address.ts";
+import { readBootFile, writeBootFile } from "../../runtime/boot-file.ts";
 import { addressField } from "../../runtime/config-fields.ts";
-import { readDurableFile } from "../../runtime/durable-file.ts";
 import type { Logger } from "../../runtime/log.ts";
 import type { Trouble } from "../peer-paths.ts";
 import { describeLoss, describeStallWarning, type Loss, type LossCause, lossCauses } from "./causes.ts";
@@ -39,10 +38,9 @@ export const lossLogFile = ({ stateDirectory }: Directory, kind: Kind = "let-go"
   join(stateDirectory, `floating-${kind}.json`);
 const isRecent = ({ lastAt }: Entry, nowMs: number): boolean => nowMs - Date.parse(lastAt) < recentMs;
 
-/** A crash of the host may leave the file empty. */
 function readEntries(directory: Directory, kind: Kind): Entry[] {
   try {
-    return entriesSchema.parse(JSON.parse(readDurableFile(lossLogFile(directory, kind)) ?? "[]"));
+    return entriesSchema.parse(JSON.parse(readBootFile(lossLogFile(directory, kind)) ?? "[]"));
   } catch {
     return [];
   }
@@ -133,11 +131,10 @@ export class LossLog {
     }
   }
 
-  /** Writes the file without fsync, because fsync may block for seconds. */
+  /** A command that finds the connections gone must find their loss too, so the file can't wait for the disk. */
   #save(): void {
     try {
-      writeFileSync(`${this.#file}.new`, `${JSON.stringify(this.#entries)}\n`, { mode: 0o600 });
-      renameSync(`${this.#file}.new`, this.#file);
+      writeBootFile(this.#file, `${JSON.stringify(this.#entries)}\n`);
       this.#isSaved = true;
     } catch (error) {
       if (this.#isSaved)

@@ -1,14 +1,14 @@
 /** The file in which a command tells the agent that this host wants to drain. */
 import { randomInt, randomUUID } from "node:crypto";
-import { watch } from "node:fs";
 import { uptime } from "node:os";
-import { basename, dirname, join } from "node:path";
+import { join } from "node:path";
 import { z } from "zod";
 import type { IpAddress } from "../../core/flow/address.ts";
 import { requestIdsMax } from "../../host/dataplane/floating/reports.ts";
 import { systemBootId } from "../../host/kernel/network-identity.ts";
 import { writeBootFile } from "../../runtime/boot-file.ts";
 import { addressField } from "../../runtime/config-fields.ts";
+import { onFileChange } from "../../runtime/file-mirror.ts";
 import { readRecord } from "./record.ts";
 
 export const servicesMax = 1_024;
@@ -78,16 +78,9 @@ export class DrainRequestFile {
     };
   }
 
-  /** Calls `onChange` soon after a command has written the file. Without inotify it never does, so the agent also polls. */
-  watch(onChange: () => void): Disposable | undefined {
-    try {
-      const watcher = watch(dirname(this.path), { persistent: false }, (_, name) => {
-        if (name === basename(this.path)) onChange();
-      }).on("error", () => watcher.close());
-      return { [Symbol.dispose]: () => watcher.close() };
-    } catch {
-      return undefined;
-    }
+  /** Calls `onChange` in the agent, soon after a command has written the file. */
+  watch(onChange: () => void): Disposable {
+    return onFileChange(this.path, onChange);
   }
 
   /** @throws RangeError for more than {@link servicesMax} services */

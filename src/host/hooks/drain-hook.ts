@@ -4,13 +4,14 @@
  * The leader orders that for a cluster's addresses, and the drain's command for floating ones. An order is only an id. The start is
  * recorded before the command runs, so an agent that restarts does not run it twice.
  */
-import { statSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import { type DrainHookReport, drainHookStates, vanishedPortsMax } from "../../core/api/drain.ts";
 import { type Port, parsePort } from "../../core/flow/port.ts";
 import { ordersToFollow, type Side } from "../../core/maintenance/drain-hook.ts";
 import { readBootFile, spareOf, writeBootFile } from "../../runtime/boot-file.ts";
+import { modifiedAtMs } from "../../runtime/durable-file.ts";
+import { filesWritten, mirrorOf } from "../../runtime/file-mirror.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { hostListeners, type ListenerSource, ListenerWatch } from "./listener-watch.ts";
 import { failedHook, type Hook, runHook } from "./run.ts";
@@ -48,7 +49,7 @@ export function isHookRecent(settings: Pick<DrainHookSettings, "stateDirectory">
   const state = readRun(settings)?.state;
   if (state !== "done") return state === "running";
   const file = drainHookFile(settings);
-  const endedAtMs = [spareOf(file), file].map((path) => statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0);
+  const endedAtMs = [spareOf(file), file].map((path) => modifiedAtMs(path) ?? 0);
   return endedAtMs.some((atMs) => Math.abs(Date.now() - atMs) <= aftermathMs);
 }
 
@@ -94,9 +95,12 @@ export class DrainHook implements Disposable {
 
   async #execute(hook: Hook, orders: readonly string[]): Promise<void> {
     const { signal } = this.#closed;
+    const file = drainHookFile(this.#settings);
     this.#watch = new ListenerWatch(this.#listeners);
     this.#note({ orders, state: "running", message: "" });
     this.#log.info({ command: hook.command }, "running the drainHook");
+    // After a reboot, only the disk shows that the command has run. A full or stalled disk must not keep the host from draining.
+    if (mirrorOf(file) !== undefined) await filesWritten(file).catch(() => undefined);
     const report = await runHook(hook, { BATON_INSTANCE: this.#settings.name }, signal).catch(failedHook);
     if (signal.aborted) return;
     const isDone = report.outcome === "done";

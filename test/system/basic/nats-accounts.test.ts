@@ -181,7 +181,7 @@ it("a cluster that began without certificates stores such answers until its stre
   };
   const before = await contents();
   const files = { file: join(directory, "nats-users.conf"), pidFile: join(directory, "none.pid") };
-  new NatsUsersFile({ ...files, tls, clock: systemClock, log }).write(
+  await new NatsUsersFile({ ...files, tls, clock: systemClock, log }).write(
     users,
     { plainAccepted: false, revoked: [] },
     true,

@@ -5,6 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { parseDocument } from "yaml";
 import { tryCommand } from "../../../services/lab/command.ts";
 import { repositoryRoot } from "../../check/files.ts";
+import { MainThreadTrace } from "../../support/main-thread-trace.ts";
 import { natsServerInstalled } from "../../support/nats-server.ts";
 import { TypedCluster, waitMs } from "../secure/typed-cluster.ts";
 
@@ -44,10 +45,11 @@ describe.skipIf(process.getuid?.() !== 0 || !natsServerInstalled)(
 
     afterAll(() => cluster?.[Symbol.asyncDispose]());
 
-    it("learn a further one within moments, and save it", async () => {
+    it("learn a further one within moments, and save it off the main thread (B15)", async () => {
       const configured = parseDocument(readFileSync(cluster.at("vm-a", "agent.yaml"), "utf8")).toJS();
       expect(configured.coordinators).toEqual([coordinatorOf("c1")]);
       await expect.poll(() => readiness("vm-a", 9466), patiently).toMatch(/200$/);
+      await using gateway = await MainThreadTrace.attach(cluster.process("gw1", "gateway").pid);
       await cluster.add("c1", "c2", "coordinator");
       await expect.poll(() => cluster.log("c1", "coordinator"), patiently).toMatch(/"member":"c2".*"joined"/);
       for (const identity of [
@@ -55,6 +57,7 @@ describe.skipIf(process.getuid?.() !== 0 || !natsServerInstalled)(
         cluster.at("gw1", "state/identity/gateway.json"),
       ])
         await expect.poll(() => saved(identity)["coordinators"], { timeout: 5_000 }).toContain(coordinatorOf("c2"));
+      expect(gateway.callsIn(cluster.at("gw1", "state"))).toEqual([]);
     });
 
     it("a person's command saves the servers, and leaves a read-only identity alone", async () => {

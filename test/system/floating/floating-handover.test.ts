@@ -3,7 +3,9 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, expect, it } from "vitest";
+import { parse } from "yaml";
 import { commandLineOf } from "../../../src/host/kernel/processes.ts";
+import { MainThreadTrace } from "../../support/main-thread-trace.ts";
 import { hasVariants } from "../../support/variants.ts";
 import { failure, handOver, resume, setCheck, startDrain, startPair, weighted } from "./draining.ts";
 import { Lan } from "./lan.ts";
@@ -22,6 +24,10 @@ beforeAll(async () => {
 });
 
 const tables = (): string => lan.sh("lb1", "nft list tables");
+const stateOf = (host: string): string =>
+  parse(readFileSync(join(lan.directory(host), "agent.yaml"), "utf8")).stateDirectory;
+const traceAgent = (host: string): Promise<MainThreadTrace> =>
+  MainThreadTrace.attach(Number(/"pid":(\d+)/.exec(lan.log(`agent-${host}`))?.[1]));
 
 it("refuses while the peer does not listen at a port of this host, unless the option names it", async () => {
   const script = `require("node:net").createServer().listen(443, "${lan.address}", () => dgram.createSocket("udp4").bind(53, () => console.log("ready")))`;
@@ -59,7 +65,9 @@ it("gives no address to a peer with a failed check, and ends the drain if one fa
   await traffic.expectProgress();
 });
 
-it("hands the address over, stays drained through Ctrl-C and a firewall's restart, and resumes (Z1)", async () => {
+it("hands the address over, stays drained through Ctrl-C and a firewall's restart, and resumes (Z1, B15)", async () => {
+  await using holder = await traceAgent("lb1");
+  await using peer = await traceAgent("lb2");
   await traffic.visit(100);
   const drain = await handOver(lan, "lb1");
   await traffic.open("at the peer", "lb2");
@@ -76,6 +84,7 @@ it("hands the address over, stays drained through Ctrl-C and a firewall's restar
   await lan.untilHeldBy("lb1");
   await traffic.close("at the peer");
   expect(tables()).not.toContain("baton_vrrp");
+  expect([...holder.callsIn(stateOf("lb1")), ...peer.callsIn(stateOf("lb2"))]).toEqual([]);
 });
 
 it("stays drained when its reader or its terminal goes away after the move, as the peer shows (Z23)", async () => {

@@ -1,6 +1,9 @@
 /** The steps of a pair's drain and resume, one situation at a time. slow/sequences.test.ts mixes them. */
 import { expect, onTestFinished, test, vi } from "vitest";
+import { agentFolders } from "../../../services/agent/mirrored-folders.ts";
 import { DrainRequestFile } from "../../../src/floating/planned/drain-request.ts";
+import { writeAtOnce } from "../../../src/runtime/durable-file.ts";
+import { FileMirror } from "../../../src/runtime/file-mirror.ts";
 import { type PairSetup, SimulatedPair } from "../../support/simulated-pair.ts";
 import { drain, resume, shutDown } from "../../support/simulated-pair-commands.ts";
 
@@ -136,9 +139,11 @@ test("a repeated drain that is refused leaves the host drained", async () => {
 });
 
 test("a new drain request wakes the agent", async () => {
-  const requests = new DrainRequestFile(setUp().first);
+  const { first } = setUp();
+  const requests = new DrainRequestFile(first);
+  await using _mirror = await FileMirror.open(agentFolders(first.stateDirectory), { warn: () => undefined });
   const onChange = vi.fn();
   using _watch = requests.watch(onChange);
-  requests.announce({ held: [], services: [] });
+  writeAtOnce(requests.path, "{}");
   await vi.waitFor(() => expect(onChange).toHaveBeenCalled(), { timeout: 20_000 });
 });

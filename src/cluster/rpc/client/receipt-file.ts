@@ -3,15 +3,14 @@
  * first write of a process replaces the file, and so does a write after the file has grown to twice its size.
  */
 import { readFileSync } from "node:fs";
-import { open, rename } from "node:fs/promises";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import { ReceiptBook, type Receipts } from "../../../core/node/receipts.ts";
 import { checkedContents, checkedRecord } from "../../../runtime/checked-records.ts";
+import { appendToFile, inDiskQueue, replaceFile } from "../../../runtime/disk-queue.ts";
 import { KeptState } from "../../../runtime/kept-state.ts";
 import type { Logger } from "../../../runtime/log.ts";
 import { decodeReceipts, encodeReceipts } from "../codec/receipt-codec.ts";
 
-const fileMode = 0o600;
 const appendedBytesMin = 1_048_576;
 
 export const receiptFileIn = (stateDirectory: string): string => join(stateDirectory, "receipts");
@@ -32,7 +31,7 @@ export class ReceiptFile extends ReceiptBook implements AsyncDisposable {
     this.#file = receiptFileIn(stateDirectory);
     const onError = (error: unknown): void =>
       log.warn({ error, file: this.#file }, "could not use the receipts on disk");
-    this.#kept = new KeptState({ write: () => this.#write(), onError });
+    this.#kept = new KeptState({ write: () => inDiskQueue(() => this.#write()), onError });
     try {
       for (const content of checkedContents(readFileSync(this.#file))) super.add(decodeReceipts(content));
     } catch (error) {
@@ -63,22 +62,15 @@ export class ReceiptFile extends ReceiptBook implements AsyncDisposable {
     this.#unwritten = new Set();
     // If this write fails, the next one must not rest on it.
     this.#roomBytes = 0;
-    const path = appends ? this.#file : `${this.#file}.new`;
     let bytes = 0;
-    {
-      await using file = await open(path, appends ? "a" : "w", fileMode);
+    function* records(): Generator<Buffer> {
       for (const part of parts) {
         const record = checkedRecord(encodeReceipts(part));
         bytes += record.length;
-        await file.writeFile(record);
+        yield record;
       }
-      await file.datasync();
     }
-    if (!appends) {
-      await rename(path, this.#file);
-      await using directory = await open(dirname(path), "r");
-      await directory.sync();
-    }
+    await (appends ? appendToFile : replaceFile)(this.#file, records());
     if (resets === this.#resets) this.#roomBytes = appends ? roomBytes - bytes : Math.max(bytes, appendedBytesMin);
   }
 }

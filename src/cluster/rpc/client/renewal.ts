@@ -3,6 +3,7 @@
  * cluster's authority is replaced.
  */
 import { hostname, networkInterfaces } from "node:os";
+import { filesWritten } from "../../../runtime/file-mirror.ts";
 import type { Logger } from "../../../runtime/log.ts";
 import { backoffBoundMs } from "../../../runtime/retry.ts";
 import type { Identity } from "../../authority/identity.ts";
@@ -79,6 +80,8 @@ export class Renewal {
     const { identity, coordinators } = this.#options;
     const { authority, certificate } = identity.content;
     const { serial } = identity;
+    // The coordinators retire the old authority by these reports.
+    if (identity.file !== undefined) await filesWritten(identity.file);
     const stored = { serial, trusted: generationsIn(authority).newest, issuer: generationOf(certificate) };
     const terms = { signal, repeatable: true, skipsUnsupported: true };
     return (await coordinators.call(AuthorityServiceClient, "reportAuthority", stored, terms)).renew;
