@@ -49,6 +49,7 @@ describe.skipIf(process.getuid?.() !== 0 || !natsServerInstalled)(
       const configured = parseDocument(readFileSync(cluster.at("vm-a", "agent.yaml"), "utf8")).toJS();
       expect(configured.coordinators).toEqual([coordinatorOf("c1")]);
       await expect.poll(() => readiness("vm-a", 9466), patiently).toMatch(/200$/);
+      await expect.poll(() => cluster.log("gw1", "gateway"), patiently).toContain('"msg":"started"');
       await using gateway = await MainThreadTrace.attach(cluster.process("gw1", "gateway").pid);
       await cluster.add("c1", "c2", "coordinator");
       await expect.poll(() => cluster.log("c1", "coordinator"), patiently).toMatch(/"member":"c2".*"joined"/);
