@@ -38,7 +38,7 @@ export function describeTroubles(controlHosts: 1 | 3, extent: "ci" | "soak"): vo
   });
 }
 
-function keepLogs({ cluster }: Site): string {
+export function keepLogs({ cluster }: Site): string {
   const directory = mkdtempSync(join(tmpdir(), "baton-trouble-logs-"));
   for (const [name, text] of cluster.logs()) writeFileSync(join(directory, `${name}.log`), text);
   return directory;
