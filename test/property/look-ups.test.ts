@@ -1,7 +1,7 @@
 /** Runs packets through random rules, as they are and with look-ups. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { type Compiled, each, onlyFor, withLookUps, withoutLookUps } from "../../src/host/dataplane/nft/look-ups.ts";
+import { type Compiled, each, onlyFor, withLookUps, withoutLookUps } from "../../src/host/dataplane/nft/hook-chains.ts";
 
 /** Each field of a packet belongs to one group, or to none. `other` is a second value of the group. */
 const fields = {

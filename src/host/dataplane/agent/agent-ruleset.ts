@@ -1,7 +1,7 @@
 /**
  * Renders the agent's nftables table from its desired state, as one transaction.
  *
- * This file defines the hooks, and address-objects.ts the chains to which they lead. A
+ * This file defines the hooks, and group-chains.ts the chains to which they lead. A
  * transaction rewrites the changed chains, but it keeps the wanted sets and counters, so that nothing is lost that the kernel
  * has learnt (invariant D6). Followed packets are translated statelessly before connection tracking sees them, so no
  * NAT entry can outlive a remap and affect a later connection.
@@ -11,7 +11,7 @@ import { familyOf, type IpAddress } from "../../../core/flow/address.ts";
 import { type AgentAddress, type AgentState, type Link, localEndOf, servedAtPeer } from "../../../core/node/state.ts";
 import { attemptChains, attemptSetDefinitions } from "../nft/attempt-rules.ts";
 import { decideErrors, errorsToClients, smallerPaths } from "../nft/icmp-errors.ts";
-import { each, type HookChain, type ParsedRule, type Rule } from "../nft/look-ups.ts";
+import { each, type HookChain, type ParsedRule, type Rule } from "../nft/hook-chains.ts";
 import { arrivedMark, formatMark, packetMark } from "../nft/mark.ts";
 import { when } from "../nft/matches.ts";
 import { Memo } from "../nft/memo.ts";
@@ -51,93 +51,54 @@ import { exemptions, trackingChain } from "./tracking-rules.ts";
 import { afterTranslation, catchCut, routeSegments, translatedEgress, untrackSegments } from "./translated-rules.ts";
 import { toUntracked } from "./untracked-ports.ts";
 
-export interface Ruleset {
-  /** Commands of one nft transaction. */
-  readonly text: string;
-  readonly objects: TableObjects;
-}
-
-/** Pass the same one to each rendering. */
-export class RulesetMemos {
-  readonly addresses = new Memo<AddressObjects>();
-  readonly rules = new Memo<ParsedRule>();
-}
-
-/** The rules of one family and one form of addresses. */
-interface Part {
-  readonly scope: RuleScope;
-  readonly addresses: readonly AddressObjects[];
-}
-
-export function renderAgentRuleset(
-  state: AgentState,
-  host: AgentHost,
-  present: TableObjects,
-  memos: RulesetMemos = new RulesetMemos(),
-): Ruleset {
+/** `scope`: of the whole state. */
+export function agentTable(scope: RuleScope): TableContent {
+  const { state, host, grouping } = scope;
   const onHost = stateOfForm(state, "on-host");
   const hasOnHost = onHost.addresses.length + onHost.links.length > 0;
-  const partsOf = (ofForm: AgentState, own: AgentHost): Part[] =>
-    scopesOf(ofForm, own).map((scope) => ({ scope, addresses: addressObjects(scope, memos.addresses) }));
-  const translated = partsOf(
+  const scopesOf = (ofForm: AgentState, own: AgentHost): RuleScope[] =>
+    [stateOfFamily(ofForm, 4) ?? ofForm, stateOfFamily(ofForm, 6) ?? []]
+      .flat()
+      .map((ofFamily) => new RuleScope(ofFamily, own, grouping));
+  const translated = scopesOf(
     stateOfForm(state, "translated"),
     hasOnHost ? { ...host, trackExternalOnly: false } : host,
   );
-  const hosted = hasOnHost ? partsOf(onHost, withoutHostRules(host)) : [];
-  memos.addresses.sweep();
+  const hosted = hasOnHost ? scopesOf(onHost, withoutHostRules(host)) : [];
   const parts = [...translated, ...hosted];
-  const attempts = attemptScopes(parts.map(({ scope }) => scope));
-  const whole = new RuleScope(state, host);
-  const chains = [
+  const attempts = attemptScopes(parts);
+  const rules = scope.compile([
     ...chainsOf(translated, state.links, ""),
     ...chainsOf(hosted, state.links, "on_host_"),
     ...guardSshServers(state.links),
-    ...hiddenMarkChains(whole),
-    ...strictFilterChains(whole),
-    trackingChain(whole),
+    ...hiddenMarkChains(scope),
+    ...strictFilterChains(scope),
+    trackingChain(scope),
     ...attempts.flatMap(attemptChains),
-  ];
-  const content = {
-    ...compile(chains, host, memos.rules),
-    sets: new Map([...parts.flatMap(setsOf), ...attempts.flatMap(attemptSetDefinitions)]),
-    counters: parts.flatMap(({ addresses }) => addresses.flatMap(({ counters }) => counters)),
+  ]);
+  const pools = poolContent(grouping.pools);
+  return {
+    ...rules,
+    sets: new Map([...pools.sets, ...rules.sets, ...parts.flatMap(setsOf), ...attempts.flatMap(attemptSetDefinitions)]),
+    elements: new Map([...pools.elements, ...(rules.elements ?? [])]),
   };
-  const objects = objectsOf(content);
-  return { text: renderUpdate(tableName, content, present, objects), objects };
 }
 
-function setsOf({ scope, addresses }: Part): (readonly [name: string, definition: string])[] {
+function setsOf(scope: RuleScope): (readonly [name: string, definition: string])[] {
   const { state, words } = scope;
   const clashing = [words.named(clashingSet.name), definitionOf(clashingSet, words)] as const;
-  return [
-    ...addresses.flatMap(({ sets }) => sets),
-    ...when(state.addresses.some(isShared), clashing),
-    ...answerSets(scope),
-  ];
-}
-
-function scopesOf(state: AgentState, host: AgentHost): RuleScope[] {
-  const states = [stateOfFamily(state, 4) ?? state, stateOfFamily(state, 6) ?? []].flat();
-  return states.map((ofFamily) => new RuleScope(ofFamily, host));
+  return [...when(state.addresses.some(isShared), clashing), ...answerSets(scope)];
 }
 
 /** `links`: of both forms of addresses. `prefix`: of the names of the base chains. */
-function chainsOf(parts: readonly Part[], links: readonly Link[], prefix: string): HookChain[] {
-  const [ipv4 = [], ipv6 = []] = parts.map((part) => allChains(part, links, prefix));
-  return withIpv6Chains(ipv4, ipv6);
-}
-
-function allChains({ scope, addresses }: Part, links: readonly Link[], prefix: string): HookChain[] {
-  const ofFamily = links.filter(({ localPrivate }) => familyOf(localPrivate) === scope.family);
-  const sending = addresses.flatMap((objects) => (objects.notesSent ? objects.private : []));
-  return [
-    ...baseChains(scope, vxlanGuard(scope, ofFamily), sending).map((chain) => ({
-      ...chain,
-      name: `${prefix}${chain.name}`,
-    })),
-    ...addresses.flatMap(({ chains }) => chains),
-    ...answerChains(scope),
-  ];
+function chainsOf(scopes: readonly RuleScope[], links: readonly Link[], prefix: string): HookChain[] {
+  const [ipv4 = [], ipv6 = []] = scopes.map((scope) => {
+    const ofFamily = links.filter(({ localPrivate }) => familyOf(localPrivate) === scope.family);
+    const hooks = baseChains(scope, vxlanGuard(scope, ofFamily));
+    return hooks.map((chain) => ({ ...chain, name: `${prefix}${chain.name}` }));
+  });
+  const others = scopes.flatMap((scope) => [...scope.groups.flatMap(groupChains), ...answerChains(scope)]);
+  return [...withIpv6Chains(ipv4, ipv6), ...others];
 }
 
 /** Omits base chains without rules, because every hook adds cost to each packet of the host. */
@@ -241,13 +202,13 @@ function prerouting(scope: RuleScope): Rule[] {
     ...forwardAnswers(scope),
     ...each("arrived", scope.ownedLinks, (link) => {
       const arrives = `${daddr} ${link.localPrivate} ${external} ${scope.fromPeer(link)}`;
-      return [...takeFollowed(scope, link, arrives), `${arrives} goto ${chainFor.arrival(link.id)}`];
+      return [...takeFollowed(scope, link, arrives), `${arrives} goto ${scope.chain("arrival_link", link.id)}`];
     }),
     // The owner may pass connections to containers of this host. Those packets are no return traffic.
     ...each("attached", directPeers, (peer) => acceptAttached(scope, `${saddr} ${peer} `)),
     ...each("returned", scope.heldLinks, (link) => [
-      `${saddr} ${servedAtPeer(link)} ${scope.outsideFabric(daddr)} ${scope.fromPeer(link)} goto ${chainFor.returned(link.id)}`,
-      `${saddr} ${state.probeSource} ${daddr} ${link.localPrivate} tcp dport ${link.id} goto ${chainFor.follow(link.id)}`,
+      `${saddr} ${servedAtPeer(link)} ${scope.outsideFabric(daddr)} ${scope.fromPeer(link)} goto ${scope.chain("return_link", link.id)}`,
+      `${saddr} ${state.probeSource} ${daddr} ${link.localPrivate} tcp dport ${link.id} goto ${scope.chain("follow_link", link.id)}`,
     ]),
     ...dropStrayPackets(scope),
     ...takeReentered(scope),
@@ -256,12 +217,12 @@ function prerouting(scope: RuleScope): Rule[] {
     ...each(
       "tcp",
       deciding,
-      (a) => `${daddr} ${a.private} ${external} meta l4proto tcp goto ${chainFor.decide(a.private)}`,
+      (a) => `${daddr} ${a.private} ${external} meta l4proto tcp goto ${scope.chain("decide", a.private)}`,
     ),
     ...each(
       "udp",
       deciding,
-      (a) => `${daddr} ${a.private} ${external} meta l4proto udp goto ${chainFor.datagram(a.private)}`,
+      (a) => `${daddr} ${a.private} ${external} meta l4proto udp goto ${scope.chain("udp", a.private)}`,
     ),
     // Only the rules from here on meet packets from within the fabric.
     ...exemptions(scope, "dport"),
@@ -304,7 +265,7 @@ function toSent(scope: RuleScope, sending: readonly IpAddress[]): Rule[] {
   const own = each(
     "sent",
     sending,
-    (address) => `${saddr} ${address} ${scope.outsideFabric(daddr)} goto ${chainFor.sent(address)}`,
+    (address) => `${saddr} ${address} ${scope.outsideFabric(daddr)} goto ${scope.chain("sent", address)}`,
   );
   return own.length === 0 ? [] : [...returned, ...own];
 }
@@ -330,8 +291,8 @@ function tracked(scope: RuleScope): Rule[] {
       ...(address.follows.length === 0
         ? []
         : [
-            `${daddr} ${address.private} ${scope.outsideFabric(saddr)} meta l4proto tcp goto ${chainFor.unknown(address.private)}`,
-            `${daddr} ${address.private} ${scope.outsideFabric(saddr)} meta l4proto udp goto ${chainFor.unknownDatagram(address.private)}`,
+            `${daddr} ${address.private} ${scope.outsideFabric(saddr)} meta l4proto tcp goto ${scope.chain("unknown", address.private)}`,
+            `${daddr} ${address.private} ${scope.outsideFabric(saddr)} meta l4proto udp goto ${scope.chain("udp_unknown", address.private)}`,
           ]),
       ...relayOthers(scope, address),
     ]),
@@ -342,7 +303,7 @@ function outputRoute(scope: RuleScope): Rule[] {
   const { saddr, daddr, icmp } = scope.words;
   const { state } = scope;
   const external = ({ private: own }: AgentAddress) => `${saddr} ${own} ${scope.outsideFabric(daddr)}`;
-  const toEgress = ({ private: own }: AgentAddress) => `goto ${chainFor.egress(own)}`;
+  const toEgress = ({ private: own }: AgentAddress) => `goto ${scope.chain("egress", own)}`;
   return [
     ...catchCut(scope),
     ...routeSegments(scope),

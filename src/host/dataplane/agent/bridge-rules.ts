@@ -10,7 +10,7 @@
  */
 
 import type { Link } from "../../../core/node/state.ts";
-import { each, type HookChain } from "../nft/look-ups.ts";
+import { each, type HookChain } from "../nft/hook-chains.ts";
 import { packetMark } from "../nft/mark.ts";
 import { deviceKey } from "../nft/names.ts";
 import { proofPort } from "../packets/proof.ts";

@@ -2,7 +2,7 @@
 
 import { familyOf } from "../../../core/flow/address.ts";
 import { type Link, localEndOf } from "../../../core/node/state.ts";
-import { each, type Rule } from "../nft/look-ups.ts";
+import { each, type Rule } from "../nft/hook-chains.ts";
 import { channelDeviceName } from "../nft/names.ts";
 import type { FilteredTunnel, OuterPackets } from "../nft/tunnel-filter.ts";
 import { vxlanPort } from "./channel-ports.ts";

@@ -1,7 +1,7 @@
 /** Rules for edges that baton does not control: the guard around a flip, quiet spare addresses, and the segment size. */
 
 import type { AgentAddress, AgentState, LinkId } from "../../../core/node/state.ts";
-import { each, type HookChain } from "../nft/look-ups.ts";
+import { each, type HookChain } from "../nft/hook-chains.ts";
 import { arrivedMark, formatMark, packetMark } from "../nft/mark.ts";
 import { oldPathCounter, setName } from "../nft/names.ts";
 import { tcpPacketHeaderBytes } from "../packets/packet.ts";
@@ -79,7 +79,7 @@ function noteFlip(scope: RuleScope, address: AgentAddress): string[] {
   const newWay = address.returning
     ? `meta mark & ${formatMark(marks.mask)} != ${formatMark(arrivedMark(marks))} iifname != "lo" ${scope.outsideFabric(saddr)}`
     : scope.hasMark(arrivedMark(marks));
-  const note = `add @${setName.ofLink("flipped", link)} { meta nfproto }`;
+  const note = `add ${scope.set(setName.ofLink("flipped", link))} { meta nfproto }`;
   return [`${newWay} ${daddr} ${address.private} ct state established ${note}`];
 }
 
@@ -88,7 +88,7 @@ export function afterFlip(scope: RuleScope, address: AgentAddress): string[] {
   const link = awaitedFlip(address);
   if (link === undefined) return [];
   const newWay = address.returning ? "accept" : scope.setMark(packetMark(scope.host.marks, "egress", link));
-  return [`meta nfproto @${setName.ofLink("flipped", link)} ${newWay}`];
+  return [`meta nfproto ${scope.set(setName.ofLink("flipped", link))} ${newWay}`];
 }
 
 /** Only the answer to a packet of an unknown connection is a reset without ACK. */

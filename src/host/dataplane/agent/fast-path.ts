@@ -20,7 +20,7 @@ import {
 } from "../../../core/flow/address.ts";
 import type { Protocol } from "../../../core/flow/flow.ts";
 import { type AgentState, type Link, type LinkId, servedAtPeer } from "../../../core/node/state.ts";
-import { each, type HookChain } from "../nft/look-ups.ts";
+import { each, type HookChain } from "../nft/hook-chains.ts";
 import { counterName, setName } from "../nft/names.ts";
 import { forStayingPorts } from "../nft/port-rules.ts";
 import { type FamilyWords, wordsOf } from "../nft/rule-family.ts";
@@ -177,7 +177,7 @@ function toOwner(scope: RuleScope, link: Link, protocol: Protocol, ports: string
   const { set, inbound: key, isWithinFlow } = protocols[protocol];
   return [
     `${daddr} ${localPrivate} ${carries} ${protocol} ${isSimple}${isWithinFlow}`,
-    `${ports}${words[key]} @${setName.ofLink(set, id)} counter name ${counterName("followed", id)}`,
+    `${ports}${words[key]} ${scope.set(setName.ofLink(set, id))} counter name ${counterName("followed", id)}`,
     `${daddr} set ${servedAtPeer(link)} fwd ${ip} to ${peerPrivate} device "${scope.deviceOf(localPrivate)}"`,
   ].join(" ");
 }
@@ -200,7 +200,7 @@ function fromOwner(
   return [
     `${saddr} ${servedAtPeer(link)} ${carries} ${protocol} ${isSimple}${isWithinFlow} ${scope.hasPeerSource(link)}`,
     `${daddr} != ${inside.length === 1 ? inside[0] : `{ ${inside.join(", ")} }`}`,
-    `${words[key]} @${setName.ofLink(set, id)} counter name ${counterName("returned", id)}`,
+    `${words[key]} ${scope.set(setName.ofLink(set, id))} counter name ${counterName("returned", id)}`,
     `${saddr} set ${localPrivate} fwd ${ip} to ${nextHop(words, gateways, protocol)} device "${device}"`,
   ].join(" ");
 }

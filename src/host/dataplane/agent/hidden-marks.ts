@@ -4,7 +4,7 @@
  * A firewall accepts those packets by their marks. New connections from and to this host's containers have marks too, and must
  * not gain from that rule (invariant D43). Meanwhile the packet's traffic control class stands for its mark.
  */
-import { each, type HookChain, type Rule } from "../nft/look-ups.ts";
+import { each, type HookChain, type Rule } from "../nft/hook-chains.ts";
 import { arrivedMark, keptMark, packetMark } from "../nft/mark.ts";
 import { mayTranslate } from "./passing-host.ts";
 import type { RuleScope } from "./rule-scope.ts";

@@ -6,7 +6,7 @@
  */
 
 import type { AgentAddress, Link, LinkId } from "../../../core/node/state.ts";
-import { each, type Rule } from "../nft/look-ups.ts";
+import { each, type Rule } from "../nft/hook-chains.ts";
 import { formatMark, packetMark } from "../nft/mark.ts";
 import { chainFor, counterName, type FollowSet, halfSeconds, logGroups, ownSynSeconds, setName } from "../nft/names.ts";
 import { classOf } from "./hidden-marks.ts";
@@ -33,7 +33,7 @@ import { datagramsFromOwner } from "./udp-rules.ts";
 const unknownLimit = "limit rate over 20000/second burst 5000 packets";
 const lookupLimit = "limit rate 2000/second burst 2000 packets";
 
-const revived = ({ id }: Link): string => `@${setName.ofLink("revived", id)}`;
+const revived = ({ id }: Link): string => scope.set(setName.ofLink("revived", id));
 
 export function keepForDeadOwner({ words, state, keep }: RuleScope, link: Link): string[] {
   return link.ownerDead ? [`${words.saddr} != ${state.probeSource} meta nfproto != ${revived(link)} ${keep}`] : [];
@@ -66,7 +66,7 @@ export function toOwner(scope: RuleScope, link: Link): string[] {
  */
 export function fromOwner(scope: RuleScope, link: Link): string[] {
   const { daddr, icmp, outbound } = scope.words;
-  const set = (kind: FollowSet) => `@${setName.ofLink(kind, link.id)}`;
+  const set = (kind: FollowSet) => scope.set(setName.ofLink(kind, link.id));
   const pass = ["notrack", scope.setMark(packetMark(scope.host.marks, "returned", link.id)), ...asPeer(scope, link)];
   const count = `counter name ${counterName("returned", link.id)}`;
   const toProber = `${daddr} ${scope.state.probeSource}`;
@@ -81,7 +81,7 @@ export function fromOwner(scope: RuleScope, link: Link): string[] {
     ...learnQuestion(scope, link.id),
     ...datagramsFromOwner(scope, link),
     "meta l4proto != tcp accept",
-    `${pureSyn} jump ${chainFor.clash(link.id)}`,
+    `${pureSyn} jump ${scope.chain("clash_link", link.id)}`,
   ];
   const holder = scope
     .addressesAt(link.localPrivate)
@@ -107,10 +107,10 @@ export function decisionChains(scope: RuleScope, address: AgentAddress): Chain[]
   // A relay decides after connection tracking, which knows its own connections.
   const asksList = opening.length > 0 && holderBehind(address) === undefined;
   return [
-    ...(opening.length === 0 ? [] : [{ name: chainFor.newConnection(address.private), rules: opening }]),
-    { name: chainFor.decide(address.private), rules: decide(scope, address) },
-    { name: chainFor.syn(address.private), rules: decideSyn(scope, address, asksList) },
-    { name: chainFor.unknown(address.private), rules: decideUnknown(scope, address) },
+    ...(opening.length === 0 ? [] : [{ name: scope.chain("new", address.private), rules: opening }]),
+    { name: scope.chain("decide", address.private), rules: decide(scope, address) },
+    { name: scope.chain("syn", address.private), rules: decideSyn(scope, address, asksList) },
+    { name: scope.chain("unknown", address.private), rules: decideUnknown(scope, address) },
   ];
 }
 
@@ -123,15 +123,15 @@ function decide(scope: RuleScope, address: AgentAddress): string[] {
   const to = (kind: FollowSet) =>
     address.follows.map(({ link }) => {
       const count = kind === "closing" || kind === "opened" ? "" : `counter name ${counterName("followed", link)} `;
-      return `${inbound} @${setName.ofLink(kind, link)} ${count}goto ${chainFor.follow(link)}`;
+      return `${inbound} ${scope.set(setName.ofLink(kind, link))} ${count}goto ${scope.chain("follow_link", link)}`;
     });
   return [
-    `${pureSyn} goto ${chainFor.syn(address.private)}`,
+    `${pureSyn} goto ${scope.chain("syn", address.private)}`,
     ...to("follow"),
     ...freeResetPorts(scope, address),
     ...freeEndedPorts(scope, address),
     ...taken(scope, address),
-    `${inbound} @${setName.ofAddress("own_open", address.private)} ${scope.keep}`,
+    `${inbound} ${scope.set(setName.ofAddress("own_open", address.private))} ${scope.keep}`,
     ...to("opened"),
     ...to("learnt"),
     ...to("half"),
@@ -141,8 +141,8 @@ function decide(scope: RuleScope, address: AgentAddress): string[] {
 
 function decideSyn(scope: RuleScope, address: AgentAddress, asksList: boolean): string[] {
   const { inbound } = scope.words;
-  const set = (kind: FollowSet, link: LinkId) => `@${setName.ofLink(kind, link)}`;
-  const toOwnerOf = (link: LinkId) => `${mayReopen(scope, address, link)}goto ${chainFor.opening(link)}`;
+  const set = (kind: FollowSet, link: LinkId) => scope.set(setName.ofLink(kind, link));
+  const toOwnerOf = (link: LinkId) => `${mayReopen(scope, address, link)}goto ${scope.chain("opening_link", link)}`;
   return [
     ...taken(scope, address),
     ...address.follows.flatMap(({ link }) => [
@@ -150,12 +150,12 @@ function decideSyn(scope: RuleScope, address: AgentAddress, asksList: boolean): 
       `${inbound} ${set("follow", link)} ${toOwnerOf(link)}`,
       // The owner's ACK from TIME_WAIT is learnt too, and no event ends that flow. An open connection answers, and is learnt again.
       `${inbound} ${set("learnt", link)} delete ${set("learnt", link)} { ${inbound} } ${toOwnerOf(link)}`,
-      `${inbound} ${set("opened", link)} goto ${chainFor.opening(link)}`,
+      `${inbound} ${set("opened", link)} goto ${scope.chain("opening_link", link)}`,
     ]),
     ...address.follows.map(
       ({ link }) => `${inbound} ${set("closing", link)} delete ${set("closing", link)} { ${inbound} }`,
     ),
-    ...(asksList ? [`jump ${chainFor.newConnection(address.private)}`] : []),
+    ...(asksList ? [`jump ${scope.chain("new", address.private)}`] : []),
     ...address.follows.flatMap(({ link }) => {
       const forget = `delete ${set("own_syn", link)} { ${inbound} }`;
       if (address.egress.kind === "relay") return [`${inbound} ${set("own_syn", link)} ${forget}`];
@@ -173,9 +173,9 @@ function decideSyn(scope: RuleScope, address: AgentAddress, asksList: boolean): 
 /** Accepts packets of handshakes that the holder has accepted itself. A relay accepts those that its holder has refused. */
 function taken(scope: RuleScope, address: AgentAddress): string[] {
   const { inbound } = scope.words;
-  if (isDrainingRelay(address)) return [`${inbound} @${setName.ofAddress("taken", address.private)} ${scope.keep}`];
+  if (isDrainingRelay(address)) return [`${inbound} ${scope.set(setName.ofAddress("taken", address.private))} ${scope.keep}`];
   if (address.egress.kind === "relay") return [];
-  return address.follows.map(({ link }) => `${inbound} @${setName.ofLink("own_syn", link)} ${scope.keep}`);
+  return address.follows.map(({ link }) => `${inbound} ${scope.set(setName.ofLink("own_syn", link))} ${scope.keep}`);
 }
 
 /**
@@ -184,7 +184,7 @@ function taken(scope: RuleScope, address: AgentAddress): string[] {
  */
 function noteTracked({ words }: RuleScope, { follows }: AgentAddress): string[] {
   const note = (seconds: number): string =>
-    follows.map(({ link }) => keepOpen(`@${setName.ofLink("own_tracked", link)}`, words.inbound, seconds)).join(" ");
+    follows.map(({ link }) => keepOpen(scope.set(setName.ofLink("own_tracked", link)), words.inbound, seconds)).join(" ");
   return [`${isLasting} ${note(openSeconds.lasting)} accept`, `ct status assured ${note(openSeconds.brief)} accept`];
 }
 
@@ -202,9 +202,9 @@ function decideUnknown(scope: RuleScope, address: AgentAddress): string[] {
     `${pureSyn} ${scope.keep}`,
     ...taken(scope, address),
     ...address.follows.flatMap(({ link }) =>
-      (["own", "own_tracked"] as const).map((kind) => `${inbound} @${setName.ofLink(kind, link)} ${scope.keep}`),
+      (["own", "own_tracked"] as const).map((kind) => `${inbound} ${scope.set(setName.ofLink(kind, link))} ${scope.keep}`),
     ),
-    `tcp dport != @${setName.ofAddress("bound", address.private)} socket wildcard 0 ${scope.keep}`,
+    `tcp dport != ${scope.set(setName.ofAddress("bound", address.private))} socket wildcard 0 ${scope.keep}`,
   ];
   const ask = `${lookupLimit} log group ${logGroups.unknown} snaplen 128`;
   const [only, ...others] = address.follows;
@@ -214,7 +214,7 @@ function decideUnknown(scope: RuleScope, address: AgentAddress): string[] {
   const policy = only.settled ? only.unknown : "follow";
   switch (policy) {
     case "follow":
-      return [...known, `${unknownLimit} drop`, ask, `${count} goto ${chainFor.follow(only.link)}`];
+      return [...known, `${unknownLimit} drop`, ask, `${count} goto ${scope.chain("follow_link", only.link)}`];
     case "drop":
       return [...known, ask, `${count} drop`];
     case "reset":

@@ -9,7 +9,7 @@
 
 import { familyOf } from "../../../core/flow/address.ts";
 import type { Link } from "../../../core/node/state.ts";
-import { each, type HookChain } from "../nft/look-ups.ts";
+import { each, type HookChain } from "../nft/hook-chains.ts";
 import { sshPort } from "../nft/names.ts";
 import { wordsOf } from "../nft/rule-family.ts";
 import { pureSyn, type RuleScope } from "./rule-scope.ts";

@@ -7,7 +7,7 @@
 
 import { type AddressFamily, familyOf } from "../../../core/flow/address.ts";
 import type { AgentState, Link } from "../../../core/node/state.ts";
-import { each, type HookChain, type Rule } from "../nft/look-ups.ts";
+import { each, type HookChain, type Rule } from "../nft/hook-chains.ts";
 import { packetMark } from "../nft/mark.ts";
 import type { RuleScope } from "./rule-scope.ts";
 

@@ -101,7 +101,7 @@ const renderers: Renderers = {
       const { ttl, inbound } = scope.words;
       const { marks } = scope.host;
       const opening = `${external(scope, address)} ${pureSyn}`;
-      const forget = `delete @${setName.ofLink("own_syn", link)} { ${inbound} }`;
+      const forget = `delete ${scope.set(setName.ofLink("own_syn", link))} { ${inbound} }`;
       const mark = scope.setMark(packetMark(marks, "opening", link));
       return [
         ...listeners(scope, address.private, "tcp").map((listens) => `${opening} ${listens} accept`),
@@ -182,7 +182,7 @@ function deliver(scope: RuleScope, address: AgentAddress, to: Candidate, protoco
   if (protocol === "udp") return [passOn(to.link)];
   const { ttl, inbound } = scope.words;
   // The handshake is this host's until the SYN has passed its firewall, because a SYN proxy there answers it.
-  const reserve = `update @${setName.ofLink("own_syn", to.link)} { ${inbound} timeout ${ownSynSeconds}s }`;
+  const reserve = `update ${scope.set(setName.ofLink("own_syn", to.link))} { ${inbound} timeout ${ownSynSeconds}s }`;
   return [reserve, `${ttl} set ${openingTtl}`, passOn(to.link)];
 }
 
@@ -190,23 +190,23 @@ function toHolder(scope: RuleScope, address: AgentAddress, { link, settled }: Fo
   if (protocol === "udp") return [passOn(link)];
   const { ttl, inbound } = scope.words;
   // A SYN that gets here reuses the ports of a connection that has ended.
-  const reused = `${inbound} @${setName.ofLink("own", link)} update @${setName.ofLink("learnt", link)} { ${inbound} }`;
+  const reused = `${inbound} ${scope.set(setName.ofLink("own", link))} update ${scope.set(setName.ofLink("learnt", link))} { ${inbound} }`;
   // A holder that was draining until the flip accepts only a SYN with this time to live.
   return [...(address.watchDrain ? [reused] : []), ...(settled ? [] : [`${ttl} set ${openingTtl}`]), passOn(link)];
 }
 
 /** The agent adds the relay's own address when the set is complete. Until then every client stays. */
 function ownClients({ words: { saddr, daddr } }: RuleScope, address: AgentAddress): string[] {
-  const clients = `@${setName.ofAddress("own_clients", address.private)}`;
+  const clients = scope.set(setName.ofAddress("own_clients", address.private));
   return [`${daddr} != ${clients}`, `${saddr} ${clients}`];
 }
 
 function clientsOf({ words }: RuleScope, { link }: Follow): string {
-  return `${words.saddr} @${setName.ofLink("clients", link)}`;
+  return `${words.saddr} ${scope.set(setName.ofLink("clients", link))}`;
 }
 
 function passOn(link: LinkId): string {
-  return `goto ${chainFor.opening(link)}`;
+  return `goto ${scope.chain("opening_link", link)}`;
 }
 
 function external({ words: { saddr, daddr }, outsideFabric }: RuleScope, address: AgentAddress): string {

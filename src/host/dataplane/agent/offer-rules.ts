@@ -9,7 +9,7 @@
 import { type Protocol, protocols } from "../../../core/flow/flow.ts";
 import type { AgentAddress, Follow } from "../../../core/node/state.ts";
 import { isPortUnreachable, portUnreachable } from "../nft/icmp-errors.ts";
-import { each, onlyFor, type Rule } from "../nft/look-ups.ts";
+import { each, onlyFor, type Rule } from "../nft/hook-chains.ts";
 import { packetMark } from "../nft/mark.ts";
 import { chainFor, logGroups, type OfferSet, ownSynSeconds, setName } from "../nft/names.ts";
 import { askedPort } from "./followed-ports.ts";
@@ -64,9 +64,9 @@ export function offerChainName(address: AgentAddress, to: Candidate, protocol: P
 export function catchRefusals(scope: RuleScope): Rule[] {
   const { saddr } = scope.words;
   const offering = scope.state.addresses.filter((one) => candidatesOf(one).length > 0).map((one) => one.private);
-  const errors = offering.map((own) => `${portUnreachable(own).matches} jump ${chainFor.unreachable(own)}`);
+  const errors = offering.map((own) => `${portUnreachable(own).matches} jump ${scope.chain("unreachable", own)}`);
   return [
-    ...each("resets", offering, (own) => `${synRefusal} ${saddr} ${own} jump ${chainFor.resets(own)}`),
+    ...each("resets", offering, (own) => `${synRefusal} ${saddr} ${own} jump ${scope.chain("resets", own)}`),
     ...onlyFor("errors", isPortUnreachable(scope.family), errors),
   ];
 }
@@ -82,15 +82,15 @@ export function refusalChains(scope: RuleScope, address: AgentAddress): Chain[] 
   const errors = candidates.flatMap((from) =>
     protocols.map((protocol) => {
       const note = noteRefusal(scope, address, from, protocol, { client: "th sport", server: "th dport" });
-      return `${quotes(protocol)} ${note} goto ${chainFor.refused(own)}`;
+      return `${quotes(protocol)} ${note} goto ${scope.chain("refusal", own)}`;
     }),
   );
   // The agent deletes the flow's tracking entry. With it, this host's NAT would treat the next datagram like the refused one.
   const report = `${reportLimit} log group ${logGroups.refused} snaplen 128`;
   return [
-    { name: chainFor.resets(own), rules: resets },
-    { name: chainFor.unreachable(own), rules: [exposePorts, ...errors, restoreHeader] },
-    { name: chainFor.refused(own), rules: [restoreHeader, report, "drop"] },
+    { name: scope.chain("resets", own), rules: resets },
+    { name: scope.chain("unreachable", own), rules: [exposePorts, ...errors, restoreHeader] },
+    { name: scope.chain("refusal", own), rules: [restoreHeader, report, "drop"] },
   ];
 }
 
@@ -124,8 +124,8 @@ function takeOver(address: AgentAddress, from: Candidate, flow: string): string[
   if (from === "relay") return [];
   const holder = holderBehind(address);
   if (holder === undefined)
-    return [`update @${setName.ofLink("own_syn", from.link)} { ${flow} timeout ${ownSynSeconds}s }`];
-  return from === holder ? [`update @${setName.ofAddress("taken", address.private)} { ${flow} }`] : [];
+    return [`update ${scope.set(setName.ofLink("own_syn", from.link))} { ${flow} timeout ${ownSynSeconds}s }`];
+  return from === holder ? [`update ${scope.set(setName.ofAddress("taken", address.private))} { ${flow} }`] : [];
 }
 
 function setsOf(address: AgentAddress, candidate: Candidate): (kind: OfferSet) => string {

@@ -7,7 +7,7 @@
 
 import { familyOf, parsePrefix } from "../../../core/flow/address.ts";
 import { type AgentAddress, type AgentState, hasSwitched, hostAddressOf, type Link } from "../../../core/node/state.ts";
-import { each, type HookChain, type Rule } from "../nft/look-ups.ts";
+import { each, type HookChain, type Rule } from "../nft/hook-chains.ts";
 import { formatMark, keptMark, packetMark } from "../nft/mark.ts";
 import { chainFor, setName } from "../nft/names.ts";
 import { oneOf } from "../nft/one-of.ts";
@@ -100,7 +100,7 @@ function followOwn({ words }: RuleScope, { address, follows }: AgentAddress): st
   return follows.flatMap(({ link }) =>
     (Object.keys(keys) as (keyof typeof keys)[]).map(
       (kind) =>
-        `${words.daddr} ${address} ${words.saddr} != ${address} ${keys[kind]} @${setName.ofLink(kind, link)} goto ${chainFor.handOver(link)}`,
+        `${words.daddr} ${address} ${words.saddr} != ${address} ${keys[kind]} ${scope.set(setName.ofLink(kind, link))} goto ${scope.chain("hand_over_link", link)}`,
     ),
   );
 }

@@ -7,7 +7,7 @@
 
 import { type AddressFamily, familyOf } from "../../../core/flow/address.ts";
 import { type Link, type LinkId, localEndOf } from "../../../core/node/state.ts";
-import { each, type HookChain, type Rule } from "../nft/look-ups.ts";
+import { each, type HookChain, type Rule } from "../nft/hook-chains.ts";
 import { packetMark } from "../nft/mark.ts";
 import { when, withinConnection } from "../nft/matches.ts";
 import { chainFor, setName } from "../nft/names.ts";
@@ -31,11 +31,11 @@ export function openingChain(scope: RuleScope, link: Link): Chain {
   const rules = [
     ...keepForDeadOwner(scope, link),
     // It opens nothing, and this host's firewall has not seen the request.
-    `${scope.words.icmp} type echo-reply goto ${chainFor.follow(link.id)}`,
+    `${scope.words.icmp} type echo-reply goto ${scope.chain("follow_link", link.id)}`,
     `ct state invalid ${noteMark(scope, mark)}`,
     `${scope.setMark(mark)} accept`,
   ];
-  return { name: chainFor.opening(link.id), rules };
+  return { name: scope.chain("opening_link", link.id), rules };
 }
 
 /** Prerouting, after the priority mangle. */
@@ -47,7 +47,7 @@ export function markOpeningAgain(scope: RuleScope): Rule[] {
 export function copyOpeningChains(scope: RuleScope, family: AddressFamily): HookChain[] {
   const links = scope.followedLinks.filter(({ localPrivate }) => familyOf(localPrivate) === family);
   if (links.length === 0) return [];
-  const rules = each("opening", links, ({ id }) => `${scope.hasMark(markOf(scope, id))} goto ${chainFor.opening(id)}`);
+  const rules = each("opening", links, ({ id }) => `${scope.hasMark(markOf(scope, id))} goto ${scope.chain("opening_link", id)}`);
   const chain = (name: string, hook: string, priority: number): HookChain => ({
     name,
     hook: `type filter hook ${hook} priority ${priority}`,
@@ -58,7 +58,7 @@ export function copyOpeningChains(scope: RuleScope, family: AddressFamily): Hook
     hasIpvs ? chain("input_ipvs", "input", beforeIpvs) : chain("input", "input", afterFirewalls),
     ...(mayTranslate(scope) ? [chain("forward", "forward", afterFirewalls)] : []),
     ...links.map((link) => ({
-      name: chainFor.opening(link.id),
+      name: scope.chain("opening_link", link.id),
       rules: [`iifname "lo" accept`, ...restorePort("ct status dnat", "dport"), `dup to ${localEndOf(link)} drop`],
     })),
   ];
@@ -87,7 +87,7 @@ export function routeOpeningCopies(scope: RuleScope): Rule[] {
     const mark = markOf(scope, id);
     const follow = `${scope.setMark(packetMark(scope.host.marks, "followed", id))} ${scope.words.daddr} set ${peerPrivate}`;
     const isCopy = `${scope.hasMark(mark)} fib saddr type != local`;
-    const release = `${isCopy} delete @${setName.ofLink("own_syn", id)} { ${scope.words.inbound} }`;
+    const release = `${isCopy} delete ${scope.set(setName.ofLink("own_syn", id))} { ${scope.words.inbound} }`;
     const getsOffers = candidates.some((to) => to !== "relay" && to.link === id);
     return [...(getsOffers ? [release] : []), `${isCopy} ${noteMark(scope, mark)} ${follow} accept`];
   });

@@ -6,7 +6,7 @@
  */
 
 import type { AgentAddress } from "../../../core/node/state.ts";
-import { each, type Rule } from "../nft/look-ups.ts";
+import { each, type Rule } from "../nft/hook-chains.ts";
 import { formatMark, packetMark } from "../nft/mark.ts";
 import { chainFor, setName } from "../nft/names.ts";
 import { newFlowRules } from "./new-flow-rules.ts";
@@ -21,7 +21,7 @@ export function decidesOthers(address: AgentAddress): boolean {
 export function toOtherProtocols(scope: RuleScope, address: AgentAddress): string[] {
   const { saddr, daddr } = scope.words;
   if (!decidesOthers(address)) return [];
-  return [`${daddr} ${address.private} ${scope.outsideFabric(saddr)} goto ${chainFor.otherProtocols(address.private)}`];
+  return [`${daddr} ${address.private} ${scope.outsideFabric(saddr)} goto ${scope.chain("other", address.private)}`];
 }
 
 export function otherProtocolChains(scope: RuleScope, address: AgentAddress): Chain[] {
@@ -35,7 +35,7 @@ export function otherProtocolChains(scope: RuleScope, address: AgentAddress): Ch
     `meta l4proto != ${icmp} ${isHolders} accept`,
     ...newFlowRules(scope, address, "other"),
   ];
-  return [{ name: chainFor.otherProtocols(address.private), rules }];
+  return [{ name: scope.chain("other", address.private), rules }];
 }
 
 /** Postrouting, after all translations. At a relay, the holder's packets come from its channel. */
@@ -57,5 +57,5 @@ export function noteHolderProtocols(scope: RuleScope): Rule[] {
 }
 
 function holderProtocols({ private: own }: AgentAddress): string {
-  return `@${setName.ofAddress("holder_protocols", own)}`;
+  return scope.set(setName.ofAddress("holder_protocols", own));
 }

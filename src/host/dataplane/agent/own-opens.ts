@@ -8,7 +8,7 @@
 
 import type { Protocol } from "../../../core/flow/flow.ts";
 import { type AgentAddress, hasSwitched, type LinkId } from "../../../core/node/state.ts";
-import { each, onlyFor, type Rule } from "../nft/look-ups.ts";
+import { each, onlyFor, type Rule } from "../nft/hook-chains.ts";
 import { connectionMark, formatMark, packetMark } from "../nft/mark.ts";
 import { chainFor, counterName, logGroups, setName } from "../nft/names.ts";
 import { mayTranslate } from "./passing-host.ts";
@@ -27,9 +27,9 @@ const resendLimit = "limit rate 2000/second burst 2000 packets";
 /** The first datagram of a conversation that this host begins as a client. */
 function asks({ words }: RuleScope, link: LinkId): string {
   const isNoFlow = (["udp_sent", "udp_heard"] as const).map(
-    (kind) => `${words.outboundDatagram} != @${setName.ofLink(kind, link)}`,
+    (kind) => `${words.outboundDatagram} != ${scope.set(setName.ofLink(kind, link))}`,
   );
-  return `${firstDatagram} udp sport ${questionPorts} udp sport != @${setName.ofLink("udp_served", link)} ${isNoFlow.join(" ")}`;
+  return `${firstDatagram} udp sport ${questionPorts} udp sport != ${scope.set(setName.ofLink("udp_served", link))} ${isNoFlow.join(" ")}`;
 }
 
 function isFresh(scope: RuleScope, { generation }: AgentAddress): string {
@@ -65,14 +65,14 @@ export function tagOpened(scope: RuleScope, address: AgentAddress): string[] {
 export function learnQuestion({ words: { ttl, outboundDatagram } }: RuleScope, link: LinkId): string[] {
   const question = `meta l4proto udp ${ttl} ${tags.brief}`;
   return [
-    `${question} jump ${chainFor.clash(link)}`,
-    `${question} ${ttl} set ${usualTtl} update @${setName.ofLink("asked", link)} { ${outboundDatagram} } accept`,
+    `${question} jump ${scope.chain("clash_link", link)}`,
+    `${question} ${ttl} set ${usualTtl} update ${scope.set(setName.ofLink("asked", link))} { ${outboundDatagram} } accept`,
   ];
 }
 
 /** Holder: learns the owner's connection. An agent before version 0.3.0 tags nothing, so its SYN has to do. */
 export function learnOpened({ words: { ttl, outbound } }: RuleScope, link: LinkId): string[] {
-  const set = `@${setName.ofLink("opened", link)}`;
+  const set = scope.set(setName.ofLink("opened", link));
   const learn = (seconds: number) => `${keepOpen(set, outbound, seconds)} accept`;
   return [
     `${ttl} ${tags.lasting} ${ttl} set ${usualTtl} ${learn(openSeconds.lasting)}`,
@@ -97,7 +97,7 @@ export function translatedOpens(scope: RuleScope): Rule[] {
     (address) => losesAnswers(address) && address.egress.kind !== "normal" && address.egress.kind !== "armed",
   );
   const divertFresh = (address: AgentAddress): string =>
-    `${isFresh(scope, address)} ct direction original ct reply ${daddr} ${address.private} goto ${chainFor.egress(address.private)}`;
+    `${isFresh(scope, address)} ct direction original ct reply ${daddr} ${address.private} goto ${scope.chain("egress", address.private)}`;
   const known = left.flatMap((address) => divertKnown(scope, address));
   const diverted = [
     ...(left.length > 1 ? onlyFor("known", "ct state new", known) : known),
@@ -123,10 +123,10 @@ export function learnTranslated(scope: RuleScope, address: AgentAddress): string
   if (egress.kind === "armed") return [`${astray} ${opens} ${scope.setConnectionMark(old)}`];
   if (!mayTranslate(scope)) return [];
   const ends = `ct original ${saddr} . ${daddr}`;
-  const set = `@${setName.ofLink("translated", egress.link)}`;
+  const set = scope.set(setName.ofLink("translated", egress.link));
   return [
-    `${astray} ${opens} ct status snat ${scope.connectionHas("!=", old)} ${ends} != ${set} goto ${chainFor.resend(address.private)}`,
-    `${astray} ${firstDatagram} ct status snat ${ends} != ${set} goto ${chainFor.resend(address.private)}`,
+    `${astray} ${opens} ct status snat ${scope.connectionHas("!=", old)} ${ends} != ${set} goto ${scope.chain("resend", address.private)}`,
+    `${astray} ${firstDatagram} ct status snat ${ends} != ${set} goto ${scope.chain("resend", address.private)}`,
   ];
 }
 
@@ -135,20 +135,20 @@ export function resendChains(scope: RuleScope, address: AgentAddress): Chain[] {
   const { saddr, daddr } = scope.words;
   const { egress } = address;
   if (egress.kind === "normal" || egress.kind === "armed" || !losesAnswers(address) || !mayTranslate(scope)) return [];
-  const remember = `update @${setName.ofLink("translated", egress.link)} { ct original ${saddr} . ${daddr} }`;
+  const remember = `update ${scope.set(setName.ofLink("translated", egress.link))} { ct original ${saddr} . ${daddr} }`;
   const resend = (protocol: Protocol) =>
     `meta l4proto ${protocol} ${remember} ct status & dnat == 0 ${resendLimit} ${protocol} sport set ct original proto-src ` +
     `${saddr} set ct original ${saddr} log group ${logGroups.resend}`;
   const rules = [resend("tcp"), resend("udp"), `counter name ${counterName("refused", egress.link)} drop`];
-  return [{ name: chainFor.resend(address.private), rules }];
+  return [{ name: scope.chain("resend", address.private), rules }];
 }
 
 function divertKnown(scope: RuleScope, address: AgentAddress): string[] {
   const { saddr, daddr } = scope.words;
   const { private: own, egress } = address;
   if (egress.kind === "normal") return [];
-  const known = `${isTranslated(scope, egress.link)} update @${setName.ofLink("translated", egress.link)} { ${saddr} . ${daddr} }`;
-  return [opens, firstDatagram].map((packet) => `${packet} ${known} goto ${chainFor.egress(own)}`);
+  const known = `${isTranslated(scope, egress.link)} update ${scope.set(setName.ofLink("translated", egress.link))} { ${saddr} . ${daddr} }`;
+  return [opens, firstDatagram].map((packet) => `${packet} ${known} goto ${scope.chain("egress", own)}`);
 }
 
 /** Owner, before its NAT, which would choose the address of a tunnel. The port stays unless it is in use. */
@@ -162,5 +162,5 @@ export function translateKnown(scope: RuleScope, address: AgentAddress): string[
 
 function isTranslated(scope: RuleScope, link: LinkId): string {
   const { saddr, daddr } = scope.words;
-  return `${saddr} . ${daddr} @${setName.ofLink("translated", link)}`;
+  return `${saddr} . ${daddr} ${scope.set(setName.ofLink("translated", link))}`;
 }

@@ -3,7 +3,7 @@
 import type { IpAddress } from "../../../core/flow/address.ts";
 import { type AgentAddress, hasSwitched, type LinkId } from "../../../core/node/state.ts";
 import { isPortUnreachable } from "../nft/icmp-errors.ts";
-import { each, type Rule } from "../nft/look-ups.ts";
+import { each, type Rule } from "../nft/hook-chains.ts";
 import { arrivedMark, connectionMark, packetMark } from "../nft/mark.ts";
 import { chainFor, counterName, logGroups, setName } from "../nft/names.ts";
 import { afterFlip } from "./edge-rules.ts";
@@ -20,7 +20,7 @@ export function neverOpen(scope: RuleScope, address: IpAddress): string[] {
   if (scope.addressesAt(address).some(({ egress }) => egress.kind === "relayed")) return [];
   const arrived = `${pureSyn} ${scope.hasMark(arrivedMark(scope.host.marks))} ${daddr} ${address}`;
   const owned = scope.addressesAt(address).length > 0;
-  const bound = owned ? `tcp dport != @${setName.ofAddress("bound", address)} ` : "";
+  const bound = owned ? `tcp dport != ${scope.set(setName.ofAddress("bound", address))} ` : "";
   return [
     `${arrived} ${ttl} ${openingTtl - 1} accept`,
     `${arrived} ct state established,related accept`,
@@ -49,7 +49,7 @@ export function countSuperseded(scope: RuleScope, address: AgentAddress): string
   if (!hasSwitched(address.egress)) return [];
   const { link } = address.egress;
   const arrived = `${scope.hasMark(arrivedMark(scope.host.marks))} ${daddr} ${address.private}`;
-  const reopening = `@${setName.ofLink("reopening", link)}`;
+  const reopening = scope.set(setName.ofLink("reopening", link));
   const ended = `tcp flags & rst == rst ${arrived} ${inbound} ${reopening} ct expiration <= ${resetEntrySeconds}s`;
   return [
     `${pureSyn} ${arrived} ct state established update ${reopening} { ${inbound} timeout ${reopeningSeconds}s }`,
@@ -77,7 +77,7 @@ export function egress(scope: RuleScope, address: AgentAddress): string[] {
   const { outbound } = scope.words;
   const { marks } = scope.host;
   const old = connectionMark(marks, "old", address.generation);
-  const datagrams = `meta l4proto udp goto ${chainFor.ownerDatagram(address.private)}`;
+  const datagrams = `meta l4proto udp goto ${scope.chain("udp_egress", address.private)}`;
   switch (address.egress.kind) {
     case "normal":
       return [];
@@ -97,7 +97,7 @@ export function egress(scope: RuleScope, address: AgentAddress): string[] {
       return [scope.setMark(packetMark(marks, "egress", address.egress.link))];
     case "direct":
       return [
-        `${outbound} @${setName.ofLink("muted", address.egress.link)} drop`,
+        `${outbound} ${scope.set(setName.ofLink("muted", address.egress.link))} drop`,
         ...ownOpens(scope, address, address.egress.link),
         datagrams,
         ...ownAnswers(scope, address.egress.link),

@@ -8,7 +8,7 @@
 
 import type { IpAddress } from "../../../core/flow/address.ts";
 import { type Link, servedAtPeer } from "../../../core/node/state.ts";
-import { each, type HookChain, onlyFor, type Rule } from "../nft/look-ups.ts";
+import { each, type HookChain, onlyFor, type Rule } from "../nft/hook-chains.ts";
 import { arrivedMark, packetMark } from "../nft/mark.ts";
 import { chainFor, counterName } from "../nft/names.ts";
 import { holderBehind } from "./new-flows.ts";
@@ -36,7 +36,7 @@ export function passedChains(scope: RuleScope, noted: readonly IpAddress[]): Hoo
   const translated = mayTranslate(scope) ? deliveredTranslated(scope, owned) : [];
   const isNoted = new Set(noted);
   const sent = owned.map((link) => {
-    const verdict = isNoted.has(link.localPrivate) ? `goto ${chainFor.sent(link.localPrivate)}` : "accept";
+    const verdict = isNoted.has(link.localPrivate) ? `goto ${scope.chain("sent", link.localPrivate)}` : "accept";
     return count(`${saddr} ${link.localPrivate} ${isClient(scope, daddr)}`, "back", link, verdict);
   });
   // Programs on a holder may be old clients of an address that it has itself.

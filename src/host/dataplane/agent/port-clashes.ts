@@ -8,7 +8,7 @@
 
 import type { Protocol } from "../../../core/flow/flow.ts";
 import type { AgentAddress, LinkId } from "../../../core/node/state.ts";
-import { each, onlyFor, type Rule } from "../nft/look-ups.ts";
+import { each, onlyFor, type Rule } from "../nft/hook-chains.ts";
 import { arrivedMark } from "../nft/mark.ts";
 import { chainFor, clashingSet, counterName, type FollowSet, logGroups, setName } from "../nft/names.ts";
 import { followedPorts } from "./followed-ports.ts";
@@ -43,7 +43,7 @@ function clashesWith(scope: RuleScope, protocol: Protocol, link: LinkId, kinds: 
   const { first, key } = protocols[protocol];
   const ports = protocol === "udp" ? followedPorts(scope, link, "sport") : "";
   if (ports === undefined) return [];
-  return kinds.map((kind) => `${first} ${ports}${scope.words[key]} @${setName.ofLink(kind, link)}`);
+  return kinds.map((kind) => `${first} ${ports}${scope.words[key]} ${scope.set(setName.ofLink(kind, link))}`);
 }
 
 function clashesWithOwners(scope: RuleScope, protocol: Protocol, follows: AgentAddress["follows"]): string[] {
@@ -72,7 +72,7 @@ export function isShared(address: AgentAddress): boolean {
 
 /** Holder: for each owner, a chain that refuses a first packet if another instance has a flow with its ends. */
 export function clashChains(scope: RuleScope, address: AgentAddress): Chain[] {
-  const ownOpen = `${pureSyn} ${scope.words.outbound} @${setName.ofAddress("own_open", address.private)}`;
+  const ownOpen = `${pureSyn} ${scope.words.outbound} ${scope.set(setName.ofAddress("own_open", address.private))}`;
   return address.follows.map(({ link }) => {
     const others = address.follows.filter((follow) => follow.link !== link);
     const rules = bothProtocols.flatMap((protocol) =>
@@ -82,7 +82,7 @@ export function clashChains(scope: RuleScope, address: AgentAddress): Chain[] {
         ...clashesWithOwners(scope, protocol, others),
       ].map((clash) => `${clash} counter name ${counterName("refused", link)} ${protocols[protocol].refusal}`),
     );
-    return { name: chainFor.clash(link), rules };
+    return { name: scope.chain("clash_link", link), rules };
   });
 }
 
@@ -98,7 +98,7 @@ export function refusalsToOwners(scope: RuleScope): Rule[] {
     "refusals",
     firsts,
     ({ link, ownerPrivate }) =>
-      `tcp flags & rst == rst ${daddr} ${ownerPrivate} fib saddr type != local ${ttl} set ${refusalTtl} goto ${chainFor.follow(link)}`,
+      `tcp flags & rst == rst ${daddr} ${ownerPrivate} fib saddr type != local ${ttl} set ${refusalTtl} goto ${scope.chain("follow_link", link)}`,
   );
 }
 
@@ -109,7 +109,7 @@ export function refusalsToOwners(scope: RuleScope): Rule[] {
 export function noteOwnOpens(scope: RuleScope, address: AgentAddress): string[] {
   if (address.follows.length === 0) return [];
   const note = (seconds: number) =>
-    keepOpen(`@${setName.ofAddress("own_open", address.private)}`, scope.words.outbound, seconds);
+    keepOpen(scope.set(setName.ofAddress("own_open", address.private)), scope.words.outbound, seconds);
   return [
     ...bothProtocols
       .flatMap((protocol) => clashesWithOwners(scope, protocol, address.follows))

@@ -5,7 +5,7 @@
  */
 
 import { type Link, servedAtPeer } from "../../../core/node/state.ts";
-import { each, type HookChain, type Rule } from "../nft/look-ups.ts";
+import { each, type HookChain, type Rule } from "../nft/hook-chains.ts";
 import { packetMark } from "../nft/mark.ts";
 import { chainFor, logGroups } from "../nft/names.ts";
 import { arrivalProofPort, proofPort } from "../packets/proof.ts";
@@ -19,7 +19,7 @@ export function forwardAnswers(scope: RuleScope): Rule[] {
     [
       `${daddr} ${scope.state.probeSource} ${scope.fromPeer(link)} ${saddr} ${servedAtPeer(link)} tcp sport ${link.id} tcp dport ${proofPort}`,
       ...asPeer(scope, link),
-      `goto ${chainFor.follow(link.id)}`,
+      `goto ${scope.chain("follow_link", link.id)}`,
     ].join(" "),
   );
 }

@@ -8,7 +8,7 @@
 
 import { type AddressFamily, familyOf, type IpAddress } from "../../../core/flow/address.ts";
 import { type Link, localEndOf } from "../../../core/node/state.ts";
-import { each, type HookChain } from "../nft/look-ups.ts";
+import { each, type HookChain } from "../nft/hook-chains.ts";
 import { arrivedMark, reentryDevicesMax, reentryMark } from "../nft/mark.ts";
 import { chainFor } from "../nft/names.ts";
 import { familyWords, wordsOf } from "../nft/rule-family.ts";
@@ -47,12 +47,12 @@ export function reentryChains(scope: RuleScope, family: AddressFamily): HookChai
     ...each(
       "arrived",
       links,
-      (link) => `${isClient} ${daddr} ${link.localPrivate} ${scope.fromPeer(link)} goto ${chainFor.arrival(link.id)}`,
+      (link) => `${isClient} ${daddr} ${link.localPrivate} ${scope.fromPeer(link)} goto ${scope.chain("arrival_link", link.id)}`,
     ),
   ];
   return [
     { name: "prerouting_reentry", hook: "type filter hook prerouting priority mangle - 5", rules },
-    ...links.map((link) => ({ name: chainFor.arrival(link.id), rules: copy(scope, link) })),
+    ...links.map((link) => ({ name: scope.chain("arrival_link", link.id), rules: copy(scope, link) })),
   ];
 }
 

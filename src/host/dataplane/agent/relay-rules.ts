@@ -19,12 +19,12 @@ export function relaySegments(scope: RuleScope, address: AgentAddress, { link }:
   return [
     isDecided(scope),
     "ct status seen-reply accept",
-    `tcp dport != @${setName.ofAddress("bound", address.private)} socket wildcard 0 ${scope.keep}`,
-    `${pureSyn} goto ${chainFor.newConnection(address.private)}`,
-    ...(address.watchDrain ? [`${scope.words.inbound} @${setName.ofLink("own", link)} ${scope.keep}`] : []),
+    `tcp dport != ${scope.set(setName.ofAddress("bound", address.private))} socket wildcard 0 ${scope.keep}`,
+    `${pureSyn} goto ${scope.chain("new", address.private)}`,
+    ...(address.watchDrain ? [`${scope.words.inbound} ${scope.set(setName.ofLink("own", link))} ${scope.keep}`] : []),
     // The mark keeps an entry that this packet has created out of the relay's flows.
     `ct state new ${scope.setConnectionMark(relayedMark(scope.host.marks))}`,
-    `goto ${chainFor.follow(link)}`,
+    `goto ${scope.chain("follow_link", link)}`,
   ];
 }
 
@@ -35,7 +35,7 @@ export function relayDatagrams(scope: RuleScope, address: AgentAddress, followed
     isDrainingRelay(address) && hasSwitched(egress) && followed !== undefined
       ? [
           `${followed}ct status seen-reply accept`,
-          `${followed}${scope.words.inboundDatagram} @${setName.ofLink("udp_sent", egress.link)} ${scope.keep}`,
+          `${followed}${scope.words.inboundDatagram} ${scope.set(setName.ofLink("udp_sent", egress.link))} ${scope.keep}`,
         ]
       : [];
   return [isDecided(scope), "ct direction reply accept", ...old, ...newFlowRules(scope, address, "udp")];
@@ -48,8 +48,8 @@ export function relayOthers(scope: RuleScope, { private: own, egress, moving }: 
   const undecided = `meta mark & ${formatMark(scope.host.marks.mask)} == 0`;
   const other = `${daddr} ${own} ${scope.outsideFabric(saddr)} ${undecided}`;
   return [
-    `${other} ct state new goto ${chainFor.opening(egress.link)}`,
-    `${other} ct state invalid ${icmp} type echo-reply goto ${chainFor.follow(egress.link)}`,
+    `${other} ct state new goto ${scope.chain("opening_link", egress.link)}`,
+    `${other} ct state invalid ${icmp} type echo-reply goto ${scope.chain("follow_link", egress.link)}`,
   ];
 }
 
@@ -66,7 +66,7 @@ export function fromHolder(scope: RuleScope, { link, settled }: Follow): string[
     "tcp flags & rst == rst accept",
     // It is the first packet of a new connection that meets the relay's forward filter.
     `${synAck} counter name ${counterName("entered", link)}`,
-    `update @${setName.ofLink("half", link)} { ${outbound} timeout ${unreportedSeconds}s }`,
+    `update ${scope.set(setName.ofLink("half", link))} { ${outbound} timeout ${unreportedSeconds}s }`,
   ];
 }
 

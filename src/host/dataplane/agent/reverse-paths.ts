@@ -3,7 +3,7 @@
 import { familyOf, type Prefix, prefixContains } from "../../../core/flow/address.ts";
 import { type Link, localEndOf } from "../../../core/node/state.ts";
 import type { ForwardingHost, Sysctl } from "../nft/ipv6-forwarding.ts";
-import { each, type HookChain } from "../nft/look-ups.ts";
+import { each, type HookChain } from "../nft/hook-chains.ts";
 import { arrivedMark, formatMark, packetMark } from "../nft/mark.ts";
 import { oneOf } from "../nft/one-of.ts";
 import { type AddressedDevice, clientDevices } from "./client-devices.ts";

@@ -13,12 +13,14 @@ import {
 } from "../../../core/flow/address.ts";
 import type { Port } from "../../../core/flow/port.ts";
 import type { ClientWatch } from "../../../core/node/clients.ts";
-import type { AgentAddress, AgentState, Link, LinkId } from "../../../core/node/state.ts";
+import { type AgentAddress, type AgentState, type Link, type LinkId, servedAtPeer } from "../../../core/node/state.ts";
 import type { GuardedDevices } from "../nft/ipv6-forwarding.ts";
-import { type Compiled, type HookChain, type ParsedRule, withLookUps, withoutLookUps } from "../nft/look-ups.ts";
-import { formatMark, hasMark, keptMark, type MarkLayout, setMark } from "../nft/mark.ts";
-import type { Memo } from "../nft/memo.ts";
-import { channelDeviceName } from "../nft/names.ts";
+import { compileHooks, type HookChain, type Key, type LookUp } from "../nft/hook-chains.ts";
+import { formatMark, hasMark, keptMark, type MarkLayout, packetMark, type packetRoles, setMark, setRole } from "../nft/mark.ts";
+import { type AddressChain, type LinkChain } from "../nft/names.ts";
+import { type Pool, type Pools, pooledName } from "../nft/pools.ts";
+import type { TableContent } from "../nft/table-update.ts";
+import { idChainName, idField, type LinkTableName, withLinkTables } from "./link-tables.ts";
 import { inNoneOf, oneOf } from "../nft/one-of.ts";
 import { type FamilyWords, familyWords } from "../nft/rule-family.ts";
 import type { VirtualService } from "../nft/virtual-services.ts";
@@ -101,14 +103,35 @@ export interface AgentHost {
   readonly passing?: PassingHost | undefined;
   /** Watches of clients that the watch order adds to those of the state. */
   readonly lastingWatches?: readonly ClientWatch[];
-  /** False prepares the host for an older agent: see {@link withoutLookUps}. */
+  /** False prepares the host for an older agent: see {@link compileHooks}. */
   readonly verdictMaps?: boolean | undefined;
 }
 
-/** The chains and maps of one table of this host. */
-export function compile(hooks: readonly HookChain[], host: AgentHost, memo?: Memo<ParsedRule>): Compiled {
-  return host.verdictMaps === false ? withoutLookUps(hooks) : withLookUps(hooks, memo);
+/** Addresses that share their chains: see groups.ts. */
+export interface Group {
+  /** Part of the names of its chains. */
+  readonly number: number;
+  /** Everything that the members have in common, as text. */
+  readonly traits: string;
+  /** The addresses that the packets have at this host. */
+  readonly members: readonly IpAddress[];
 }
+
+/** What the addresses and links of a state share. It depends on what the kernel had before. */
+export interface Grouping {
+  readonly pools: Pools;
+  readonly groups: readonly Group[];
+  readonly groupOf: ReadonlyMap<IpAddress, Group>;
+  /** See carriers.ts. */
+  readonly carriers: ReadonlyMap<LinkId, Link>;
+}
+
+/** A field of the packet, and its value in the packets of a link. */
+export interface LinkKey extends Key {
+  keyOf(link: Link): string;
+}
+
+export type Role = keyof typeof packetRoles;
 
 /** A host that sends first from a UDP port from here on counts as a client, unless it has served a flow there. */
 export const clientPortMin = 32_768;
@@ -155,6 +178,7 @@ export function stateOfFamily(state: AgentState, family: AddressFamily): AgentSt
 export class RuleScope {
   readonly state: AgentState;
   readonly host: AgentHost;
+  readonly grouping: Grouping;
   /**
    * The fabric's prefixes, as the right side of a match. For IPv6 it includes the addresses of neighbour discovery, which
    * must never enter a channel.
@@ -169,11 +193,14 @@ export class RuleScope {
   readonly heldLinks: readonly Link[];
   readonly #links: ReadonlyMap<LinkId, Link>;
   readonly #addresses: ReadonlyMap<IpAddress, readonly AgentAddress[]>;
+  readonly #linksAt: ReadonlyMap<IpAddress, readonly Link[]>;
   readonly #followed: ReadonlySet<LinkId>;
   /** For each address that the host has itself, a private address on the device at which its packets arrive. */
   readonly #hostAddresses: ReadonlyMap<IpAddress, IpAddress | undefined>;
 
-  constructor(state: AgentState, host: AgentHost) {
+  constructor(state: AgentState, host: AgentHost, grouping: Grouping) {
+    this.grouping = grouping;
+    this.#linksAt = Map.groupBy(state.links, ({ localPrivate }) => localPrivate);
     this.#hostAddresses = new Map([
       ...state.addresses.map((address) => [address.private, address.onHost?.hostAddress] as const),
       ...state.links.map((link) => [link.localPrivate, link.hostAddress] as const),
@@ -190,6 +217,144 @@ export class RuleScope {
     this.#links = new Map(state.links.map((link) => [link.id, link]));
     this.#addresses = Map.groupBy(state.addresses, (address) => address.private);
     this.#followed = new Set(state.addresses.flatMap((address) => address.follows.map((follow) => follow.link)));
+  }
+
+  /** One scope for each group. It has only the group's first address, which stands for the others. */
+  get groups(): RuleScope[] {
+    const { fabric, probeSource } = this.state;
+    // Any channel can bring untracked packets.
+    const host = { ...this.host, othersUntrack: this.host.othersUntrack === true || this.state.links.length > 0 };
+    return this.grouping.groups.flatMap(({ members }) =>
+      members.slice(0, 1).flatMap((own) => {
+        const [addresses, links] = [this.addressesAt(own), this.#linksAt.get(own) ?? []];
+        const alone = { fabric, probeSource, addresses, links, barriers: [] };
+        return addresses.length + links.length === 0 ? [] : new RuleScope(alone, host, this.grouping);
+      }),
+    );
+  }
+
+  /** A table with these chains, and with the maps that they need. */
+  compile(hooks: readonly HookChain[]): TableContent {
+    const content = { ...compileHooks(hooks, this.host.verdictMaps), counters: [] };
+    return withLinkTables(content, this.grouping.pools.all, (id) => this.linkOf(id), this.host.marks);
+  }
+
+  /**
+   * Leads a packet to the rules of the address in `field`. `rulesOf` runs for one address of each group, so its rules must not
+   * contain that address.
+   */
+  byAddress(
+    name: string,
+    field: string,
+    addresses: readonly AgentAddress[],
+    rulesOf: (address: AgentAddress) => string | readonly string[],
+    condition = "",
+  ): LookUp[] {
+    const type = field.includes("ip6 ") ? "ipv6_addr" : "ipv4_addr";
+    const identify = (address: AgentAddress): [string, IpAddress, number] => {
+      const own = address.private;
+      return [own, own, this.addressesAt(own).indexOf(address)];
+    };
+    return this.#lookUp({ name, field, type, condition }, addresses, identify, rulesOf);
+  }
+
+  /** The same for links. The links of two addresses must differ in their keys. */
+  byLink(
+    name: string,
+    { keyOf, ...key }: LinkKey,
+    links: readonly Link[],
+    rulesOf: (link: Link) => string | readonly string[],
+    condition = "",
+  ): LookUp[] {
+    const identify = (link: Link): [string, IpAddress, number] => [keyOf(link), link.localPrivate, this.#indexOf(link)];
+    return this.#lookUp({ name, ...key, condition }, links, identify, rulesOf);
+  }
+
+  /** The field has the link's address at this host. */
+  ownKey(field: string): LinkKey {
+    return { field, type: field.includes("ip6 ") ? "ipv6_addr" : "ipv4_addr", keyOf: (link) => link.localPrivate };
+  }
+
+  /** The field has the link's address in the channel. */
+  servedKey(field: string): LinkKey {
+    return { ...this.ownKey(field), keyOf: servedAtPeer };
+  }
+
+  /** The mark has this role and the link's id. */
+  markKey(role: Role): LinkKey {
+    const { marks } = this.host;
+    const keyOf = ({ id }: Link): string => formatMark(packetMark(marks, role, id));
+    return { field: `meta mark & ${formatMark(marks.mask)}`, type: "mark", keyOf };
+  }
+
+  /** The name of a chain of the group to which the address or the link belongs. */
+  chain(kind: LinkChain, of: LinkId): string;
+  chain(kind: AddressChain, of: IpAddress): string;
+  chain(kind: string, of: LinkId | IpAddress): string {
+    const link = typeof of === "number" ? this.linkOf(of) : undefined;
+    const group = this.grouping.groupOf.get(link?.localPrivate ?? (of as IpAddress));
+    return `${kind}_g${group?.number}${link === undefined ? "" : `_${this.#indexOf(link)}`}`;
+  }
+
+  /** The set that has the elements for which a name of names.ts stands, with its `@`. Each key begins with the own address. */
+  set(name: string): string {
+    return `@${this.grouping.pools.placeOf(name)?.set ?? name}`;
+  }
+
+  /** Counts the packet. `field` has the own address; the rule ends if it has another one. */
+  count(counter: string, field: string): string {
+    return `${field} ${this.set(counter)}`;
+  }
+
+  /** A set or map of link-tables.ts, with its `@`. */
+  table(name: LinkTableName, link: LinkId): string {
+    return `@${pooledName(name, this.#poolOf(link))}`;
+  }
+
+  /** The own address of the link whose id is in the mark, as the right side of a statement. */
+  ownOfMark(link: LinkId): string {
+    return `${idField(this.host.marks)} map ${this.table("own_of_id", link)}`;
+  }
+
+  /** The link's `peerPrivate`, as the right side of a statement. `field` has the own address; without it, the mark has the id. */
+  peerOf({ id, hostAddress, peerPrivate }: Link, field?: string): string {
+    if (hostAddress !== undefined) return peerPrivate;
+    if (field !== undefined) return `${field} map ${this.table("peer_of_own", id)}`;
+    return `${idField(this.host.marks)} map ${this.table("peer_of_id", id)}`;
+  }
+
+  /** Two rules that give a packet the mark of its link. `field` has the own address. */
+  markAs(role: Role, link: LinkId, field: string): [identify: string, setRole: string] {
+    return [`jump ${idChainName(this.#poolOf(link), field)}`, setRole(this.host.marks, role)];
+  }
+
+  #poolOf(id: LinkId): Pick<Pool, "number"> {
+    const own = this.linkOf(id)?.localPrivate;
+    return (own && this.grouping.pools.poolOf({ kind: "link", own, id })) ?? { number: 0 };
+  }
+
+  #indexOf(link: Link): number {
+    return this.#linksAt.get(link.localPrivate)?.findIndex(({ id }) => id === link.id) ?? 0;
+  }
+
+  /** `identify` returns an item's key, its own address, and its place among the items of that address. */
+  #lookUp<T>(
+    lookUp: Omit<LookUp, "cases">,
+    items: readonly T[],
+    identify: (item: T) => [value: string, own: IpAddress, index: number],
+    rulesOf: (item: T) => string | readonly string[],
+  ): LookUp[] {
+    const identified = items.map((item) => ({ item, id: identify(item) }));
+    const byCase = Map.groupBy(
+      Map.groupBy(identified, ({ id: [value] }) => value),
+      ([, same]) => same.map(({ id: [, own, index] }) => `g${this.grouping.groupOf.get(own)?.number}_${index}`).join("_"),
+    );
+    const cases = Array.from(byCase, ([name, values]) => ({
+      name,
+      values: values.map(([value]) => value),
+      rules: (values[0]?.[1] ?? []).flatMap(({ item }) => rulesOf(item)),
+    })).filter(({ rules }) => rules.length > 0);
+    return cases.length === 0 ? [] : [{ ...lookUp, cases }];
   }
 
   /** Which connections the kernel tracks because of these rules. */
@@ -262,7 +427,11 @@ export class RuleScope {
 
   /** Matches packets from the link's peer, identified by the tunnel device or the link-layer source address. */
   fromPeer(link: Link): string {
-    if (link.kind !== "direct") return `iifname "${channelDeviceName(link)}"`;
+    const { saddr, daddr } = this.words;
+    if (link.kind !== "direct")
+      return link.ownerEnd
+        ? `${daddr} . iifname ${this.table("own_devices", link.id)}`
+        : `${saddr} . iifname ${this.table("served_devices", link.id)}`;
     return `iifname "${this.deviceOf(link.localPrivate)}" ${this.hasPeerSource(link)}`;
   }
 

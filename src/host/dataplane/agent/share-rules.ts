@@ -8,7 +8,7 @@
 import type { Protocol } from "../../../core/flow/flow.ts";
 import type { AgentAddress, AgentState, LinkId } from "../../../core/node/state.ts";
 import { isPortUnreachable } from "../nft/icmp-errors.ts";
-import { each, type HookChain } from "../nft/look-ups.ts";
+import { each, type HookChain } from "../nft/hook-chains.ts";
 import { packetMark } from "../nft/mark.ts";
 import { addressKey, setName } from "../nft/names.ts";
 import { holderBehind, type ShareEntry, shareOf } from "./new-flows.ts";
@@ -55,7 +55,7 @@ export function mayReopen(scope: RuleScope, address: AgentAddress, link: LinkId)
 export function freeEndedPorts({ words: { inbound } }: RuleScope, address: AgentAddress): string[] {
   const to = shareOf(address)?.to;
   if (to === undefined || to === "relay") return [];
-  const taken = `@${setName.ofLink("own_syn", to.link)}`;
+  const taken = scope.set(setName.ofLink("own_syn", to.link));
   return [`tcp flags & (fin | rst) != 0 ${inbound} ${taken} update ${taken} { ${inbound} timeout ${endedSeconds}s }`];
 }
 

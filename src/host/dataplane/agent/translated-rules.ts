@@ -5,7 +5,7 @@
 
 import { protocols } from "../../../core/flow/flow.ts";
 import { type AgentAddress, cutsSome, type Link } from "../../../core/node/state.ts";
-import { each, type HookChain } from "../nft/look-ups.ts";
+import { each, type HookChain } from "../nft/hook-chains.ts";
 import { cutMark, packetMark, segmentMark } from "../nft/mark.ts";
 import { chainFor, counterName, logGroups } from "../nft/names.ts";
 import { oneOf } from "../nft/one-of.ts";
@@ -28,7 +28,7 @@ export function afterTranslation(scope: RuleScope): HookChain[] {
     ...each("new", addresses, (address) =>
       protocols.flatMap((name) => newFlowRules(scope, address, `${name}AfterNat`)),
     ),
-    ...each("followed", held, (link) => `${followed(link)} ${isTracked} goto ${chainFor.handOver(link.id)}`),
+    ...each("followed", held, (link) => `${followed(link)} ${isTracked} goto ${scope.chain("hand_over_link", link.id)}`),
     ...translatedOpens(scope),
   ];
   const { saddr, daddr } = scope.words;
@@ -92,7 +92,7 @@ export function translatedEgress(scope: RuleScope, { private: own, egress }: Age
     `ct direction reply ct original ${daddr} ${own} ${scope.outsideFabric(`ct original ${saddr}`)}`,
     `${masqueraded} ct status ! dnat ${scope.outsideFabric(`ct original ${daddr}`)}`,
     ...(outward === undefined ? [] : [`${masqueraded} ${outward}`]),
-  ].map((packet) => `${packet} goto ${chainFor.egress(own)}`);
+  ].map((packet) => `${packet} goto ${scope.chain("egress", own)}`);
 }
 
 /** Gives the agent the packets of the connections that it is resetting. It needs their sequence numbers. */

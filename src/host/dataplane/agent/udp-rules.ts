@@ -43,8 +43,8 @@ const triedSeconds = 60;
 export function datagramChains(scope: RuleScope, address: AgentAddress): Chain[] {
   if (address.follows.length === 0) return [];
   return [
-    { name: chainFor.datagram(address.private), rules: address.follows.flatMap(({ link }) => followed(scope, link)) },
-    { name: chainFor.unknownDatagram(address.private), rules: unknown(scope, address) },
+    { name: scope.chain("udp", address.private), rules: address.follows.flatMap(({ link }) => followed(scope, link)) },
+    { name: scope.chain("udp_unknown", address.private), rules: unknown(scope, address) },
   ];
 }
 
@@ -52,12 +52,12 @@ export function datagramChains(scope: RuleScope, address: AgentAddress): Chain[]
 function followed(scope: RuleScope, link: LinkId): string[] {
   const { inboundDatagram } = scope.words;
   const ports = followedPorts(scope, link);
-  const answers = `${inboundDatagram} @${setName.ofLink("asked", link)} goto ${chainFor.follow(link)}`;
+  const answers = `${inboundDatagram} ${scope.set(setName.ofLink("asked", link))} goto ${scope.chain("follow_link", link)}`;
   if (ports === undefined) return [answers];
-  const set = (kind: "udp" | "udp_learnt") => `${ports}${inboundDatagram} @${setName.ofLink(kind, link)}`;
+  const set = (kind: "udp" | "udp_learnt") => `${ports}${inboundDatagram} ${scope.set(setName.ofLink(kind, link))}`;
   return [
-    `${set("udp")} counter name ${counterName("followed", link)} goto ${chainFor.follow(link)}`,
-    `${set("udp_learnt")} goto ${chainFor.follow(link)}`,
+    `${set("udp")} counter name ${counterName("followed", link)} goto ${scope.chain("follow_link", link)}`,
+    `${set("udp_learnt")} goto ${scope.chain("follow_link", link)}`,
     answers,
   ];
 }
@@ -71,15 +71,15 @@ function unknown(scope: RuleScope, address: AgentAddress): string[] {
     "ct status seen-reply accept",
     // Other programs may have deleted the tracking entry.
     ...address.follows.map(
-      ({ link }) => `${scope.words.inboundDatagram} @${setName.ofLink("udp_own", link)} ${scope.keep}`,
+      ({ link }) => `${scope.words.inboundDatagram} ${scope.set(setName.ofLink("udp_own", link))} ${scope.keep}`,
     ),
   ];
   const previous = previousHolder(address);
   if (previous === undefined) return known;
   const { link, settled } = previous;
-  const forward = `counter name ${counterName("unknown", link)} goto ${chainFor.opening(link)}`;
+  const forward = `counter name ${counterName("unknown", link)} goto ${scope.chain("opening_link", link)}`;
   const ports = followedPorts(scope, link);
-  const settling = settled ? `meta l4proto @${setName.ofLink("udp_settling", link)} ` : "";
+  const settling = settled ? `meta l4proto ${scope.set(setName.ofLink("udp_settling", link))} ` : "";
   return [
     ...known,
     ...(ports === undefined
@@ -96,8 +96,8 @@ function unknown(scope: RuleScope, address: AgentAddress): string[] {
  */
 function movedPeers(scope: RuleScope, match: string, link: LinkId, forward: string): string[] {
   const { inboundDatagram } = scope.words;
-  const trying = `@${setName.ofLink("quic_trying", link)}`;
-  const tried = `@${setName.ofLink("quic_tried", link)}`;
+  const trying = scope.set(setName.ofLink("quic_trying", link));
+  const tried = scope.set(setName.ofLink("quic_tried", link));
   const first = `add ${trying} { ${inboundDatagram} timeout ${tryingMs}ms } add ${tried} { ${inboundDatagram} timeout ${triedSeconds}s }`;
   return [
     `${match} ${inboundDatagram} ${trying} ${forward}`,
@@ -111,7 +111,7 @@ function movedPeers(scope: RuleScope, match: string, link: LinkId, forward: stri
  */
 export function datagramsFromOwner(scope: RuleScope, link: Link): string[] {
   const { outboundDatagram } = scope.words;
-  const set = (kind: FollowSet) => `@${setName.ofLink(kind, link.id)}`;
+  const set = (kind: FollowSet) => scope.set(setName.ofLink(kind, link.id));
   return [
     `${outboundDatagram} ${set("udp")} counter name ${counterName("returned", link.id)}`,
     `${outboundDatagram} != ${set("udp_own")} update ${set("udp_learnt")} { ${outboundDatagram} timeout ${idleOf(link)} }`,
@@ -127,7 +127,7 @@ export function noteOwnDatagrams(scope: RuleScope, address: AgentAddress): strin
   const { follows } = address;
   if (follows.length === 0) return [];
   const question = `udp sport ${questionPorts} ct direction original ct status & assured == 0`;
-  const asked = follows.map(({ link }) => `@${setName.ofLink("asked", link)}`);
+  const asked = follows.map(({ link }) => scope.set(setName.ofLink("asked", link)));
   return [
     ...asked.map((set) => `${question} ${outboundDatagram} ${set} delete ${set} { ${outboundDatagram} }`),
     `${question} accept`,
@@ -140,7 +140,7 @@ export function noteOwnFlows(scope: RuleScope, { follows }: AgentAddress): strin
   return follows.flatMap(({ link }) => {
     const ports = followedPorts(scope, link, "sport");
     const timeoutMs = Math.max(defaultUdpPolicy.idleMs, scope.linkOf(link)?.udp?.idleMs ?? 0);
-    const note = `update @${setName.ofLink("udp_own", link)} { ${scope.words.outboundDatagram} timeout ${timeoutMs}ms }`;
+    const note = `update ${scope.set(setName.ofLink("udp_own", link))} { ${scope.words.outboundDatagram} timeout ${timeoutMs}ms }`;
     return ports === undefined ? [] : [`${ports}${note}`];
   });
 }
@@ -155,7 +155,7 @@ export function ownerDatagramChains(scope: RuleScope, address: AgentAddress): Ch
   if (!hasSwitched(egress)) return [];
   const mark = scope.setMark(packetMark(scope.host.marks, "egress", egress.link));
   const rules = egress.kind === "relay" ? [] : [mark, `counter name ${counterName("returned", egress.link)} accept`];
-  return [{ name: chainFor.ownerDatagram(address.private), rules: address.cut ? ["drop"] : rules }];
+  return [{ name: scope.chain("udp_egress", address.private), rules: address.cut ? ["drop"] : rules }];
 }
 
 /**
@@ -170,15 +170,15 @@ export function noteSentDatagrams(scope: RuleScope, address: AgentAddress): stri
   const refused = `${isPortUnreachable(scope.family)} ${refusalLimit} log group ${logGroups.refused} snaplen 128`;
   const ports = followedPorts(scope, link, "sport");
   if (ports === undefined) return [refused];
-  const sent = `@${setName.ofLink("udp_sent", link)}`;
+  const sent = scope.set(setName.ofLink("udp_sent", link));
   const isOld = scope.connectionHas("!=", connectionMark(scope.host.marks, "new", address.generation));
   const inFlow = [
     `${outboundDatagram} ${sent}`,
     // A client's flow that this host passes on to a backend behind a gateway must count only once.
     `ct status assured ${isOld} ${scope.outsideFabric(`ct original ${daddr}`)}`,
-    `${outboundDatagram} @${setName.ofLink("udp_heard", link)}`,
+    `${outboundDatagram} ${scope.set(setName.ofLink("udp_heard", link))}`,
   ];
-  const cut = address.cuts ? [`${outboundDatagram} @${setName.ofLink("udp_cut", link)} drop`] : [];
+  const cut = address.cuts ? [`${outboundDatagram} ${scope.set(setName.ofLink("udp_cut", link))} drop`] : [];
   return [...cut, ...inFlow.map((match) => `meta l4proto udp ${ports}${match} ${renew(scope, link)}`), refused];
 }
 
@@ -186,26 +186,26 @@ export function noteSentDatagrams(scope: RuleScope, address: AgentAddress): stri
 export function renewAnswered(scope: RuleScope, { egress, cuts }: AgentAddress, answer: string): string[] {
   if (!hasSwitched(egress)) return [];
   const ports = followedPorts(scope, egress.link, "sport");
-  const notCut = cuts ? `${scope.words.outboundDatagram} != @${setName.ofLink("udp_cut", egress.link)} ` : "";
+  const notCut = cuts ? `${scope.words.outboundDatagram} != ${scope.set(setName.ofLink("udp_cut", egress.link))} ` : "";
   return ports === undefined ? [] : [`${answer} ${ports}${notCut}${renew(scope, egress.link)}`];
 }
 
 function renew(scope: RuleScope, link: LinkId): string {
-  const sent = `@${setName.ofLink("udp_sent", link)}`;
+  const sent = scope.set(setName.ofLink("udp_sent", link));
   return `update ${sent} { ${scope.words.outboundDatagram} timeout ${idleOf(scope.linkOf(link))} } accept`;
 }
 
 /** Owner, before connection tracking: a datagram that was under way during the cut must not begin its flow again. */
 export function dropCutDatagrams({ state, words }: RuleScope, link: LinkId): string[] {
   const isCutting = state.addresses.some(({ cuts, egress }) => cuts && hasSwitched(egress) && egress.link === link);
-  return isCutting ? [`${words.inboundDatagram} @${setName.ofLink("udp_cut", link)} drop`] : [];
+  return isCutting ? [`${words.inboundDatagram} ${scope.set(setName.ofLink("udp_cut", link))} drop`] : [];
 }
 
 /** Owner: notes an untracked datagram of a client, by which it recognises the answer. */
 export function noteHeardDatagrams(scope: RuleScope, { egress }: AgentAddress): string[] {
   if (!hasSwitched(egress)) return [];
   const idle = idleOf(scope.linkOf(egress.link));
-  return [`update @${setName.ofLink("udp_heard", egress.link)} { ${scope.words.inboundDatagram} timeout ${idle} }`];
+  return [`update ${scope.set(setName.ofLink("udp_heard", egress.link))} { ${scope.words.inboundDatagram} timeout ${idle} }`];
 }
 
 /**
@@ -217,7 +217,7 @@ export function noteAdoptedDatagrams(scope: RuleScope, { private: own, egress }:
   if (!hasSwitched(egress) || forVirtualServices(scope, own, "udp").length === 0) return [];
   const adopted = `${scope.connectionHas("==", adoptedMark(scope.host.marks))} ct original ${daddr} ${own}`;
   const flow = `ct original ${saddr} . ct original proto-src . ct original proto-dst`;
-  const note = `update @${setName.ofLink("udp_heard", egress.link)} { ${flow} timeout ${idleOf(scope.linkOf(egress.link))} }`;
+  const note = `update ${scope.set(setName.ofLink("udp_heard", egress.link))} { ${flow} timeout ${idleOf(scope.linkOf(egress.link))} }`;
   return [`meta l4proto udp ct direction reply ${adopted} ${note}`];
 }
 
@@ -229,7 +229,7 @@ export function renewDirectDatagrams(scope: RuleScope, { private: own, egress, c
   const timeout = idleOf(scope.linkOf(egress.link));
   const action = cut
     ? "drop"
-    : `update @${setName.ofLink("udp_sent", egress.link)} { ${inboundDatagram} timeout ${timeout} }`;
+    : `update ${scope.set(setName.ofLink("udp_sent", egress.link))} { ${inboundDatagram} timeout ${timeout} }`;
   const isFollowed = egress.kind === "relay" ? "ct status seen-reply" : scope.hasMark(arrivedMark(scope.host.marks));
   return serviceMatches(scope.host.passing?.directServices ?? [], own, "udp").map(
     (match) => `${daddr} ${own} ${match} ${ports}${isFollowed} ${action}`,

@@ -3,7 +3,7 @@
 import { formatPrefix, linkScopes } from "../../../core/flow/address.ts";
 import { type Port, parsePort } from "../../../core/flow/port.ts";
 import type { AgentAddress } from "../../../core/node/state.ts";
-import { each, type Rule } from "../nft/look-ups.ts";
+import { each, type Rule } from "../nft/hook-chains.ts";
 import { chainFor, setName } from "../nft/names.ts";
 import { comparedPrefixesMax } from "../nft/one-of.ts";
 import type { Chain, RuleScope } from "./rule-scope.ts";
@@ -25,7 +25,7 @@ export function toUntracked(scope: RuleScope): Rule[] {
   return each(
     "untracked",
     state.addresses,
-    ({ private: own }) => `${isUntracked} ${daddr} ${own} jump ${chainFor.untracked(own)}`,
+    ({ private: own }) => `${isUntracked} ${daddr} ${own} jump ${scope.chain("without_tracking", own)}`,
   );
 }
 
@@ -33,7 +33,7 @@ export function toUntracked(scope: RuleScope): Rule[] {
 export function untrackedChains(scope: RuleScope, { private: own }: AgentAddress, first: readonly string[]): Chain[] {
   if (!mayMeetUntracked(scope)) return [];
   const port = "meta l4proto . th dport";
-  const set = `@${setName.ofAddress("untracked", own)}`;
+  const set = scope.set(setName.ofAddress("untracked", own));
   const note = `${lookupLimit} socket transparent { 0, 1 } add ${set} { ${port} }`;
   const rules = [
     `${scope.words.saddr} ${scope.state.probeSource} return`,
@@ -43,7 +43,7 @@ export function untrackedChains(scope: RuleScope, { private: own }: AgentAddress
     `meta l4proto udp ${note}`,
     `tcp flags & syn == 0 ${note}`,
   ];
-  return [{ name: chainFor.untracked(own), rules }];
+  return [{ name: scope.chain("without_tracking", own), rules }];
 }
 
 /** A fabric with many prefixes needs a set, which a packet can miss (see `inNoneOf`). Its port would count as exempt for minutes. */

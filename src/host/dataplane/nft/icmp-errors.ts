@@ -21,7 +21,7 @@ import { type AddressFamily, familyOf, type IpAddress, ipAddressToBytes } from "
 import { type AgentAddress, type LinkId, servedAtPeer } from "../../../core/node/state.ts";
 import { ownersWithAffinity } from "../agent/new-flows.ts";
 import type { Chain, RuleScope } from "../agent/rule-scope.ts";
-import { each, onlyFor, type Rule } from "./look-ups.ts";
+import { each, onlyFor, type Rule } from "./hook-chains.ts";
 import { packetMark } from "./mark.ts";
 import { chainFor, type FollowSet, setName } from "./names.ts";
 import type { PortTranslation } from "./port-rules.ts";
@@ -167,7 +167,7 @@ export function decideErrors(address: AgentAddress): readonly string[] {
   const { isError, quoted } = formats[familyOf(address.private)];
   const own = rawAddress(address.private);
   const quotesFlow = `${quoted.hasPlainHeader} ${quoted.source} ${own} ${quoted.ports} != 0`;
-  return [`${daddr} ${address.private} ${isError} ${quotesFlow} jump ${chainFor.errors(address.private)}`];
+  return [`${daddr} ${address.private} ${isError} ${quotesFlow} jump ${scope.chain("errors", address.private)}`];
 }
 
 /**
@@ -184,7 +184,7 @@ export function errorsToOwners(scope: RuleScope, address: AgentAddress): readonl
   const mark = (protocol: keyof typeof protocolNumbers, kind: FollowSet, markOf: (link: LinkId) => number) =>
     address.follows.map(
       ({ link }) =>
-        `${quoted.protocol} ${protocolNumbers[protocol]} ${saddr} . th dport . th sport @${setName.ofLink(kind, link)} ${scope.setMark(markOf(link))}`,
+        `${quoted.protocol} ${protocolNumbers[protocol]} ${saddr} . th dport . th sport ${scope.set(setName.ofLink(kind, link))} ${scope.setMark(markOf(link))}`,
     );
   const quotesOtherProtocol = Object.values(protocolNumbers)
     .map((number) => `${quoted.protocol} != ${number}`)
@@ -209,7 +209,7 @@ export function errorsToOwners(scope: RuleScope, address: AgentAddress): readonl
     ...mark("udp", "udp", ofOwner),
     ...ownersWithAffinity(address).map(
       ({ link }) =>
-        `${quotesOtherProtocol} ${saddr} @${setName.ofLink("clients", link)} ${scope.setMark(ofOwner(link))}`,
+        `${quotesOtherProtocol} ${saddr} ${scope.set(setName.ofLink("clients", link))} ${scope.setMark(ofOwner(link))}`,
     ),
     [
       `${icmpStart} set ${outer.destinationStart}`,
@@ -226,11 +226,11 @@ export function errorsToOwners(scope: RuleScope, address: AgentAddress): readonl
           `${daddr} set ${servedAtPeer(link)}`,
           `${exchangeChecksums}${outer.destination} set ${own}`,
           `${quoted.source} set ${rawAddress(servedAtPeer(link))}`,
-          `goto ${chainFor.follow(link.id)}`,
+          `goto ${scope.chain("follow_link", link.id)}`,
         ].join(" "),
       ),
   ];
-  return [{ name: chainFor.errors(address.private), rules }];
+  return [{ name: scope.chain("errors", address.private), rules }];
 }
 
 /**

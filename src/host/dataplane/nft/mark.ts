@@ -55,6 +55,23 @@ export function packetMark(layout: MarkLayout, role: keyof typeof packetRoles, l
   return compose(layout, packetRoles[role], link);
 }
 
+/** The values of the bits of a link's id. */
+export const idMarkBits: readonly number[] = Array.from({ length: idBits }, (_, index) => 1 << index);
+
+/** The link's id at its place in the mark, without a role. */
+export function linkMark(layout: MarkLayout, link: LinkId): number {
+  return compose(layout, 0, link);
+}
+
+export function idMaskOf(layout: MarkLayout): number {
+  return compose(layout, 0, idMask);
+}
+
+/** Changes the role, and keeps the link's id. */
+export function setRole(layout: MarkLayout, role: keyof typeof packetRoles): string {
+  return setMark({ ...layout, mask: layout.mask & ~idMaskOf(layout) }, packetMark(layout, role, 0));
+}
+
 /** Mark of packets that arrive at the owner through any channel. It has no link id, so no routing rule matches it. */
 export function arrivedMark(layout: MarkLayout): number {
   return compose(layout, packetRoles.egress, 0);
@@ -126,7 +143,7 @@ export function hasMark({ mask }: MarkLayout, mark: number): string {
 
 /** Matches the packets of this role on any link. */
 export function hasRole(layout: MarkLayout, role: keyof typeof packetRoles): string {
-  const links = compose(layout, 0, idMask);
+  const links = idMaskOf(layout);
   const ofRole = hasMark({ ...layout, mask: layout.mask & ~links }, compose(layout, packetRoles[role], 0));
   return `${ofRole} meta mark & ${formatMark(links)} != 0`;
 }

@@ -52,9 +52,11 @@ const repeatedSynSeconds = 8;
 const cutSeconds = 5;
 
 /** Fields of a set's key. `address` has the type of the set's family. */
-type KeyField = "address" | "inet_service" | "inet_proto" | "nf_proto";
+type KeyField = "address" | "inet_service" | "inet_proto" | "nf_proto" | "mark";
 
 interface SetKind {
+  readonly name: string;
+  /** The fields after the host's own address, with which every key begins. A set without any has counters. */
   readonly key: readonly KeyField[];
   readonly options?: string;
 }
@@ -62,7 +64,7 @@ interface SetKind {
 const tuple = ["address", "inet_service", "inet_service"] as const;
 
 export function definitionOf({ key, options }: SetKind, { addressType }: FamilyWords): string {
-  const type = `type ${key.map((field) => (field === "address" ? addressType : field)).join(" . ")}`;
+  const type = `type ${["address", ...key].map((field) => (field === "address" ? addressType : field)).join(" . ")}`;
   return options === undefined ? type : `${type}; ${options}`;
 }
 
@@ -136,7 +138,7 @@ export const ownerSets = [
 ] as const;
 
 /** At the owner's end of a link whose edge flips at an unknown moment. It has an element from that moment. */
-export const flippedSet = { name: "flipped", key: ["nf_proto"], options: "size 2; flags dynamic" } as const;
+export const flippedSet = { name: "flipped", key: ["nf_proto"], options: `size ${portEntriesMax}; flags dynamic` } as const;
 
 /** Holder: has an element once a dead owner has sent a packet. The agent notices its return only later. */
 export const revivedSet = { ...flippedSet, name: "revived" } as const;
@@ -171,7 +173,7 @@ export const addressSets = [
   {
     name: "untracked",
     key: ["inet_proto", "inet_service"],
-    options: `size ${portsPerAddressMax}; flags dynamic,timeout; timeout ${untrackedSeconds}s`,
+    options: `size ${portEntriesMax}; flags dynamic,timeout; timeout ${untrackedSeconds}s`,
   },
 ] as const;
 
@@ -198,14 +200,12 @@ const ownClients = {
 
 /** Further sets of an address with a share of clients. */
 export const clientShareSets = [
-  ownClients,
   /** Clients that the share has lately given to the target. Their flows may be too short for the trackers. */
   { name: "shared_clients", key: ["address"], options: `size ${clientEntriesMax}; flags dynamic,timeout` },
 ] as const;
 
 /** Further sets of an address at a relay that still serves connections of its own. */
 export const drainingRelaySets = [
-  ownClients,
   /** Connections that the holder has refused. They stay at the relay, although the trackers report them as the holder's. */
   {
     name: "taken",
@@ -251,41 +251,25 @@ export type AddressSet = (
   | typeof drainingRelaySets
   | typeof affinityAddressSets
   | typeof clientShareSets
+  | [typeof ownClients]
 )[number]["name"];
 
+/** Such a name stands for the elements of one link or address. pools.ts finds their set. */
 export const setName = {
   ofLink: (kind: FollowSet | OwnerSet | AffinitySet | OfferSet, link: LinkId): string => `${kind}_${link}`,
   ofAddress: (kind: AddressSet | OfferSet, address: IpAddress): string => `${kind}_${addressKey(address)}`,
 };
 
-export const chainFor = {
-  follow: (link: LinkId): string => `follow_link_${link}`,
-  opening: (link: LinkId): string => `opening_link_${link}`,
-  handOver: (link: LinkId): string => `hand_over_link_${link}`,
-  returned: (link: LinkId): string => `return_link_${link}`,
-  arrival: (link: LinkId): string => `arrival_link_${link}`,
-  clash: (link: LinkId): string => `clash_link_${link}`,
-  decide: (address: IpAddress): string => `decide_${addressKey(address)}`,
-  syn: (address: IpAddress): string => `syn_${addressKey(address)}`,
-  newConnection: (address: IpAddress): string => `new_${addressKey(address)}`,
-  offer: (protocol: Protocol, to: LinkId | IpAddress): string =>
-    `offer_${protocol}_${typeof to === "number" ? to : addressKey(to)}`,
-  translatedOffer: (protocol: Protocol, link: LinkId): string => `offer_translated_${protocol}_${link}`,
-  resets: (address: IpAddress): string => `resets_${addressKey(address)}`,
-  unreachable: (address: IpAddress): string => `unreachable_${addressKey(address)}`,
-  refused: (address: IpAddress): string => `refusal_${addressKey(address)}`,
-  otherProtocols: (address: IpAddress): string => `other_${addressKey(address)}`,
-  unknown: (address: IpAddress): string => `unknown_${addressKey(address)}`,
-  errors: (address: IpAddress): string => `errors_${addressKey(address)}`,
-  egress: (address: IpAddress): string => `egress_${addressKey(address)}`,
-  untracked: (address: IpAddress): string => `without_tracking_${addressKey(address)}`,
-  resend: (address: IpAddress): string => `resend_${addressKey(address)}`,
-  sent: (address: IpAddress): string => `sent_${addressKey(address)}`,
-  staying: (address: IpAddress): string => `staying_${addressKey(address)}`,
-  datagram: (address: IpAddress): string => `udp_${addressKey(address)}`,
-  unknownDatagram: (address: IpAddress): string => `udp_unknown_${addressKey(address)}`,
-  ownerDatagram: (address: IpAddress): string => `udp_egress_${addressKey(address)}`,
-};
+/** The chains that a group has for each of its links, and for its addresses. */
+export type LinkChain =
+  | `${"follow" | "opening" | "hand_over" | "return" | "arrival" | "clash"}_link`
+  | `${"offer" | "offer_translated"}_${Protocol}`
+  | "error_to_sender";
+export type AddressChain =
+  | ("decide" | "syn" | "new" | "unknown" | "errors" | "other" | "without_tracking")
+  | ("resets" | "unreachable" | "refusal" | `offer_${Protocol}`)
+  | ("egress" | "resend" | "sent" | "staying")
+  | ("udp" | "udp_unknown" | "udp_egress");
 
 /**
  * Counters, one of each kind per link.
@@ -322,6 +306,48 @@ export function counterName(kind: CounterKind, link: LinkId): string {
 /** Source behind a driver, until the flip: the packets of clients. */
 export function oldPathCounter(link: LinkId): string {
   return `old_path_packets_${link}`;
+}
+
+/** How a side of a share answers its clients. */
+export const answerKinds = ["accepted", "refused", "resets"] as const;
+
+function counterSets(kinds: readonly string[]): SetKind[] {
+  return kinds.map((kind) => ({ name: `${kind}_packets`, key: [], options: "counter" }));
+}
+
+/** The sets that a link or an address gets and loses together. `answers`: those of an address in one remap. */
+const pooledSets = {
+  address: { of: "address", sets: addressSets },
+  shared: { of: "address", sets: sharedAddressSets },
+  own_clients: { of: "address", sets: [ownClients] },
+  draining_relay: { of: "address", sets: drainingRelaySets },
+  client_share: { of: "address", sets: clientShareSets },
+  other_protocols: { of: "address", sets: affinityAddressSets },
+  relay_offers: { of: "address", sets: offerSets },
+  answers: { of: "answers", sets: counterSets(answerKinds) },
+  link: { of: "link", sets: counterSets(counterKinds) },
+  follow: { of: "link", sets: followSets },
+  affinity: { of: "link", sets: affinitySets },
+  offers: { of: "link", sets: offerSets },
+  flip: { of: "link", sets: [flippedSet] },
+  old_path: { of: "link", sets: counterSets(["old_path"]) },
+  dead_owner: { of: "link", sets: [revivedSet] },
+  owner: { of: "link", sets: ownerSets },
+  cutting_owner: { of: "link", sets: cuttingOwnerSets },
+  answering_owner: { of: "link", sets: answeringOwnerSets },
+} as const;
+export type PoolKind = keyof typeof pooledSets;
+export const poolKinds: Readonly<
+  Record<PoolKind, { readonly of: "address" | "link" | "answers"; readonly sets: readonly SetKind[] }>
+> = pooledSets;
+
+/** Each pool has one, with the id of each member. */
+export const membersSet: SetKind = { name: "members", key: ["mark"] };
+
+/** The end of the names that stand for a member's sets and counters. */
+export function suffixOf(kind: PoolKind, own: IpAddress, id: number): string {
+  const { of } = poolKinds[kind];
+  return of === "link" ? `${id}` : of === "address" ? addressKey(own) : `${addressKey(own)}_${id}`;
 }
 
 /** The name under which the fast path's share of a counter is read. */

@@ -58,7 +58,7 @@ export function stayingEgress({ private: own, moving }: AgentAddress): Chain[] {
     `meta l4proto . th sport ${portSet(moving.ports)} ${listed}`,
     other,
   ];
-  return [{ name: chainFor.staying(own), rules }];
+  return [{ name: scope.chain("staying", own), rules }];
 }
 
 function portSet(ports: readonly Port[]): string {

@@ -17,7 +17,12 @@ export interface FamilyWords {
   /** Key of the sets of TCP flows, in packets from the client (`inbound`) and to the client (`outbound`). */
   readonly inbound: string;
   readonly outbound: string;
-  /** The same for UDP. */
+  /** The same after the host's own address, as in the sets of a pool. */
+  readonly flowIn: string;
+  readonly flowOut: string;
+  readonly datagramIn: string;
+  readonly datagramOut: string;
+  /** {@link inbound} and {@link outbound} for UDP. */
   readonly inboundDatagram: string;
   readonly outboundDatagram: string;
   /** Translates the source to this address, and to a range of ports if one is given. */
@@ -33,6 +38,10 @@ function headerWords(ip: string) {
     daddr: `${ip} daddr`,
     inbound: `${ip} saddr . tcp sport . tcp dport`,
     outbound: `${ip} daddr . tcp dport . tcp sport`,
+    flowIn: `${ip} daddr . ${ip} saddr . tcp sport . tcp dport`,
+    flowOut: `${ip} saddr . ${ip} daddr . tcp dport . tcp sport`,
+    datagramIn: `${ip} daddr . ${ip} saddr . udp sport . udp dport`,
+    datagramOut: `${ip} saddr . ${ip} daddr . udp dport . udp sport`,
     inboundDatagram: `${ip} saddr . udp sport . udp dport`,
     outboundDatagram: `${ip} daddr . udp dport . udp sport`,
   };

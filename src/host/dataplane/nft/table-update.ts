@@ -20,19 +20,16 @@ export interface Chain<Rule = string> {
   readonly rules: readonly Rule[];
 }
 
-/** Its name begins with `by_`. */
-export interface VerdictMap {
-  /** Of the keys. */
-  readonly type: string;
-  readonly verdicts: ReadonlyMap<string, string>;
-}
+/** The value of each key; undefined in a set that is no map. */
+export type Elements = ReadonlyMap<string, string | undefined>;
 
 export interface TableContent {
   readonly chains: readonly Chain[];
   /** Definitions by name. */
   readonly sets: ReadonlyMap<string, string>;
   readonly counters: readonly string[];
-  readonly maps?: ReadonlyMap<string, VerdictMap>;
+  /** The whole content of those sets that no packet and no other code changes. The name of a verdict map begins with `by_`. */
+  readonly elements?: ReadonlyMap<string, Elements>;
 }
 
 /**
