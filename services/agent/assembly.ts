@@ -210,7 +210,7 @@ function openAgent(
 
 function ownConnectionsOf({ kernel }: Surroundings, listings: HostListings): OwnConnections {
   return new OwnConnections({
-    kernel,
+    kernel: kernel.sets,
     share: (addresses) => listings.share(addresses),
     sweepEntries: (address) => listings.sweepEntries(address),
     boundPorts: () => listings.boundPorts(),
@@ -301,8 +301,9 @@ function followSetsOf({ kernel, log }: Surroundings, trackers: TrackerClient, on
   return new FollowSets({
     watch: (query, signal) => trackers.watch(query, { signal }),
     lookup: (keys, atLeast, signal) => trackers.lookup(keys, atLeast, { signal }),
-    kernel,
-    visitEntries,
+    kernel: kernel.sets,
+    hasInherited: (link) => kernel.hasInherited(link),
+    visitEntries: visitEntries.bind(undefined, kernel.sets),
     onLoaded,
     log,
   });
@@ -317,7 +318,7 @@ function relayClientsOf(
     instance: config.name,
     watch: (query, signal) => trackers.watch(query, { signal }),
     sockets: (address) => listings.sockets(address),
-    kernel,
+    kernel: kernel.sets,
     log,
   });
 }
@@ -347,7 +348,7 @@ function healthOf(
     privateAddresses,
     devices: () => kernel.devices(),
     defaultHops,
-    untrackedPorts,
+    untrackedPorts: (own) => untrackedPorts(kernel.sets, own),
     others,
     publishingTrouble: () => bus.trouble ?? publisher.trouble,
   });

@@ -12,6 +12,7 @@ import { type FlowEvents, openFlowEvents } from "../../src/agent/flows/flow-even
 import type { FlowObserver } from "../../src/agent/flows/flow-observer.ts";
 import { HostListings } from "../../src/agent/flows/host-listings.ts";
 import type { Tracking } from "../../src/agent/flows/tracking.ts";
+import { visitSent } from "../../src/agent/follow/set-entries.ts";
 import { UnknownPackets } from "../../src/agent/follow/unknown-packets.ts";
 import type { HostHealth } from "../../src/agent/host-health.ts";
 import { ownedFlows } from "../../src/agent/owned-flows.ts";
@@ -84,14 +85,27 @@ export function openFlows(
     clock: systemClock,
   });
   const onClientEnded = (key: FlowKey): void => clientPorts.onEnded(key);
-  const flowEvents = openFlowEvents({ onClientEnded, listings, listed, trackers, config, boot, host, log }, resources);
+  const flowEvents = openFlowEvents(
+    {
+      onClientEnded,
+      visitSent: visitSent.bind(undefined, kernel.sets),
+      listings,
+      listed,
+      trackers,
+      config,
+      boot,
+      host,
+      log,
+    },
+    resources,
+  );
   const { observer, connections } = flowEvents;
   const ipvsEntries = resources.use(new IpvsEntries(kernel, systemClock, log));
   const drainListings = new SharedListings();
   const datagrams = resources.use(new DatagramFlows(kernel, observer, ipvsEntries, drainListings));
   const unknownPackets = new UnknownPackets({
     lookup: (keys, signal) => trackers.lookup(keys, [], { signal }),
-    kernel,
+    kernel: kernel.sets,
     log,
   });
   const translatedResets = translatedResetsOf(surroundings, resources);
@@ -155,7 +169,7 @@ export function watchDrains(
     synCookies: new SynCookies(systemClock),
     opened: (address) => observer.opened(address),
     flows: (address) => observer.countOf(address),
-    mute: (link, sockets) => kernel.changeSets([muteSockets(link, sockets)]),
+    mute: (link, sockets) => kernel.sets.changeSets([muteSockets(link, sockets)]),
     destroy: (socket) => {
       observer.expectCut(socket);
       return listings.destroy(socket);

@@ -43,7 +43,6 @@ export type AgentKernel = Pick<
   | "fence"
   | "begin"
   | "apply"
-  | "run"
   | "hasInherited"
   | "hasRules"
   | "damage"
@@ -52,7 +51,7 @@ export type AgentKernel = Pick<
   | "followRoutes"
   | "restored"
   | "restorations"
->;
+> & { readonly sets: Pick<KernelState["sets"], "changeElements"> };
 
 /** Except for `parts`, these take part in deciding, writing or restoring a state, so the agent calls them by name. */
 export interface AgentDependencies {
@@ -410,7 +409,7 @@ export class Agent {
     try {
       this.#uses.sshTunnels?.requirePorts(state.links);
       const settled = this.#nowSettled(state);
-      if (settled.length > 0) this.#uses.kernel.run(settled.map(beginSettling).join(""));
+      if (settled.length > 0) this.#uses.kernel.sets.changeElements(settled.map(beginSettling));
       this.#uses.kernel.apply(this.#emptied.spare(state), fence);
       this.#uses.own.keep(newlyFollowing);
       this.#uses.relayClients.sync(state.addresses, state.links);

@@ -32,6 +32,7 @@ import { listUdpPorts, openSockDiag } from "../../host/kernel/sockets/sock-diag.
 import { eachInSlices } from "../../runtime/slices.ts";
 import type { FlowObserver } from "../flows/flow-observer.ts";
 import { visitSent } from "../follow/set-entries.ts";
+import type { PooledSets } from "../kernel/pooled-sets.ts";
 import { servedAddress } from "./served-addresses.ts";
 
 const sliceMs = 4;
@@ -43,9 +44,7 @@ export interface DatagramKernel {
   readonly marks: MarkLayout;
   /** Grows when the sets may have lost their elements. */
   readonly restorations: number;
-  /** Runs a transaction on baton's sets. */
-  run(commands: string): void;
-  changeSets(changes: readonly SetChange[]): void;
+  readonly sets: Pick<PooledSets, "changeSets" | "changeElements" | "listFlows">;
 }
 
 /** A flow that connection tracking or the agent knows. */
@@ -231,7 +230,7 @@ export class DatagramFlows implements Disposable {
       ports.add(key.port);
       if (!known.has(idOf(key))) this.#observer.report(key, "open");
     };
-    await visitSent(drain.link, address, take, this.#closed.signal);
+    await visitSent(this.#kernel.sets, drain.link, address, take, this.#closed.signal);
     this.#keepPorts(drain, ports);
     return sent;
   }
@@ -271,7 +270,7 @@ export class DatagramFlows implements Disposable {
   /** Without this, a server that sends first from such a port would count as a client. */
   #keepPorts({ link, served }: Drain, ports: Iterable<number>): void {
     const added = [...ports].filter((port) => port >= clientPortMin && !served.has(port));
-    if (added.length > 0) this.#kernel.run(addServedPorts(link, added));
+    if (added.length > 0) this.#kernel.sets.changeElements([addServedPorts(link, added)]);
     for (const port of added) served.add(port);
   }
 
@@ -283,7 +282,7 @@ export class DatagramFlows implements Disposable {
   /** Flows for which the set has no room end, unless this host sends in them after others have ended. */
   #change(change: SetChange): void {
     try {
-      this.#kernel.changeSets([change]);
+      this.#kernel.sets.changeSets([change]);
     } catch (error) {
       if (!(error instanceof SetFull)) throw error;
     }

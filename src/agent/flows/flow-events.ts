@@ -12,7 +12,6 @@ import type { AgentConfig } from "../config.ts";
 import { ConnectionEvents, type ConnectionHost } from "../connections/connection-events.ts";
 import { RunFile } from "../connections/run-file.ts";
 import { registerCount, registerCounter } from "../counts.ts";
-import { visitSent } from "../follow/set-entries.ts";
 import { FlowObserver } from "./flow-observer.ts";
 import type { HostListings } from "./host-listings.ts";
 import { HostLookups } from "./host-lookups.ts";
@@ -28,7 +27,7 @@ export interface FlowEvents {
   readonly nameHold: NameHold;
 }
 
-export interface FlowEventsParts extends Required<Pick<ObserverParts, "onClientEnded">> {
+export interface FlowEventsParts extends Required<Pick<ObserverParts, "onClientEnded" | "visitSent">> {
   readonly config: AgentConfig;
   readonly boot: Uint8Array;
   readonly listings: HostListings;
@@ -86,7 +85,7 @@ export function openFlowEvents(parts: FlowEventsParts, resources: AsyncDisposabl
     listings,
     lookups,
     listed,
-    visitSent,
+    visitSent: parts.visitSent,
     sink: publisher,
     onClientEnded: parts.onClientEnded,
     connections,

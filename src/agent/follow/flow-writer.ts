@@ -8,12 +8,12 @@ import { followFlows, type ReportedFlow, type SetChange } from "../../host/datap
 import { setName } from "../../host/dataplane/nft/names.ts";
 import { SetFull } from "../../host/kernel/nftables/set-changes.ts";
 import type { Logger } from "../../runtime/log.ts";
-import type { KernelState } from "../kernel/kernel-state.ts";
+import type { PooledSets } from "../kernel/pooled-sets.ts";
 
 /** Time for which a refused kind of change is left out, because the kernel needs milliseconds to undo a transaction. */
 const pauseMs = 1_000;
 
-export type FlowSetsKernel = Pick<KernelState, "changeSets" | "absentFrom">;
+export type FlowSetsKernel = Pick<PooledSets, "changeSets" | "absentFrom">;
 
 export class FlowWriter {
   readonly #kernel: FlowSetsKernel;

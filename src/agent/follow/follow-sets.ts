@@ -13,11 +13,10 @@ import type { FlowAnswer } from "../../core/flow/answer.ts";
 import type { Flow, FlowKey } from "../../core/flow/flow.ts";
 import type { AgentAddress, Follow, Link, LinkId, ShardPosition } from "../../core/node/state.ts";
 import type { LoadReport } from "../../core/node/status.ts";
-import { forgetAdding } from "../../host/dataplane/agent/elements.ts";
-import type { ReportedFlow } from "../../host/dataplane/agent/flow-sets.ts";
+import { flowOfElement, type ReportedFlow } from "../../host/dataplane/agent/flow-sets.ts";
 import { setName } from "../../host/dataplane/nft/names.ts";
 import { isAbort, sleep } from "../../runtime/retry.ts";
-import type { KernelState } from "../kernel/kernel-state.ts";
+import type { PooledSets } from "../kernel/pooled-sets.ts";
 import { type FlowWatcher, keepWatching } from "./flow-watch.ts";
 import { type FlowSetsKernel, FlowWriter } from "./flow-writer.ts";
 import { FollowedClients } from "./followed-clients.ts";
@@ -29,7 +28,9 @@ export interface FollowSetsParts extends FlowWatcher {
     atLeast: readonly ShardPosition[],
     signal: AbortSignal,
   ): Promise<readonly FlowAnswer[]>;
-  readonly kernel: FlowSetsKernel & Pick<KernelState, "run" | "hasInherited">;
+  readonly kernel: FlowSetsKernel & Pick<PooledSets, "changeElements" | "keysOf">;
+  /** Whether an earlier run of the agent wrote entries of the link's sets. */
+  hasInherited(link: LinkId): boolean;
   /** Visits the flows of this address in the kernel's sets of a link. */
   visitEntries(link: LinkId, address: IpAddress, visit: (key: FlowKey) => void, signal: AbortSignal): Promise<void>;
   readonly onLoaded: () => void;
@@ -83,8 +84,9 @@ export class FollowSets implements Disposable {
     const wanted = addresses.flatMap((address) => address.follows.map((follow) => ({ address, follow })));
     // A link of a relay outlives a remap, and its sets keep their flows.
     const filled = new Set(this.#watched.keys());
+    const follows = new Map(wanted.map(({ follow }) => [follow.link, follow]));
     for (const [link, watched] of this.#watched) {
-      const { loadId, clientAffinityMs } = wanted.find(({ follow }) => follow.link === link)?.follow ?? {};
+      const { loadId, clientAffinityMs } = follows.get(link) ?? {};
       if (loadId === watched.follow.loadId && clientAffinityMs === watched.follow.clientAffinityMs) continue;
       watched.stop.abort();
       this.#watched.delete(link);
@@ -116,8 +118,8 @@ export class FollowSets implements Disposable {
   }
 
   #begin({ address, moving }: AgentAddress, follow: Follow, links: readonly Link[], wasWatched: boolean): void {
-    const isInherited = this.#parts.kernel.hasInherited(follow.link);
-    if (isInherited) this.#parts.kernel.run(forgetAdding(follow.link));
+    const isInherited = this.#parts.hasInherited(follow.link);
+    if (isInherited) this.#forgetAdding(address, follow.link);
     const filled = wasWatched || isInherited;
     const graceMs = follow.clientAffinityMs;
     const udp = links.find(({ id }) => id === follow.link)?.udp;
@@ -137,6 +139,14 @@ export class FollowSets implements Disposable {
     this.#watched.set(follow.link, watched);
     const query = { address, owner: follow.owner, atLeast: follow.loadAtLeast };
     void keepWatching(this.#parts, query, (event) => this.#take(event, watched), watched.stop.signal);
+  }
+
+  /** Removes the flows that an earlier agent was adding to `follow` when it died. */
+  #forgetAdding(address: IpAddress, link: LinkId): void {
+    const { kernel } = this.#parts;
+    const set = setName.ofLink("adding", link);
+    const flows = kernel.keysOf(set).flatMap((key) => flowOfElement(address, "tcp", key) ?? []);
+    if (flows.length > 0) kernel.changeSets([{ action: "remove", set, flows }]);
   }
 
   async #take(event: WatchEvent, watched: Watched): Promise<void> {
@@ -210,8 +220,7 @@ export class FollowSets implements Disposable {
       // After a reboot or a flush the sets are new, but the holder already accepts handshakes.
       if (filled || follow.settled) this.#writer.write(follow.link, some);
       else this.#writer.load(follow.link, some);
-      const affinity = clients?.change(some) ?? "";
-      if (affinity !== "") kernel.run(affinity);
+      if (clients !== undefined) kernel.changeElements(clients.change(some));
       await nextTurn();
     }
   }

@@ -6,7 +6,7 @@ import { defaultUdpPolicy, staysWithOwner, type UdpPolicy } from "../../core/api
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { Flow, FlowKey } from "../../core/flow/flow.ts";
 import { isSelected, type PortSelection } from "../../core/flow/port.ts";
-import { addClients, expireClients } from "../../host/dataplane/agent/elements.ts";
+import { addClients, type ElementChange, expireClients } from "../../host/dataplane/agent/elements.ts";
 
 export interface Affinity {
   readonly graceMs: number;
@@ -31,21 +31,21 @@ export class FollowedClients {
   /** Protocol and ports of each flow as one number, by client. */
   readonly #flows = new Map<IpAddress, Set<number>>();
 
-  /** `set`: name of the kernel's set. */
+  /** `set`: a name of names.ts. */
   constructor(set: string, affinity: Affinity) {
     this.#set = set;
     this.#affinity = affinity;
   }
 
-  /** Takes changes of the owner's flows, and returns the commands that update the kernel's set. */
-  change(flows: readonly Pick<Flow, "key" | "state">[]): string {
+  /** Takes changes of the owner's flows, and returns those of the kernel's set. */
+  change(flows: readonly Pick<Flow, "key" | "state">[]): ElementChange[] {
     const changed = new Set<IpAddress>();
     for (const { key, state } of flows)
       if (givesAffinity(this.#affinity, key) && this.#note(key, state !== "closed")) changed.add(key.peer);
     const isPresent = (client: IpAddress) => this.#flows.has(client);
     const present = [...changed].filter(isPresent);
     const gone = [...changed].filter((client) => !isPresent(client));
-    return addClients(this.#set, present) + expireClients(this.#set, gone, Math.ceil(this.#affinity.graceMs / 1_000));
+    return [addClients(this.#set, present), expireClients(this.#set, gone, Math.ceil(this.#affinity.graceMs / 1_000))];
   }
 
   /** Returns whether the client's first flow has appeared or its last one has ended. */

@@ -6,12 +6,13 @@
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { SocketEnds, SocketRecord } from "../../core/flow/observe.ts";
 import type { AgentAddress, AgentState } from "../../core/node/state.ts";
-import { setBoundPorts } from "../../host/dataplane/agent/elements.ts";
+import type { ElementChange } from "../../host/dataplane/agent/elements.ts";
 import { keepSockets, type SetChange } from "../../host/dataplane/agent/flow-sets.ts";
-import type { KernelState } from "../kernel/kernel-state.ts";
+import { setName } from "../../host/dataplane/nft/names.ts";
+import type { PooledSets } from "../kernel/pooled-sets.ts";
 
 export interface OwnConnectionsParts {
-  readonly kernel: Pick<KernelState, "run" | "changeSets">;
+  readonly kernel: Pick<PooledSets, "changeSets" | "changeElements" | "keysOf">;
   /** For each address, the ports with a listener bound to exactly that address. */
   boundPorts(): ReadonlyMap<IpAddress, readonly number[]>;
   /** Lets these addresses share the listings of the next two. */
@@ -24,7 +25,7 @@ export interface OwnConnectionsParts {
 
 export class OwnConnections {
   readonly #parts: OwnConnectionsParts;
-  /** Commands written last, by private address. */
+  /** The ports written last, by private address. */
   readonly #bound = new Map<IpAddress, string>();
 
   constructor(parts: OwnConnectionsParts) {
@@ -58,10 +59,20 @@ export class OwnConnections {
     if (addresses.size === 0) return;
     const ports = this.#parts.boundPorts();
     const changed = [...addresses]
-      .map((own) => [own, setBoundPorts(own, ports.get(own) ?? [])] as const)
-      .filter(([own, commands]) => this.#bound.get(own) !== commands);
-    if (changed.length > 0) this.#parts.kernel.run(changed.map(([, commands]) => commands).join(""));
-    for (const [own, commands] of changed) this.#bound.set(own, commands);
+      .map((own) => [own, ports.get(own) ?? []] as const)
+      .filter(([own, wanted]) => this.#bound.get(own) !== wanted.join());
+    const changes = changed.flatMap(([own, wanted]) => this.#boundChanges(own, wanted));
+    if (changes.length > 0) this.#parts.kernel.changeElements(changes);
+    for (const [own, wanted] of changed) this.#bound.set(own, wanted.join());
+  }
+
+  #boundChanges(own: IpAddress, wanted: readonly number[]): ElementChange[] {
+    const set = setName.ofAddress("bound", own);
+    const present = this.#parts.kernel.keysOf(set).map(([high = 0, low = 0]) => (high << 8) | low);
+    return [
+      { action: "remove", set, keys: present },
+      { action: "put", set, keys: wanted },
+    ];
   }
 
   /** Called when the kernel has lost the sets. */

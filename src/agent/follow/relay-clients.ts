@@ -60,15 +60,14 @@ export class RelayClients implements Disposable {
     const open = sockets(address.private).filter((socket) => socket.state !== "TIME_WAIT" && moves(socket.localPort));
     const present = [...new Set(open.map(({ remote }) => remote))];
     const seconds = Math.ceil(Math.max(graceMs, unconfirmedMs) / 1_000);
-    kernel.run(expireClients(set, present, seconds) + addClients(set, [address.private]));
+    kernel.changeElements([expireClients(set, present, seconds), addClients(set, [address.private])]);
     const udp = links.find(({ localPrivate }) => localPrivate === address.private)?.udp;
     const clients = new FollowedClients(set, { graceMs, moving: address.moving, udp });
     const stop = new AbortController();
     this.#watches.set(address.private, stop);
     const take = async ({ flows }: WatchEvent): Promise<void> => {
       stop.signal.throwIfAborted();
-      const commands = clients.change(flows);
-      if (commands !== "") kernel.run(commands);
+      kernel.changeElements(clients.change(flows));
       await nextTurn();
     };
     void keepWatching(this.#parts, { address: address.address, owner: instance, atLeast: [] }, take, stop.signal);

@@ -9,11 +9,11 @@ import { type Port, sortedPorts } from "../../core/flow/port.ts";
 import type { LinkId } from "../../core/node/state.ts";
 import { flowOfElement } from "../../host/dataplane/agent/flow-sets.ts";
 import { portOfElement } from "../../host/dataplane/agent/untracked-ports.ts";
-import { setName, tableName } from "../../host/dataplane/nft/names.ts";
-import { KernelError } from "../../host/kernel/kernel-error.ts";
-import { NetlinkSocket, netlinkFamily } from "../../host/kernel/netlink/netlink.ts";
-import { streamSetKeys } from "../../host/kernel/nftables/set-elements.ts";
+import { setName } from "../../host/dataplane/nft/names.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
+import type { PooledSets } from "../kernel/pooled-sets.ts";
+
+type Kernel = Pick<PooledSets, "listFlows">;
 
 const sliceMs = 4;
 const entriesPerLook = 64;
@@ -29,47 +29,42 @@ const sets = [
  * @throws KernelError ENOENT if the link is no longer followed
  */
 export async function visitEntries(
+  kernel: Kernel,
   link: LinkId,
   address: IpAddress,
   visit: (key: FlowKey) => void,
   signal: AbortSignal,
 ): Promise<void> {
-  for (const [kind, protocol] of sets) await visitSet(setName.ofLink(kind, link), { address, protocol }, visit, signal);
+  for (const [kind, protocol] of sets)
+    await visitSet(await kernel.listFlows(setName.ofLink(kind, link)), { address, protocol }, visit, signal);
 }
 
 /** The same for the UDP flows in which this owner has sent within the idle time. */
-export function visitSent(
+export async function visitSent(
+  kernel: Kernel,
   link: LinkId,
   address: IpAddress,
   visit: (key: FlowKey) => void,
   signal?: AbortSignal,
 ): Promise<void> {
-  return visitSet(setName.ofLink("udp_sent", link), { address, protocol: "udp" }, visit, signal);
+  await visitSet(await kernel.listFlows(setName.ofLink("udp_sent", link)), { address, protocol: "udp" }, visit, signal);
 }
 
 async function visitSet(
-  set: string,
+  keys: Iterable<Uint8Array>,
   { address, protocol }: Pick<FlowKey, "address" | "protocol">,
   visit: (key: FlowKey) => void,
   signal: AbortSignal | undefined,
 ): Promise<void> {
-  using socket = new NetlinkSocket(netlinkFamily.netfilter);
+  signal?.throwIfAborted();
   const visitElement = (element: Uint8Array) => {
     const key = flowOfElement(address, protocol, element);
     if (key !== undefined) visit(key);
   };
-  const keys = streamSetKeys(socket, tableName, set);
   await eachInSlices(keys, visitElement, { sliceMs, itemsPerLook: entriesPerLook, ...(signal && { signal }) });
 }
 
 /** None if another program has just removed the set. */
-export function untrackedPorts(own: IpAddress): readonly Port[] {
-  using socket = new NetlinkSocket(netlinkFamily.netfilter);
-  try {
-    const keys = [...streamSetKeys(socket, tableName, setName.ofAddress("untracked", own))];
-    return sortedPorts(keys.flatMap((key) => portOfElement(key) ?? []));
-  } catch (error) {
-    if (error instanceof KernelError && error.errno === "ENOENT") return [];
-    throw error;
-  }
+export function untrackedPorts(kernel: Pick<PooledSets, "keysOf">, own: IpAddress): readonly Port[] {
+  return sortedPorts(kernel.keysOf(setName.ofAddress("untracked", own)).flatMap((key) => portOfElement(key) ?? []));
 }

@@ -5,10 +5,10 @@ import { copyTable, copyTableName } from "../../host/dataplane/agent/copy-table.
 import type { RuleScope } from "../../host/dataplane/agent/rule-scope.ts";
 import {
   noObjects,
-  objectsOf,
-  removeTable,
-  renderUpdate,
+  removalOf,
   type TableObjects,
+  type TableUpdate,
+  updateOf,
 } from "../../host/dataplane/nft/table-update.ts";
 
 export const copyTableNames: readonly string[] = addressFamilies.map(copyTableName);
@@ -26,21 +26,21 @@ export class CopyTables {
     }
   }
 
-  /** Returns commands for the transaction of the main table. Call `written` when the kernel has executed them. */
-  update(scope: RuleScope): { readonly text: string; written(): void } {
-    const wanted = new Map<string, TableObjects>();
-    const commands = addressFamilies.map((family) => {
+  get objects(): ReadonlyMap<string, TableObjects> {
+    return this.#present;
+  }
+
+  /** Call {@link written} when the kernel has executed the commands. */
+  update(scope: RuleScope): TableUpdate[] {
+    return addressFamilies.map((family) => {
       const table = copyTableName(family);
       const content = copyTable(scope, family);
-      if (content === undefined) return this.#present.has(table) ? removeTable(table) : "";
-      wanted.set(table, objectsOf(content));
-      return renderUpdate(table, content, this.#present.get(table) ?? noObjects);
+      const present = this.#present.get(table);
+      return content === undefined ? removalOf(table, present) : updateOf(table, content, present ?? noObjects);
     });
-    return {
-      text: commands.join(""),
-      written: () => {
-        this.#present = wanted;
-      },
-    };
+  }
+
+  written(updates: readonly TableUpdate[]): void {
+    this.#present = new Map(updates.flatMap(({ table, wanted }) => (wanted === noObjects ? [] : [[table, wanted]])));
   }
 }

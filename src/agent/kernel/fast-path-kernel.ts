@@ -12,20 +12,17 @@ import {
 import type { RuleScope } from "../../host/dataplane/agent/rule-scope.ts";
 import {
   noObjects,
-  objectsOf,
-  removeTable,
-  renderUpdate,
+  removalOf,
   type TableObjects,
+  type TableUpdate,
+  updateOf,
 } from "../../host/dataplane/nft/table-update.ts";
 import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
 import type { Nftables } from "../../host/kernel/nftables/nftables.ts";
 import { readEgressRoute } from "../../host/kernel/routing/egress-route.ts";
 import { RoutingEvents } from "../../host/kernel/routing/routing-events.ts";
 
-export interface FastPathUpdate {
-  /** Commands for the transaction that also writes baton's other tables. */
-  readonly text: string;
-  readonly objects: TableObjects | undefined;
+export interface FastPathUpdate extends TableUpdate {
   readonly egressRoutes: FastPathHost["egressRoutes"];
   readonly obstacles: ReadonlyMap<LinkId, string>;
 }
@@ -51,8 +48,8 @@ export class FastPathKernel implements Disposable {
     return this.#objects !== undefined;
   }
 
-  get sets(): readonly string[] {
-    return this.#objects?.sets ?? [];
+  get objects(): TableObjects {
+    return this.#objects ?? noObjects;
   }
 
   /**
@@ -64,19 +61,16 @@ export class FastPathKernel implements Disposable {
     const content = fastPathTable(scope, host);
     const { egressRoutes } = host;
     const obstacles = fastPathObstacles(scope, host);
-    if (content !== undefined)
-      return {
-        text: renderUpdate(fastTableName, content, this.#objects ?? noObjects),
-        objects: objectsOf(content),
-        egressRoutes,
-        obstacles,
-      };
-    return { text: this.isPresent ? removeTable(fastTableName) : "", objects: undefined, egressRoutes, obstacles };
+    const update =
+      content === undefined
+        ? removalOf(fastTableName, this.#objects)
+        : updateOf(fastTableName, content, this.#objects ?? noObjects);
+    return { ...update, egressRoutes, obstacles };
   }
 
-  written({ objects, egressRoutes, obstacles }: FastPathUpdate): void {
+  written({ wanted, egressRoutes, obstacles }: FastPathUpdate): void {
     this.#obstacles = obstacles;
-    this.#objects = objects;
+    this.#objects = wanted === noObjects ? undefined : wanted;
     this.#egressRoutes = egressRoutes;
     this.#isCurrent = [...egressRoutes.values()].every((route) => typeof route !== "string");
   }

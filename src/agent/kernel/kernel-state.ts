@@ -1,9 +1,9 @@
 /**
  * Applies a desired state to this host's kernel, and removes it again.
  *
- * The order is make before break: first the devices and routes that packets need, then the rules that use them, in one
- * transaction with the fence, and last the removal of what only the old rules needed. Every step can be repeated, and
- * the next apply completes an interrupted one.
+ * The order is make before break: first the devices, routes, sets and chains that packets need, then the rules that
+ * use them, in one transaction with the fence, and last the removal of what only the old rules needed. Every step can
+ * be repeated, and the next apply completes an interrupted one.
  */
 
 import { isDeepStrictEqual } from "node:util";
@@ -15,30 +15,43 @@ import type { Fence } from "../../core/node/fence.ts";
 import { type AgentState, hostAddressOf, isAtRest, type Link, type LinkId, localEndOf } from "../../core/node/state.ts";
 import { CheckRoutes } from "../../host/checks/check-routes.ts";
 import { removeLeftKeepAlives } from "../../host/connections/keep-alives.ts";
-import { RulesetMemos, renderAgentRuleset } from "../../host/dataplane/agent/agent-ruleset.ts";
+import { agentTable } from "../../host/dataplane/agent/agent-ruleset.ts";
 import { filteredTunnels } from "../../host/dataplane/agent/channel-filter.ts";
 import { fastTableName } from "../../host/dataplane/agent/fast-path.ts";
-import type { FlowTuple, SetChange } from "../../host/dataplane/agent/flow-sets.ts";
+import { groupingOf, noGrouping } from "../../host/dataplane/agent/groups.ts";
 import type { Routing } from "../../host/dataplane/agent/routing.ts";
-import { type AgentHost, absentDevice, type HostedPort, RuleScope } from "../../host/dataplane/agent/rule-scope.ts";
+import {
+  type AgentHost,
+  absentDevice,
+  type Grouping,
+  type HostedPort,
+  RuleScope,
+} from "../../host/dataplane/agent/rule-scope.ts";
 import { firewallText } from "../../host/dataplane/diagnosis/host-conflicts.ts";
 import { gateTableName, removeGate } from "../../host/dataplane/nft/boot-gate.ts";
 import { removeFence, renderFence } from "../../host/dataplane/nft/fence-table.ts";
 import { agentGuard } from "../../host/dataplane/nft/guard-table.ts";
 import { connectionMark, type MarkLayout } from "../../host/dataplane/nft/mark.ts";
-import { fastShareOf, isChannelDevice, setName, tableName } from "../../host/dataplane/nft/names.ts";
-import { noObjects, removeTable, type TableObjects } from "../../host/dataplane/nft/table-update.ts";
+import { isChannelDevice, setName, tableName } from "../../host/dataplane/nft/names.ts";
+import { type Pool, Pools } from "../../host/dataplane/nft/pools.ts";
+import {
+  noObjects,
+  removeTable,
+  type TableObjects,
+  type TableUpdate,
+  updateOf,
+} from "../../host/dataplane/nft/table-update.ts";
 import { openConntrack, setConntrackMark } from "../../host/kernel/conntrack/conntrack.ts";
 import type { NetworkDevice } from "../../host/kernel/devices/device.ts";
 import { keepTunnelFilter } from "../../host/kernel/devices/tunnel-filter.ts";
 import { Wireguard, type WireguardKeys } from "../../host/kernel/devices/wireguard.ts";
 import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
+import { ElementWatch } from "../../host/kernel/nftables/element-watch.ts";
 import { isSavedCopy, readFence, standsUnder } from "../../host/kernel/nftables/fence-table.ts";
 import { Guard } from "../../host/kernel/nftables/guard.ts";
-import { type Counter, listObjects, readCounters } from "../../host/kernel/nftables/nft-objects.ts";
-import { Nftables } from "../../host/kernel/nftables/nftables.ts";
+import { type Counter, listObjects } from "../../host/kernel/nftables/nft-objects.ts";
+import { Nftables, type NftablesOutcome } from "../../host/kernel/nftables/nftables.ts";
 import { RulesetMemo } from "../../host/kernel/nftables/ruleset-memo.ts";
-import { absentFrom, commit, transactionsOf } from "../../host/kernel/nftables/set-changes.ts";
 import { TableWatch } from "../../host/kernel/nftables/table-watch.ts";
 import { openRouteSocket } from "../../host/kernel/routing/rtnetlink.ts";
 import { separateLocalTable } from "../../host/kernel/routing/rule.ts";
@@ -46,11 +59,13 @@ import { SharedListings } from "../../host/kernel/shared-listings.ts";
 import { SavedSysctls } from "../../host/kernel/sysctl.ts";
 import { filteringBridges } from "./bridges.ts";
 import { CopyTables, copyTableNames } from "./copy-tables.ts";
+import { EarlierSets } from "./earlier-sets.ts";
 import { canForwardAtIngress, FastPathKernel } from "./fast-path-kernel.ts";
 import { HostNetwork, hasRecreatedDevice, type NetworkListing } from "./host-network.ts";
 import { HostTracking, type TrackingOptions } from "./host-tracking.ts";
 import { PassingFacts } from "./passing-facts.ts";
 import { PeerNeighbours } from "./peer-neighbours.ts";
+import { PooledSets, readPools } from "./pooled-sets.ts";
 import { Reentries } from "./reentries.ts";
 import { supportedTunnels } from "./routing-kernel.ts";
 import { type CheckDepth, RoutingState } from "./routing-state.ts";
@@ -88,6 +103,7 @@ export interface KernelDamage {
 export class KernelState implements Disposable {
   readonly tracking: HostTracking;
   readonly checkRoutes: CheckRoutes;
+  readonly sets: PooledSets;
   readonly #options: KernelStateOptions;
   readonly #resources = new DisposableStack();
   readonly #nftables: Nftables;
@@ -96,6 +112,7 @@ export class KernelState implements Disposable {
   readonly #guard: Guard;
   readonly #hadRules = new RulesetMemo<boolean>();
   readonly #tableWatch: TableWatch;
+  readonly #elementWatch: ElementWatch;
   readonly #network: HostNetwork;
   readonly #neighbours: PeerNeighbours;
   /** The host's network as it was when the rules were last compared with it. */
@@ -104,9 +121,9 @@ export class KernelState implements Disposable {
   readonly #passing: PassingFacts;
   readonly #fastPath: FastPathKernel;
   readonly #copies = new CopyTables();
-  readonly #memos = new RulesetMemos();
   readonly #reentries: Reentries;
   #objects: TableObjects;
+  #grouping: Grouping = noGrouping;
   /** What the rules written last were rendered from. */
   #scope: RuleScope | undefined;
   /** The state applied last, for which the kernel is checked. */
@@ -120,7 +137,7 @@ export class KernelState implements Disposable {
   #emptied = false;
   /** Fence of the rules written last. */
   #written: Fence | undefined;
-  /** Sets that existed before this process started and still exist. */
+  /** Names of names.ts whose elements existed before this process started and still exist. */
   #inherited: ReadonlySet<string>;
 
   constructor(options: KernelStateOptions) {
@@ -132,7 +149,16 @@ export class KernelState implements Disposable {
     this.tracking = new HostTracking(options, this.#netfilter);
     const sysctls = new SavedSysctls(options.sysctlFile, options.onSysctlsLost);
     this.#guard = this.#resources.use(new Guard());
-    this.#tableWatch = this.#resources.use(new TableWatch(this.#nftables, tableNames));
+    this.#elementWatch = new ElementWatch(this.#netfilter, () => [
+      [tableName, this.#objects],
+      [fastTableName, this.#fastPath.objects],
+      ...this.#copies.objects,
+    ]);
+    const doubtElements = (): boolean => {
+      this.#elementWatch.doubt();
+      return true;
+    };
+    this.#tableWatch = this.#resources.use(new TableWatch(this.#nftables, tableNames, doubtElements));
     this.#network = this.#resources.use(new HostNetwork(this.#routes));
     this.#passing = this.#resources.use(new PassingFacts(this.#routes, this.#network));
     this.checkRoutes = this.#resources.use(new CheckRoutes(this.#routes, () => this.restoreRouting()));
@@ -152,7 +178,21 @@ export class KernelState implements Disposable {
     this.#fastPath = this.#resources.use(new FastPathKernel(fastPath, this.#routes, this.#listObjects(fastTableName)));
     this.#copies.reread((table) => this.#listObjects(table));
     this.#isCopy = isSavedCopy(this.#netfilter);
-    this.#inherited = new Set(this.#isCopy ? [] : this.#objects.sets);
+    const sets = this.#isCopy ? [] : this.#objects.sets;
+    const pools = readPools(this.#netfilter, sets);
+    const followed = pools.flatMap(({ kind, members }) => (kind === "follow" ? [...members.values()] : []));
+    this.#inherited = new Set([...sets, ...followed.map((link) => setName.ofLink("follow", link))]);
+    // No new group gets the chains of an old one, because a packet that is under way would meet their old rules.
+    const earlier = { number: highestNumber(this.#objects.chains, /_g(\d+)/), traits: "", members: [] };
+    this.#grouping = { ...noGrouping, groups: [earlier], pools: this.#besideKernelSets(pools) };
+    this.sets = this.#resources.use(
+      new PooledSets({
+        netfilter: this.#netfilter,
+        pools: () => this.#grouping.pools,
+        fastSets: () => this.#fastPath.objects.sets,
+        run: (commands) => this.run(commands),
+      }),
+    );
     this.#gated = this.#nftables.hasTable(gateTableName);
     this.#written = this.fence;
   }
@@ -233,7 +273,7 @@ export class KernelState implements Disposable {
 
   #writeFastPath(scope: RuleScope): boolean {
     const update = this.#fastPath.update(scope);
-    const { ok } = this.#tableWatch.run(update.text);
+    const { ok } = this.#commit([update], scope);
     if (ok) this.#fastPath.written(update);
     return ok;
   }
@@ -282,8 +322,9 @@ export class KernelState implements Disposable {
 
   #dropFastPath(scope: RuleScope): void {
     this.#fastPath.giveUp();
+    this.#fastPath.reread(this.#listObjects(fastTableName));
     const removal = this.#fastPath.update(scope);
-    if (removal.text !== "") this.run(removal.text);
+    if (removal.change !== "") this.run(removal.change);
     this.#fastPath.written(removal);
   }
 
@@ -308,7 +349,13 @@ export class KernelState implements Disposable {
     this.#objects = this.#listObjects(tableName) ?? noObjects;
     this.#fastPath.reread(this.#listObjects(fastTableName));
     this.#copies.reread((table) => this.#listObjects(table));
+    this.#grouping = { ...this.#grouping, pools: this.#besideKernelSets(this.#grouping.pools.all) };
     this.#written = this.fence;
+  }
+
+  /** An interrupted write may have left the sets of further pools. No new pool gets their numbers. */
+  #besideKernelSets(pools: readonly Pool[]): Pools {
+    return new Pools(pools, highestNumber(this.#objects.sets, /_p(\d+)$/));
   }
 
   /** Takes the rules for complete that were just restored. */
@@ -316,6 +363,7 @@ export class KernelState implements Disposable {
     this.#restorations++;
     this.#emptied = false;
     this.#tableWatch.accept();
+    this.#elementWatch.accept();
   }
 
   /** The host's network devices, without those of baton. */
@@ -381,33 +429,15 @@ export class KernelState implements Disposable {
     this.#markOpening(state);
   }
 
-  /** Runs a transaction on baton's sets. @throws Error with nft's message */
+  /** Runs a transaction on baton's tables. @throws Error with nft's message */
   run(commands: string): void {
     const outcome = this.#tableWatch.run(commands);
     if (!outcome.ok) throw new Error(`nftables refused: ${outcome.message}`);
   }
 
-  /** Changes sets of flows, and their copies in the table of the fast path. @throws KernelError, SetFull */
-  changeSets(changes: readonly SetChange[]): void {
-    const tablesOf = (set: string) => (this.#fastPath.sets.includes(set) ? [tableName, fastTableName] : [tableName]);
-    for (const transaction of transactionsOf(changes, tablesOf))
-      this.#tableWatch.during(() => commit(this.#netfilter, transaction));
-  }
-
-  absentFrom(set: string, flows: readonly FlowTuple[]): FlowTuple[] {
-    return absentFrom(this.#netfilter, tableName, set, flows);
-  }
-
-  /** Counters of the same name in both tables are added up. @throws Error if some are missing */
+  /** See {@link PooledSets.counters}. */
   counters(): ReadonlyMap<string, Counter> {
-    const counters = new Map(readCounters(this.#netfilter, tableName));
-    if (counters.size < this.#objects.counters.length) throw new Error("counters of baton are missing in the kernel");
-    for (const [name, fast] of readCounters(this.#netfilter, fastTableName)) {
-      const { packets = 0n, bytes = 0n } = counters.get(name) ?? {};
-      counters.set(name, { packets: packets + fast.packets, bytes: bytes + fast.bytes });
-      counters.set(fastShareOf(name), fast);
-    }
-    return counters;
+    return this.sets.counters();
   }
 
   /** Removes everything that baton added to the kernel, and restores the sysctls that it changed. */
@@ -420,6 +450,7 @@ export class KernelState implements Disposable {
     this.#reentries.keep([], this.#network.current());
     this.#guard.set(undefined);
     this.#objects = noObjects;
+    this.#grouping = noGrouping;
     this.#state = undefined;
   }
 
@@ -428,7 +459,7 @@ export class KernelState implements Disposable {
   }
 
   #damagedRules(complete: boolean): KernelDamage["rules"] {
-    const changed = this.#tableWatch.hasChanged() || this.#emptied || this.#isCopy;
+    const changed = this.#tableWatch.hasChanged() || this.#elementWatch.hasChanged() || this.#emptied || this.#isCopy;
     if (!changed && (!complete || this.#hadRules.get(this.#netfilter, () => this.hasRules()))) return "complete";
     this.#hadRules.forget();
     return this.#emptied || isSavedCopy(this.#netfilter) || !this.#hasAllSets() ? "lost" : "damaged";
@@ -439,7 +470,7 @@ export class KernelState implements Disposable {
       const present = new Set(this.#listObjects(table)?.sets);
       return wanted.every((name) => present.has(name));
     };
-    return hasSets(tableName, this.#objects.sets) && hasSets(fastTableName, this.#fastPath.sets);
+    return hasSets(tableName, this.#objects.sets) && hasSets(fastTableName, this.#fastPath.objects.sets);
   }
 
   #filterTunnels(links: readonly Link[]): void {
@@ -453,20 +484,17 @@ export class KernelState implements Disposable {
     if (refusal !== undefined) this.#options.onUnguarded(refusal);
   }
 
-  /**
-   * Writes everything in one transaction, so that the gate is never removed and the fence never changed without the
-   * rules.
-   */
+  /** `ending` is in the transaction that changes the rules, so the gate is never removed and the fence never changed without them. */
   #write(state: AgentState, host: AgentHost, ending: string): void {
     if (this.#isCopy || isSavedCopy(this.#netfilter)) this.reread();
     const start = this.#isCopy ? removeTables : "";
-    const ruleset = renderAgentRuleset(state, host, this.#objects, this.#memos);
-    const scope = new RuleScope(state, host);
+    const scope = new RuleScope(state, host, groupingOf(state, host, this.#grouping));
+    const main = updateOf(tableName, agentTable(scope), this.#objects);
     const fastPath = this.#fastPath.update(scope);
     const copies = this.#copies.update(scope);
-    if (this.#tableWatch.run(start + ruleset.text + fastPath.text + copies.text + ending).ok) {
+    if (this.#commit([main, fastPath, ...copies], scope, start, ending).ok) {
       this.#fastPath.written(fastPath);
-      copies.written();
+      this.#copies.written(copies);
     } else if (this.#objects.rules !== undefined) {
       // Another program may have just removed something that the changed chains need.
       this.#emptied ||= !this.#hasAllSets();
@@ -475,16 +503,41 @@ export class KernelState implements Disposable {
       return;
     } else {
       // A kernel without the modules for the other tables must not refuse the state.
-      this.run(start + ruleset.text + ending);
+      const outcome = this.#commit([main], scope, start, ending);
+      if (!outcome.ok) {
+        this.reread();
+        throw new Error(`nftables refused: ${outcome.message}`);
+      }
       if (!this.#writeFastPath(scope)) this.#dropFastPath(scope);
-      if (copies.text === "" || this.#tableWatch.run(copies.text).ok) copies.written();
+      if (this.#commit(copies, scope).ok) this.#copies.written(copies);
       else this.#options.onLimited(withoutCopies);
     }
     this.#isCopy = false;
     this.#scope = scope;
+    this.#grouping = scope.grouping;
     this.#tableWatch.rewritten();
-    this.#objects = ruleset.objects;
-    this.#inherited = this.#inherited.intersection(new Set(ruleset.objects.sets));
+    this.#objects = main.wanted;
+    this.#inherited = new Set([...this.#inherited].filter((name) => scope.grouping.pools.placeOf(name) !== undefined));
+  }
+
+  /** Runs the steps of the updates. New tables need only one transaction, because no packet is under way in them. */
+  #commit(updates: readonly TableUpdate[], { grouping }: RuleScope, start = "", ending = ""): NftablesOutcome {
+    const run = (commands: string): NftablesOutcome =>
+      commands === "" ? { ok: true, output: "" } : this.#tableWatch.run(commands);
+    const [preparation = "", change = "", removal = ""] = (["preparation", "change", "removal"] as const).map((step) =>
+      updates.map((update) => update[step]).join(""),
+    );
+    if (updates.every(({ present }) => present.chains.length + present.sets.length === 0))
+      return run(start + preparation + change + removal + ending);
+    const prepared = run(start + preparation);
+    if (!prepared.ok) return prepared;
+    const earlier = new EarlierSets(this.#netfilter, updates, grouping.pools, this.#options.onLimited);
+    if (!earlier.exist) return run(change + removal + ending);
+    earlier.copy();
+    const changed = run(change + ending);
+    if (!changed.ok) return changed;
+    earlier.copy();
+    return run(earlier.addCounters() + removal);
   }
 
   #host(state: AgentState, routing: Routing | undefined): AgentHost {
@@ -536,4 +589,9 @@ export class KernelState implements Disposable {
   #listObjects(table: string): TableObjects | undefined {
     return !this.#isCopy && this.#nftables.hasTable(table) ? listObjects(this.#netfilter, table) : undefined;
   }
+}
+
+/** 0 if no name has a number. */
+function highestNumber(names: readonly string[], pattern: RegExp): number {
+  return names.reduce((highest, name) => Math.max(highest, Number(pattern.exec(name)?.[1] ?? 0)), 0);
 }

@@ -7,8 +7,8 @@ export interface TableObjects {
   readonly counters: readonly string[];
   /** The rules of each chain, if this process has written them and no other program has changed the table since. */
   readonly rules?: ReadonlyMap<string, readonly string[]>;
-  /** Likewise the elements of the verdict maps, which are among the sets. */
-  readonly maps?: ReadonlyMap<string, VerdictMap>;
+  /** Likewise {@link TableContent.elements}. */
+  readonly elements?: ReadonlyMap<string, Elements>;
 }
 
 export const noObjects: TableObjects = { chains: [], sets: [], counters: [] };
@@ -33,65 +33,130 @@ export interface TableContent {
 }
 
 /**
+ * The commands in three steps, each of which may be empty. A packet that has entered a hook before a commit meets the new elements,
+ * but finds the new chains empty. So the preparation needs a transaction of its own if packets pass the table.
+ */
+export interface TableUpdate {
+  readonly table: string;
+  /** Adds the sets, elements and chains that the new rules need. No packet reaches these chains yet. */
+  readonly preparation: string;
+  /** Changes what happens to packets. */
+  readonly change: string;
+  /** Deletes what only the old rules needed. */
+  readonly removal: string;
+  /** What the table has before the steps, and after them. */
+  readonly present: TableObjects;
+  readonly wanted: TableObjects;
+}
+
+type Step = "preparation" | "change" | "removal";
+type Command = readonly [step: Step, text: string];
+
+/** The whole update as one transaction. */
+export function renderUpdate(table: string, content: TableContent, present: TableObjects): string {
+  return `add table ${table}\n${textOf(commandsOf(table, content, present))}`;
+}
+
+export function updateOf(table: string, content: TableContent, present: TableObjects): TableUpdate {
+  const steps = Object.groupBy(commandsOf(table, content, present), ([step]) => step);
+  const { preparation = [], change = [], removal = [] } = steps;
+  return {
+    table,
+    preparation: preparation.length === 0 ? "" : `add table ${table}\n${textOf(preparation)}`,
+    change: `add table ${table}\n${textOf(change)}`,
+    removal: textOf(removal),
+    present,
+    wanted: objectsOf(content),
+  };
+}
+
+/** The update after which the kernel has no such table. `present`: undefined if it has none now. */
+export function removalOf(table: string, present: TableObjects | undefined): TableUpdate {
+  const change = present === undefined ? "" : removeTable(table);
+  return { table, preparation: "", change, removal: "", present: present ?? noObjects, wanted: noObjects };
+}
+
+/**
  * Writes the chains whose rules differ or are not known. Sets and counters that are still wanted keep their content
  * (invariant D6).
  */
-export function renderUpdate(
-  table: string,
-  content: TableContent,
-  present: TableObjects,
-  wanted: TableObjects = objectsOf(content),
-): string {
+function commandsOf(table: string, content: TableContent, present: TableObjects): Command[] {
   const known = present.rules === undefined ? noObjects : present;
-  const chains = content.chains.filter(({ name, rules }) => !areSame(rules, known.rules?.get(name)));
-  const staleChains = without(present.chains, wanted.chains);
+  const wanted = objectsOf(content);
+  const presentChains = new Set(present.chains);
   const knownChains = new Set(known.chains);
-  const elements = elementChanges(table, content, present);
-  const lines = [
-    `add table ${table}`,
+  const chains = content.chains.filter(({ name, rules }) => !areSame(rules, known.rules?.get(name)));
+  const stepOf = ({ name, hook }: Chain): Step =>
+    hook === undefined && !presentChains.has(name) ? "preparation" : "change";
+  const staleChains = without(present.chains, wanted.chains);
+  const staleSets = without(present.sets, wanted.sets);
+  const elements = elementCommands(table, content, present);
+  const each = (step: Step, verb: string, names: readonly string[]): Command[] =>
+    names.map((name) => [step, `${verb} ${table} ${name}`]);
+  return [
     ...chains
       .filter(({ name }) => !knownChains.has(name))
-      .map(({ name, hook }) => `add chain ${table} ${name}${hook === undefined ? "" : ` { ${hook}; policy accept; }`}`),
-    ...[...staleChains, ...chains.map(({ name }) => name)].map((name) => `flush chain ${table} ${name}`),
+      .map((chain): Command => {
+        const options = chain.hook === undefined ? "" : ` { ${chain.hook}; policy accept; }`;
+        return [stepOf(chain), `add chain ${table} ${chain.name}${options}`];
+      }),
+    ...each("change", "flush chain", staleChains),
+    ...chains.flatMap((chain) => each(stepOf(chain), "flush chain", [chain.name])),
     ...elements.removals,
-    ...staleChains.map((name) => `delete chain ${table} ${name}`),
-    ...without(present.sets, wanted.sets).map((name) => `delete set ${table} ${name}`),
-    ...without(present.counters, wanted.counters).map((name) => `delete counter ${table} ${name}`),
-    ...without(wanted.sets, known.sets).map((name) => {
-      const definition = content.sets.get(name) ?? `type ${content.maps?.get(name)?.type} : verdict`;
-      return `add ${kindOfSet(definition)} ${table} ${name} { ${definition}; }`;
+    // The kernel deletes a chain only if no element leads to it.
+    ...each("removal", "flush map", staleSets.filter(isVerdictMap)),
+    ...each("removal", "delete chain", staleChains),
+    ...each("removal", "delete set", staleSets),
+    ...each("removal", "delete counter", without(present.counters, wanted.counters)),
+    ...without(wanted.sets, known.sets).map((name): Command => {
+      const definition = content.sets.get(name) ?? "";
+      return ["preparation", `add ${kindOfSet(definition)} ${table} ${name} { ${definition}; }`];
     }),
-    ...without(wanted.counters, known.counters).map((name) => `add counter ${table} ${name}`),
+    ...each("preparation", "add counter", without(wanted.counters, known.counters)),
     ...elements.additions,
-    ...chains.flatMap((chain) => chain.rules.map((rule) => `add rule ${table} ${chain.name} ${rule}`)),
+    ...chains.flatMap((chain) =>
+      chain.rules.map((rule): Command => [stepOf(chain), `add rule ${table} ${chain.name} ${rule}`]),
+    ),
   ];
-  return `${lines.join("\n")}\n`;
 }
 
-/** The kernel deletes a chain only if no element leads to it. */
-function elementChanges(
+/** A set whose content is not known is written anew, unless its elements have counters. */
+function elementCommands(
   table: string,
-  { maps = new Map() }: TableContent,
+  { sets, elements = new Map() }: TableContent,
   present: TableObjects,
-): { readonly removals: readonly string[]; readonly additions: readonly string[] } {
-  const missingIn = (other: VerdictMap | undefined, map: VerdictMap): [key: string, verdict: string][] =>
-    [...map.verdicts].filter(([key, verdict]) => other?.verdicts.get(key) !== verdict);
-  const command = (verb: string, name: string, elements: readonly string[]): string[] =>
-    elements.length === 0 ? [] : [`${verb} element ${table} ${name} { ${elements.join(", ")} }`];
-  const removals = present.sets
-    .filter((name) => name.startsWith("by_"))
-    .flatMap((name) => {
-      const known = present.maps?.get(name);
-      if (known === undefined || !maps.has(name)) return `flush map ${table} ${name}`;
-      const keys = missingIn(maps.get(name), known).map(([key]) => key);
-      return command("delete", name, keys);
-    });
-  const additions = [...maps].flatMap(([name, map]) => {
-    const elements = missingIn(present.maps?.get(name), map).map(([key, verdict]) => `${key} : ${verdict}`);
-    return command("add", name, elements);
-  });
+): { readonly removals: readonly Command[]; readonly additions: readonly Command[] } {
+  const removals: Command[] = [];
+  const additions: Command[] = [];
+  const presentSets = new Set(present.sets);
+  for (const [name, wanted] of elements) {
+    const command = (step: Step, verb: string, items: readonly string[]): Command[] =>
+      items.length === 0 ? [] : [[step, `${verb} element ${table} ${name} { ${items.join(", ")} }`]];
+    const definition = sets.get(name) ?? "";
+    const exists = presentSets.has(name);
+    const known = present.elements?.get(name);
+    const isFlushed = exists && known === undefined && !hasCounters(definition);
+    if (isFlushed) removals.push(["change", `flush ${kindOfSet(definition)} ${table} ${name}`]);
+    const outdated = missingIn(wanted, known).map(([key]) => key);
+    removals.push(...command("change", "delete", outdated));
+    const isLive = isFlushed || (exists && isVerdictMap(name));
+    const stepOf = ([key]: Element): Step => (isLive || known?.has(key) ? "change" : "preparation");
+    for (const [step, added] of Map.groupBy(missingIn(known, wanted), stepOf))
+      additions.push(...command(step, "add", added.map(elementText)));
+  }
   return { removals, additions };
 }
+
+type Element = readonly [key: string, value: string | undefined];
+
+function missingIn(others: Elements | undefined, elements: Elements | undefined): Element[] {
+  return [...(elements ?? [])].filter(([key, value]) => !others?.has(key) || others.get(key) !== value);
+}
+
+const elementText = ([key, value]: Element): string => (value === undefined ? key : `${key} : ${value}`);
+const textOf = (commands: readonly Command[]): string => commands.map(([, text]) => `${text}\n`).join("");
+const isVerdictMap = (name: string): boolean => name.startsWith("by_");
+const hasCounters = (definition: string): boolean => definition.split("; ").includes("counter");
 
 export const kindOfSet = (definition: string): "map" | "set" => (definition.includes(" : ") ? "map" : "set");
 
@@ -100,9 +165,9 @@ export function removeTable(table: string): string {
   return `add table ${table}\ndelete table ${table}\n`;
 }
 
-export function objectsOf({ chains, sets, counters, maps = new Map() }: TableContent): TableObjects {
+export function objectsOf({ chains, sets, counters, elements = new Map() }: TableContent): TableObjects {
   const rules = new Map(chains.map((chain) => [chain.name, chain.rules]));
-  return { chains: [...rules.keys()], sets: [...sets.keys(), ...maps.keys()], counters, rules, maps };
+  return { chains: [...rules.keys()], sets: [...sets.keys()], counters, rules, elements };
 }
 
 function areSame(rules: readonly string[], others: readonly string[] | undefined): boolean {

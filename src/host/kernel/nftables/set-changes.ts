@@ -1,8 +1,10 @@
 /** Changes sets of flows over netlink. libnftables needs about ten times as long to parse and send an element. */
+import type { IpAddress } from "../../../core/flow/address.ts";
 import { elementKeyBytes, type FlowTuple, type SetChange, writeElementKey } from "../../dataplane/agent/flow-sets.ts";
 import { KernelError } from "../kernel-error.ts";
 import { attribute, concatBytes, nestedAttribute, textAttribute, viewOf } from "../netlink/attributes.ts";
 import { messageFlags, type NetlinkRequest, type NetlinkSocket } from "../netlink/netlink.ts";
+import { rawAddress } from "../routing/rtnetlink.ts";
 import { aboutTable, nftablesSubsystem, nftMessage } from "./nft-message.ts";
 import { elementField, listField } from "./set-elements.ts";
 
@@ -12,7 +14,7 @@ const elementsPerMessageMax = 1_000;
 const transactionBytesMax = 200_000;
 /** The headers of the attributes element, key and value. */
 const keyOffset = 12;
-const expirationField = 5;
+const messageHeaderBytes = 16;
 
 const batchHeader = Uint8Array.of(0, 0, 0, nftablesSubsystem);
 const beginBatch: NetlinkRequest = { type: 16, flags: 0, payload: batchHeader };
@@ -28,7 +30,17 @@ export interface ElementKeys<T> {
   write(flow: T, view: DataView, at: number, length: number): void;
 }
 
-const tupleKeys: ElementKeys<FlowTuple> = { bytes: elementKeyBytes, write: writeElementKey };
+/** The keys of a set that several addresses share. They begin with the address. */
+export function keysAt(own: IpAddress): ElementKeys<FlowTuple> {
+  const prefix = rawAddress(own);
+  return {
+    bytes: (flow) => prefix.length + elementKeyBytes(flow),
+    write(flow, view, at, length) {
+      for (let index = 0; index < prefix.length; index++) view.setUint8(at + index, prefix[index] ?? 0);
+      writeElementKey(flow, view, at + prefix.length, length - prefix.length);
+    },
+  };
+}
 
 export class SetFull extends Error {
   override readonly name = "SetFull";
@@ -38,27 +50,40 @@ export class SetFull extends Error {
  * Encodes the changes in their order, in as few transactions as the kernel accepts. One has room for 4,000 elements.
  * @param tablesOf the tables that have a set of this name, each with its family: "inet baton"
  */
-export function* transactionsOf<T extends FlowTuple>(
+export function transactionsOf<T extends FlowTuple>(
   changes: readonly SetChange<T>[],
   tablesOf: (set: string) => readonly string[],
-  keys: ElementKeys<T> = tupleKeys,
+  keys: ElementKeys<T>,
 ): Generator<Transaction> {
+  return packed(changes.values().flatMap((change) => stepsOf(change, tablesOf(change.set), keys)));
+}
+
+/** The messages for a change, in steps that each belong into one transaction. */
+export function* stepsOf<T extends FlowTuple>(
+  change: SetChange<T>,
+  tables: readonly string[],
+  keys: ElementKeys<T>,
+): Generator<Transaction> {
+  for (let start = 0; start < change.flows.length; start += elementsPerMessageMax) {
+    const flows = change.flows.slice(start, start + elementsPerMessageMax);
+    const elements = nestedAttribute(listField.elements, encodeElements(flows, keys, change));
+    yield tables.flatMap((table) => messagesOf(change, table, elements));
+  }
+}
+
+/** Joins the steps into as few transactions as the kernel accepts. */
+export function* packed(steps: Iterable<Transaction>): Generator<Transaction> {
   let transaction: NetlinkRequest[] = [];
   let bytes = 0;
-  for (const change of changes) {
-    for (let start = 0; start < change.flows.length; start += elementsPerMessageMax) {
-      const flows = change.flows.slice(start, start + elementsPerMessageMax);
-      const elements = nestedAttribute(listField.elements, encodeElements(flows, keys, change));
-      const messages = tablesOf(change.set).flatMap((table) => messagesOf(change, table, elements));
-      const needed = messages.reduce((sum, { payload }) => sum + payload.length, 0);
-      if (bytes + needed > transactionBytesMax) {
-        yield transaction;
-        transaction = [];
-        bytes = 0;
-      }
-      transaction.push(...messages);
-      bytes += needed;
+  for (const messages of steps) {
+    const needed = messages.reduce((sum, { payload }) => sum + messageHeaderBytes + payload.length, 0);
+    if (bytes + needed > transactionBytesMax && transaction.length > 0) {
+      yield transaction;
+      transaction = [];
+      bytes = 0;
     }
+    transaction.push(...messages);
+    bytes += needed;
   }
   if (transaction.length > 0) yield transaction;
 }
@@ -74,12 +99,12 @@ export function commit(netlink: NetlinkSocket, transaction: Transaction, operati
 }
 
 /** Those of the flows that the set does not have. A missing set has none. */
-export function absentFrom<T extends FlowTuple>(
+export function absentFrom<T>(
   netlink: NetlinkSocket,
   table: string,
   set: string,
   flows: readonly T[],
-  keys: ElementKeys<T> = tupleKeys,
+  keys: ElementKeys<T>,
 ): T[] {
   const about = concatBytes([aboutTable(table), textAttribute(listField.set, set)]);
   const elements = encodeElements(flows, keys, {});
@@ -110,7 +135,7 @@ function encodeElements<T>(
     elementField.element,
     nestedAttribute(elementField.key, attribute(elementField.value, new Uint8Array(keyBytes))),
     ...timeAttribute(elementField.timeout, times.timeoutSeconds),
-    ...timeAttribute(expirationField, times.expiresSeconds),
+    ...timeAttribute(elementField.expiration, times.expiresSeconds),
   );
   const bytes = new Uint8Array(template.length * flows.length);
   const view = viewOf(bytes);
@@ -121,9 +146,9 @@ function encodeElements<T>(
   return bytes;
 }
 
-function timeAttribute(field: number, seconds: number | undefined): Uint8Array[] {
+export function timeAttribute(field: number, seconds: number | undefined): Uint8Array[] {
   if (seconds === undefined) return [];
   const milliseconds = new Uint8Array(8);
-  viewOf(milliseconds).setBigUint64(0, BigInt(seconds * 1_000));
+  viewOf(milliseconds).setBigUint64(0, BigInt(Math.round(seconds * 1_000)));
   return [attribute(field, milliseconds)];
 }

@@ -10,14 +10,19 @@ export const listField = { set: 2, elements: 3 } as const;
 /** A list has elements, an element has a key and perhaps a timeout, and a key has a value. */
 export const elementField = { element: 1, key: 1, timeout: 4, expiration: 5, expression: 7, value: 1 } as const;
 
-const counterField = { data: 2, packets: 2 } as const;
+const counterField = { data: 2, bytes: 1, packets: 2 } as const;
 
 export interface SetElement {
   readonly key: Uint8Array;
   /** Since it was added or renewed, if it has a timeout of its own. */
   readonly ageMs: number;
+  /** 0 if it has none, or that of its set. */
+  readonly timeoutMs: number;
+  /** Undefined if it does not expire. */
+  readonly remainingMs: number | undefined;
   /** Of its counter, if it has one. */
   readonly packets: number;
+  readonly bytes: number;
 }
 
 /**
@@ -49,8 +54,10 @@ function elementsOf(payload: Uint8Array): SetElement[] {
   within(nftHeaderBytes, payload.length, listField.elements, (listStart, listEnd) =>
     within(listStart, listEnd, elementField.element, (start, end) => {
       let key: Uint8Array | undefined;
-      let ageMs = 0;
+      let timeoutMs = 0;
+      let remainingMs: number | undefined;
       let packets = 0;
+      let bytes = 0;
       walkAttributes(payload, start, end, (type, from, to) => {
         if (type === elementField.key)
           within(from, to, elementField.value, (keyStart, keyEnd) => {
@@ -58,14 +65,17 @@ function elementsOf(payload: Uint8Array): SetElement[] {
           });
         else if (type === elementField.expression)
           within(from, to, counterField.data, (dataStart, dataEnd) =>
-            within(dataStart, dataEnd, counterField.packets, (at, until) => {
-              if (until - at === 8) packets = Number(view.getBigUint64(at));
+            walkAttributes(payload, dataStart, dataEnd, (field, at, until) => {
+              if (until - at !== 8) return;
+              if (field === counterField.packets) packets = Number(view.getBigUint64(at));
+              else if (field === counterField.bytes) bytes = Number(view.getBigUint64(at));
             }),
           );
-        else if (type === elementField.timeout && to - from === 8) ageMs += Number(view.getBigUint64(from));
-        else if (type === elementField.expiration && to - from === 8) ageMs -= Number(view.getBigUint64(from));
+        else if (type === elementField.timeout && to - from === 8) timeoutMs = Number(view.getBigUint64(from));
+        else if (type === elementField.expiration && to - from === 8) remainingMs = Number(view.getBigUint64(from));
       });
-      if (key !== undefined) elements.push({ key, ageMs, packets });
+      const ageMs = timeoutMs - (remainingMs ?? 0);
+      if (key !== undefined) elements.push({ key, ageMs, timeoutMs, remainingMs, packets, bytes });
     }),
   );
   return elements;
