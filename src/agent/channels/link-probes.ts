@@ -6,7 +6,7 @@
 
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { AgentState, LinkId } from "../../core/node/state.ts";
-import { type MarkLayout, packetMark } from "../../host/dataplane/nft/mark.ts";
+import { type MarkLayout, probingMark } from "../../host/dataplane/nft/mark.ts";
 import { buildEchoRequest } from "../../host/dataplane/packets/packet.ts";
 import { probeSourceFor } from "../../host/dataplane/packets/probe-source.ts";
 import type { RawSendOutcome } from "../../host/kernel/sockets/raw-socket.ts";
@@ -47,7 +47,7 @@ export class LinkProbes {
         const sequence = Number(sent) & sequenceMask;
         const source = probeSourceFor(peerPrivate, probeSource) ?? probeSource;
         const packet = buildEchoRequest({ source, destination: peerPrivate, identifier: id, sequence });
-        const outcome = this.#parts.socket.send(packet, peerPrivate, packetMark(this.#parts.marks, "probe", id));
+        const outcome = this.#parts.socket.send(packet, peerPrivate, probingMark(this.#parts.marks, id));
         if (!outcome.ok)
           this.#parts.log.warn({ link: id, errno: outcome.errno }, "can't send a probe through a channel");
         return [id, outcome.ok ? sent + 1n : sent];

@@ -9,7 +9,7 @@ import type { AgentState } from "../../core/node/state.ts";
 import type { NodeStatus } from "../../core/node/status.ts";
 import { FirewallKeepAlives } from "../../host/connections/firewall-keep-alives.ts";
 import { KernelConnections } from "../../host/connections/kernel-connections.ts";
-import { type MarkLayout, packetMark } from "../../host/dataplane/nft/mark.ts";
+import { type MarkLayout, probingMark } from "../../host/dataplane/nft/mark.ts";
 import { logGroups } from "../../host/dataplane/nft/names.ts";
 import { proofSnapBytes } from "../../host/dataplane/packets/proof.ts";
 import type { NetworkDevice } from "../../host/kernel/devices/device.ts";
@@ -79,7 +79,7 @@ export class EdgeTasks implements AsyncDisposable {
     this.#keepAlives = this.#resources.use(new FirewallKeepAlives({ clock, log, account, listings }));
     this.#prover = new Prover({
       sender: instance,
-      send: (packet, destination, link) => raw.send(packet, destination, packetMark(kernel.marks, "probe", link)),
+      send: (packet, destination, link) => raw.send(packet, destination, probingMark(kernel.marks, link)),
       nowMs: () => clock.monotonicMs(),
     });
   }

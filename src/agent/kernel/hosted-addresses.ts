@@ -18,9 +18,7 @@ import { keepSourceRoutes } from "../../host/kernel/routing/source-routes.ts";
 export function addHosted(socket: NetlinkSocket, hosted: readonly HostedAddress[]): void {
   if (hosted.length === 0) return;
   if (hosted.some(({ device }) => device === routedDevice)) ensureAddressDevice(socket, routedDevice);
-  const devices = listDevices(socket);
-  for (const { address, device } of hosted)
-    if (device !== undefined && !has(devices, device, address)) addServedAddress(socket, device, address);
+  for (const { address, device } of absentFrom(listDevices(socket), hosted)) addServedAddress(socket, device, address);
   renewHosted(socket, hosted);
 }
 
@@ -29,9 +27,7 @@ export function missingHosted(devices: readonly NetworkDevice[], hosted: readonl
     hosted.some(({ address }) => familyOf(address) === 4) && !devices.some(({ name }) => name === copiesDevice);
   return [
     ...(lacksDevice ? [`interface ${copiesDevice}`] : []),
-    ...hosted
-      .filter(({ address, device }) => device !== undefined && !has(devices, device, address))
-      .map(({ address, device }) => `address ${address} of interface ${device}`),
+    ...absentFrom(devices, hosted).map(({ address, device }) => `address ${address} of interface ${device}`),
   ];
 }
 
@@ -56,6 +52,11 @@ function addressesOf(hosted: readonly HostedAddress[]): HostedAddress["address"]
   return hosted.map(({ address }) => address);
 }
 
-function has(devices: readonly NetworkDevice[], name: string, address: string): boolean {
-  return devices.some((device) => device.name === name && device.addresses.some((each) => each.address === address));
+function absentFrom(devices: readonly NetworkDevice[], hosted: readonly HostedAddress[]): Required<HostedAddress>[] {
+  const present = new Set(
+    devices.flatMap(({ name, addresses }) => addresses.map(({ address }) => `${name} ${address}`)),
+  );
+  return hosted.flatMap(({ address, device }) =>
+    device === undefined || present.has(`${device} ${address}`) ? [] : { address, device },
+  );
 }

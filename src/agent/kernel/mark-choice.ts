@@ -4,8 +4,7 @@
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { localTable } from "../../host/dataplane/agent/on-host-routing.ts";
-import { isAgentTable } from "../../host/dataplane/agent/routing.ts";
+import { isLinkTable } from "../../host/dataplane/agent/routing.ts";
 import { defaultMarkMask, lowMarkMask } from "../../host/dataplane/nft/mark.ts";
 import { bitsOf, marksInUse } from "../../host/kernel/marks-in-use.ts";
 import { Nftables } from "../../host/kernel/nftables/nftables.ts";
@@ -33,7 +32,7 @@ export function chooseMarkMask(settings: Settings): number {
 /** Not during a remap, and not if the firewall has an exception for the default mask. */
 function prefersLowMarks(): boolean {
   using routes = openRouteSocket();
-  if (listAllRules(routes).some(({ table }) => isAgentTable(table) && table < localTable)) return false;
+  if (listAllRules(routes).some(({ table }) => isLinkTable(table))) return false;
   using nftables = new Nftables();
   const uses = marksInUse({ nftables, routes });
   if (uses.some(({ bits }) => bits === defaultMarkMask)) return false;

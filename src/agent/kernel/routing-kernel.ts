@@ -3,7 +3,7 @@
 import { addressFamilies, type IpAddress, ipAddressFromBytes } from "../../core/flow/address.ts";
 import { vxlanPort } from "../../host/dataplane/agent/channel-ports.ts";
 import { checkTable, localTable, proofDevice } from "../../host/dataplane/agent/on-host-routing.ts";
-import { type ChannelDevice, isAgentTable, type Routing } from "../../host/dataplane/agent/routing.ts";
+import { type ChannelDevice, isAgentTable, isLinkTable, type Routing } from "../../host/dataplane/agent/routing.ts";
 import { isFloatingTable } from "../../host/dataplane/floating/layout.ts";
 import { isChannelDevice } from "../../host/dataplane/nft/names.ts";
 import { deleteDevice, listBareDevices, listDevices } from "../../host/kernel/devices/device.ts";
@@ -37,6 +37,7 @@ import {
   listRules,
   missingRules,
   placeRules,
+  type Rule,
   reconcileRules,
 } from "../../host/kernel/routing/rule.ts";
 import { bindingUdpPort } from "../../host/kernel/sockets/taken-port.ts";
@@ -60,21 +61,14 @@ export function addRouting({ routes: socket, wireguard }: RoutingSockets, routin
     ensureHostAddress(socket, device.name, device.address);
   }
   for (const neighbour of routing.neighbours) replaceNeighbour(socket, neighbour);
-  // The local table has a route for every address, and nearly all of them exist already.
-  const local = routing.routes.filter(({ table }) => table === localTable);
-  const others = routing.routes.filter(({ table }) => table !== localTable);
-  for (const route of [...others, ...lostRoutes(socket, local)]) replaceRoute(socket, route);
+  for (const route of lostRoutes(socket, routing.routes)) replaceRoute(socket, route);
   // Rules of version 0.1.0 have another preference. removeRouting replaces them after the nftables rules were written, which
   // clear the marks of a tunnel's own packets.
   const listed = listAllRules(socket);
-  const present = listed.filter(isOwn);
-  for (const rule of placeRules(listed, routing.rules))
-    if (
-      !present.some((each) =>
-        (["family", "mark", "mask", "incomingDevice", "table"] as const).every((key) => each[key] === rule[key]),
-      )
-    )
-      addRule(socket, rule);
+  const keyOf = ({ family, mark, mask, incomingDevice, table }: Rule): string =>
+    [family, mark, mask, incomingDevice, table].join();
+  const present = new Set(listed.filter(isOwn).map(keyOf));
+  for (const rule of placeRules(listed, routing.rules)) if (!present.has(keyOf(rule))) addRule(socket, rule);
   addHosted(socket, routing.hosted);
 }
 
@@ -132,14 +126,16 @@ export function removeRouting(
     const own = listRules(socket, family).filter(
       (rule) => isOwn(rule) && isAgentTable(rule.table) && rule.table !== checkTable,
     );
-    for (const table of new Set(own.map((rule) => rule.table))) {
-      const routes = wanted.routes.filter((route) => route.table === table && route.family === family);
-      reconcileRoutes(socket, table, routes, family, devices);
-    }
+    const routes = Map.groupBy(
+      wanted.routes.filter((route) => route.family === family),
+      ({ table }) => table,
+    );
+    for (const table of new Set(own.map((rule) => rule.table)))
+      reconcileRoutes(socket, table, routes.get(table) ?? [], family, devices);
     const rules = wanted.rules.filter((rule) => rule.family === family);
     reconcileRules(socket, rules, family, (table) => !isFloatingTable(table) && table !== checkTable);
   }
-  if (!wanted.routes.some(({ table }) => table < localTable)) deleteDevice(socket, proofDevice);
+  if (!wanted.routes.some(({ table }) => isLinkTable(table))) deleteDevice(socket, proofDevice);
   const names = new Set(wanted.devices.map((device) => device.name));
   for (const link of listBareDevices(socket))
     if ((link.kind === "tun" || isTunnelKind(link.kind)) && isChannelDevice(link.name) && !names.has(link.name))

@@ -3,7 +3,8 @@
 import { isDeepStrictEqual } from "node:util";
 import type { BatonError } from "../../core/api/error.ts";
 import type { ChannelKind } from "../../core/api/policy.ts";
-import type { AgentState, Link } from "../../core/node/state.ts";
+import type { AgentState, Link, LinkId } from "../../core/node/state.ts";
+import { carriersOf } from "../../host/dataplane/agent/carriers.ts";
 import { reservedPortsPath, withChannelPorts } from "../../host/dataplane/agent/channel-ports.ts";
 import { type Routing, renderRouting } from "../../host/dataplane/agent/routing.ts";
 import type { MarkLayout } from "../../host/dataplane/nft/mark.ts";
@@ -46,7 +47,7 @@ export class RoutingState implements Disposable {
   /** The host's network as it was when the written routing was last known to be complete. */
   #completeIn: NetworkListing | undefined;
   /** Links whose device or route the kernel has refused. They are left out, and tried again at every complete check. */
-  #failures: readonly { readonly link: Link; readonly error: BatonError }[] = [];
+  readonly #failures = new Map<LinkId, { readonly link: Link; readonly error: BatonError }>();
 
   constructor(parts: RoutingStateParts) {
     this.#parts = parts;
@@ -64,7 +65,8 @@ export class RoutingState implements Disposable {
   }
 
   failureOf(link: Link): BatonError | undefined {
-    return this.#failures.find((failure) => isDeepStrictEqual(failure.link, link))?.error;
+    const failure = this.#failures.get(link.id);
+    return isDeepStrictEqual(failure?.link, link) ? failure?.error : undefined;
   }
 
   /**
@@ -136,11 +138,13 @@ export class RoutingState implements Disposable {
     this.#events[Symbol.dispose]();
   }
 
-  #render(state: AgentState): Routing {
+  /** `part`: the links and addresses of the state that get their routing. */
+  #render(state: AgentState, part: AgentState = state): Routing {
     const { marks, network, sysctls } = this.#parts;
-    const links = state.links.filter((link) => this.failureOf(link) === undefined);
+    const links = part.links.filter((link) => this.failureOf(link) === undefined);
     const originalSysctl = (path: string) => sysctls.originalValue(path);
-    const routing = renderRouting({ ...state, links }, { ...network.current(), marks, originalSysctl });
+    const host = { ...network.current(), marks, originalSysctl };
+    const routing = renderRouting({ ...part, links }, host, carriersOf(state.links, host));
     const timeouts = this.#parts
       .tracking(state)
       .filter(({ path }) => !routing.sysctls.some((own) => own.path === path));
@@ -149,14 +153,25 @@ export class RoutingState implements Disposable {
 
   /** Adds the routing of all links that the kernel accepts, and returns it. */
   #add(state: AgentState): Routing {
-    this.#failures = [];
+    this.#failures.clear();
     const all = this.#render(state);
     if (this.#attempt(all) === undefined) return all;
-    this.#failures = state.links.flatMap((link) => {
-      const error = this.#attempt(this.#render({ ...state, links: [link] }));
-      return error === undefined ? [] : { link, error };
-    });
+    this.#findFailures(state, state.links);
+    const accepted = this.#render(state);
+    const error = this.#attempt(accepted);
+    if (error === undefined) return accepted;
+    // The kernel refuses the routing of the addresses, which every link needs.
+    for (const link of state.links) this.#failures.set(link.id, this.#failures.get(link.id) ?? { link, error });
     return this.#render(state);
+  }
+
+  /** Halves the links until the refused ones are found. Each attempt lists the host's routing, so one for each link would be slow. */
+  #findFailures(state: AgentState, links: readonly Link[]): void {
+    const error = this.#attempt(this.#render(state, { ...state, addresses: [], links }));
+    if (error === undefined) return;
+    const middle = links.length >> 1;
+    if (middle === 0) for (const link of links) this.#failures.set(link.id, { link, error });
+    else for (const half of [links.slice(0, middle), links.slice(middle)]) this.#findFailures(state, half);
   }
 
   #attempt(routing: Routing): BatonError | undefined {
@@ -177,7 +192,7 @@ export class RoutingState implements Disposable {
   #missing(state: AgentState, depth: CheckDepth): readonly string[] {
     const network = this.#parts.network.current();
     const routing = this.#render(state);
-    if (!this.#isWritten(routing) || (depth === "everything" && this.#failures.length > 0)) {
+    if (!this.#isWritten(routing) || (depth === "everything" && this.#failures.size > 0)) {
       this.restore(state);
       return [];
     }

@@ -4,10 +4,10 @@
  */
 import { type AddressFamily, addressFamilies, familyOf, type IpAddress } from "../../../core/flow/address.ts";
 import { type AgentState, linkIdMax, localEndOf } from "../../../core/node/state.ts";
-import { arrivedMark, keptMark, packetMark } from "../nft/mark.ts";
+import { arrivedMark, keptMark, packetMark, roleMaskOf } from "../nft/mark.ts";
 import { probeSourceOf } from "../packets/probe-source.ts";
 import { type AddressedDevice, segmentDevice } from "./client-devices.ts";
-import type { Route, Rule } from "./routes.ts";
+import type { Preferences, Route, Rule } from "./routes.ts";
 import type { AgentHost } from "./rule-scope.ts";
 
 /** A routing daemon announces the addresses of this device. */
@@ -40,7 +40,7 @@ interface Part {
 
 type Host = Pick<AgentHost, "marks" | "deviceOf"> & { readonly devices?: readonly AddressedDevice[] };
 
-export function onHostRouting(state: AgentState, host: Host, preference: number): Part {
+export function onHostRouting(state: AgentState, host: Host, preferences: Preferences): Part {
   const hosted = state.addresses.flatMap(({ address, onHost }): HostedAddress[] => {
     if (onHost === undefined) return [];
     const segment = segmentDevice(host.devices ?? [], address, onHost.hostAddress)?.name;
@@ -49,16 +49,10 @@ export function onHostRouting(state: AgentState, host: Host, preference: number)
     return [{ address, ...(device !== undefined && { device }) }];
   });
   const local = hosted.map(({ address }): Route => ({ ...towards(address, localTable), kind: "local", device: "lo" }));
-  const opening = state.links
-    .filter(({ hostAddress, ownerEnd }) => hostAddress !== undefined && !ownerEnd)
-    .map(({ id }) => packetMark(host.marks, "opening", id));
+  const marks = localMarks(state, host, preferences);
   const marked = addressFamilies
     .filter((family) => local.some((route) => route.family === family))
-    .flatMap((family) =>
-      [arrivedMark(host.marks), keptMark(host.marks), ...opening].map(
-        (mark): Rule => ({ family, preference, mark, mask: host.marks.mask, table: localTable }),
-      ),
-    );
+    .flatMap((family) => marks.map((mark): Rule => ({ family, ...mark, table: localTable })));
   const lastResorts = addressFamilies.flatMap((family) => lastResort(state, host, family));
   return {
     hosted,
@@ -68,6 +62,24 @@ export function onHostRouting(state: AgentState, host: Host, preference: number)
       ...lastResorts.map(({ family, table }): Rule => ({ family, preference: lastPreference, table })),
     ],
   };
+}
+
+/**
+ * The marks of the packets that this host takes. The role `opening` is also that of an owner's replies. Their rules come first, and
+ * lead to a default route.
+ */
+function localMarks(
+  { links }: AgentState,
+  { marks }: Host,
+  { ofLinks, ofRoles }: Preferences,
+): Pick<Rule, "preference" | "mark" | "mask">[] {
+  const held = links.filter(({ hostAddress, ownerEnd }) => hostAddress !== undefined && !ownerEnd);
+  const whole = (mark: number) => ({ preference: ofLinks, mark, mask: marks.mask });
+  const opening =
+    ofRoles === undefined || held.length === 0
+      ? held.map(({ id }) => whole(packetMark(marks, "opening", id)))
+      : [{ preference: ofRoles, mark: packetMark(marks, "opening", 0), mask: roleMaskOf(marks) }];
+  return [whole(arrivedMark(marks)), whole(keptMark(marks)), ...opening];
 }
 
 /** A host on a LAN may have no default route. It would then neither accept nor answer test packets. */

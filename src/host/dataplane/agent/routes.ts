@@ -20,3 +20,11 @@ export interface Rule {
   readonly incomingDevice?: string;
   readonly table: number;
 }
+
+/** The preferences of the rules that compare marks. */
+export interface Preferences {
+  /** Of those that compare all of baton's bits. */
+  readonly ofLinks: number;
+  /** Of those that compare only the role, and so must come later. Absent if the host's own rules leave no room for them. */
+  readonly ofRoles?: number;
+}

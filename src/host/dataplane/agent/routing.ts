@@ -5,6 +5,9 @@
  * several uplinks selects tables by source address, and would send an owner's replies past the channel. Other traffic
  * is not affected, because the rules match only baton's marks.
  *
+ * The kernel tries the rules one by one, so direct links share theirs (invariant D46). An owner's links have the mark of
+ * their carrier (carriers.ts). A holder's links need their ids after routing, so its rule compares only the mark's role.
+ *
  * Return traffic has the owner's source address until it has been routed at the holder. So the holder gets a copy of
  * each of its own rules that select a table by the private address, for the mark of the return traffic.
  */
@@ -20,17 +23,23 @@ import {
 } from "../../../core/flow/address.ts";
 import { type AgentState, type Link, type LinkId, localEndOf } from "../../../core/node/state.ts";
 import { type ForwardingHost, type GuardedDevices, ipv6Forwarding, type Sysctl } from "../nft/ipv6-forwarding.ts";
-import { type MarkLayout, packetMark, type packetRoles } from "../nft/mark.ts";
+import { type MarkLayout, packetMark, type packetRoles, roleMaskOf } from "../nft/mark.ts";
 import { channelDeviceName } from "../nft/names.ts";
+import { carriersOf } from "./carriers.ts";
 import { vxlanPort, wireguardPort } from "./channel-ports.ts";
 import { type AddressedDevice, clientDevices } from "./client-devices.ts";
 import { blackholeTable, forwardingLimits } from "./forwarding-limits.ts";
-import { type HostedAddress, onHostRouting } from "./on-host-routing.ts";
+import { type HostedAddress, localTable, onHostRouting } from "./on-host-routing.ts";
 import { devicesToLoosen, looseFilter } from "./reverse-paths.ts";
-import type { Route, Rule } from "./routes.ts";
+import type { Preferences, Route, Rule } from "./routes.ts";
 import type { LoosenedDevice } from "./rule-scope.ts";
 
 const tableBase = 7_000;
+/**
+ * Has a holder's routes to the peers of its direct links, and no other. The marks without an id that have the role `followed` find it
+ * too. A packet with such a mark passes on to the next rule, unless it is for one of these neighbours.
+ */
+const peersTable = blackholeTable + 1;
 const mainTable = 254;
 /** The kernel gives a VXLAN device this MTU, whatever the MTU of the network below it is. */
 const vxlanDefaultMtu = 1_500;
@@ -39,7 +48,12 @@ export const firstPreference = 1;
 
 /** Whether a routing table belongs to a cluster's agent. */
 export function isAgentTable(table: number): boolean {
-  return table > tableBase && table <= blackholeTable;
+  return table > tableBase && table <= peersTable;
+}
+
+/** Whether a routing table exists only while the agent has links. */
+export function isLinkTable(table: number): boolean {
+  return (table > tableBase && table < localTable) || table === peersTable;
 }
 
 /** A tunnel to another instance. */
@@ -113,8 +127,15 @@ export interface RoutingHost extends ForwardingHost {
   readonly devices?: readonly AddressedDevice[];
 }
 
-/** A direct link whose private address the host has lost gets no route. Everything else of it stays. */
-export function renderRouting(state: AgentState, host: RoutingHost): Routing {
+/**
+ * A direct link whose private address the host has lost gets no route. Everything else of it stays.
+ * @param carriers those of the nftables rules, if `state` has only some of their links
+ */
+export function renderRouting(
+  state: AgentState,
+  host: RoutingHost,
+  carriers: ReadonlyMap<LinkId, Link> = carriersOf(state.links, host),
+): Routing {
   const vxlan = state.links.filter((link) => link.kind === "vxlan");
   const neighbours = vxlan.map((link) => ({
     device: channelDeviceName(link),
@@ -131,13 +152,16 @@ export function renderRouting(state: AgentState, host: RoutingHost): Routing {
   const ipv6 = ipv6Forwarding(forwardingOf(6), host);
   const loosened = devicesToLoosen(state.links, host);
   const limits = forwardingLimits(forwarding, ipv6.guarded, host);
-  const onHost = onHostRouting(state, host, preferenceBefore(host.rules));
+  const preferences = preferencesBefore(host.rules);
+  const onHost = onHostRouting(state, host, preferences);
+  const owned = ownerRouting(state.links, host, carriers, preferences);
+  const held = holderRouting(state.links, host, preferences);
   return {
     devices: state.links.flatMap((link) => channelDevice(link) ?? []),
     hosted: onHost.hosted,
     neighbours,
-    routes: [...state.links.flatMap((link) => linkRoute(link, host) ?? []), ...onHost.routes, ...limits.routes],
-    rules: [...state.links.flatMap((link) => linkRules(link, host)), ...onHost.rules, ...limits.rules],
+    routes: [...owned.routes, ...held.routes, ...onHost.routes, ...limits.routes],
+    rules: [...owned.rules, ...held.rules, ...onHost.rules, ...limits.rules],
     sysctls: [...sysctls(state, forwarding), ...loosened.map(looseFilter), ...limits.sysctls, ...ipv6.sysctls],
     forwarding,
     guardedIpv6: ipv6.guarded,
@@ -189,7 +213,7 @@ function forwardingDevices(link: Link, host: RoutingHost): string[] {
 }
 
 /** With an MTU in the route, the kernel tells the senders of larger packets: the clients, or this host's own sockets. */
-function linkRoute(link: Link, host: RoutingHost): Route | undefined {
+function linkRoute(link: Link, host: RoutingHost, table: number): Route | undefined {
   const device = deviceName(link, host);
   if (device === undefined) return undefined;
   const family = familyOf(link.peerPrivate);
@@ -198,7 +222,7 @@ function linkRoute(link: Link, host: RoutingHost): Route | undefined {
   const hasNeighbours = link.kind === "direct" || link.kind === "vxlan";
   return {
     family,
-    table: tableBase + link.id,
+    table,
     destination,
     kind: "unicast",
     device,
@@ -220,32 +244,81 @@ function nextHop(link: Link): IpAddress {
   return kind === "vxlan" && needsNextHop(link) && familyOf(peerPrivate) === 6 ? tunnelRouter : peerPrivate;
 }
 
-function linkRules(link: Link, host: RoutingHost): Rule[] {
-  const preference = preferenceBefore(host.rules);
-  const rule = (role: keyof typeof packetRoles, table: number): Rule => ({
-    family: familyOf(link.localPrivate),
-    preference,
-    mark: packetMark(host.marks, role, link.id),
-    mask: host.marks.mask,
-    table,
-  });
-  const table = tableBase + link.id;
-  if (link.ownerEnd) return [rule("egress", table)];
+type LinkRouting = Pick<Routing, "routes" | "rules">;
+
+function ownerRouting(
+  links: readonly Link[],
+  host: RoutingHost,
+  carriers: ReadonlyMap<LinkId, Link>,
+  { ofLinks }: Preferences,
+): LinkRouting {
+  const byCarrier = new Map<LinkId, Link>();
+  for (const link of links.filter(({ ownerEnd }) => ownerEnd)) {
+    const { id } = carriers.get(link.id) ?? link;
+    // Another link stands in for a carrier whose route the kernel has refused.
+    if (id === link.id || !byCarrier.has(id)) byCarrier.set(id, link);
+  }
+  return {
+    routes: [...byCarrier].flatMap(([id, link]) => linkRoute(link, host, tableBase + id) ?? []),
+    rules: [...byCarrier].map(([id, link]) => linkRule({ ...link, id }, "egress", tableBase + id, host, ofLinks)),
+  };
+}
+
+function holderRouting(links: readonly Link[], host: RoutingHost, { ofLinks, ofRoles }: Preferences): LinkRouting {
+  const shared = new Map<IpAddress, Route>();
+  const routes: Route[] = [];
+  const rules: Rule[] = [];
+  const joinsShared = (link: Link): boolean => {
+    const mayShare = ofRoles !== undefined && link.kind === "direct" && link.pathMtu === undefined;
+    const route = mayShare ? linkRoute(link, host, peersTable) : undefined;
+    if (route === undefined) return false;
+    const first = shared.get(link.peerPrivate) ?? route;
+    shared.set(link.peerPrivate, first);
+    return first.device === route.device;
+  };
+  for (const link of links.filter(({ ownerEnd }) => !ownerEnd)) {
+    if (!joinsShared(link)) {
+      const route = linkRoute(link, host, tableBase + link.id);
+      if (route !== undefined) routes.push(route);
+      rules.push(linkRule(link, "followed", tableBase + link.id, host, ofLinks));
+    }
+    for (const uplink of uplinksOf(link, host)) rules.push(linkRule(link, "returned", uplink, host, ofLinks));
+  }
+  const followed = { mark: packetMark(host.marks, "followed", 0), mask: roleMaskOf(host.marks), table: peersTable };
+  for (const family of new Set(Array.from(shared.keys(), familyOf)))
+    rules.push({ family, preference: ofRoles ?? ofLinks, ...followed });
+  return { routes: [...routes, ...shared.values()], rules };
+}
+
+function linkRule(
+  { id, localPrivate }: Link,
+  role: keyof typeof packetRoles,
+  table: number,
+  { marks }: RoutingHost,
+  preference: number,
+): Rule {
+  return { family: familyOf(localPrivate), preference, mark: packetMark(marks, role, id), mask: marks.mask, table };
+}
+
+/** The host's tables for a link's return traffic. Their rules compare the id, because packets that the host keeps have the same role. */
+function uplinksOf(link: Link, host: RoutingHost): number[] {
   const tablesOf = (own: IpAddress): number[] =>
     host.rules.filter(({ source }) => source !== undefined && prefixContains(source, own)).map((each) => each.table);
   const uplinks = tablesOf(link.localPrivate);
   // A rule for the whole private network would send the replies of an address on the host there.
   if (uplinks.length === 0 && link.hostAddress !== undefined && tablesOf(link.peerPrivate).length > 0)
     uplinks.push(mainTable);
-  return [rule("followed", table), rule("probe", table), ...uplinks.map((uplink) => rule("returned", uplink))];
+  return uplinks;
 }
 
 /**
  * If the host has a rule at {@link firstPreference}, baton's rules go to 0. There the kernel puts them after the look-up
  * of local addresses, which is older.
  */
-function preferenceBefore(rules: readonly HostRule[]): number {
-  return rules.some(({ preference }) => preference === firstPreference) ? 0 : firstPreference;
+function preferencesBefore(rules: readonly HostRule[]): Preferences {
+  const isTaken = (wanted: number): boolean => rules.some(({ preference }) => preference === wanted);
+  if (isTaken(firstPreference)) return { ofLinks: 0 };
+  return { ofLinks: firstPreference, ...(!isTaken(firstPreference + 1) && { ofRoles: firstPreference + 1 }) };
 }
 
 /** Sysctls for the time after which the kernel forgets a silent UDP flow, and their defaults in milliseconds. */

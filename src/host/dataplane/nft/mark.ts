@@ -67,12 +67,24 @@ export function idMaskOf(layout: MarkLayout): number {
   return compose(layout, 0, idMask);
 }
 
+export function roleMaskOf(layout: MarkLayout): number {
+  return (layout.mask & ~idMaskOf(layout)) >>> 0;
+}
+
+/**
+ * Mark with which the holder sends a probe or a proof. It gets the role `probe` only after routing, because a routing rule for that
+ * role would match all packets without a mark too.
+ */
+export function probingMark(layout: MarkLayout, link: LinkId): number {
+  return packetMark(layout, "followed", link);
+}
+
 /** Changes the role, and keeps the link's id. */
 export function setRole(layout: MarkLayout, role: keyof typeof packetRoles): string {
   return setMark({ ...layout, mask: layout.mask & ~idMaskOf(layout) }, packetMark(layout, role, 0));
 }
 
-/** Mark of packets that arrive at the owner through any channel. It has no link id, so no routing rule matches it. */
+/** Mark of packets that arrive at the owner through any channel. It has no link id, so it selects no link's route. */
 export function arrivedMark(layout: MarkLayout): number {
   return compose(layout, packetRoles.egress, 0);
 }
@@ -85,10 +97,7 @@ export function keptMark(layout: MarkLayout): number {
 /** Mark of packets that a gateway sends back into the fabric, because an instance has sent them to a public address. */
 export const hairpinMark = compose(defaultMarks, packetRoles.followed, 0);
 
-/**
- * Mark of packets that take the tunnel to a peer of a floating address. A probe of a link may have the same mark. Its routing
- * rule comes first, and its table has no other route than that to the link's owner.
- */
+/** Mark of packets that take the tunnel to a peer of a floating address. A probe may have the same mark, but only after routing. */
 export function detourMark(layout: MarkLayout, peerIndex: number): number {
   return compose(layout, packetRoles.probe, peerIndex + 1);
 }
@@ -127,7 +136,7 @@ export function cutMark(layout: MarkLayout): number {
   return compose(layout, translatedRole, 1);
 }
 
-/** Marks of the segments that the agent sends to the ends of such a connection. No routing rule matches them. */
+/** Marks of the segments that the agent sends to the ends of such a connection. They select no link's route. */
 export function segmentMark(layout: MarkLayout, end: "peer" | "backend"): number {
   return compose(layout, end === "peer" ? packetRoles.egress : packetRoles.followed, 0);
 }

@@ -59,9 +59,9 @@ export function keepSourceRoutes(socket: NetlinkSocket, device: string, addresse
   if (wanted.length > 0) setLocalRules(socket, "suppressing");
   const link = wanted.length > 0 ? ensureDevice(socket, device) : findDevice(socket, device);
   const { present, needed, isAbsent } = survey(socket, link, wanted);
-  const surplus = present.filter((address) => !needed.includes(address));
+  const surplus = without(present, needed);
   if (link !== undefined) {
-    for (const address of needed.filter((each) => !present.includes(each)))
+    for (const address of without(needed, present))
       socket.request(message.create, messageFlags.create, encode(address, link), `add a source route for ${address}`);
     for (const address of surplus) remove(socket, encode(address, link));
   }
@@ -69,7 +69,7 @@ export function keepSourceRoutes(socket: NetlinkSocket, device: string, addresse
 
   const notHeld = needed.filter(isAbsent);
   const last = lastNotHeld.get(device);
-  const left = notHeld.filter((address) => !last?.addresses.includes(address));
+  const left = without(notHeld, last?.addresses ?? []);
   deleteRoutesFrom(socket, [...left, ...surplus.filter(isAbsent)]);
   const changed = last === undefined ? link !== undefined : last.addresses.join() !== notHeld.join();
   if (changed || (notHeld.length > 0 && performance.now() - (last?.sinceMs ?? 0) > renewalMs)) {
@@ -81,6 +81,10 @@ export function keepSourceRoutes(socket: NetlinkSocket, device: string, addresse
   deleteDevice(socket, device);
   if (hasLocalRule(socket, "suppressing") && !listBareDevices(socket).some(({ group }) => group === sourceRouteGroup))
     setLocalRules(socket, "plain");
+}
+
+function without(addresses: readonly IpAddress[], others: readonly IpAddress[]): IpAddress[] {
+  return [...new Set(addresses).difference(new Set(others))];
 }
 
 interface Survey {
