@@ -67,7 +67,10 @@ export function answerAsAsked(scope: RuleScope): string[] {
   return [`${isWrong} jump correct_${answers.contacted}`];
 }
 
-/** These chains have a rule for each address. Only a peer that asks a second address, and a wrong answer, lead there. */
+/**
+ * Only a peer that asks a second address, and a wrong answer, lead to these chains. Two of them have a rule for each address and
+ * nothing else, so that a further address only appends to them.
+ */
 export function answerChains(scope: RuleScope): Chain[] {
   const answers = answersOf(scope);
   if (answers === undefined) return [];
@@ -77,21 +80,29 @@ export function answerChains(scope: RuleScope): Chain[] {
     {
       name: `forget_${contacted}`,
       rules: [
-        ...addresses.map((own) => `delete @${contacted} { ${inbound} . ${own} }`),
+        `jump forget_each_${contacted}`,
         // A deleted element stays in its bucket for up to a second, and a bucket has room for 16. So a peer that is renewed next stays.
         `${daddr} != ${oneOf(addresses)} delete @${peers} { ${inbound} }`,
       ],
     },
     {
+      name: `forget_each_${contacted}`,
+      rules: addresses.map((own) => `delete @${contacted} { ${inbound} . ${own} }`),
+    },
+    {
       name: `correct_${contacted}`,
       rules: [
-        // nft 1.0 can't look a constant up, so each address is tried in the packet.
-        ...addresses.map(
-          (own) => `${saddr} set ${own} ${outbound} . ${saddr} @${contacted} ${renew(answers, outbound, saddr)} return`,
-        ),
+        `jump try_each_${contacted}`,
         // The address has left this host. The next datagram keeps its source.
-        `delete @${peers} { ${outbound} } drop`,
+        `${outbound} . ${saddr} != @${contacted} delete @${peers} { ${outbound} } drop`,
       ],
+    },
+    {
+      name: `try_each_${contacted}`,
+      // nft 1.0 can't look a constant up, so each address is tried in the packet.
+      rules: addresses.map(
+        (own) => `${saddr} set ${own} ${outbound} . ${saddr} @${contacted} ${renew(answers, outbound, saddr)} return`,
+      ),
     },
   ];
 }

@@ -10,8 +10,8 @@
  */
 
 import type { Link } from "../../../core/node/state.ts";
-import { each, type HookChain } from "../nft/hook-chains.ts";
-import { packetMark } from "../nft/mark.ts";
+import type { HookChain, Rule } from "../nft/hook-chains.ts";
+import { hasRole } from "../nft/mark.ts";
 import { deviceKey } from "../nft/names.ts";
 import { proofPort } from "../packets/proof.ts";
 import type { RuleScope } from "./rule-scope.ts";
@@ -24,39 +24,36 @@ export function bridgeChains(scope: RuleScope): HookChain[] {
   const links = scope.state.links.filter(
     (link) => link.kind === "direct" && !link.ownerEnd && scope.isOnFilteringBridge(link.localPrivate),
   );
-  const isFollowed = ({ id }: Link): string => scope.hasMark(packetMark(scope.host.marks, "followed", id));
-  const { probeSource } = scope.state;
-  // The answer to a proof is followed too (proof-rules.ts), but it was not sent to the holder's address.
-  const isAnswer = ({ id, peerPrivate }: Link): string =>
-    `${saddr} ${peerPrivate} tcp sport ${id} tcp dport ${proofPort}`;
+  const isFollowed = hasRole(scope.host.marks, "followed");
+  const ofFollowed = (some: readonly Link[], rulesOf: (link: Link) => string | string[]): Rule[] =>
+    scope.byLink("followed", scope.markKey("followed"), some, rulesOf, `${isFollowed} ${scope.words.isFamily}`);
   const restore = (link: Link): string[] => {
     // Clients may also arrive at another device, where no later hook would translate their packets.
-    const isBridged = `${isFollowed(link)} iifname "${scope.deviceOf(link.localPrivate)}" ${daddr} ${link.peerPrivate}`;
-    return [
-      `${isBridged} ${isAnswer(link)} ${daddr} set ${probeSource}`,
-      `${isBridged} ${daddr} set ${link.localPrivate}`,
-    ];
+    const isBridged = `iifname "${scope.deviceOf(link.localPrivate)}"`;
+    // The answer to a proof is followed too (proof-rules.ts), but it was not sent to the holder's address.
+    const isAnswer = `tcp dport ${proofPort} ${saddr} . tcp sport ${scope.table("peer_proofs", link.id)}`;
+    const toOwn =
+      link.hostAddress === undefined
+        ? `${daddr} set ${daddr} map ${scope.table("own_of_served", link.id)}`
+        : `${daddr} ${link.peerPrivate} ${daddr} set ${scope.ownOfMark(link.id)}`;
+    return [`${isBridged} ${isAnswer} ${daddr} set ${scope.state.probeSource}`, `${isBridged} ${toOwn}`];
   };
-  const translate = (link: Link): string[] =>
-    [link.localPrivate, probeSource].map(
-      (from) => `${isFollowed(link)} ${daddr} ${from} ${daddr} set ${link.peerPrivate}`,
-    );
   return [
     {
       name: "prerouting_bridged",
       hook: `type filter hook prerouting priority ${lastPriority}`,
-      rules: each("followed", links, restore),
+      rules: ofFollowed(links, restore),
     },
     ...[...Map.groupBy(links, (link) => scope.deviceOf(link.localPrivate))].map(([device, here]) => ({
       name: `bridged_${deviceKey(device)}`,
       hook: `type filter hook ingress device "${device}" priority raw`,
-      rules: each("followed", here, translate),
+      rules: ofFollowed(here, (link) => `${daddr} set ${scope.peerOf(link)}`),
     })),
     // If the bridge stops filtering, this host must not reset the owner's connections before the agent has noticed that.
     {
       name: "input_bridged",
       hook: "type filter hook input priority raw",
-      rules: each("followed", links, (link) => `${isFollowed(link)} drop`),
+      rules: ofFollowed(links, () => "drop"),
     },
   ];
 }

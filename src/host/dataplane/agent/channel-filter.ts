@@ -2,8 +2,8 @@
 
 import { familyOf } from "../../../core/flow/address.ts";
 import { type Link, localEndOf } from "../../../core/node/state.ts";
-import { each, type Rule } from "../nft/hook-chains.ts";
 import { channelDeviceName } from "../nft/names.ts";
+import { oneOf } from "../nft/one-of.ts";
 import type { FilteredTunnel, OuterPackets } from "../nft/tunnel-filter.ts";
 import { vxlanPort } from "./channel-ports.ts";
 import type { RuleScope } from "./rule-scope.ts";
@@ -27,10 +27,10 @@ function outerPackets(link: Link): OuterPackets | undefined {
 }
 
 /** Prerouting, after the rules that take the channels' packets. An owner also gets ICMP errors of routers in the fabric. */
-export function dropStrayPackets(scope: RuleScope): Rule[] {
-  return each(
-    "stray",
-    scope.state.links.filter(isTunnel),
-    (link) => `${scope.fromPeer(link)} ${link.ownerEnd ? `meta l4proto != ${scope.words.icmp} ` : ""}drop`,
-  );
+export function dropStrayPackets({ ownedLinks, heldLinks, words }: RuleScope): string[] {
+  const from = (links: readonly Link[], rule: string): string[] => {
+    const devices = links.filter(isTunnel).map((link) => `"${channelDeviceName(link)}"`);
+    return devices.length === 0 ? [] : [`iifname ${oneOf(devices)} ${rule}`];
+  };
+  return [...from(ownedLinks, `meta l4proto != ${words.icmp} drop`), ...from(heldLinks, "drop")];
 }

@@ -30,6 +30,7 @@ const familyWords = {
     asked: "arp daddr ip",
     answered: "arp saddr ip",
     keyType: "type ipv4_addr",
+    classType: "classid",
     keyOf: (address: IpAddress): string => address,
     field: (offset: number, bytes: number): string => `@nh,${8 * (arpBytes + offset)},${8 * bytes}`,
   },
@@ -39,6 +40,7 @@ const familyWords = {
     asked: target,
     answered: target,
     keyType: `typeof ${target}`,
+    classType: "meta priority",
     keyOf: (address: IpAddress): string => hex(ipAddressToBytes(address)),
     field: (offset: number, bytes: number): string => `@th,${8 * (solicitationBytes + offset)},${8 * bytes}`,
   },
@@ -50,19 +52,25 @@ export function renderClaimTable(
   held: readonly HeldOnDevice[],
   departedClaimants: readonly number[],
 ): string {
-  const { isQuestion, isAnswer, asked, answered, keyType, keyOf, field } = familyWords[family];
+  const { isQuestion, isAnswer, asked, answered, keyType, classType, keyOf, field } = familyWords[family];
   const keysOf = (claims: readonly HeldClaim[]): string =>
     `{ ${claims.map(({ address }) => keyOf(address)).join(", ")} }`;
   const generation = field(claimOffsets.generation, 8);
   const takeovers = field(claimOffsets.takeovers, 2);
-  const higherRanks = [
-    ({ rank }: HeldClaim): string => `${generation} > ${rank.generation}`,
-    ({ rank }: HeldClaim): string =>
-      `${generation} ${rank.generation} ${takeovers} > ${Math.min(rank.takeovers, takeoversMax)}`,
-  ];
-  const comparisons = higherRanks
-    .flatMap((isHigher) => [...Map.groupBy(held, (claim) => `iifname "${claim.device}" ${isHigher(claim)}`)])
-    .map(([match, claims]) => `${match} ${asked} ${keysOf(claims)} jump give_way`);
+  const ranks = [...Map.groupBy(held, ({ device, rank }) => `${device} ${rank.generation} ${rank.takeovers}`).values()];
+  // The packet's class names the rank of the address, so that all ranks need one map. Nothing reads the class of a received packet.
+  const classOf = (index: number): string => `ba71:${(index + 1).toString(16)}`;
+  const classes = ranks.flatMap((same, index) => same.map(({ address }) => `${keyOf(address)} : ${classOf(index)}`));
+  const comparisons = ranks.flatMap((same, index) =>
+    same
+      .slice(0, 1)
+      .flatMap(({ device, rank }) =>
+        [
+          `${generation} > ${rank.generation}`,
+          `${generation} ${rank.generation} ${takeovers} > ${Math.min(rank.takeovers, takeoversMax)}`,
+        ].map((isHigher) => `meta priority ${classOf(index)} iifname "${device}" ${isHigher} jump give_way`),
+      ),
+  );
   const ofDeparted = `${field(claimOffsets.claimant, 4)} { ${departedClaimants.join(", ")} } return`;
   const holding = [...claimHeader, 1];
   const renew = `update @${outrankedSet} { ${asked} }`;
@@ -76,8 +84,9 @@ export function renderClaimTable(
   return `table ${claimTables[family]} {
   set held { ${keyType}; size 65535; flags dynamic,timeout; elements = ${keysOf(held)}; }
   set ${outrankedSet} { ${keyType}; size 65535; flags dynamic,timeout; timeout ${outrankedSeconds}s; }
+  map ranks { ${keyType} : ${classType}; elements = { ${classes.join(", ")} }; }
   chain give_way { ${giveWay.join("; ")}; }
-  chain claim { ${[...(departedClaimants.length > 0 ? [ofDeparted] : []), ...comparisons].join("; ")}; }
+  chain claim { ${[...(departedClaimants.length > 0 ? [ofDeparted] : []), `meta priority set ${asked} map @ranks`, ...comparisons].join("; ")}; }
   chain question { ${field(0, holding.length)} ${hex(holding)} jump claim; ${asked} @${outrankedSet} drop; }
   chain input { type filter hook input priority -300; ${input.join("; ")}; }
 }

@@ -1,10 +1,13 @@
 /** Rules for edges that baton does not control: the guard around a flip, quiet spare addresses, and the segment size. */
 
-import type { AgentAddress, AgentState, LinkId } from "../../../core/node/state.ts";
-import { each, type HookChain } from "../nft/hook-chains.ts";
-import { arrivedMark, formatMark, packetMark } from "../nft/mark.ts";
+import type { AgentAddress, LinkId } from "../../../core/node/state.ts";
+import type { HookChain } from "../nft/hook-chains.ts";
+import { arrivedMark, formatMark } from "../nft/mark.ts";
+import { when } from "../nft/matches.ts";
 import { oldPathCounter, setName } from "../nft/names.ts";
+import { oneOf } from "../nft/one-of.ts";
 import { tcpPacketHeaderBytes } from "../packets/packet.ts";
+import { markEgress } from "./carriers.ts";
 import type { RuleScope } from "./rule-scope.ts";
 
 const isReset = "tcp flags & rst == rst";
@@ -12,40 +15,43 @@ const isReset = "tcp flags & rst == rst";
 export function edgeChains(scope: RuleScope): HookChain[] {
   const { saddr, daddr } = scope.words;
   const { addresses } = scope.state;
-  const arriving = ({ private: own }: AgentAddress): string => `${daddr} ${own} ${scope.outsideFabric(saddr)}`;
-  const leaving = ({ private: own }: AgentAddress): string => `${saddr} ${own} ${scope.outsideFabric(daddr)}`;
+  const arriving = (some: readonly AgentAddress[]): string => `${daddr} ${listOf(some)} ${scope.outsideFabric(saddr)}`;
+  const leaving = (some: readonly AgentAddress[]): string => `${saddr} ${listOf(some)} ${scope.outsideFabric(daddr)}`;
   const guarded = addresses.filter((address) => address.guarded);
+  const muted = addresses.filter((address) => address.muted);
   return [
     {
       name: "prerouting_edge",
       hook: "type filter hook prerouting priority raw - 10",
       rules: [
-        ...each("segments", addresses, (address) => lowerSegments(scope, address, arriving(address))),
+        ...lowerSegments(scope, arriving),
         // A reply that leaves with a wrong public address is answered with a reset that has the exact sequence number.
         // That reset comes through the channel if the reply has left from the target.
-        ...each("resets", guarded, (address) => `${arriving(address)} ${isReset} drop`),
-        ...each("old_path", guarded, (address) => countOldPath(scope, address, arriving(address))),
+        ...when(guarded.length > 0, `${isReset} ${arriving(guarded)} drop`),
+        ...scope.byAddress("old_path", daddr, guarded, (address) => countOldPath(scope, address)),
       ],
     },
     {
       name: "prerouting_flipped",
       hook: "type filter hook prerouting priority mangle - 10",
-      rules: each("guarded", guarded, (address) => noteFlip(scope, address)),
+      rules: scope.byAddress("guarded", daddr, guarded, (address) => noteFlip(scope, address)),
     },
     {
       name: "postrouting_edge",
       hook: "type filter hook postrouting priority srcnat + 12",
       rules: [
-        ...each("segments", addresses, (address) => lowerSegments(scope, address, leaving(address))),
+        ...lowerSegments(scope, leaving),
         // A part of the edge may still bring packets of the target's connections.
-        ...each("resets", guarded, (address) => `${leaving(address)} ${isReset} drop`),
-        ...each("muted", addresses, (address) =>
-          address.muted ? `${leaving(address)} oifname != "lo" meta l4proto tcp drop` : [],
-        ),
+        ...when(guarded.length > 0, `${isReset} ${leaving(guarded)} drop`),
+        ...when(muted.length > 0, `${leaving(muted)} oifname != "lo" meta l4proto tcp drop`),
         ...quietSpares(scope),
       ],
     },
   ];
+}
+
+function listOf(addresses: readonly AgentAddress[]): string {
+  return oneOf([...new Set(addresses.map((address) => address.private))]);
 }
 
 /** The link that replies begin or cease to use when the kernel notices the flip. Undefined if it awaits no flip. */
@@ -58,16 +64,13 @@ export function oldPathLink({ guarded, egress }: AgentAddress): LinkId | undefin
   return guarded && egress.kind === "armed" ? egress.link : undefined;
 }
 
-export function oldPathCounters({ addresses }: AgentState): string[] {
-  return addresses.flatMap((address) => oldPathLink(address) ?? []).map(oldPathCounter);
-}
-
 /** Packets from the channel count too. They have reached the target, which ends the wait anyway. */
-function countOldPath({ words, state }: RuleScope, address: AgentAddress, arriving: string): string[] {
+function countOldPath(scope: RuleScope, address: AgentAddress): string[] {
+  const { saddr, daddr } = scope.words;
   const link = oldPathLink(address);
   if (link === undefined) return [];
-  const ofClient = `${words.saddr} != ${state.probeSource} iifname != "lo" meta l4proto { tcp, udp }`;
-  return [`${arriving} ${ofClient} counter name ${oldPathCounter(link)}`];
+  const ofClient = `${scope.outsideFabric(saddr)} ${saddr} != ${scope.state.probeSource} iifname != "lo"`;
+  return [`${ofClient} meta l4proto { tcp, udp } ${scope.count(oldPathCounter(link), daddr)}`];
 }
 
 /** The first packet of an open connection that comes the new way shows that the edge has flipped. */
@@ -79,16 +82,19 @@ function noteFlip(scope: RuleScope, address: AgentAddress): string[] {
   const newWay = address.returning
     ? `meta mark & ${formatMark(marks.mask)} != ${formatMark(arrivedMark(marks))} iifname != "lo" ${scope.outsideFabric(saddr)}`
     : scope.hasMark(arrivedMark(marks));
-  const note = `add ${scope.set(setName.ofLink("flipped", link))} { meta nfproto }`;
-  return [`${newWay} ${daddr} ${address.private} ct state established ${note}`];
+  const note = `add ${scope.set(setName.ofLink("flipped", link))} { ${daddr} . meta nfproto }`;
+  return [`${newWay} ct state established ${note}`];
 }
 
-/** Owner, egress: replies the new way from then on, long before the provider confirms the flip. */
-export function afterFlip(scope: RuleScope, address: AgentAddress): string[] {
+/**
+ * Owner, egress: replies the new way from then on, long before the provider confirms the flip. `own` is the field with the own
+ * address, and `accept` the end of a rule that accepts the packet.
+ */
+export function afterFlip(scope: RuleScope, address: AgentAddress, own: string, accept = "accept"): string[] {
   const link = awaitedFlip(address);
   if (link === undefined) return [];
-  const newWay = address.returning ? "accept" : scope.setMark(packetMark(scope.host.marks, "egress", link));
-  return [`meta nfproto ${scope.set(setName.ofLink("flipped", link))} ${newWay}`];
+  const hasFlipped = `${own} . meta nfproto ${scope.set(setName.ofLink("flipped", link))}`;
+  return address.returning ? [`${hasFlipped} ${accept}`] : markEgress(scope, link, own, hasFlipped);
 }
 
 /** Only the answer to a packet of an unknown connection is a reset without ACK. */
@@ -99,7 +105,13 @@ function quietSpares({ words: { saddr, daddr }, state, outsideFabric }: RuleScop
 }
 
 /** The kernel never raises the size. */
-function lowerSegments({ family }: RuleScope, { packetSize }: AgentAddress, match: string): string[] {
-  if (packetSize === undefined) return [];
-  return [`tcp flags & syn == syn ${match} tcp option maxseg size set ${packetSize - tcpPacketHeaderBytes(family)}`];
+function lowerSegments(
+  { family, state }: RuleScope,
+  matchOf: (addresses: readonly AgentAddress[]) => string,
+): string[] {
+  return [...Map.groupBy(state.addresses, ({ packetSize }) => packetSize)].flatMap(([size, same]) =>
+    size === undefined
+      ? []
+      : `tcp flags & syn == syn ${matchOf(same)} tcp option maxseg size set ${size - tcpPacketHeaderBytes(family)}`,
+  );
 }

@@ -7,6 +7,9 @@
  * packets, fragments, and packets with IP options or extension headers. Both paths translate, count and decide the same.
  * The packets leave by the device on which they arrived, so they fit. The kernel resolves the neighbour and lowers the
  * time to live.
+ *
+ * Links whose rules would be equal share a *lane*: a few rules, which first test whether the packet has one of the lane's addresses.
+ * So no packet reaches the flows that a former member of a pool has left behind.
  */
 
 import {
@@ -19,14 +22,15 @@ import {
   prefixesOf,
 } from "../../../core/flow/address.ts";
 import type { Protocol } from "../../../core/flow/flow.ts";
+import { fnv1a32 } from "../../../core/flow/shard.ts";
 import { type AgentState, type Link, type LinkId, servedAtPeer } from "../../../core/node/state.ts";
-import { each, type HookChain } from "../nft/hook-chains.ts";
 import { counterName, setName } from "../nft/names.ts";
+import { oneOf } from "../nft/one-of.ts";
 import { forStayingPorts } from "../nft/port-rules.ts";
 import { type FamilyWords, wordsOf } from "../nft/rule-family.ts";
-import type { TableContent } from "../nft/table-update.ts";
+import type { Chain, Elements, TableContent } from "../nft/table-update.ts";
 import { followedPorts } from "./followed-ports.ts";
-import { absentDevice, compile, type RuleScope } from "./rule-scope.ts";
+import { absentDevice, type RuleScope } from "./rule-scope.ts";
 
 export const fastTableName = "netdev baton";
 /** More exceptions would cost each packet more than the fast path saves. */
@@ -66,7 +70,8 @@ const priority = -300;
  * With a size the kernel would allocate all buckets at once, and with the flag `dynamic` it would visit all elements every
  * second. The set of the same name in the main table limits the size.
  */
-const flowSet = ({ addressType }: FamilyWords): string => `type ${addressType} . inet_service . inet_service`;
+const flowSet = ({ addressType }: FamilyWords): string =>
+  `type ${addressType} . ${addressType} . inet_service . inet_service`;
 
 /** `isSimple` matches packets for which `fwd` does everything that the normal path does. */
 const families = {
@@ -75,9 +80,16 @@ const families = {
 } as const;
 
 const protocols = {
-  tcp: { set: "follow", inbound: "inbound", outbound: "outbound", isWithinFlow: " tcp flags & syn == 0" },
-  udp: { set: "udp", inbound: "inboundDatagram", outbound: "outboundDatagram", isWithinFlow: "" },
+  tcp: { set: "follow", inbound: "flowIn", outbound: "flowOut", isWithinFlow: " tcp flags & syn == 0" },
+  udp: { set: "udp", inbound: "datagramIn", outbound: "datagramOut", isWithinFlow: "" },
 } as const satisfies Record<Protocol, object>;
+
+/** The first link stands for the others. */
+interface Lane {
+  /** Follows from its rules. So a set never gains an address while older rules still use it. */
+  readonly name: string;
+  readonly links: readonly [Link, ...Link[]];
+}
 
 /** The links whose packets may take the fast path, if the host allows it. */
 export function fastPathLinks(state: AgentState): readonly Link[] {
@@ -119,29 +131,54 @@ function egressRouteOf(scope: RuleScope, { localPrivate }: Link, { egressRoutes 
 export function fastPathTable(scope: RuleScope, host: FastPathHost): TableContent | undefined {
   const links = host.use === "on" ? fastPathLinks(scope.state) : [];
   if (links.length === 0) return undefined;
-  const open = links.filter((link) => obstacleOf(scope, link, host) === "");
-  return {
-    ...compile(
-      [...Map.groupBy(open, (link) => scope.deviceOf(link.localPrivate))].map(
-        ([device, here]): HookChain => ({
-          name: `ingress_${device.replaceAll(/[^A-Za-z0-9]/g, "_")}`,
-          hook: `type filter hook ingress device "${device}" priority ${priority}`,
-          rules: [
-            "meta pkttype != host accept",
-            ...each("staying", [...new Set(here.map((link) => link.localPrivate))], (own) => keepStaying(scope, own)),
-            ...each("followed", here, (link) => rulesOf(scope, link, host)),
-          ],
-        }),
-      ),
-      scope.host,
-    ),
-    sets: new Map(
-      links.flatMap((link) =>
-        Object.values(protocols).map(({ set }) => [setName.ofLink(set, link.id), flowSet(wordsOf(link.localPrivate))]),
-      ),
-    ),
-    counters: links.flatMap(({ id }) => [counterName("followed", id), counterName("returned", id)]),
+  const lanes = lanesOf(
+    scope,
+    links.filter((link) => obstacleOf(scope, link, host) === ""),
+    host,
+  );
+  const hooks = Array.from(
+    Map.groupBy(lanes, ({ links: [first] }) => scope.deviceOf(first.localPrivate)),
+    ([device, here]): Chain => ({
+      name: `ingress_${device.replaceAll(/[^A-Za-z0-9]/g, "_")}`,
+      hook: `type filter hook ingress device "${device}" priority ${priority}`,
+      rules: ["meta pkttype != host accept", ...here.flatMap((lane) => rulesOf(scope, lane, host))],
+    }),
+  );
+  const content = scope.compile([...hooks, ...lanes.flatMap((lane) => returnChains(scope, lane, host))]);
+  const sets = new Map(content.sets);
+  const elements = new Map<string, Elements>(content.elements);
+  const list = (name: string, addresses: readonly IpAddress[], options = ""): void => {
+    for (const first of addresses.slice(0, 1)) sets.set(name, `type ${wordsOf(first).addressType}${options}`);
+    elements.set(name, new Map(addresses.map((address) => [address, undefined])));
   };
+  const pooled = (nameOf: (link: LinkId) => string) => Map.groupBy(links, ({ id }) => scope.set(nameOf(id)).slice(1));
+  for (const { set } of Object.values(protocols))
+    for (const [name, same] of pooled((id) => setName.ofLink(set, id)))
+      for (const { localPrivate } of same.slice(0, 1)) sets.set(name, flowSet(wordsOf(localPrivate)));
+  for (const kind of ["followed", "returned"] as const)
+    for (const [name, same] of pooled((id) => counterName(kind, id))) list(name, same.map(ownOf), "; counter");
+  for (const lane of lanes) {
+    list(lane.name, lane.links.map(ownOf));
+    if (isTranslated(lane)) list(servedSetOf(lane), lane.links.map(servedAtPeer));
+  }
+  return { ...content, sets, elements };
+}
+
+const ownOf = ({ localPrivate }: Link): IpAddress => localPrivate;
+const isTranslated = ({ links: [first] }: Lane): boolean => first.hostAddress === undefined;
+const servedSetOf = (lane: Lane): string => (isTranslated(lane) ? `${lane.name}_served` : lane.name);
+
+/** Groups that differ only in their phase have the same rules here. */
+function lanesOf(scope: RuleScope, links: readonly Link[], host: FastPathHost): Lane[] {
+  const lanes = new Map<string, [Link, ...Link[]]>();
+  for (const [first, ...others] of Map.groupBy(links, ({ id }) => scope.chain("follow_link", id)).values()) {
+    if (first === undefined) continue;
+    // With two links the rules have no address.
+    const sample: Lane = { name: "", links: [first, first] };
+    const text = JSON.stringify([rulesOf(scope, sample, host), returnChains(scope, sample, host)]);
+    lanes.set(text, [first, ...others, ...(lanes.get(text) ?? [])]);
+  }
+  return Array.from(lanes, ([text, same]) => ({ name: `lane_${fnv1a32(text).toString(16)}`, links: same }));
 }
 
 function followedLinks({ addresses, links }: AgentState): Link[] {
@@ -149,59 +186,103 @@ function followedLinks({ addresses, links }: AgentState): Link[] {
   return addresses.flatMap(({ follows }) => follows.flatMap(({ link }) => byId.get(link) ?? []));
 }
 
-/** The sets may have flows of ports that stay with the holder, because trackers list the flows of the whole address. */
-function keepStaying(scope: RuleScope, own: IpAddress): string[] {
-  return scope
-    .addressesAt(own)
-    .flatMap((address) => forStayingPorts(address, `${wordsOf(address.private).daddr} ${address.private}`, "accept"));
+/** What the rules of a lane have in place of a link's addresses. Constants are faster, so a single link keeps them. */
+function termsOf(scope: RuleScope, lane: Lane) {
+  const [link, ...others] = lane.links;
+  const { saddr, daddr } = wordsOf(link.localPrivate);
+  if (others.length === 0) {
+    const { localPrivate: own, peerPrivate: peer } = link;
+    return { isOwn: own, isServed: servedAtPeer(link), ownOfSource: own, peerOfSource: peer, peerOfDestination: peer };
+  }
+  return {
+    isOwn: `@${lane.name}`,
+    isServed: `@${servedSetOf(lane)}`,
+    ownOfSource: `${saddr} map ${scope.table("own_of_served", link.id)}`,
+    peerOfSource: scope.peerOf(link, saddr),
+    peerOfDestination: scope.peerOf(link, daddr),
+  };
 }
 
-/** With direct return only the owner's datagrams come back through the channel. */
-function rulesOf(scope: RuleScope, link: Link, host: FastPathHost): string[] {
+function rulesOf(scope: RuleScope, lane: Lane, host: FastPathHost): string[] {
+  const [link] = lane.links;
   const route = egressRouteOf(scope, link, host);
   const ports = followedPorts(scope, link.id);
-  const hasRoute = typeof route !== "string";
+  const back = (protocol: Protocol): string[] =>
+    typeof route === "string" || !returnedProtocols(link).includes(protocol)
+      ? []
+      : [fromOwner(scope, lane, protocol, route)];
   return [
-    toOwner(scope, link, "tcp", ""),
-    ...(hasRoute && link.returnPath !== "direct" ? [fromOwner(scope, link, "tcp", route)] : []),
-    ...(ports === undefined ? [] : [toOwner(scope, link, "udp", ports)]),
-    ...(hasRoute ? [fromOwner(scope, link, "udp", route)] : []),
+    ...keepStaying(scope, lane),
+    toOwner(scope, lane, "tcp", ""),
+    ...back("tcp"),
+    ...(ports === undefined ? [] : [toOwner(scope, lane, "udp", ports)]),
+    ...back("udp"),
   ];
 }
 
-function toOwner(scope: RuleScope, link: Link, protocol: Protocol, ports: string): string {
-  const { id, localPrivate, peerPrivate } = link;
+/** With direct return only the owner's datagrams come back through the channel. */
+function returnedProtocols({ returnPath }: Link): readonly Protocol[] {
+  return returnPath === "direct" ? ["udp"] : ["tcp", "udp"];
+}
+
+/** The sets may have flows of ports that stay with the holder, because trackers list the flows of the whole address. */
+function keepStaying(scope: RuleScope, lane: Lane): string[] {
+  const [{ localPrivate }] = lane.links;
+  const toOwn = `${wordsOf(localPrivate).daddr} ${termsOf(scope, lane).isOwn}`;
+  return scope.addressesAt(localPrivate).flatMap((address) => forStayingPorts(address, toOwn, "accept"));
+}
+
+function toOwner(scope: RuleScope, lane: Lane, protocol: Protocol, ports: string): string {
+  const [{ id, localPrivate, peerPrivate }] = lane.links;
   const words = wordsOf(localPrivate);
   const { ip, daddr } = words;
   const { carries, isSimple } = families[words.family];
   const { set, inbound: key, isWithinFlow } = protocols[protocol];
+  const { isOwn, peerOfDestination } = termsOf(scope, lane);
+  const forward = isTranslated(lane)
+    ? `${daddr} set ${peerOfDestination} fwd ${ip} to ${daddr}`
+    : `fwd ${ip} to ${peerPrivate}`;
   return [
-    `${daddr} ${localPrivate} ${carries} ${protocol} ${isSimple}${isWithinFlow}`,
-    `${ports}${words[key]} ${scope.set(setName.ofLink(set, id))} counter name ${counterName("followed", id)}`,
-    `${daddr} set ${servedAtPeer(link)} fwd ${ip} to ${peerPrivate} device "${scope.deviceOf(localPrivate)}"`,
+    `${carries} ${protocol} ${daddr} ${isOwn} ${isSimple}${isWithinFlow}`,
+    `${ports}${words[key]} ${scope.set(setName.ofLink(set, id))} ${scope.count(counterName("followed", id), daddr)}`,
+    `${forward} device "${scope.deviceOf(localPrivate)}"`,
   ].join(" ");
 }
 
 /** The cheapest comparisons come first, because all other packets of the host pass this rule, too. */
-function fromOwner(
-  scope: RuleScope,
-  link: Link,
-  protocol: Protocol,
-  { device, gateways, exceptions }: EgressRoute,
-): string {
-  const { id, localPrivate } = link;
-  const words = wordsOf(localPrivate);
-  const { family, ip, saddr, daddr } = words;
+function fromOwner(scope: RuleScope, lane: Lane, protocol: Protocol, route: EgressRoute): string {
+  const [link] = lane.links;
+  const { family, saddr, daddr } = wordsOf(link.localPrivate);
   const { carries, isSimple } = families[family];
-  const { set, outbound: key, isWithinFlow } = protocols[protocol];
   const fabric = prefixesOf(family, scope.state.fabric);
   // nft refuses prefixes that overlap.
-  const inside = outermostPrefixes([...fabric, ...exceptions]).map(formatPrefix);
+  const inside = outermostPrefixes([...fabric, ...route.exceptions]).map(formatPrefix);
   return [
-    `${saddr} ${servedAtPeer(link)} ${carries} ${protocol} ${isSimple}${isWithinFlow} ${scope.hasPeerSource(link)}`,
-    `${daddr} != ${inside.length === 1 ? inside[0] : `{ ${inside.join(", ")} }`}`,
-    `${words[key]} ${scope.set(setName.ofLink(set, id))} counter name ${counterName("returned", id)}`,
-    `${saddr} set ${localPrivate} fwd ${ip} to ${nextHop(words, gateways, protocol)} device "${device}"`,
+    `${carries} ${protocol} ${saddr} ${termsOf(scope, lane).isServed} ${scope.hasPeerSource(link)}`,
+    `${isSimple}${protocols[protocol].isWithinFlow} ${daddr} != ${oneOf(inside)}`,
+    isTranslated(lane) ? `jump ${lane.name}_${protocol}` : toClient(scope, link, protocol, route),
+  ].join(" ");
+}
+
+/** Behind gateways a reply needs the own address for its key. It gets the owner's again if the set lacks its flow. */
+function returnChains(scope: RuleScope, lane: Lane, host: FastPathHost): Chain[] {
+  const [link] = lane.links;
+  const route = egressRouteOf(scope, link, host);
+  if (!isTranslated(lane) || typeof route === "string") return [];
+  const { saddr } = wordsOf(link.localPrivate);
+  const { ownOfSource, peerOfSource } = termsOf(scope, lane);
+  return returnedProtocols(link).map((protocol) => ({
+    name: `${lane.name}_${protocol}`,
+    rules: [`${saddr} set ${ownOfSource} ${toClient(scope, link, protocol, route)}`, `${saddr} set ${peerOfSource}`],
+  }));
+}
+
+function toClient(scope: RuleScope, { id, localPrivate }: Link, protocol: Protocol, route: EgressRoute): string {
+  const words = wordsOf(localPrivate);
+  const { set, outbound: key } = protocols[protocol];
+  return [
+    `${words[key]} ${scope.set(setName.ofLink(set, id))} ${scope.count(counterName("returned", id), words.saddr)}`,
+    `fwd ${words.ip} to ${nextHop(words, route.gateways, protocol)} device "${route.device}"`,
   ].join(" ");
 }
 

@@ -9,9 +9,10 @@
 
 import { familyOf } from "../../../core/flow/address.ts";
 import type { Link } from "../../../core/node/state.ts";
-import { each, type HookChain } from "../nft/hook-chains.ts";
+import type { HookChain } from "../nft/hook-chains.ts";
 import { sshPort } from "../nft/names.ts";
-import { wordsOf } from "../nft/rule-family.ts";
+import { oneOf } from "../nft/one-of.ts";
+import { familyWords } from "../nft/rule-family.ts";
 import { pureSyn, type RuleScope } from "./rule-scope.ts";
 
 /** Returns no rules while the fabric's prefixes are unknown, because external packets can't be recognized then. */
@@ -33,11 +34,14 @@ export function guardHosted(scope: RuleScope): string[] {
  */
 export function guardSshServers(links: readonly Link[]): HookChain[] {
   const served = links.filter(({ kind, ownerEnd }) => kind === "ssh" && ownerEnd);
-  const rules = each("servers", served, ({ id, peerPrivate, peerEndpoint }) => [
-    ...[peerPrivate, ...(peerEndpoint === undefined ? [] : [peerEndpoint])].map(
-      (peer) => `tcp dport ${sshPort(id)} ${wordsOf(peer).saddr} ${peer} accept`,
-    ),
-    `tcp dport ${sshPort(id)} ${pureSyn} counter drop`,
-  ]);
-  return rules.length === 0 ? [] : [{ name: "input_ssh", hook: "type filter hook input priority mangle", rules }];
+  if (served.length === 0) return [];
+  const peers = served.flatMap(({ id, peerPrivate, peerEndpoint = peerPrivate }) =>
+    Array.from(new Set([peerPrivate, peerEndpoint]), (peer) => ({ peer, port: sshPort(id) })),
+  );
+  const admitted = [...Map.groupBy(peers, ({ peer }) => familyOf(peer))].map(([family, same]) => {
+    const keys = same.map(({ port, peer }) => `${port} . ${peer}`);
+    return `tcp dport . ${familyWords[family].saddr} { ${keys.join(", ")} } accept`;
+  });
+  const rules = [...admitted, `tcp dport ${oneOf(served.map(({ id }) => sshPort(id)))} ${pureSyn} counter drop`];
+  return [{ name: "input_ssh", hook: "type filter hook input priority mangle", rules }];
 }

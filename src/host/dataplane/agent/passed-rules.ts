@@ -7,23 +7,25 @@
  */
 
 import type { IpAddress } from "../../../core/flow/address.ts";
-import { type Link, servedAtPeer } from "../../../core/node/state.ts";
-import { each, type HookChain, onlyFor, type Rule } from "../nft/hook-chains.ts";
-import { arrivedMark, packetMark } from "../nft/mark.ts";
-import { chainFor, counterName } from "../nft/names.ts";
+import type { Link } from "../../../core/node/state.ts";
+import type { HookChain, Rule } from "../nft/hook-chains.ts";
+import { arrivedMark } from "../nft/mark.ts";
+import { balancedCounter, counterName } from "../nft/names.ts";
 import { holderBehind } from "./new-flows.ts";
 import { mayTranslate } from "./passing-host.ts";
-import type { RuleScope } from "./rule-scope.ts";
+import type { LinkKey, RuleScope } from "./rule-scope.ts";
 
 /** Only the confirmation of connection tracking comes later. */
 const lastPriority = 2_147_483_646;
-/** The kernel refuses a rule with more than 128 expressions, and the match needs some. */
-const countersPerRule = 64;
 
-interface Count {
-  readonly match: string;
-  readonly counter: string;
-  readonly verdict: string;
+/** A look-up that counts the packets of links. */
+interface Counting {
+  readonly name: string;
+  readonly key: LinkKey;
+  readonly condition: string;
+  rulesOf(link: Link): readonly string[];
+  /** The last rule; by default it accepts the packet. */
+  verdictOf?(link: Link): string;
 }
 
 /** `noted`: the private addresses whose counted packets go on to their chain for sent packets. */
@@ -32,33 +34,25 @@ export function passedChains(scope: RuleScope, noted: readonly IpAddress[]): Hoo
   const draining = scope.state.links.filter((link) => !isBehindRelay(scope, link));
   const owned = draining.filter(({ ownerEnd }) => ownerEnd);
   const held = draining.filter((link) => scope.follows(link));
-  const local = owned.map((link) => delivered(scope, link, `${daddr} ${link.localPrivate} ${isClient(scope, saddr)}`));
   const translated = mayTranslate(scope) ? deliveredTranslated(scope, owned) : [];
-  const isNoted = new Set(noted);
-  const sent = owned.map((link) => {
-    const verdict = isNoted.has(link.localPrivate) ? `goto ${scope.chain("sent", link.localPrivate)}` : "accept";
-    return count(`${saddr} ${link.localPrivate} ${isClient(scope, daddr)}`, "back", link, verdict);
-  });
   // Programs on a holder may be old clients of an address that it has itself.
-  const toOwnClients = held.filter(({ hostAddress }) => hostAddress !== undefined).map((link) => returned(scope, link));
+  const withOwnClients = held.filter(({ hostAddress }) => hostAddress !== undefined);
   const chain = (hook: string, rules: readonly Rule[]): HookChain => ({
     name: `${hook}_passed`,
     hook: `type filter hook ${hook} priority ${lastPriority}`,
     rules,
   });
   return [
-    chain("input", [...counting("own_clients", toOwnClients), ...counting("local", local), ...translated]),
-    chain("postrouting", [
-      ...counting(
-        "on",
-        held.map((link) => forwarded(scope, link)),
-      ),
-      ...counting(
-        "back",
-        held.map((link) => returned(scope, link)),
-      ),
+    chain("input", [
+      ...counting(scope, withOwnClients, returned(scope)),
+      ...counting(scope, owned, delivered(scope, "local", daddr, isClient(scope, saddr))),
       ...translated,
-      ...counting("sent", sent),
+    ]),
+    chain("postrouting", [
+      ...counting(scope, held, forwarded(scope)),
+      ...counting(scope, held, returned(scope)),
+      ...translated,
+      ...counting(scope, owned, sent(scope, new Set(noted))),
     ]),
   ];
 }
@@ -82,53 +76,77 @@ function isBehindRelay(scope: RuleScope, { id, localPrivate }: Link): boolean {
     );
 }
 
-function count(match: string, way: "on" | "back", { id }: Link, verdict = "accept"): Count {
-  return { match, counter: `counter name ${counterName(`passed_${way}`, id)}`, verdict };
+function count(scope: RuleScope, way: "on" | "back", { id }: Link, own: string): string {
+  return scope.count(counterName(`passed_${way}`, id), own);
 }
 
-function counting(name: string, counts: readonly Count[]): Rule[] {
-  return each(name, [...Map.groupBy(counts, ({ match }) => match).values()], rulesOf);
+/** Several links can have the same key, as when an address moves on during a drain. All count before the verdict. */
+function counting(scope: RuleScope, links: readonly Link[], { name, key, condition, ...own }: Counting): Rule[] {
+  const lastOf = new Map(links.map((link) => [key.keyOf(link), link]));
+  const rulesOf = (link: Link): string[] => [
+    ...own.rulesOf(link),
+    ...(lastOf.get(key.keyOf(link)) === link ? [own.verdictOf?.(link) ?? "accept"] : []),
+  ];
+  return scope.byLink(name, key, links, rulesOf, condition);
 }
 
-/** Several links can have the same match, as when an address moves on during a drain. All count before the verdict. */
-function rulesOf(same: readonly Count[]): string[] {
-  const [first] = same;
-  if (first === undefined) return [];
-  const rules: string[] = [];
-  const counters = same.map(({ counter }) => counter);
-  while (counters.length > countersPerRule) rules.push([first.match, ...counters.splice(0, countersPerRule)].join(" "));
-  return [...rules, [first.match, ...counters, first.verdict].join(" ")];
-}
-
-function forwarded(scope: RuleScope, link: Link): Count {
+/** Behind gateways the packet has the owner's address by now. It gets the own one for as long as the counter needs it. */
+function forwarded(scope: RuleScope): Counting {
   const { saddr, daddr } = scope.words;
-  return count(`${daddr} ${servedAtPeer(link)} ${isClient(scope, saddr)}`, "on", link);
+  const rulesOf = (link: Link): string[] =>
+    link.hostAddress === undefined
+      ? [
+          `${daddr} set ${daddr} map ${scope.table("own_of_served", link.id)} ${count(scope, "on", link, daddr)}`,
+          `${daddr} set ${scope.peerOf(link, daddr)}`,
+        ]
+      : [count(scope, "on", link, daddr)];
+  return { name: "on", key: scope.servedKey(daddr), condition: isClient(scope, saddr), rulesOf };
 }
 
-function returned(scope: RuleScope, link: Link): Count {
-  const isReturned = scope.hasMark(packetMark(scope.host.marks, "returned", link.id));
-  return count(`${isReturned} ${isNoProbe(scope, scope.words.daddr)}`, "back", link);
+function returned(scope: RuleScope): Counting {
+  const { saddr, daddr } = scope.words;
+  return {
+    name: "back",
+    key: scope.markKey("returned"),
+    condition: isNoProbe(scope, daddr),
+    rulesOf: (link) => [count(scope, "back", link, saddr)],
+  };
 }
 
-/** If some ports stay at this host, their packets have the same address. */
-function delivered(scope: RuleScope, link: Link, match: string): Count {
-  const isShared = scope.addressesAt(link.localPrivate).some((address) => address.moving);
-  return count(isShared ? `${scope.hasMark(arrivedMark(scope.host.marks))} ${match}` : match, "on", link);
+function sent(scope: RuleScope, noted: ReadonlySet<IpAddress>): Counting {
+  const { saddr, daddr } = scope.words;
+  return {
+    name: "sent",
+    key: scope.ownKey(saddr),
+    condition: isClient(scope, daddr),
+    rulesOf: (link) => [count(scope, "back", link, saddr)],
+    verdictOf: ({ localPrivate }) => (noted.has(localPrivate) ? `goto ${scope.chain("sent", localPrivate)}` : "accept"),
+  };
+}
+
+/** `own`: the field with the own address. If some ports stay at this host, their packets have the same address. */
+function delivered(scope: RuleScope, name: string, own: string, condition: string): Counting {
+  const ofChannel = ({ localPrivate }: Link): string =>
+    scope.addressesAt(localPrivate).some(({ moving }) => moving)
+      ? `${scope.hasMark(arrivedMark(scope.host.marks))} `
+      : "";
+  return {
+    name,
+    key: scope.ownKey(own),
+    condition,
+    rulesOf: (link) => [`${ofChannel(link)}${count(scope, "on", link, own)}`],
+    verdictOf: (link) => `${ofChannel(link)}accept`,
+  };
 }
 
 /** IPVS translates without connection tracking. Only the mark remains then, which all links share. */
 function deliveredTranslated(scope: RuleScope, links: readonly Link[]): Rule[] {
   const { saddr, daddr } = scope.words;
-  const tracked = links.flatMap((link) =>
-    ["original", "reply"].map((way) =>
-      delivered(
-        scope,
-        link,
-        `ct direction ${way} ct ${way} ${daddr} ${link.localPrivate} ${scope.outsideFabric(`ct ${way} ${saddr}`)}`,
-      ),
-    ),
-  );
+  if (links.length === 0) return [];
+  const tracked = ["original", "reply"].flatMap((way) => {
+    const fromClient = `ct direction ${way} ${scope.outsideFabric(`ct ${way} ${saddr}`)}`;
+    return counting(scope, links, delivered(scope, way, `ct ${way} ${daddr}`, fromClient));
+  });
   const hasArrived = `${scope.hasMark(arrivedMark(scope.host.marks))} ${isNoProbe(scope, saddr)}`;
-  const balanced = rulesOf(links.map((link) => count(hasArrived, "on", link)));
-  return [...counting("translated", tracked), ...onlyFor("balanced", hasArrived, balanced)];
+  return [...tracked, `${hasArrived} counter name ${balancedCounter} accept`];
 }

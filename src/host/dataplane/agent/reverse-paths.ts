@@ -2,8 +2,8 @@
 
 import { familyOf, type Prefix, prefixContains } from "../../../core/flow/address.ts";
 import { type Link, localEndOf } from "../../../core/node/state.ts";
+import type { HookChain } from "../nft/hook-chains.ts";
 import type { ForwardingHost, Sysctl } from "../nft/ipv6-forwarding.ts";
-import { each, type HookChain } from "../nft/hook-chains.ts";
 import { arrivedMark, formatMark, packetMark } from "../nft/mark.ts";
 import { oneOf } from "../nft/one-of.ts";
 import { type AddressedDevice, clientDevices } from "./client-devices.ts";
@@ -15,6 +15,7 @@ interface Host extends ForwardingHost {
 }
 
 const beforeRouting = 2_147_483_645;
+const askedAddress = "ct original ip daddr";
 
 const pathOf = (device: string): string => `net/ipv4/conf/${device}/rp_filter`;
 
@@ -60,10 +61,14 @@ export function strictFilterChains(scope: RuleScope): HookChain[] {
   const rules = [
     `meta mark & ${formatMark(marks.mask)} == ${oneOf([...new Set(ofChannels)].map(formatMark))} accept`,
     // Other programs may have replaced the mark.
-    ...each(
+    ...scope.byLink(
       "arrived",
+      scope.ownKey(askedAddress),
       scope.ownedLinks.filter(({ localPrivate }) => familyOf(localPrivate) === 4),
-      (link) => `${scope.fromPeer(link)} ct original ip daddr ${link.localPrivate} accept`,
+      (link) =>
+        link.kind === "direct"
+          ? `${scope.fromPeer(link)} accept`
+          : `${askedAddress} . iifname ${scope.table("own_devices", link.id)} accept`,
     ),
     ...filteringBridges.map(({ name, linkAddress }) => `iifname "${name}" ether daddr != ${linkAddress} accept`),
     ...loosenedDevices.map(

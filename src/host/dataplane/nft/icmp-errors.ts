@@ -10,20 +10,22 @@
  * the quoted address, and exchange the checksums back.
  *
  * Meanwhile the outer destination is free for intermediate values, because a valid error contains it twice: it is sent
- * to the source of the quoted packet. If an error was forged and the two differ, its header checksum ends up wrong, and
- * the next host drops it.
+ * to the source of the quoted packet. If an error was forged and the two differ, one of its checksums ends up wrong, and
+ * its receiver drops it.
  *
  * IPv6 headers have no checksum, but that of ICMPv6 covers the outer addresses as well as the quoted ones, and nft
  * corrects it. So the same steps work without the exchange.
  */
 
 import { type AddressFamily, familyOf, type IpAddress, ipAddressToBytes } from "../../../core/flow/address.ts";
-import { type AgentAddress, type LinkId, servedAtPeer } from "../../../core/node/state.ts";
+import type { AgentAddress, Link, LinkId } from "../../../core/node/state.ts";
+import { markEgress } from "../agent/carriers.ts";
 import { ownersWithAffinity } from "../agent/new-flows.ts";
 import type { Chain, RuleScope } from "../agent/rule-scope.ts";
-import { each, onlyFor, type Rule } from "./hook-chains.ts";
-import { packetMark } from "./mark.ts";
-import { chainFor, type FollowSet, setName } from "./names.ts";
+import type { Rule } from "./hook-chains.ts";
+import { hasRole, packetMark } from "./mark.ts";
+import { type FollowSet, setName } from "./names.ts";
+import { oneOf } from "./one-of.ts";
 import type { PortTranslation } from "./port-rules.ts";
 import { familyWords, wordsOf } from "./rule-family.ts";
 
@@ -33,12 +35,13 @@ const [outerChecksum, quotedChecksum, spareHalf] = ["@nh,80,16", "@th,144,16", "
 const formats = {
   4: {
     isError: "icmp type { destination-unreachable, time-exceeded, parameter-problem }",
-    outer: { source: "@nh,96,32", destination: "@nh,128,32", destinationStart: "@nh,128,32" },
+    outer: { source: "@nh,96,32", destination: "@nh,128,32" },
     quoted: {
       hasPlainHeader: "@th,64,8 0x45",
       protocol: "@th,136,8",
       source: "@th,160,32",
       destination: "@th,192,32",
+      destinationStart: "@th,192,32",
       ports: "@th,224,32",
       sourcePort: "@th,224,16",
       destinationPort: "@th,240,16",
@@ -47,12 +50,13 @@ const formats = {
   },
   6: {
     isError: "icmpv6 type { destination-unreachable, packet-too-big, time-exceeded, parameter-problem }",
-    outer: { source: "@nh,64,128", destination: "@nh,192,128", destinationStart: "@nh,192,32" },
+    outer: { source: "@nh,64,128", destination: "@nh,192,128" },
     quoted: {
       hasPlainHeader: "@th,64,8 & 0xf0 == 0x60",
       protocol: "@th,112,8",
       source: "@th,128,128",
       destination: "@th,256,128",
+      destinationStart: "@th,256,32",
       ports: "@th,384,32",
       sourcePort: "@th,384,16",
       destinationPort: "@th,400,16",
@@ -85,15 +89,14 @@ export function isPortUnreachable(family: AddressFamily): string {
 }
 
 /**
- * Parts of rules that look up the quoted flow of a "port unreachable" about a packet to `own`. The sets have typed keys, so
- * `exposePorts` copies the quoted ports to where an ordinary packet has them. The unused field keeps what was there.
+ * Parts of rules that look up the quoted flow of a "port unreachable". Its source is the address that the client has asked. The sets
+ * have typed keys, so `exposePorts` copies the quoted ports to where an ordinary packet has them. The unused field keeps what was there.
  */
-export function portUnreachable(own: IpAddress) {
-  const { quoted } = formats[familyOf(own)];
-  const isAboutOwn = `${quoted.hasPlainHeader} ${quoted.destination} ${rawAddress(own)} ${quoted.ports} != 0`;
+export function portUnreachable(family: AddressFamily) {
+  const { quoted } = formats[family];
   return {
-    matches: `${isPortUnreachable(familyOf(own))} ${icmpUnused} 0 ${isAboutOwn}`,
-    quotes: (protocol: keyof typeof protocolNumbers) => quotesProtocol(familyOf(own), protocol),
+    matches: `${isPortUnreachable(family)} ${icmpUnused} 0 ${quoted.hasPlainHeader} ${quoted.ports} != 0`,
+    quotes: (protocol: keyof typeof protocolNumbers) => quotesProtocol(family, protocol),
     exposePorts: `${icmpUnused} set ${icmpStart} ${icmpStart} set ${quoted.ports}`,
     restoreHeader: `${icmpStart} set ${icmpUnused} ${icmpUnused} set 0`,
   };
@@ -162,29 +165,34 @@ export function errorsToPublic(family: AddressFamily, inside: string | undefined
 }
 
 /** Holder, prerouting: sends errors about packets of followed connections to {@link errorsToOwners}. */
-export function decideErrors(address: AgentAddress): readonly string[] {
-  const { daddr } = wordsOf(address.private);
-  const { isError, quoted } = formats[familyOf(address.private)];
-  const own = rawAddress(address.private);
-  const quotesFlow = `${quoted.hasPlainHeader} ${quoted.source} ${own} ${quoted.ports} != 0`;
-  return [`${daddr} ${address.private} ${isError} ${quotesFlow} jump ${scope.chain("errors", address.private)}`];
+export function decideErrors(scope: RuleScope): Rule[] {
+  const { isError, quoted } = formats[scope.family];
+  return scope.byAddress(
+    "errors",
+    scope.words.daddr,
+    scope.state.addresses.filter(({ follows }) => follows.length > 0),
+    (address) => `jump ${scope.chain("errors", address.private)}`,
+    `${isError} ${quoted.hasPlainHeader} ${quoted.ports} != 0`,
+  );
 }
 
 /**
  * Holder: sends errors about followed connections to their owner. The sets have typed keys, which raw expressions can't
- * be compared with. So the quoted client address and ports are copied to where an ordinary packet has them, and the
- * overwritten fields are kept where the holder's own address is, which is known. The ports are copied together, so the
+ * be compared with. So the quoted client address and ports are copied to where an ordinary packet has them. The quoted addresses
+ * keep the overwritten fields, because the outer header has both of them meanwhile. The ports are copied together, so the
  * client's is the destination port: nft 1.1 gives a single port a type, and refuses a raw value for it.
  */
 export function errorsToOwners(scope: RuleScope, address: AgentAddress): readonly Chain[] {
   const { saddr, daddr } = scope.words;
-  const { outer, quoted, exchangeChecksums } = formats[scope.family];
-  const own = rawAddress(address.private);
-  const ofOwner = (link: LinkId) => packetMark(scope.host.marks, "followed", link);
+  const { outer, quoted } = formats[scope.family];
+  const links = address.follows.flatMap(({ link }) => scope.linkOf(link) ?? []);
+  // Within this chain the mark has the owner's place in the list, and not the id of its link.
+  const ofOwner = (link: LinkId): number =>
+    packetMark(scope.host.marks, "followed", links.findIndex(({ id }) => id === link) + 1);
   const mark = (protocol: keyof typeof protocolNumbers, kind: FollowSet, markOf: (link: LinkId) => number) =>
-    address.follows.map(
-      ({ link }) =>
-        `${quoted.protocol} ${protocolNumbers[protocol]} ${saddr} . th dport . th sport ${scope.set(setName.ofLink(kind, link))} ${scope.setMark(markOf(link))}`,
+    links.map(
+      ({ id }) =>
+        `${quotesProtocol(scope.family, protocol)} ${daddr} . ${saddr} . th dport . th sport ${scope.set(setName.ofLink(kind, id))} ${scope.setMark(markOf(id))}`,
     );
   const quotesOtherProtocol = Object.values(protocolNumbers)
     .map((number) => `${quoted.protocol} != ${number}`)
@@ -193,8 +201,8 @@ export function errorsToOwners(scope: RuleScope, address: AgentAddress): readonl
     [
       scope.setMark(0),
       copyAddress(outer.source, quoted.source),
-      `${outer.destinationStart} set ${icmpStart}`,
       `${outer.source} set ${quoted.destination}`,
+      `${quoted.destinationStart} set ${icmpStart}`,
       `${icmpStart} set ${quoted.ports}`,
     ].join(" "),
     // The last match decides, so the order is the reverse of the order for packets (holder-rules.ts).
@@ -209,61 +217,90 @@ export function errorsToOwners(scope: RuleScope, address: AgentAddress): readonl
     ...mark("udp", "udp", ofOwner),
     ...ownersWithAffinity(address).map(
       ({ link }) =>
-        `${quotesOtherProtocol} ${saddr} ${scope.set(setName.ofLink("clients", link))} ${scope.setMark(ofOwner(link))}`,
+        `${quotesOtherProtocol} ${daddr} . ${saddr} ${scope.set(setName.ofLink("clients", link))} ${scope.setMark(ofOwner(link))}`,
     ),
     [
-      `${icmpStart} set ${outer.destinationStart}`,
+      `${icmpStart} set ${quoted.destinationStart}`,
+      copyAddress(outer.source, quoted.destination),
       `${outer.source} set ${quoted.source}`,
-      `${outer.destination} set ${own}`,
-      `${quoted.source} set ${own}`,
+      copyAddress(outer.destination, quoted.source),
     ].join(" "),
-    ...scope.state.links
-      .filter((link) => address.follows.some((follow) => follow.link === link.id))
-      .map((link) =>
-        [
-          scope.hasMark(ofOwner(link.id)),
-          `${exchangeChecksums}${outer.destination} set ${own}`,
-          `${daddr} set ${servedAtPeer(link)}`,
-          `${exchangeChecksums}${outer.destination} set ${own}`,
-          `${quoted.source} set ${rawAddress(servedAtPeer(link))}`,
-          `goto ${scope.chain("follow_link", link.id)}`,
-        ].join(" "),
-      ),
+    ...links.map(({ id, hostAddress }) => {
+      const next = scope.chain(hostAddress === undefined ? "error_link" : "follow_link", id);
+      return `${scope.hasMark(ofOwner(id))} goto ${next}`;
+    }),
   ];
-  return [{ name: scope.chain("errors", address.private), rules }];
+  const translating = links.filter(({ hostAddress }) => hostAddress === undefined);
+  return [
+    { name: scope.chain("errors", address.private), rules },
+    ...translating.map((link) => errorToOwner(scope, link)),
+  ];
 }
 
-/**
- * Holder, postrouting: translates errors about packets that the holder has sent to an owner. They come from the owner or
- * from this host, for example if a packet is too large for the channel.
- */
-export function errorsToClients(scope: RuleScope): Rule[] {
+/** Gives the quoted packet the owner's address. The outer destination is the own address again at the end. */
+function errorToOwner(scope: RuleScope, link: Link): Chain {
   const { daddr } = scope.words;
-  const { isError, outer, quoted, exchangeChecksums } = formats[scope.family];
-  // The first rule for an owner takes all errors that quote it.
-  const links = [...Map.groupBy(scope.heldLinks, ({ peerPrivate }) => peerPrivate).values()].flatMap(
-    ([first]) => first ?? [],
-  );
-  const rules = links.map((link) => {
-    const owner = rawAddress(link.peerPrivate);
-    return [
-      `${isError} ${quoted.destination} ${owner} ${scope.outsideFabric(daddr)}`,
-      `${exchangeChecksums}${outer.destination} set ${owner}`,
-      `${daddr} set ${link.localPrivate}`,
-      copyAddress(outer.destination, quoted.destination),
-      `${exchangeChecksums}jump ${errorToSender(scope, link.id).name}`,
-    ].join(" ");
-  });
-  return onlyFor("errors", isError, rules);
+  const { outer, quoted, exchangeChecksums } = formats[scope.family];
+  const translate = [
+    `${exchangeChecksums}${outer.destination} set ${quoted.source}`,
+    `${daddr} set ${scope.peerOf(link)}`,
+  ];
+  const rules = [
+    ...scope.markAs("followed", link.id, daddr),
+    ...translate,
+    ...translate,
+    copyAddress(outer.destination, quoted.source),
+    `${daddr} set ${scope.ownOfMark(link.id)}`,
+    `goto ${scope.chain("follow_link", link.id)}`,
+  ];
+  return { name: scope.chain("error_link", link.id), rules };
+}
+
+/** Holder, postrouting: leads the errors that quote an owner to {@link errorChains}. */
+export function errorsToClients(scope: RuleScope): Rule[] {
+  if (scope.heldLinks.length === 0) return [];
+  const { isError, quoted } = formats[scope.family];
+  const owners = oneOf(Array.from(new Set(scope.heldLinks.map(({ peerPrivate }) => peerPrivate)), rawAddress));
+  const toClient = scope.outsideFabric(scope.words.daddr);
+  return [`${isError} ${quoted.destination} ${owners} ${toClient} jump ${errorChainName(scope)}`];
+}
+
+function errorChainName({ words, heldLinks }: RuleScope): string {
+  return words.named(heldLinks[0]?.hostAddress === undefined ? "errors_to_clients" : "on_host_errors_to_clients");
 }
 
 /**
- * The last step of {@link errorsToClients}. In a rule that implies a family, nft 1.1 lists the outer address by its name, and
- * then refuses that listing.
+ * Holder: translates errors about packets that it has sent to an owner. They come from the owner
+ * or from this host, for example if a packet is too large for the channel.
+ *
+ * No rule has both a raw address and a match of the family. nft 1.1 would list that address by its name, and then refuse the listing.
  */
-export function errorToSender({ family }: RuleScope, link: LinkId): Chain {
-  const { outer, quoted } = formats[family];
-  return { name: `error_to_sender_${link}`, rules: [`${outer.destination} set ${quoted.source}`] };
+export function errorChains(scope: RuleScope): Chain[] {
+  if (scope.heldLinks.length === 0) return [];
+  const { daddr } = scope.words;
+  const { outer, quoted, exchangeChecksums } = formats[scope.family];
+  const shared = sharedPeers(scope.heldLinks);
+  const translations = scope.heldLinks.map(({ id, hostAddress, peerPrivate, localPrivate }) => {
+    if (hostAddress === undefined) return `${daddr} set ${daddr} map ${scope.table("own_of_served", id)}`;
+    if (!shared.has(peerPrivate)) return `${daddr} ${peerPrivate} ${daddr} set ${localPrivate}`;
+    return `${daddr} ${peerPrivate} ${hasRole(scope.host.marks, "followed")} ${daddr} set ${scope.ownOfMark(id)} ${scope.setMark(0)}`;
+  });
+  const rules = [
+    `${exchangeChecksums}${outer.destination} set ${quoted.destination}`,
+    ...new Set(translations),
+    `${copyAddress(outer.destination, quoted.destination)} ${exchangeChecksums}${outer.destination} set ${quoted.source}`,
+  ];
+  return [{ name: errorChainName(scope), rules }];
+}
+
+/**
+ * The owners of several addresses that are on both hosts. A packet for any of them has the owner's address while the holder routes it.
+ * So only the mark tells which address an error is about, and the kernel copies it to its errors only with `fwmark_reflect`.
+ */
+export function sharedPeers(links: readonly Link[]): ReadonlySet<IpAddress> {
+  const held = links.filter(({ ownerEnd, hostAddress }) => !ownerEnd && hostAddress !== undefined);
+  const byPeer = Map.groupBy(held, ({ peerPrivate }) => peerPrivate);
+  return new Set([...byPeer].flatMap(([peer, same]) => (same.length > 1 ? peer : [])));
 }
 
 /**
@@ -272,14 +309,13 @@ export function errorToSender({ family }: RuleScope, link: LinkId): Chain {
  * an error, which without a mark corrects the route that the socket sees.
  */
 export function smallerPaths(scope: RuleScope): Rule[] {
-  const { daddr, icmp } = scope.words;
+  const { daddr } = scope.words;
   if (scope.family === 4) return [];
-  return each("paths", scope.state.addresses, ({ private: own, egress }) => {
-    if (egress.kind !== "channel" && egress.kind !== "direct" && egress.kind !== "relayed") return [];
-    const tooBig = `${daddr} ${own} ${icmp} type packet-too-big ${formats[6].quoted.protocol} ${protocolNumbers.udp}`;
-    const mark = scope.setMark(packetMark(scope.host.marks, "egress", egress.link));
-    return [`${tooBig} iifname != "lo" ${mark}`, `${tooBig} iifname "lo" ${scope.setMark(0)}`];
-  });
+  const rulesOf = ({ egress }: AgentAddress): string[] =>
+    egress.kind === "channel" || egress.kind === "direct" || egress.kind === "relayed"
+      ? [...markEgress(scope, egress.link, daddr, 'iifname != "lo"'), `iifname "lo" ${scope.setMark(0)}`]
+      : [];
+  return scope.byAddress("paths", daddr, scope.state.addresses, rulesOf, `${isTooBig(6)} ${quotesProtocol(6, "udp")}`);
 }
 
 /**
