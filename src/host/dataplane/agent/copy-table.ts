@@ -6,7 +6,7 @@ import type { TableContent } from "../nft/table-update.ts";
 import { masqueradedChains } from "./masqueraded-rules.ts";
 import { copyOpeningChains, copyUnknownChains } from "./opening-rules.ts";
 import { reentryChains } from "./reentry-rules.ts";
-import { compile, type RuleScope } from "./rule-scope.ts";
+import type { RuleScope } from "./rule-scope.ts";
 
 /** Earlier versions know this name, so they remove these rules after a downgrade. */
 export function copyTableName(family: AddressFamily): string {
@@ -18,5 +18,5 @@ export function copyTable(scope: RuleScope, family: AddressFamily): TableContent
   const chains = [masqueradedChains, copyOpeningChains, copyUnknownChains, reentryChains].flatMap((render) =>
     render(scope, family),
   );
-  return chains.length === 0 ? undefined : { ...compile(chains, scope.host), sets: new Map(), counters: [] };
+  return chains.length === 0 ? undefined : scope.compile(chains);
 }

@@ -7,8 +7,8 @@
 
 import { type AddressFamily, familyOf } from "../../../core/flow/address.ts";
 import type { AgentState, Link } from "../../../core/node/state.ts";
-import { each, type HookChain, type Rule } from "../nft/hook-chains.ts";
-import { packetMark } from "../nft/mark.ts";
+import type { HookChain, Rule } from "../nft/hook-chains.ts";
+import { hasRole, setRole } from "../nft/mark.ts";
 import type { RuleScope } from "./rule-scope.ts";
 
 /** Empty if the host owns no connections behind a tunnel. */
@@ -21,20 +21,17 @@ export function masqueradedChains(scope: RuleScope, family: AddressFamily): Hook
     {
       name: "prerouting",
       hook: "type filter hook prerouting priority -70",
-      rules: each(
-        "egress",
-        links,
-        ({ id }) =>
-          `${scope.hasMark(packetMark(marks, "egress", id))} ${masqueraded} ${scope.setMark(packetMark(marks, "masqueraded", id))}`,
-      ),
+      rules: scope.byLink("egress", scope.markKey("egress"), links, () => setRole(marks, "masqueraded"), masqueraded),
     },
     {
       name: "postrouting",
       hook: "type filter hook postrouting priority srcnat + 25",
-      rules: each(
+      rules: scope.byLink(
         "masqueraded",
+        scope.markKey("masqueraded"),
         links,
-        ({ id, localPrivate }) => `${scope.hasMark(packetMark(marks, "masqueraded", id))} dup to ${localPrivate} drop`,
+        ({ id }) => `dup to ${scope.ownOfMark(id)} drop`,
+        hasRole(marks, "masqueraded"),
       ),
     },
   ];
@@ -43,11 +40,12 @@ export function masqueradedChains(scope: RuleScope, family: AddressFamily): Hook
 /** For the output hook of the main table. The change of the mark makes the kernel route the copy again. */
 export function routeCopies(scope: RuleScope): Rule[] {
   const { marks } = scope.host;
-  return each(
+  return scope.byLink(
     "masqueraded",
+    scope.markKey("masqueraded"),
     tunnelsToHolders(scope.state),
-    ({ id }) =>
-      `${scope.hasMark(packetMark(marks, "masqueraded", id))} ${scope.setMark(packetMark(marks, "egress", id))} accept`,
+    () => `${setRole(marks, "egress")} accept`,
+    hasRole(marks, "masqueraded"),
   );
 }
 

@@ -7,11 +7,15 @@
  */
 
 import type { Protocol } from "../../../core/flow/flow.ts";
-import { type AgentAddress, hasSwitched, type LinkId } from "../../../core/node/state.ts";
-import { each, onlyFor, type Rule } from "../nft/hook-chains.ts";
-import { connectionMark, formatMark, packetMark } from "../nft/mark.ts";
-import { chainFor, counterName, logGroups, setName } from "../nft/names.ts";
+import type { AgentAddress, Link, LinkId } from "../../../core/node/state.ts";
+import type { Rule } from "../nft/hook-chains.ts";
+import { connectionMark, formatMark, hasRole, packetMark } from "../nft/mark.ts";
+import { counterName, divertedSet, logGroups, setName } from "../nft/names.ts";
+import { markEgress } from "./carriers.ts";
+import type { EgressEntry } from "./owner-rules.ts";
 import { mayTranslate } from "./passing-host.ts";
+import { changeNotedPorts } from "./port-clashes.ts";
+import { borrowSource, pairOf, recallLink, rememberChain, restoreSource } from "./recalled-links.ts";
 import { type Chain, isLasting, keepOpen, openSeconds, pureSyn, questionPorts, type RuleScope } from "./rule-scope.ts";
 
 export const opens = `${pureSyn} ct state new`;
@@ -25,11 +29,11 @@ const firstDatagram = "meta l4proto udp ct state new ct direction original";
 const resendLimit = "limit rate 2000/second burst 2000 packets";
 
 /** The first datagram of a conversation that this host begins as a client. */
-function asks({ words }: RuleScope, link: LinkId): string {
+function asks(scope: RuleScope, link: LinkId, own: string): string {
   const isNoFlow = (["udp_sent", "udp_heard"] as const).map(
-    (kind) => `${words.outboundDatagram} != ${scope.set(setName.ofLink(kind, link))}`,
+    (kind) => `${own} . ${scope.words.outboundDatagram} != ${scope.set(setName.ofLink(kind, link))}`,
   );
-  return `${firstDatagram} udp sport ${questionPorts} udp sport != ${scope.set(setName.ofLink("udp_served", link))} ${isNoFlow.join(" ")}`;
+  return `${firstDatagram} udp sport ${questionPorts} ${own} . udp sport != ${scope.set(setName.ofLink("udp_served", link))} ${isNoFlow.join(" ")}`;
 }
 
 function isFresh(scope: RuleScope, { generation }: AgentAddress): string {
@@ -37,15 +41,20 @@ function isFresh(scope: RuleScope, { generation }: AgentAddress): string {
 }
 
 /** Owner: sends what it has opened since the switch through the channel. A relay sends it by its own routes. */
-export function ownOpens(scope: RuleScope, address: AgentAddress, link: LinkId): string[] {
+export function ownOpens(
+  scope: RuleScope,
+  address: AgentAddress,
+  link: LinkId,
+  { own, accept }: EgressEntry,
+): string[] {
   const { marks } = scope.host;
-  const route = address.egress.kind === "relay" ? "" : `${scope.setMark(packetMark(marks, "egress", link))} `;
+  const fresh = isFresh(scope, address);
   const isNotOld = scope.connectionHas("!=", connectionMark(marks, "old", address.generation));
   const note = scope.setConnectionMark(connectionMark(marks, "new", address.generation));
   return [
     `${opens} ${isNotOld} ${note}`,
-    `${asks(scope, link)} ${isNotOld} ${note}`,
-    `${isFresh(scope, address)} ${route}accept`,
+    `${asks(scope, link, own)} ${isNotOld} ${note}`,
+    ...(address.egress.kind === "relay" ? [`${fresh} ${accept}`] : markEgress(scope, link, own, fresh, accept)),
   ];
 }
 
@@ -62,23 +71,25 @@ export function tagOpened(scope: RuleScope, address: AgentAddress): string[] {
 }
 
 /** Holder: learns the owner's question. It does not count as a flow. */
-export function learnQuestion({ words: { ttl, outboundDatagram } }: RuleScope, link: LinkId): string[] {
+export function learnQuestion(scope: RuleScope, link: LinkId, accept: string): string[] {
+  const { ttl, datagramOut } = scope.words;
   const question = `meta l4proto udp ${ttl} ${tags.brief}`;
   return [
     `${question} jump ${scope.chain("clash_link", link)}`,
-    `${question} ${ttl} set ${usualTtl} update ${scope.set(setName.ofLink("asked", link))} { ${outboundDatagram} } accept`,
+    `${question} ${ttl} set ${usualTtl} update ${scope.set(setName.ofLink("asked", link))} { ${datagramOut} } ${accept}`,
   ];
 }
 
 /** Holder: learns the owner's connection. An agent before version 0.3.0 tags nothing, so its SYN has to do. */
-export function learnOpened({ words: { ttl, outbound } }: RuleScope, link: LinkId): string[] {
+export function learnOpened(scope: RuleScope, link: LinkId, accept: string): string[] {
+  const { ttl, flowOut } = scope.words;
   const set = scope.set(setName.ofLink("opened", link));
-  const learn = (seconds: number) => `${keepOpen(set, outbound, seconds)} accept`;
+  const learn = (seconds: number) => `${keepOpen(set, flowOut, seconds)} ${accept}`;
   return [
     `${ttl} ${tags.lasting} ${ttl} set ${usualTtl} ${learn(openSeconds.lasting)}`,
     `${ttl} ${tags.brief} ${ttl} set ${usualTtl} ${learn(openSeconds.brief)}`,
     `${pureSyn} ${learn(openSeconds.lasting)}`,
-    `${outbound} ${set} ${learn(openSeconds.lasting)}`,
+    `${flowOut} ${set} ${learn(openSeconds.lasting)}`,
   ];
 }
 
@@ -91,20 +102,31 @@ export function learnOpened({ words: { ttl, outbound } }: RuleScope, link: LinkI
  * The rules run after the translation of destinations, because the set has the destinations that packets leave with.
  */
 export function translatedOpens(scope: RuleScope): Rule[] {
-  if (!mayTranslate(scope)) return [];
-  const { daddr } = scope.words;
-  const left = scope.state.addresses.filter(
-    (address) => losesAnswers(address) && address.egress.kind !== "normal" && address.egress.kind !== "armed",
-  );
+  const left = scope.state.addresses.filter((address) => divertedLink(scope, address) !== undefined);
+  if (left.length === 0) return [];
+  const isNew = "ct state new";
   const divertFresh = (address: AgentAddress): string =>
-    `${isFresh(scope, address)} ct direction original ct reply ${daddr} ${address.private} goto ${scope.chain("egress", address.private)}`;
-  const known = left.flatMap((address) => divertKnown(scope, address));
-  const diverted = [
-    ...(left.length > 1 ? onlyFor("known", "ct state new", known) : known),
-    ...each("fresh", left, divertFresh),
+    `${isFresh(scope, address)} goto ${scope.chain("egress_masqueraded", address.private)}`;
+  return [
+    `meta mark & ${formatMark(scope.host.marks.mask)} != 0 accept`,
+    `${isNew} ${recallLink(scope)}`,
+    // This role has no bits, so the mark has only the id.
+    ...scope.byLink("known", scope.markKey("probe"), divertedLinks(scope), (link) => divertKnown(scope, link), isNew),
+    `${isNew} ${scope.setMark(0)}`,
+    ...scope.byAddress("fresh", `ct reply ${scope.words.daddr}`, left, divertFresh, "ct direction original"),
   ];
-  const marked = `meta mark & ${formatMark(scope.host.marks.mask)} != 0 accept`;
-  return diverted.length === 0 ? [] : [marked, ...diverted];
+}
+
+/** The link that takes the connections that containers open from the address, if they need one. */
+export function divertedLink(scope: RuleScope, address: AgentAddress): LinkId | undefined {
+  const { egress } = address;
+  const hasLeft = egress.kind !== "normal" && egress.kind !== "armed";
+  return hasLeft && losesAnswers(address) && mayTranslate(scope) ? egress.link : undefined;
+}
+
+export function divertedLinks(scope: RuleScope): Link[] {
+  const ids = new Set(scope.state.addresses.map((address) => divertedLink(scope, address)));
+  return scope.state.links.filter(({ id }) => ids.has(id));
 }
 
 /** A relay, and a host of which only ports move, still get the answers to what they open. */
@@ -114,7 +136,6 @@ function losesAnswers({ egress, moving }: AgentAddress): boolean {
 
 /** Owner, after its NAT: notes a container whose first packet has missed the channel. */
 export function learnTranslated(scope: RuleScope, address: AgentAddress): string[] {
-  const { saddr, daddr } = scope.words;
   const { generation, egress } = address;
   if (egress.kind === "normal" || !losesAnswers(address)) return [];
   const { marks } = scope.host;
@@ -122,45 +143,69 @@ export function learnTranslated(scope: RuleScope, address: AgentAddress): string
   const astray = `meta mark & ${formatMark(marks.mask)} == 0`;
   if (egress.kind === "armed") return [`${astray} ${opens} ${scope.setConnectionMark(old)}`];
   if (!mayTranslate(scope)) return [];
-  const ends = `ct original ${saddr} . ${daddr}`;
-  const set = scope.set(setName.ofLink("translated", egress.link));
+  const resend = `jump ${scope.chain("resend", address.private)}`;
   return [
-    `${astray} ${opens} ct status snat ${scope.connectionHas("!=", old)} ${ends} != ${set} goto ${scope.chain("resend", address.private)}`,
-    `${astray} ${firstDatagram} ct status snat ${ends} != ${set} goto ${scope.chain("resend", address.private)}`,
+    `${astray} ${opens} ct status snat ${scope.connectionHas("!=", old)} ${resend}`,
+    `${astray} ${firstDatagram} ct status snat ${resend}`,
   ];
 }
 
 /** Gives the agent the packet as the container has sent it. One with a translated destination has to be repeated. */
 export function resendChains(scope: RuleScope, address: AgentAddress): Chain[] {
-  const { saddr, daddr } = scope.words;
-  const { egress } = address;
-  if (egress.kind === "normal" || egress.kind === "armed" || !losesAnswers(address) || !mayTranslate(scope)) return [];
-  const remember = `update ${scope.set(setName.ofLink("translated", egress.link))} { ct original ${saddr} . ${daddr} }`;
+  const { saddr } = scope.words;
+  const link = divertedLink(scope, address);
+  if (link === undefined) return [];
+  const remember = rememberChain(scope, link);
+  const { set, key } = translatedOf(scope, link);
   const resend = (protocol: Protocol) =>
-    `meta l4proto ${protocol} ${remember} ct status & dnat == 0 ${resendLimit} ${protocol} sport set ct original proto-src ` +
-    `${saddr} set ct original ${saddr} log group ${logGroups.resend}`;
-  const rules = [resend("tcp"), resend("udp"), `counter name ${counterName("refused", egress.link)} drop`];
-  return [{ name: scope.chain("resend", address.private), rules }];
+    `meta l4proto ${protocol} update ${set} { ${key} } ct status & dnat == 0 ${resendLimit} ` +
+    `${protocol} sport set ct original proto-src ${restoreSource(scope)} log group ${logGroups.resend}`;
+  const rules = [
+    `jump ${remember.name}`,
+    `${key} ${set} return`,
+    scope.count(counterName("refused", link), saddr),
+    resend("tcp"),
+    resend("udp"),
+    "drop",
+  ];
+  return [remember, { name: scope.chain("resend", address.private), rules }];
 }
 
-function divertKnown(scope: RuleScope, address: AgentAddress): string[] {
-  const { saddr, daddr } = scope.words;
-  const { private: own, egress } = address;
-  if (egress.kind === "normal") return [];
-  const known = `${isTranslated(scope, egress.link)} update ${scope.set(setName.ofLink("translated", egress.link))} { ${saddr} . ${daddr} }`;
-  return [opens, firstDatagram].map((packet) => `${packet} ${known} goto ${scope.chain("egress", own)}`);
+/** The mark has the recalled id. */
+function divertKnown(scope: RuleScope, { id, localPrivate }: Link): string[] {
+  const { words } = scope;
+  const { set, key } = translatedOf(scope, id);
+  return [
+    `${borrowSource(scope, id)} ${scope.setMark(0)}`,
+    `${key} != ${set} ${restoreSource(scope)} return`,
+    `jump ${scope.chain("remember_link", id)}`,
+    `update ${set} { ${key} } update @${words.named(divertedSet.name)} { ${pairOf(words)} }`,
+    `goto ${scope.chain("egress_diverted", localPrivate)}`,
+  ];
 }
 
-/** Owner, before its NAT, which would choose the address of a tunnel. The port stays unless it is in use. */
-export function translateKnown(scope: RuleScope, address: AgentAddress): string[] {
-  const { egress } = address;
-  if (!losesAnswers(address) || (egress.kind !== "relayed" && !hasSwitched(egress))) return [];
-  const diverted = scope.hasMark(packetMark(scope.host.marks, "egress", egress.link));
-  const translate = scope.words.snatTo(address.private);
-  return [`${diverted} ${isTranslated(scope, egress.link)} meta l4proto { tcp, udp } ${translate}`];
+/**
+ * Owner, before its NAT, which would choose the address of a tunnel. The port stays unless it is in use. The mark may be that of
+ * another link (carriers.ts), so the rules recall the id once more.
+ */
+export function translateKnown(scope: RuleScope): Rule[] {
+  const { words, host } = scope;
+  const links = divertedLinks(scope);
+  if (links.length === 0) return [];
+  const isDiverted = `${hasRole(host.marks, "egress")} meta l4proto { tcp, udp } ${pairOf(words)} @${words.named(divertedSet.name)}`;
+  const translate = ({ id, localPrivate }: Link): string[] => [
+    borrowSource(scope, id),
+    ...markEgress(scope, id, words.saddr),
+    ...scope.addressesAt(localPrivate).flatMap((address) => changeNotedPorts(scope, address)),
+    words.keepSource(),
+  ];
+  return [
+    `${isDiverted} ${scope.setMark(packetMark(host.marks, "egress", 0))} ${recallLink(scope)}`,
+    ...scope.byLink("known", scope.markKey("egress"), links, translate, isDiverted),
+  ];
 }
 
-function isTranslated(scope: RuleScope, link: LinkId): string {
-  const { saddr, daddr } = scope.words;
-  return `${saddr} . ${daddr} ${scope.set(setName.ofLink("translated", link))}`;
+/** `key`: of a packet that has the own address as its source. */
+function translatedOf(scope: RuleScope, link: LinkId): { readonly set: string; readonly key: string } {
+  return { set: scope.set(setName.ofLink("translated", link)), key: `${scope.words.saddr} . ${pairOf(scope.words)}` };
 }

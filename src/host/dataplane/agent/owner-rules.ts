@@ -2,14 +2,26 @@
 
 import type { IpAddress } from "../../../core/flow/address.ts";
 import { type AgentAddress, hasSwitched, type LinkId } from "../../../core/node/state.ts";
+import type { Rule } from "../nft/hook-chains.ts";
 import { isPortUnreachable } from "../nft/icmp-errors.ts";
-import { each, type Rule } from "../nft/hook-chains.ts";
-import { arrivedMark, connectionMark, packetMark } from "../nft/mark.ts";
-import { chainFor, counterName, logGroups, setName } from "../nft/names.ts";
+import { arrivedMark, connectionMark } from "../nft/mark.ts";
+import { counterName, logGroups, setName } from "../nft/names.ts";
+import { portSet, stayingEgress } from "../nft/port-rules.ts";
+import { markEgress } from "./carriers.ts";
 import { afterFlip } from "./edge-rules.ts";
 import { synRefusal } from "./offer-rules.ts";
-import { opens, ownOpens } from "./own-opens.ts";
-import { openingTtl, pureSyn, type RuleScope, synAck } from "./rule-scope.ts";
+import { divertedLink, opens, ownOpens } from "./own-opens.ts";
+import { acceptAttached, mayTranslate } from "./passing-host.ts";
+import { restoreSource } from "./recalled-links.ts";
+import { type Chain, openingTtl, pureSyn, type RuleScope, synAck } from "./rule-scope.ts";
+
+/** How a packet has reached an egress chain. */
+export interface EgressEntry {
+  /** The field that has the own address. */
+  readonly own: string;
+  /** Ends a rule that accepts the packet. */
+  readonly accept: string;
+}
 
 /**
  * Lets a SYN from a channel reach only an existing connection, never a listener, unless the holder has decided that it
@@ -18,9 +30,9 @@ import { openingTtl, pureSyn, type RuleScope, synAck } from "./rule-scope.ts";
 export function neverOpen(scope: RuleScope, address: IpAddress): string[] {
   const { daddr, ttl } = scope.words;
   if (scope.addressesAt(address).some(({ egress }) => egress.kind === "relayed")) return [];
-  const arrived = `${pureSyn} ${scope.hasMark(arrivedMark(scope.host.marks))} ${daddr} ${address}`;
+  const arrived = `${pureSyn} ${scope.hasMark(arrivedMark(scope.host.marks))}`;
   const owned = scope.addressesAt(address).length > 0;
-  const bound = owned ? `tcp dport != ${scope.set(setName.ofAddress("bound", address))} ` : "";
+  const bound = owned ? `${daddr} . tcp dport != ${scope.set(setName.ofAddress("bound", address))} ` : "";
   return [
     `${arrived} ${ttl} ${openingTtl - 1} accept`,
     `${arrived} ct state established,related accept`,
@@ -45,25 +57,58 @@ const resetEntrySeconds = 10;
  * see that from the short timeout of the entry. Each connection is counted once, even if the reset is repeated.
  */
 export function countSuperseded(scope: RuleScope, address: AgentAddress): string[] {
-  const { daddr, inbound } = scope.words;
+  const { daddr, flowIn } = scope.words;
   if (!hasSwitched(address.egress)) return [];
   const { link } = address.egress;
-  const arrived = `${scope.hasMark(arrivedMark(scope.host.marks))} ${daddr} ${address.private}`;
+  const arrived = scope.hasMark(arrivedMark(scope.host.marks));
   const reopening = scope.set(setName.ofLink("reopening", link));
-  const ended = `tcp flags & rst == rst ${arrived} ${inbound} ${reopening} ct expiration <= ${resetEntrySeconds}s`;
+  const ended = `tcp flags & rst == rst ${arrived} ${flowIn} ${reopening} ct expiration <= ${resetEntrySeconds}s`;
   return [
-    `${pureSyn} ${arrived} ct state established update ${reopening} { ${inbound} timeout ${reopeningSeconds}s }`,
-    `${ended} counter name ${counterName("superseded", link)} delete ${reopening} { ${inbound} }`,
+    `${pureSyn} ${arrived} ct state established update ${reopening} { ${flowIn} timeout ${reopeningSeconds}s }`,
+    `${ended} ${scope.count(counterName("superseded", link), daddr)} delete ${reopening} { ${flowIn} }`,
   ];
 }
 
 /** Catches proof packets, which arrive and are routed like followed packets. The agent gets a copy and answers it. */
 export function catchProofs(scope: RuleScope): Rule[] {
   const { saddr, daddr } = scope.words;
-  return each("proofs", scope.ownedLinks, (link) => {
-    const proof = `${saddr} ${scope.state.probeSource} ${daddr} ${link.localPrivate} tcp dport ${link.id}`;
-    return `${scope.hasMark(arrivedMark(scope.host.marks))} ${proof} log group ${logGroups.proofAtOwner} drop`;
-  });
+  return scope.byLink(
+    "proofs",
+    scope.ownKey(daddr),
+    scope.ownedLinks,
+    ({ id }) => `${daddr} . tcp dport ${scope.table("own_proofs", id)} log group ${logGroups.proofAtOwner} drop`,
+    `${saddr} ${scope.state.probeSource} ${scope.hasMark(arrivedMark(scope.host.marks))}`,
+  );
+}
+
+/** The chains for external packets that leave with the private address. Each finds that address in another field. */
+export function egressChains(scope: RuleScope, address: AgentAddress): Chain[] {
+  if (address.egress.kind === "normal") return [];
+  const { saddr, daddr } = scope.words;
+  const staying = stayingEgress(scope, address);
+  const first = [...acceptAttached(scope), ...staying.map(({ name }) => `jump ${name}`)];
+  const translated = [
+    ["egress_reply", `ct original ${daddr}`],
+    ["egress_masqueraded", `ct reply ${daddr}`],
+  ] as const;
+  const chains = [["egress", saddr] as const, ...(mayTranslate(scope) ? translated : [])].map(([kind, own]) => ({
+    name: scope.chain(kind, address.private),
+    rules: [...first, ...egress(scope, address, { own, accept: "accept" }), "accept"],
+  }));
+  return [...staying, ...chains, ...divertedEgress(scope, address)];
+}
+
+/** For a container's first packet, which has borrowed the own address as its source (own-opens.ts). */
+function divertedEgress(scope: RuleScope, address: AgentAddress): Chain[] {
+  if (divertedLink(scope, address) === undefined) return [];
+  const accept = `${restoreSource(scope)} accept`;
+  const rules = [
+    ...acceptAttached(scope, "", accept),
+    ...(address.moving ? [`meta l4proto . th sport ${portSet(address.moving.ports)} ${accept}`] : []),
+    ...egress(scope, address, { own: scope.words.saddr, accept }),
+    accept,
+  ];
+  return [{ name: scope.chain("egress_diverted", address.private), rules }];
 }
 
 /**
@@ -73,34 +118,32 @@ export function catchProofs(scope: RuleScope): Rule[] {
  * New connections go through the channel whatever the return path is, because the gateways send their answers to the
  * holder. They are not counted, so that they don't prolong the drain.
  */
-export function egress(scope: RuleScope, address: AgentAddress): string[] {
-  const { outbound } = scope.words;
-  const { marks } = scope.host;
-  const old = connectionMark(marks, "old", address.generation);
-  const datagrams = `meta l4proto udp goto ${scope.chain("udp_egress", address.private)}`;
+function egress(scope: RuleScope, address: AgentAddress, entry: EgressEntry): string[] {
+  const { own, accept } = entry;
+  const old = connectionMark(scope.host.marks, "old", address.generation);
+  const cutDatagrams = address.cut ? ["meta l4proto udp drop"] : [];
   switch (address.egress.kind) {
     case "normal":
       return [];
     case "armed":
-      return [`${opens} ${scope.setConnectionMark(old)}`, ...afterFlip(scope, address)];
+      return [`${opens} ${scope.setConnectionMark(old)}`, ...afterFlip(scope, address, own, accept)];
     case "channel":
       return [
-        ...afterFlip(scope, address),
-        ...ownOpens(scope, address, address.egress.link),
-        datagrams,
-        scope.setMark(packetMark(marks, "egress", address.egress.link)),
-        `counter name ${counterName("returned", address.egress.link)} accept`,
+        ...afterFlip(scope, address, own, accept),
+        ...ownOpens(scope, address, address.egress.link, entry),
+        ...cutDatagrams,
+        ...markEgress(scope, address.egress.link, own, "", countReturned(scope, address.egress.link, entry)),
       ];
     case "relay":
-      return [...ownOpens(scope, address, address.egress.link), datagrams];
+      return [...ownOpens(scope, address, address.egress.link, entry), ...cutDatagrams];
     case "relayed":
-      return [scope.setMark(packetMark(marks, "egress", address.egress.link))];
+      return markEgress(scope, address.egress.link, own);
     case "direct":
       return [
-        `${outbound} ${scope.set(setName.ofLink("muted", address.egress.link))} drop`,
-        ...ownOpens(scope, address, address.egress.link),
-        datagrams,
-        ...ownAnswers(scope, address.egress.link),
+        `${own} . ${scope.words.outbound} ${scope.set(setName.ofLink("muted", address.egress.link))} drop`,
+        ...ownOpens(scope, address, address.egress.link, entry),
+        ...cutDatagrams,
+        ...ownAnswers(scope, address.egress.link, entry),
       ];
     default:
       throw new RangeError(`unknown egress ${address.egress satisfies never}`);
@@ -110,17 +153,25 @@ export function egress(scope: RuleScope, address: AgentAddress): string[] {
 /**
  * Rules for direct return: the host sends its replies to the clients itself.
  *
+ * Datagrams go through the channel, so that the holder's kernel learns their flows.
+ *
  * SYN-ACKs go through the channel: around the flip both hosts may have received the same SYN, and the holder lets only
  * one of them answer. So do refusals, because the holder may then take the flow (offer-rules.ts). Resets are not counted,
  * because they don't prove an open connection: the host also sends them in response to strangers.
  */
-function ownAnswers(scope: RuleScope, link: LinkId): string[] {
-  const returned = counterName("returned", link);
-  const toChannel = scope.setMark(packetMark(scope.host.marks, "egress", link));
+function ownAnswers(scope: RuleScope, link: LinkId, entry: EgressEntry): string[] {
+  const { own, accept } = entry;
+  const counted = countReturned(scope, link, entry);
   return [
-    `${synAck} ${toChannel} counter name ${returned} accept`,
-    ...[synRefusal, isPortUnreachable(scope.family)].map((refusal) => `${refusal} ${toChannel} accept`),
-    "tcp flags & rst == rst accept",
-    `meta l4proto tcp counter name ${returned} accept`,
+    ...["meta l4proto udp", synAck].flatMap((packet) => markEgress(scope, link, own, packet, counted)),
+    ...[synRefusal, isPortUnreachable(scope.family)].flatMap((refusal) =>
+      markEgress(scope, link, own, refusal, accept),
+    ),
+    `tcp flags & rst == rst ${accept}`,
+    `meta l4proto tcp ${counted}`,
   ];
+}
+
+function countReturned(scope: RuleScope, link: LinkId, { own, accept }: EgressEntry): string {
+  return `${scope.count(counterName("returned", link), own)} ${accept}`;
 }

@@ -23,9 +23,9 @@ export function notAttached(scope: RuleScope): string {
 }
 
 /** A rule that accepts matching packets if they go to an attached network; none if the host has no such network. */
-export function acceptAttached(scope: RuleScope, match = ""): string[] {
+export function acceptAttached(scope: RuleScope, match = "", accept = "accept"): string[] {
   const attached = prefixSet(scope, passingOf(scope).attached);
-  return attached === undefined ? [] : [`${match}${scope.words.daddr} ${attached} accept`];
+  return attached === undefined ? [] : [`${match}${scope.words.daddr} ${attached} ${accept}`];
 }
 
 /** A rule that accepts what arrived for an address of this host and goes to a nearby backend. The host has not opened it. */

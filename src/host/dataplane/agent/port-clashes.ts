@@ -7,11 +7,13 @@
  */
 
 import type { Protocol } from "../../../core/flow/flow.ts";
-import type { AgentAddress, LinkId } from "../../../core/node/state.ts";
-import { each, onlyFor, type Rule } from "../nft/hook-chains.ts";
-import { arrivedMark } from "../nft/mark.ts";
-import { chainFor, clashingSet, counterName, type FollowSet, logGroups, setName } from "../nft/names.ts";
+import type { AgentAddress, Link, LinkId } from "../../../core/node/state.ts";
+import type { Rule } from "../nft/hook-chains.ts";
+import { arrivedMark, hasMark, idMaskOf, packetMark } from "../nft/mark.ts";
+import { clashingSet, counterName, type FollowSet, hostWideDefinitionOf, logGroups, setName } from "../nft/names.ts";
 import { followedPorts } from "./followed-ports.ts";
+import { mayTranslate } from "./passing-host.ts";
+import { borrowSource, recallLink, rememberChain, restoreSource } from "./recalled-links.ts";
 import { type Chain, isLasting, keepOpen, openSeconds, pureSyn, type RuleScope } from "./rule-scope.ts";
 
 /** Outside the kernel's default range for outgoing connections, and apart, so that a second clash is unlikely. */
@@ -23,14 +25,14 @@ const refusalLimit = "limit rate 500/second burst 500 packets";
 const protocols = {
   tcp: {
     first: pureSyn,
-    key: "outbound",
+    key: "flowOut",
     ofOwners: ["follow", "learnt", "half", "opened"],
     ofHolder: ["own", "own_syn"],
     refusal: "reject with tcp reset",
   },
   udp: {
     first: "meta l4proto udp",
-    key: "outboundDatagram",
+    key: "datagramOut",
     ofOwners: ["udp", "udp_learnt"],
     ofHolder: ["udp_own"],
     refusal: "reject with icmpx admin-prohibited",
@@ -55,9 +57,11 @@ function innerEnds({ words: { saddr, daddr } }: RuleScope): string {
   return `ct original ${saddr} . ct original proto-src . ct original ${daddr} . ct original proto-dst . ct protocol`;
 }
 
-function noteClash(scope: RuleScope, address: AgentAddress): string {
-  const sets = [setName.ofAddress("clashing", address.private), scope.words.named(clashingSet.name)];
-  return sets.map((set) => `update @${set} { ${innerEnds(scope)} }`).join(" ");
+/** `own`: the field with the own address. */
+function noteClash(scope: RuleScope, address: AgentAddress, own: string): string {
+  const ends = innerEnds(scope);
+  const ofAddress = scope.set(setName.ofAddress("clashing", address.private));
+  return `update ${ofAddress} { ${own} . ${ends} } update @${scope.words.named(clashingSet.name)} { ${ends} }`;
 }
 
 /** The link through which this host sends what it opens; undefined if it needs none. */
@@ -70,36 +74,66 @@ export function isShared(address: AgentAddress): boolean {
   return address.follows.length > 0 || openingLink(address) !== undefined;
 }
 
-/** Holder: for each owner, a chain that refuses a first packet if another instance has a flow with its ends. */
+/** The set with the clashing connections of all addresses, if the host needs it. */
+export function clashingSets({ state, words }: RuleScope): (readonly [name: string, definition: string])[] {
+  return state.addresses.some(isShared)
+    ? [[words.named(clashingSet.name), hostWideDefinitionOf(clashingSet, words)]]
+    : [];
+}
+
+/** The holder's chains. The packets have the own address as their source. */
 export function clashChains(scope: RuleScope, address: AgentAddress): Chain[] {
-  const ownOpen = `${pureSyn} ${scope.words.outbound} ${scope.set(setName.ofAddress("own_open", address.private))}`;
-  return address.follows.map(({ link }) => {
-    const others = address.follows.filter((follow) => follow.link !== link);
-    const rules = bothProtocols.flatMap((protocol) =>
-      [
-        ...(protocol === "tcp" ? [ownOpen] : []),
-        ...clashesWith(scope, protocol, link, protocols[protocol].ofHolder),
-        ...clashesWithOwners(scope, protocol, others),
-      ].map((clash) => `${clash} counter name ${counterName("refused", link)} ${protocols[protocol].refusal}`),
-    );
-    return { name: scope.chain("clash_link", link), rules };
-  });
+  const [first] = address.follows;
+  if (first === undefined) return [];
+  const remember = mayTranslate(scope) ? [rememberChain(scope, first.link)] : [];
+  const rules = [...remember.map(({ name }) => `jump ${name}`), `${noteClash(scope, address, scope.words.saddr)} drop`];
+  return [...refusingChains(scope, address), ...remember, { name: scope.chain("own_clash", address.private), rules }];
+}
+
+/** For each owner, a chain that refuses a first packet if another instance has a flow with its ends. */
+function refusingChains(scope: RuleScope, address: AgentAddress): Chain[] {
+  const { saddr } = scope.words;
+  const ownOpen = `${pureSyn} ${scope.words.flowOut} ${scope.set(setName.ofAddress("own_open", address.private))}`;
+  return address.follows
+    .flatMap(({ link }) => scope.linkOf(link) ?? [])
+    .map((followed) => {
+      const link = followed.id;
+      const refuse = `${scope.count(counterName("refused", link), saddr)} ${saddr} set ${scope.peerOf(followed)}`;
+      const others = address.follows.filter((follow) => follow.link !== link);
+      const rules = bothProtocols.flatMap((protocol) =>
+        [
+          ...(protocol === "tcp" ? [ownOpen] : []),
+          ...clashesWith(scope, protocol, link, protocols[protocol].ofHolder),
+          ...clashesWithOwners(scope, protocol, others),
+        ].map((clash) => `${clash} ${refuse} ${protocols[protocol].refusal}`),
+      );
+      return { name: scope.chain("clash_link", link), rules };
+    });
 }
 
 /** Holder, output: sends the resets of {@link clashChains} through the channel. They have the peer's address. */
 export function refusalsToOwners(scope: RuleScope): Rule[] {
   const { daddr, ttl } = scope.words;
-  const follows = scope.state.addresses.flatMap((address) => address.follows);
-  // The first rule for an owner takes all resets to it.
-  const firsts = [...Map.groupBy(follows, ({ ownerPrivate }) => ownerPrivate).values()].flatMap(
-    ([first]) => first ?? [],
-  );
-  return each(
-    "refusals",
-    firsts,
-    ({ link, ownerPrivate }) =>
-      `tcp flags & rst == rst ${daddr} ${ownerPrivate} fib saddr type != local ${ttl} set ${refusalTtl} goto ${scope.chain("follow_link", link)}`,
-  );
+  const isReset = "tcp flags & rst == rst";
+  const send = ({ id }: Link, own: string): string =>
+    `fib saddr type != local ${ttl} set ${refusalTtl} ${daddr} set ${own} goto ${scope.chain("follow_link", id)}`;
+  const byPeer = [...Map.groupBy(scope.followedLinks, ({ peerPrivate }) => peerPrivate).values()];
+  // If several links have one peer's address, the reset has the mark of the refused packet (`fwmark_reflect`).
+  const marked = byPeer.filter((same) => same.length > 1).flat();
+  const firsts = byPeer.flatMap(([first]) => first ?? []);
+  const ownOfPeer = ({ id, hostAddress, localPrivate }: Link): string =>
+    hostAddress === undefined ? `${daddr} map ${scope.table("own_of_served", id)}` : localPrivate;
+  const peerKey = { ...scope.ownKey(daddr), keyOf: ({ peerPrivate }: Link) => peerPrivate };
+  return [
+    ...scope.byLink(
+      "marked_refusals",
+      scope.markKey("returned"),
+      marked,
+      (link) => `${daddr} ${link.peerPrivate} ${send(link, scope.ownOfMark(link.id))}`,
+      isReset,
+    ),
+    ...scope.byLink("refusals", peerKey, firsts, (link) => send(link, ownOfPeer(link)), isReset),
+  ];
 }
 
 /**
@@ -109,50 +143,85 @@ export function refusalsToOwners(scope: RuleScope): Rule[] {
 export function noteOwnOpens(scope: RuleScope, address: AgentAddress): string[] {
   if (address.follows.length === 0) return [];
   const note = (seconds: number) =>
-    keepOpen(scope.set(setName.ofAddress("own_open", address.private)), scope.words.outbound, seconds);
+    keepOpen(scope.set(setName.ofAddress("own_open", address.private)), scope.words.flowOut, seconds);
   return [
     ...bothProtocols
       .flatMap((protocol) => clashesWithOwners(scope, protocol, address.follows))
-      .map((clash) => `ct state new ${clash} ${noteClash(scope, address)} drop`),
+      .map((clash) => `ct state new ${clash} jump ${scope.chain("own_clash", address.private)}`),
     `meta l4proto tcp ${isLasting} ${note(openSeconds.lasting)} accept`,
     `meta l4proto tcp ct direction original ${note(openSeconds.brief)} accept`,
   ];
 }
 
 /** Holder: frees the port of a connection that its peer has reset. Neither instance sends another packet in it. */
-export function freeResetPorts({ words: { inbound } }: RuleScope, address: AgentAddress): string[] {
+export function freeResetPorts(scope: RuleScope, address: AgentAddress): string[] {
+  const { flowIn } = scope.words;
   const opened = address.follows.map(({ link }) => setName.ofLink("opened", link));
-  return [setName.ofAddress("own_open", address.private), ...opened].map(
-    (set) => `tcp flags & rst == rst ${inbound} @${set} update @${set} { ${inbound} timeout ${openSeconds.brief}s }`,
-  );
+  return [setName.ofAddress("own_open", address.private), ...opened]
+    .map((name) => scope.set(name))
+    .map((set) => `tcp flags & rst == rst ${flowIn} ${set} update ${set} { ${flowIn} timeout ${openSeconds.brief}s }`);
 }
 
 /** Holder and owner, before their NAT: changes the source port. */
 export function changePorts(scope: RuleScope): Rule[] {
-  const { saddr, snatTo, named } = scope.words;
-  const shared = scope.state.addresses.filter(isShared);
-  const change = ({ private: own, follows }: AgentAddress): string =>
-    `${snatTo(own, follows.length > 0 ? otherPorts.holder : otherPorts.owner)} fully-random`;
-  const noted = bothProtocols.flatMap((protocol) => {
-    const isIn = (set: string): string => `meta l4proto ${protocol} ${innerEnds(scope)} @${set}`;
-    const rules = shared.map((address) => `${isIn(setName.ofAddress("clashing", address.private))} ${change(address)}`);
-    return onlyFor(`noted_${protocol}`, isIn(named(clashingSet.name)), rules);
-  });
-  const found = each("clashes", shared, (address) =>
-    bothProtocols
+  const change = (address: AgentAddress): string[] => [
+    ...changeNotedPorts(scope, address),
+    ...bothProtocols
       .flatMap((protocol) => clashesWithOwners(scope, protocol, address.follows))
-      .map((clash) => `${saddr} ${address.private} ${clash} ${change(address)}`),
-  );
-  return [...noted, ...found];
+      .map((clash) => `${clash} ${changePort(scope, address)}`),
+  ];
+  const shared = scope.state.addresses.filter(isShared);
+  return [...scope.byAddress("clashes", scope.words.saddr, shared, change), ...changeContainerPorts(scope)];
 }
 
-function datagramRefusal({ words: { saddr, daddr, icmp }, fabric }: RuleScope, { private: own }: AgentAddress): string {
-  return `${icmp} type destination-unreachable ${icmp} code admin-prohibited ${daddr} ${own} ${saddr} ${fabric}`;
+/** For a packet that has the own address as its source. */
+export function changeNotedPorts(scope: RuleScope, address: AgentAddress): string[] {
+  const isNoted = `${scope.words.saddr} . ${innerEnds(scope)} ${scope.set(setName.ofAddress("clashing", address.private))}`;
+  return bothProtocols.map((protocol) => `meta l4proto ${protocol} ${isNoted} ${changePort(scope, address)}`);
+}
+
+function changePort({ words }: RuleScope, { follows }: AgentAddress): string {
+  return `${words.keepSource(follows.length > 0 ? otherPorts.holder : otherPorts.owner)} fully-random`;
+}
+
+/** Whether a container's connection can clash at this holder. own-opens.ts changes the ports of an owner's containers. */
+export function containersMayClash(scope: RuleScope): boolean {
+  return mayTranslate(scope) && scope.followedLinks.length > 0;
+}
+
+/** The packets have no mark. The role `followed` tells the recalled id from the mark of an owner's packet. */
+function changeContainerPorts(scope: RuleScope): Rule[] {
+  if (!containersMayClash(scope)) return [];
+  const { marks } = scope.host;
+  const role = packetMark(marks, "followed", 0);
+  const isNoted = (protocol: Protocol): string =>
+    `meta l4proto ${protocol} ${innerEnds(scope)} @${scope.words.named(clashingSet.name)}`;
+  const isRecalled = hasMark({ ...marks, mask: marks.mask & ~idMaskOf(marks) }, role);
+  const change = ({ id, localPrivate }: Link): string[] => [
+    `${borrowSource(scope, id)} ${scope.setMark(0)}`,
+    ...scope.addressesAt(localPrivate).flatMap((address) => changeNotedPorts(scope, address)),
+    restoreSource(scope),
+  ];
+  return bothProtocols.flatMap((protocol) => [
+    `${scope.hasMark(0)} ${isNoted(protocol)} ${scope.setMark(role)} ${recallLink(scope)}`,
+    ...scope.byLink(
+      `noted_${protocol}`,
+      scope.markKey("followed"),
+      scope.followedLinks,
+      change,
+      `${isRecalled} ${isNoted(protocol)}`,
+    ),
+    `${isRecalled} ${isNoted(protocol)} ${scope.setMark(0)}`,
+  ]);
+}
+
+function datagramRefusal({ words: { saddr, icmp }, fabric }: RuleScope): string {
+  return `${icmp} type destination-unreachable ${icmp} code admin-prohibited ${saddr} ${fabric}`;
 }
 
 /** Owner, before connection tracking, which otherwise may not look at packets within the fabric. */
 export function trackRefusals(scope: RuleScope, address: AgentAddress): string[] {
-  return address.egress.kind === "normal" ? [] : [`${datagramRefusal(scope, address)} accept`];
+  return address.egress.kind === "normal" ? [] : [`${datagramRefusal(scope)} accept`];
 }
 
 /**
@@ -162,11 +231,11 @@ export function trackRefusals(scope: RuleScope, address: AgentAddress): string[]
 export function takeRefusals(scope: RuleScope, address: AgentAddress): string[] {
   const { daddr, ttl } = scope.words;
   if (openingLink(address) === undefined) return [];
-  const arrived = `${scope.hasMark(arrivedMark(scope.host.marks))} ${daddr} ${address.private}`;
+  const arrived = scope.hasMark(arrivedMark(scope.host.marks));
   const reset = `tcp flags & rst == rst ${ttl} ${refusalTtl} ${arrived}`;
   const report = `${refusalLimit} log group ${logGroups.refused} snaplen 128`;
   return [
-    `${reset} ${noteClash(scope, address)} drop`,
-    `${datagramRefusal(scope, address)} ct state related ${noteClash(scope, address)} ${report} drop`,
+    `${reset} ${noteClash(scope, address, daddr)} drop`,
+    `${datagramRefusal(scope)} ct state related ${noteClash(scope, address, daddr)} ${report} drop`,
   ];
 }

@@ -8,9 +8,8 @@
 
 import { type AddressFamily, familyOf, type IpAddress } from "../../../core/flow/address.ts";
 import { type Link, localEndOf } from "../../../core/node/state.ts";
-import { each, type HookChain } from "../nft/hook-chains.ts";
+import type { HookChain } from "../nft/hook-chains.ts";
 import { arrivedMark, reentryDevicesMax, reentryMark } from "../nft/mark.ts";
-import { chainFor } from "../nft/names.ts";
 import { familyWords, wordsOf } from "../nft/rule-family.ts";
 import { probeSourceOf } from "../packets/probe-source.ts";
 import { type AddressedDevice, clientDevices } from "./client-devices.ts";
@@ -44,27 +43,26 @@ export function reentryChains(scope: RuleScope, family: AddressFamily): HookChai
   const rules = [
     `${pureSyn.replace("==", "!=")} accept`,
     "meta l4proto != tcp ct state established,related,invalid accept",
-    ...each(
+    ...scope.byLink(
       "arrived",
+      scope.ownKey(daddr),
       links,
-      (link) => `${isClient} ${daddr} ${link.localPrivate} ${scope.fromPeer(link)} goto ${scope.chain("arrival_link", link.id)}`,
+      (link) => copy(scope, link).map((rule) => `${scope.fromPeer(link)} ${rule}`),
+      isClient,
     ),
   ];
-  return [
-    { name: "prerouting_reentry", hook: "type filter hook prerouting priority mangle - 5", rules },
-    ...links.map((link) => ({ name: scope.chain("arrival_link", link.id), rules: copy(scope, link) })),
-  ];
+  return [{ name: "prerouting_reentry", hook: "type filter hook prerouting priority mangle - 5", rules }];
 }
 
 function copy(scope: RuleScope, link: Link): string[] {
-  const { ttl } = wordsOf(link.localPrivate);
+  const { daddr, ttl } = wordsOf(link.localPrivate);
   return (scope.host.reentryDevices ?? []).flatMap((device, slot) => {
     if (!mayReenter(link, device, scope.deviceOf(link.localPrivate))) return [];
     const isBehind = link.hostAddress === undefined ? "" : `fib saddr oifname "${device}" `;
     return [
       // The copy's time to live is one less, and must still allow the connection.
       `${isBehind}meta l4proto tcp ${ttl} ${openingTtl - 1} ${ttl} set ${openingTtl}`,
-      `${isBehind}${scope.setMark(reentryMark(scope.host.marks, slot))} dup to ${localEndOf(link)} drop`,
+      `${isBehind}${scope.setMark(reentryMark(scope.host.marks, slot))} dup to ${link.hostAddress ?? daddr} drop`,
     ];
   });
 }

@@ -3,8 +3,9 @@
  * would do for the same packet. test/system/kernel/rule-counts.test.ts counts what remains.
  */
 import { type AgentAddress, hasSwitched, type Link } from "../../../core/node/state.ts";
-import { arrivedMark, packetMark } from "../nft/mark.ts";
+import { arrivedMark } from "../nft/mark.ts";
 import { counterName } from "../nft/names.ts";
+import { markEgress } from "./carriers.ts";
 import { awaitedFlip } from "./edge-rules.ts";
 import { mayTranslate, notAttached } from "./passing-host.ts";
 import type { RuleScope } from "./rule-scope.ts";
@@ -27,18 +28,23 @@ export function onlyDrainsSockets(scope: RuleScope): boolean {
 /** Owner, in place of the chain for arrivals: takes a client's packet that `arrives` matches. */
 export function takeFollowed(scope: RuleScope, link: Link, arrives: string): string[] {
   if (dropCutDatagrams(scope, link.id).length > 0) return [];
-  const take = `${scope.setMark(arrivedMark(scope.host.marks))} counter name ${counterName("followed", link.id)} accept`;
+  const take = `${scope.setMark(arrivedMark(scope.host.marks))} ${scope.count(counterName("followed", link.id), scope.words.daddr)} accept`;
   return [`${arrives} ${scope.words.saddr} != ${scope.state.probeSource} ${take}`];
 }
 
 /** Owner, in place of the egress chain: sends a reply to a client into the channel. This host has not opened its flow. */
 export function returnReply(scope: RuleScope, address: AgentAddress): string[] {
-  const { saddr, daddr } = scope.words;
-  const { private: own, egress, moving, cut } = address;
+  const { saddr } = scope.words;
+  const { egress, moving, cut } = address;
   if (egress.kind !== "channel" || moving !== undefined || cut || awaitedFlip(address) !== undefined) return [];
-  const reply = `${saddr} ${own} ${scope.outsideFabric(daddr)}${notAttached(scope)} ct direction reply`;
-  const mark = scope.setMark(packetMark(scope.host.marks, "egress", egress.link));
-  return [`${reply} ${mark} counter name ${counterName("returned", egress.link)} accept`];
+  const reply = `ct direction reply${notAttached(scope)}`;
+  return markEgress(
+    scope,
+    egress.link,
+    saddr,
+    reply,
+    `${scope.count(counterName("returned", egress.link), saddr)} accept`,
+  );
 }
 
 /** Holder or owner, after its NAT: notes the flow of an answer. The rules for new flows and questions don't concern it. */

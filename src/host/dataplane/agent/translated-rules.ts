@@ -5,11 +5,10 @@
 
 import { protocols } from "../../../core/flow/flow.ts";
 import { type AgentAddress, cutsSome, type Link } from "../../../core/node/state.ts";
-import { each, type HookChain } from "../nft/hook-chains.ts";
-import { cutMark, packetMark, segmentMark } from "../nft/mark.ts";
-import { chainFor, counterName, logGroups } from "../nft/names.ts";
-import { oneOf } from "../nft/one-of.ts";
-import { newFlowRules } from "./new-flow-rules.ts";
+import type { HookChain, Rule } from "../nft/hook-chains.ts";
+import { cutMark, hasRole, segmentMark, setRole } from "../nft/mark.ts";
+import { counterName, logGroups } from "../nft/names.ts";
+import { newFlowsAfterNat } from "./new-flow-rules.ts";
 import { acceptOwnClients } from "./on-host-rules.ts";
 import { translatedOpens } from "./own-opens.ts";
 import { mayTranslate, throughGateway } from "./passing-host.ts";
@@ -20,31 +19,46 @@ import { noteAdoptedDatagrams, renewDirectDatagrams } from "./udp-rules.ts";
 export function afterTranslation(scope: RuleScope): HookChain[] {
   const { addresses } = scope.state;
   const held = scope.followedLinks;
-  const followed = (link: Link): string => scope.hasMark(packetMark(scope.host.marks, "followed", link.id));
+  const { saddr, daddr } = scope.words;
+  const toHandOver = ({ id }: Link): string => `goto ${scope.chain("hand_over_link", id)}`;
   const prerouting = [
-    ...each("adopted", addresses, (address) => noteAdoptedDatagrams(scope, address)),
-    ...(mayTranslate(scope) ? acceptOwnClients(scope, "prerouting") : []),
-    ...each("egress", addresses, (address) => translatedEgress(scope, address)),
-    ...each("new", addresses, (address) =>
-      protocols.flatMap((name) => newFlowRules(scope, address, `${name}AfterNat`)),
+    ...scope.byAddress(
+      "adopted",
+      `ct original ${daddr}`,
+      addresses,
+      (address) => noteAdoptedDatagrams(scope, address),
+      "meta l4proto udp",
     ),
-    ...each("followed", held, (link) => `${followed(link)} ${isTracked} goto ${scope.chain("hand_over_link", link.id)}`),
+    ...(mayTranslate(scope) ? acceptOwnClients(scope, "prerouting") : []),
+    ...translatedEgress(scope),
+    ...newFlowsAfterNat(scope),
+    ...scope.byLink("followed", scope.markKey("followed"), held, toHandOver, isTracked),
     ...translatedOpens(scope),
   ];
-  const { saddr, daddr } = scope.words;
   // Only a holder's rules concern a packet that the host delivers to itself.
   const delivered =
-    held.length > 0 || prerouting.length === 0 ? [] : [`${daddr} ${oneOf(addresses.map((own) => own.private))} accept`];
-  const postrouting = each("sources", held, (link) => {
-    const translated = `${followed(link)} ct status snat`;
-    return [`${translated} ${saddr} set ct original ${saddr}`, ...restorePort(translated, "sport")];
-  });
+    held.length > 0 || prerouting.length === 0
+      ? []
+      : scope.listed(
+          "delivered",
+          addresses.map((own) => own.private),
+          (set) => [`${daddr} ${set} accept`],
+        );
+  const translated = `ct status snat ct direction original ${hasRole(scope.host.marks, "followed")}`;
+  const postrouting =
+    held.length === 0 ? [] : [`${translated} ${saddr} set ct original ${saddr}`, ...restorePort(translated, "sport")];
   return [
     {
       name: "prerouting_translated",
       hook: "type filter hook prerouting priority dstnat + 10",
       rules: [
-        ...each("direct", addresses, (address) => renewDirectDatagrams(scope, address)),
+        ...scope.byAddress(
+          "direct",
+          daddr,
+          addresses,
+          (address) => renewDirectDatagrams(scope, address),
+          "meta l4proto udp",
+        ),
         ...delivered,
         ...prerouting,
       ],
@@ -56,14 +70,16 @@ export function afterTranslation(scope: RuleScope): HookChain[] {
 
 /**
  * Sends a tracked packet into the channel, as the client has sent it. The host's NAT has seen the packet before, because
- * it decides only at the first packet of an entry, and later packets of the flow may stay at this host.
+ * it decides only at the first packet of an entry, and later packets of the flow may stay at this host. The mark has the link's id.
  */
 export function handOver(scope: RuleScope, link: Link): string[] {
+  const { daddr } = scope.words;
   return [
-    scope.setMark(packetMark(scope.host.marks, "followed", link.id)),
+    setRole(scope.host.marks, "followed"),
     ...restorePort("ct status dnat", "dport"),
-    `counter name ${counterName("entered", link.id)}`,
-    `${scope.words.daddr} set ${link.peerPrivate} accept`,
+    `${daddr} set ${scope.ownOfMark(link.id)} ${scope.count(counterName("entered", link.id), daddr)}`,
+    `${daddr} set ${scope.peerOf(link)}`,
+    "accept",
   ];
 }
 
@@ -83,16 +99,23 @@ export function restorePort(match: string, port: "sport" | "dport"): string[] {
  * clients, and packets of connections that the host masquerades. Packets to a backend stay out of the channel, unless
  * the backend is behind a gateway too.
  */
-export function translatedEgress(scope: RuleScope, { private: own, egress }: AgentAddress): string[] {
+export function translatedEgress(scope: RuleScope): Rule[] {
   const { saddr, daddr } = scope.words;
-  if (egress.kind === "normal" || !mayTranslate(scope)) return [];
-  const masqueraded = `ct direction original ct reply ${daddr} ${own}`;
+  if (!mayTranslate(scope)) return [];
+  const leaving = scope.state.addresses.filter(({ egress }) => egress.kind !== "normal");
   const outward = throughGateway(scope);
+  const external = [
+    `ct status ! dnat ${scope.outsideFabric(`ct original ${daddr}`)}`,
+    ...(outward === undefined ? [] : [outward]),
+  ];
+  const reply = ({ private: own }: AgentAddress): string => `goto ${scope.chain("egress_reply", own)}`;
+  const masqueraded = ({ private: own }: AgentAddress): string[] =>
+    external.map((packet) => `${packet} goto ${scope.chain("egress_masqueraded", own)}`);
+  const toClient = `ct direction reply ${scope.outsideFabric(`ct original ${saddr}`)}`;
   return [
-    `ct direction reply ct original ${daddr} ${own} ${scope.outsideFabric(`ct original ${saddr}`)}`,
-    `${masqueraded} ct status ! dnat ${scope.outsideFabric(`ct original ${daddr}`)}`,
-    ...(outward === undefined ? [] : [`${masqueraded} ${outward}`]),
-  ].map((packet) => `${packet} goto ${scope.chain("egress", own)}`);
+    ...scope.byAddress("translated_replies", `ct original ${daddr}`, leaving, reply, toClient),
+    ...scope.byAddress("translated_sources", `ct reply ${daddr}`, leaving, masqueraded, "ct direction original"),
+  ];
 }
 
 /** Gives the agent the packets of the connections that it is resetting. It needs their sequence numbers. */

@@ -10,8 +10,8 @@
 import { defaultUdpPolicy } from "../../../core/api/udp-policy.ts";
 import { type AgentAddress, hasSwitched, type Link, type LinkId } from "../../../core/node/state.ts";
 import { isPortUnreachable } from "../nft/icmp-errors.ts";
-import { adoptedMark, arrivedMark, connectionMark, formatMark, packetMark } from "../nft/mark.ts";
-import { chainFor, counterName, type FollowSet, logGroups, setName } from "../nft/names.ts";
+import { adoptedMark, arrivedMark, connectionMark, formatMark } from "../nft/mark.ts";
+import { counterName, type FollowSet, logGroups, setName } from "../nft/names.ts";
 import { serviceMatches } from "../nft/virtual-services.ts";
 import { followedPorts } from "./followed-ports.ts";
 import { newFlowRules } from "./new-flow-rules.ts";
@@ -43,20 +43,23 @@ const triedSeconds = 60;
 export function datagramChains(scope: RuleScope, address: AgentAddress): Chain[] {
   if (address.follows.length === 0) return [];
   return [
-    { name: scope.chain("udp", address.private), rules: address.follows.flatMap(({ link }) => followed(scope, link)) },
-    { name: scope.chain("udp_unknown", address.private), rules: unknown(scope, address) },
+    {
+      name: scope.chain("udp", address.private),
+      rules: [...address.follows.flatMap(({ link }) => followed(scope, link)), "accept"],
+    },
+    { name: scope.chain("udp_unknown", address.private), rules: [...unknown(scope, address), "accept"] },
   ];
 }
 
 /** Decides before connection tracking, so that followed datagrams leave no entry there. */
 function followed(scope: RuleScope, link: LinkId): string[] {
-  const { inboundDatagram } = scope.words;
+  const { daddr, datagramIn } = scope.words;
   const ports = followedPorts(scope, link);
-  const answers = `${inboundDatagram} ${scope.set(setName.ofLink("asked", link))} goto ${scope.chain("follow_link", link)}`;
+  const answers = `${datagramIn} ${scope.set(setName.ofLink("asked", link))} goto ${scope.chain("follow_link", link)}`;
   if (ports === undefined) return [answers];
-  const set = (kind: "udp" | "udp_learnt") => `${ports}${inboundDatagram} ${scope.set(setName.ofLink(kind, link))}`;
+  const set = (kind: "udp" | "udp_learnt") => `${ports}${datagramIn} ${scope.set(setName.ofLink(kind, link))}`;
   return [
-    `${set("udp")} counter name ${counterName("followed", link)} goto ${scope.chain("follow_link", link)}`,
+    `${set("udp")} ${scope.count(counterName("followed", link), daddr)} goto ${scope.chain("follow_link", link)}`,
     `${set("udp_learnt")} goto ${scope.chain("follow_link", link)}`,
     answers,
   ];
@@ -71,15 +74,17 @@ function unknown(scope: RuleScope, address: AgentAddress): string[] {
     "ct status seen-reply accept",
     // Other programs may have deleted the tracking entry.
     ...address.follows.map(
-      ({ link }) => `${scope.words.inboundDatagram} ${scope.set(setName.ofLink("udp_own", link))} ${scope.keep}`,
+      ({ link }) => `${scope.words.datagramIn} ${scope.set(setName.ofLink("udp_own", link))} ${scope.keep}`,
     ),
   ];
   const previous = previousHolder(address);
   if (previous === undefined) return known;
   const { link, settled } = previous;
-  const forward = `counter name ${counterName("unknown", link)} goto ${scope.chain("opening_link", link)}`;
+  const forward = `${scope.count(counterName("unknown", link), scope.words.daddr)} goto ${scope.chain("opening_link", link)}`;
   const ports = followedPorts(scope, link);
-  const settling = settled ? `meta l4proto ${scope.set(setName.ofLink("udp_settling", link))} ` : "";
+  const settling = settled
+    ? `${scope.words.daddr} . meta l4proto ${scope.set(setName.ofLink("udp_settling", link))} `
+    : "";
   return [
     ...known,
     ...(ports === undefined
@@ -95,13 +100,13 @@ function unknown(scope: RuleScope, address: AgentAddress): string[] {
  * holder gets the next packets.
  */
 function movedPeers(scope: RuleScope, match: string, link: LinkId, forward: string): string[] {
-  const { inboundDatagram } = scope.words;
+  const { datagramIn } = scope.words;
   const trying = scope.set(setName.ofLink("quic_trying", link));
   const tried = scope.set(setName.ofLink("quic_tried", link));
-  const first = `add ${trying} { ${inboundDatagram} timeout ${tryingMs}ms } add ${tried} { ${inboundDatagram} timeout ${triedSeconds}s }`;
+  const first = `add ${trying} { ${datagramIn} timeout ${tryingMs}ms } add ${tried} { ${datagramIn} timeout ${triedSeconds}s }`;
   return [
-    `${match} ${inboundDatagram} ${trying} ${forward}`,
-    `${match} ${opensNoOther} ${inboundDatagram} != ${tried} ${first} ${forward}`,
+    `${match} ${datagramIn} ${trying} ${forward}`,
+    `${match} ${opensNoOther} ${datagramIn} != ${tried} ${first} ${forward}`,
   ];
 }
 
@@ -110,11 +115,11 @@ function movedPeers(scope: RuleScope, match: string, link: LinkId, forward: stri
  * has to arrive in time. Flows of the holder are the exception.
  */
 export function datagramsFromOwner(scope: RuleScope, link: Link): string[] {
-  const { outboundDatagram } = scope.words;
+  const { datagramOut } = scope.words;
   const set = (kind: FollowSet) => scope.set(setName.ofLink(kind, link.id));
   return [
-    `${outboundDatagram} ${set("udp")} counter name ${counterName("returned", link.id)}`,
-    `${outboundDatagram} != ${set("udp_own")} update ${set("udp_learnt")} { ${outboundDatagram} timeout ${idleOf(link)} }`,
+    `${datagramOut} ${set("udp")} ${scope.count(counterName("returned", link.id), scope.words.saddr)}`,
+    `${datagramOut} != ${set("udp_own")} update ${set("udp_learnt")} { ${datagramOut} timeout ${idleOf(link)} }`,
   ];
 }
 
@@ -123,13 +128,13 @@ export function datagramsFromOwner(scope: RuleScope, link: Link): string[] {
  * datagrams. A question reserves no port, because most are answered at once: the instance that asked last gets the answer.
  */
 export function noteOwnDatagrams(scope: RuleScope, address: AgentAddress): string[] {
-  const { outboundDatagram } = scope.words;
+  const { datagramOut } = scope.words;
   const { follows } = address;
   if (follows.length === 0) return [];
   const question = `udp sport ${questionPorts} ct direction original ct status & assured == 0`;
   const asked = follows.map(({ link }) => scope.set(setName.ofLink("asked", link)));
   return [
-    ...asked.map((set) => `${question} ${outboundDatagram} ${set} delete ${set} { ${outboundDatagram} }`),
+    ...asked.map((set) => `${question} ${datagramOut} ${set} delete ${set} { ${datagramOut} }`),
     `${question} accept`,
     ...noteOwnFlows(scope, address).map((note) => `meta l4proto udp ${note}`),
   ];
@@ -140,22 +145,9 @@ export function noteOwnFlows(scope: RuleScope, { follows }: AgentAddress): strin
   return follows.flatMap(({ link }) => {
     const ports = followedPorts(scope, link, "sport");
     const timeoutMs = Math.max(defaultUdpPolicy.idleMs, scope.linkOf(link)?.udp?.idleMs ?? 0);
-    const note = `update ${scope.set(setName.ofLink("udp_own", link))} { ${scope.words.outboundDatagram} timeout ${timeoutMs}ms }`;
+    const note = `update ${scope.set(setName.ofLink("udp_own", link))} { ${scope.words.datagramOut} timeout ${timeoutMs}ms }`;
     return ports === undefined ? [] : [`${ports}${note}`];
   });
-}
-
-/**
- * The owner's rules for the datagrams that it sends after the switch. All go through the channel, whatever the return
- * path is, so that the holder's kernel learns the flow. Questions that the owner itself asks don't get here. A
- * relay needs no channel for them.
- */
-export function ownerDatagramChains(scope: RuleScope, address: AgentAddress): Chain[] {
-  const { egress } = address;
-  if (!hasSwitched(egress)) return [];
-  const mark = scope.setMark(packetMark(scope.host.marks, "egress", egress.link));
-  const rules = egress.kind === "relay" ? [] : [mark, `counter name ${counterName("returned", egress.link)} accept`];
-  return [{ name: scope.chain("udp_egress", address.private), rules: address.cut ? ["drop"] : rules }];
 }
 
 /**
@@ -164,7 +156,7 @@ export function ownerDatagramChains(scope: RuleScope, address: AgentAddress): Ch
  * socket has the port any more.
  */
 export function noteSentDatagrams(scope: RuleScope, address: AgentAddress): string[] {
-  const { daddr, outboundDatagram } = scope.words;
+  const { daddr, datagramOut } = scope.words;
   if (!hasSwitched(address.egress)) return [];
   const { link } = address.egress;
   const refused = `${isPortUnreachable(scope.family)} ${refusalLimit} log group ${logGroups.refused} snaplen 128`;
@@ -173,12 +165,12 @@ export function noteSentDatagrams(scope: RuleScope, address: AgentAddress): stri
   const sent = scope.set(setName.ofLink("udp_sent", link));
   const isOld = scope.connectionHas("!=", connectionMark(scope.host.marks, "new", address.generation));
   const inFlow = [
-    `${outboundDatagram} ${sent}`,
+    `${datagramOut} ${sent}`,
     // A client's flow that this host passes on to a backend behind a gateway must count only once.
     `ct status assured ${isOld} ${scope.outsideFabric(`ct original ${daddr}`)}`,
-    `${outboundDatagram} ${scope.set(setName.ofLink("udp_heard", link))}`,
+    `${datagramOut} ${scope.set(setName.ofLink("udp_heard", link))}`,
   ];
-  const cut = address.cuts ? [`${outboundDatagram} ${scope.set(setName.ofLink("udp_cut", link))} drop`] : [];
+  const cut = address.cuts ? [`${datagramOut} ${scope.set(setName.ofLink("udp_cut", link))} drop`] : [];
   return [...cut, ...inFlow.map((match) => `meta l4proto udp ${ports}${match} ${renew(scope, link)}`), refused];
 }
 
@@ -186,26 +178,31 @@ export function noteSentDatagrams(scope: RuleScope, address: AgentAddress): stri
 export function renewAnswered(scope: RuleScope, { egress, cuts }: AgentAddress, answer: string): string[] {
   if (!hasSwitched(egress)) return [];
   const ports = followedPorts(scope, egress.link, "sport");
-  const notCut = cuts ? `${scope.words.outboundDatagram} != ${scope.set(setName.ofLink("udp_cut", egress.link))} ` : "";
+  const notCut = cuts ? `${scope.words.datagramOut} != ${scope.set(setName.ofLink("udp_cut", egress.link))} ` : "";
   return ports === undefined ? [] : [`${answer} ${ports}${notCut}${renew(scope, egress.link)}`];
 }
 
 function renew(scope: RuleScope, link: LinkId): string {
   const sent = scope.set(setName.ofLink("udp_sent", link));
-  return `update ${sent} { ${scope.words.outboundDatagram} timeout ${idleOf(scope.linkOf(link))} } accept`;
+  return `update ${sent} { ${scope.words.datagramOut} timeout ${idleOf(scope.linkOf(link))} } accept`;
 }
 
 /** Owner, before connection tracking: a datagram that was under way during the cut must not begin its flow again. */
-export function dropCutDatagrams({ state, words }: RuleScope, link: LinkId): string[] {
-  const isCutting = state.addresses.some(({ cuts, egress }) => cuts && hasSwitched(egress) && egress.link === link);
-  return isCutting ? [`${words.inboundDatagram} ${scope.set(setName.ofLink("udp_cut", link))} drop`] : [];
+export function dropCutDatagrams(scope: RuleScope, link: LinkId): string[] {
+  const { words } = scope;
+  const own = scope.linkOf(link)?.localPrivate;
+  const addresses = own === undefined ? [] : scope.addressesAt(own);
+  const isCutting = addresses.some(({ cuts, egress }) => cuts && hasSwitched(egress) && egress.link === link);
+  return isCutting ? [`${words.datagramIn} ${scope.set(setName.ofLink("udp_cut", link))} drop`] : [];
 }
 
 /** Owner: notes an untracked datagram of a client, by which it recognises the answer. */
 export function noteHeardDatagrams(scope: RuleScope, { egress }: AgentAddress): string[] {
   if (!hasSwitched(egress)) return [];
   const idle = idleOf(scope.linkOf(egress.link));
-  return [`update ${scope.set(setName.ofLink("udp_heard", egress.link))} { ${scope.words.inboundDatagram} timeout ${idle} }`];
+  return [
+    `update ${scope.set(setName.ofLink("udp_heard", egress.link))} { ${scope.words.datagramIn} timeout ${idle} }`,
+  ];
 }
 
 /**
@@ -215,24 +212,24 @@ export function noteHeardDatagrams(scope: RuleScope, { egress }: AgentAddress): 
 export function noteAdoptedDatagrams(scope: RuleScope, { private: own, egress }: AgentAddress): string[] {
   const { saddr, daddr } = scope.words;
   if (!hasSwitched(egress) || forVirtualServices(scope, own, "udp").length === 0) return [];
-  const adopted = `${scope.connectionHas("==", adoptedMark(scope.host.marks))} ct original ${daddr} ${own}`;
-  const flow = `ct original ${saddr} . ct original proto-src . ct original proto-dst`;
+  const adopted = scope.connectionHas("==", adoptedMark(scope.host.marks));
+  const flow = `ct original ${daddr} . ct original ${saddr} . ct original proto-src . ct original proto-dst`;
   const note = `update ${scope.set(setName.ofLink("udp_heard", egress.link))} { ${flow} timeout ${idleOf(scope.linkOf(egress.link))} }`;
   return [`meta l4proto udp ct direction reply ${adopted} ${note}`];
 }
 
 /** Owner: the replies of IPVS's direct routing bypass this host, so the client's datagrams renew the flow. */
 export function renewDirectDatagrams(scope: RuleScope, { private: own, egress, cut }: AgentAddress): string[] {
-  const { daddr, inboundDatagram } = scope.words;
+  const { datagramIn } = scope.words;
   const ports = hasSwitched(egress) ? followedPorts(scope, egress.link) : undefined;
   if (!hasSwitched(egress) || ports === undefined) return [];
   const timeout = idleOf(scope.linkOf(egress.link));
   const action = cut
     ? "drop"
-    : `update ${scope.set(setName.ofLink("udp_sent", egress.link))} { ${inboundDatagram} timeout ${timeout} }`;
+    : `update ${scope.set(setName.ofLink("udp_sent", egress.link))} { ${datagramIn} timeout ${timeout} }`;
   const isFollowed = egress.kind === "relay" ? "ct status seen-reply" : scope.hasMark(arrivedMark(scope.host.marks));
   return serviceMatches(scope.host.passing?.directServices ?? [], own, "udp").map(
-    (match) => `${daddr} ${own} ${match} ${ports}${isFollowed} ${action}`,
+    (match) => `${match} ${ports}${isFollowed} ${action}`,
   );
 }
 

@@ -1,10 +1,10 @@
 /** Finds ports whose traffic another program exempts from connection tracking. The agent sees none of their flows. */
 
-import { formatPrefix, linkScopes } from "../../../core/flow/address.ts";
+import { formatPrefix, type IpAddress, linkScopes } from "../../../core/flow/address.ts";
 import { type Port, parsePort } from "../../../core/flow/port.ts";
 import type { AgentAddress } from "../../../core/node/state.ts";
-import { each, type Rule } from "../nft/hook-chains.ts";
-import { chainFor, setName } from "../nft/names.ts";
+import type { Rule } from "../nft/hook-chains.ts";
+import { setName } from "../nft/names.ts";
 import { comparedPrefixesMax } from "../nft/one-of.ts";
 import type { Chain, RuleScope } from "./rule-scope.ts";
 
@@ -22,17 +22,21 @@ export function toUntracked(scope: RuleScope): Rule[] {
   const { outsideFabric, state } = scope;
   if (!mayMeetUntracked(scope)) return [];
   const isUntracked = `ct state untracked ${outsideFabric(saddr)}`;
-  return each(
-    "untracked",
-    state.addresses,
-    ({ private: own }) => `${isUntracked} ${daddr} ${own} jump ${scope.chain("without_tracking", own)}`,
+  const jump = (own: IpAddress): string => `jump ${scope.chain("without_tracking", own)}`;
+  const addresses = state.addresses;
+  if (state.links.length > 0)
+    return scope.byAddress("untracked", daddr, addresses, (one) => jump(one.private), isUntracked);
+  // A host at rest has no verdict map.
+  const owns = addresses.map((address) => address.private);
+  return [...Map.groupBy(owns, jump)].flatMap(([verdict, members], at) =>
+    scope.listed(`exempt_${at}`, members, (set) => [`${isUntracked} ${daddr} ${set} ${verdict}`]),
   );
 }
 
 /** Only ports with a socket count, and no SYN, because a SYN proxy exempts only handshakes. */
 export function untrackedChains(scope: RuleScope, { private: own }: AgentAddress, first: readonly string[]): Chain[] {
   if (!mayMeetUntracked(scope)) return [];
-  const port = "meta l4proto . th dport";
+  const port = `${scope.words.daddr} . meta l4proto . th dport`;
   const set = scope.set(setName.ofAddress("untracked", own));
   const note = `${lookupLimit} socket transparent { 0, 1 } add ${set} { ${port} }`;
   const rules = [

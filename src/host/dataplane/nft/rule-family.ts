@@ -25,8 +25,8 @@ export interface FamilyWords {
   /** {@link inbound} and {@link outbound} for UDP. */
   readonly inboundDatagram: string;
   readonly outboundDatagram: string;
-  /** Translates the source to this address, and to a range of ports if one is given. */
-  readonly snatTo: (address: IpAddress, ports?: string) => string;
+  /** Makes the packet's present source the result of the NAT, with a port from this range if one is given. */
+  readonly keepSource: (ports?: string) => string;
   /** Name of a chain or set of which each family has one. */
   readonly named: (name: string) => string;
 }
@@ -36,6 +36,7 @@ function headerWords(ip: string) {
     ip,
     saddr: `${ip} saddr`,
     daddr: `${ip} daddr`,
+    keepSource: (ports?: string) => `snat ${ip} to ${ip} saddr${ports === undefined ? "" : ` : ${ports}`}`,
     inbound: `${ip} saddr . tcp sport . tcp dport`,
     outbound: `${ip} daddr . tcp dport . tcp sport`,
     flowIn: `${ip} daddr . ${ip} saddr . tcp sport . tcp dport`,
@@ -56,7 +57,6 @@ export const familyWords: Readonly<Record<AddressFamily, FamilyWords>> = {
     isFamily: "meta nfproto ipv4",
     addressType: "ipv4_addr",
     loopback: "127.0.0.1",
-    snatTo: (address, ports) => `snat ip to ${ports === undefined ? address : `${address}:${ports}`}`,
     named: (name) => name,
   },
   6: {
@@ -67,7 +67,6 @@ export const familyWords: Readonly<Record<AddressFamily, FamilyWords>> = {
     isFamily: "meta nfproto ipv6",
     addressType: "ipv6_addr",
     loopback: "::1",
-    snatTo: (address, ports) => `snat ip6 to ${ports === undefined ? address : `[${address}]:${ports}`}`,
     named: (name) => `${name}_ipv6`,
   },
 };
