@@ -1,5 +1,5 @@
 /**
- * Renders the agent's nftables table from its desired state, as one transaction.
+ * Renders the agent's nftables table from its desired state.
  *
  * This file defines the hooks, and group-chains.ts the chains to which they lead. A
  * transaction rewrites the changed chains, but it keeps the wanted sets and counters, so that nothing is lost that the kernel
@@ -8,24 +8,23 @@
  */
 
 import { familyOf, type IpAddress } from "../../../core/flow/address.ts";
-import { type AgentAddress, type AgentState, type Link, localEndOf, servedAtPeer } from "../../../core/node/state.ts";
+import { type AgentAddress, type AgentState, type Link, localEndOf } from "../../../core/node/state.ts";
 import { attemptChains, attemptSetDefinitions } from "../nft/attempt-rules.ts";
-import { decideErrors, errorsToClients, smallerPaths } from "../nft/icmp-errors.ts";
-import { each, type HookChain, type ParsedRule, type Rule } from "../nft/hook-chains.ts";
-import { arrivedMark, formatMark, packetMark } from "../nft/mark.ts";
+import { type HookChain, listed, type Rule } from "../nft/hook-chains.ts";
+import { decideErrors, errorChains, errorsToClients, smallerPaths } from "../nft/icmp-errors.ts";
+import { arrivedMark, formatMark } from "../nft/mark.ts";
 import { when } from "../nft/matches.ts";
-import { Memo } from "../nft/memo.ts";
-import { chainFor, channelDeviceName, clashingSet, definitionOf, tableName } from "../nft/names.ts";
+import { balancedCounter, channelDeviceName, deviceKey } from "../nft/names.ts";
 import { oneOf } from "../nft/one-of.ts";
 import { withIpv6Chains } from "../nft/rule-family.ts";
-import { objectsOf, renderUpdate, type TableObjects } from "../nft/table-update.ts";
-import { type AddressObjects, addressObjects } from "./address-objects.ts";
+import type { TableContent } from "../nft/table-update.ts";
 import { answerAsAsked, answerChains, answerSets, rememberAsked } from "./answer-rules.ts";
 import { attemptScopes } from "./attempt-scopes.ts";
 import { acceptBridged, bridgeChains } from "./bridge-rules.ts";
 import { dropStrayPackets } from "./channel-filter.ts";
 import { vxlanPort } from "./channel-ports.ts";
 import { edgeChains } from "./edge-rules.ts";
+import { groupChains, sentChains } from "./group-chains.ts";
 import { hiddenMarkChains } from "./hidden-marks.ts";
 import { returnSources } from "./holder-rules.ts";
 import { guardHosted, guardSshServers } from "./hosted-rules.ts";
@@ -35,16 +34,26 @@ import { catchRefusals } from "./offer-rules.ts";
 import { acceptOwnClients, onHostChains, stateOfForm, withoutHostRules } from "./on-host-rules.ts";
 import { markOpeningAgain, routeOpeningCopies } from "./opening-rules.ts";
 import { noteHolderProtocols, toOtherProtocols } from "./other-protocols.ts";
-import { translateKnown } from "./own-opens.ts";
+import { divertedLinks, translateKnown } from "./own-opens.ts";
 import { catchProofs, countSuperseded, neverOpen } from "./owner-rules.ts";
 import { passedChains } from "./passed-rules.ts";
 import { acceptAttached } from "./passing-host.ts";
-import { changePorts, isShared, refusalsToOwners, takeRefusals, trackRefusals } from "./port-clashes.ts";
-import { catchAnswers, forwardAnswers } from "./proof-rules.ts";
+import { poolContent } from "./pool-members.ts";
+import {
+  changePorts,
+  clashingSets,
+  containersMayClash,
+  refusalsToOwners,
+  takeRefusals,
+  trackRefusals,
+} from "./port-clashes.ts";
+import { markProbes } from "./probe-marks.ts";
+import { catchAnswers, forwardAnswers, routeAnswers } from "./proof-rules.ts";
+import { recallContent } from "./recalled-links.ts";
 import { takeReentered } from "./reentry-rules.ts";
 import { relayOthers } from "./relay-rules.ts";
 import { strictFilterChains } from "./reverse-paths.ts";
-import { type AgentHost, type Chain, compile, pureSyn, RuleScope, stateOfFamily } from "./rule-scope.ts";
+import { type AgentHost, type Chain, pureSyn, RuleScope, stateOfFamily } from "./rule-scope.ts";
 import { countAnswers } from "./share-rules.ts";
 import { onlyDrainsSockets, returnReply, takeFollowed } from "./shortcuts.ts";
 import { exemptions, trackingChain } from "./tracking-rules.ts";
@@ -77,17 +86,21 @@ export function agentTable(scope: RuleScope): TableContent {
     ...attempts.flatMap(attemptChains),
   ]);
   const pools = poolContent(grouping.pools);
+  const recall = recallContent(parts.filter((part) => divertedLinks(part).length > 0 || containersMayClash(part)));
   return {
     ...rules,
-    sets: new Map([...pools.sets, ...rules.sets, ...parts.flatMap(setsOf), ...attempts.flatMap(attemptSetDefinitions)]),
+    chains: [...rules.chains, ...recall.chains],
+    counters: when(scope.ownedLinks.length > 0, balancedCounter),
+    sets: new Map([
+      ...pools.sets,
+      ...rules.sets,
+      ...recall.sets,
+      ...parts.flatMap(clashingSets),
+      ...parts.flatMap(answerSets),
+      ...attempts.flatMap(attemptSetDefinitions),
+    ]),
     elements: new Map([...pools.elements, ...(rules.elements ?? [])]),
   };
-}
-
-function setsOf(scope: RuleScope): (readonly [name: string, definition: string])[] {
-  const { state, words } = scope;
-  const clashing = [words.named(clashingSet.name), definitionOf(clashingSet, words)] as const;
-  return [...when(state.addresses.some(isShared), clashing), ...answerSets(scope)];
 }
 
 /** `links`: of both forms of addresses. `prefix`: of the names of the base chains. */
@@ -97,12 +110,18 @@ function chainsOf(scopes: readonly RuleScope[], links: readonly Link[], prefix: 
     const hooks = baseChains(scope, vxlanGuard(scope, ofFamily));
     return hooks.map((chain) => ({ ...chain, name: `${prefix}${chain.name}` }));
   });
-  const others = scopes.flatMap((scope) => [...scope.groups.flatMap(groupChains), ...answerChains(scope)]);
+  const others = scopes.flatMap((scope) => [
+    ...scope.groups.flatMap(groupChains),
+    ...answerChains(scope),
+    ...errorChains(scope),
+  ]);
   return [...withIpv6Chains(ipv4, ipv6), ...others];
 }
 
 /** Omits base chains without rules, because every hook adds cost to each packet of the host. */
-function baseChains(scope: RuleScope, first: readonly Rule[], sending: readonly IpAddress[]): HookChain[] {
+function baseChains(scope: RuleScope, first: readonly Rule[]): HookChain[] {
+  const { saddr, daddr } = scope.words;
+  const sending = sendingAddresses(scope);
   const sharesChains = onlyDrainsSockets(scope);
   const chains: HookChain[] = [
     {
@@ -117,20 +136,23 @@ function baseChains(scope: RuleScope, first: readonly Rule[], sending: readonly 
     {
       name: "postrouting",
       hook: "type filter hook postrouting priority srcnat",
-      rules: [...errorsToClients(scope), ...returnSources(scope)],
+      rules: [...markProbes(scope), ...errorsToClients(scope), ...returnSources(scope)],
     },
     {
       name: "postrouting_known",
       hook: "type nat hook postrouting priority srcnat - 10",
-      rules: [
-        ...changePorts(scope),
-        ...each("known", scope.state.addresses, (address) => translateKnown(scope, address)),
-      ],
+      rules: [...changePorts(scope), ...translateKnown(scope)],
     },
     {
       name: "prerouting_unserved",
       hook: "type nat hook prerouting priority dstnat + 10",
-      rules: each("new", scope.state.addresses, (address) => newFlowRules(scope, address, "translated")),
+      rules: scope.byAddress(
+        "new",
+        daddr,
+        scope.state.addresses,
+        (address) => newFlowRules(scope, address, "translated"),
+        `${pureSyn} ${scope.outsideFabric(saddr)}`,
+      ),
     },
     ...afterTranslation(scope),
     ...bridgeChains(scope),
@@ -157,6 +179,14 @@ function baseChains(scope: RuleScope, first: readonly Rule[], sending: readonly 
     ...passedChains(scope, sharesChains ? sending : []),
   ];
   return chains.filter(({ rules }) => rules.length > 0);
+}
+
+/** The addresses that have a chain for sent packets. */
+function sendingAddresses(scope: RuleScope): IpAddress[] {
+  return scope.groups.flatMap((group) => {
+    const sender = group.state.addresses.find((address) => sentChains(group, address).length > 0);
+    return (sender && scope.grouping.groupOf.get(sender.private)?.members) ?? [];
+  });
 }
 
 /** The chains for arriving packets that connection tracking has seen. */
@@ -193,55 +223,67 @@ function outputRaw(scope: RuleScope): string[] {
 }
 
 function prerouting(scope: RuleScope): Rule[] {
-  const { saddr, daddr } = scope.words;
-  const { state } = scope;
+  const { saddr, daddr, icmp } = scope.words;
+  const { state, heldLinks, ownedLinks } = scope;
   const external = scope.outsideFabric(saddr);
   const deciding = state.addresses.filter((address) => address.follows.length > 0);
-  const directPeers = [...new Set(scope.heldLinks.flatMap((link) => (link.kind === "direct" ? link.peerPrivate : [])))];
+  const directPeers = heldLinks.flatMap((link) => (link.kind === "direct" ? link.peerPrivate : []));
+  const arrive = (link: Link): string[] => [
+    ...takeFollowed(scope, link, scope.fromPeer(link)),
+    `${scope.fromPeer(link)} goto ${scope.chain("arrival_link", link.id)}`,
+  ];
+  const giveBack = (link: Link): string => `${scope.fromPeer(link)} goto ${scope.chain("return_link", link.id)}`;
+  const prove = ({ id }: Link): string =>
+    `${daddr} . tcp dport ${scope.table("own_proofs", id)} goto ${scope.chain("follow_link", id)}`;
+  const decide = (address: AgentAddress): string[] => [
+    ...newFlowRules(scope, address, "first"),
+    `meta l4proto tcp goto ${scope.chain("decide", address.private)}`,
+    `meta l4proto udp goto ${scope.chain("udp", address.private)}`,
+  ];
   return [
     ...forwardAnswers(scope),
-    ...each("arrived", scope.ownedLinks, (link) => {
-      const arrives = `${daddr} ${link.localPrivate} ${external} ${scope.fromPeer(link)}`;
-      return [...takeFollowed(scope, link, arrives), `${arrives} goto ${scope.chain("arrival_link", link.id)}`];
-    }),
+    ...scope.byLink("arrived", scope.ownKey(daddr), ownedLinks, arrive, external),
     // The owner may pass connections to containers of this host. Those packets are no return traffic.
-    ...each("attached", directPeers, (peer) => acceptAttached(scope, `${saddr} ${peer} `)),
-    ...each("returned", scope.heldLinks, (link) => [
-      `${saddr} ${servedAtPeer(link)} ${scope.outsideFabric(daddr)} ${scope.fromPeer(link)} goto ${scope.chain("return_link", link.id)}`,
-      `${saddr} ${state.probeSource} ${daddr} ${link.localPrivate} tcp dport ${link.id} goto ${scope.chain("follow_link", link.id)}`,
-    ]),
+    ...scope.listed("attached", directPeers, (peers) => acceptAttached(scope, `${saddr} ${peers} `)),
+    ...scope.byLink("returned", scope.servedKey(saddr), heldLinks, giveBack, scope.outsideFabric(daddr)),
+    ...scope.byLink("proofs", scope.ownKey(daddr), heldLinks, prove, `${saddr} ${state.probeSource}`),
     ...dropStrayPackets(scope),
     ...takeReentered(scope),
-    ...each("refusals", state.addresses, (address) => trackRefusals(scope, address)),
-    ...each("new", deciding, (address) => newFlowRules(scope, address, "first")),
-    ...each(
-      "tcp",
-      deciding,
-      (a) => `${daddr} ${a.private} ${external} meta l4proto tcp goto ${scope.chain("decide", a.private)}`,
+    ...scope.byAddress(
+      "refusals",
+      daddr,
+      state.addresses,
+      (address) => trackRefusals(scope, address),
+      `meta l4proto ${icmp}`,
     ),
-    ...each(
-      "udp",
-      deciding,
-      (a) => `${daddr} ${a.private} ${external} meta l4proto udp goto ${scope.chain("udp", a.private)}`,
-    ),
+    ...scope.byAddress("decide", daddr, deciding, decide, external),
     // Only the rules from here on meet packets from within the fabric.
     ...exemptions(scope, "dport"),
-    ...each("errors", deciding, decideErrors),
-    ...each("others", deciding, (address) => toOtherProtocols(scope, address)),
+    ...decideErrors(scope),
+    ...toOtherProtocols(scope),
   ];
 }
 
-/** Accepts the packets of a tunnel only from its peer, because VXLAN itself does not check the outer source address. */
+/**
+ * Accepts the packets of a tunnel only from its peer, because VXLAN itself does not check the outer source address. The kernel
+ * drops a packet whose identifier no tunnel has.
+ */
 function vxlanGuard(scope: RuleScope, links: readonly Link[]): Rule[] {
-  const { saddr, daddr } = scope.words;
+  const { saddr, daddr, addressType } = scope.words;
   const vxlan = links.filter((link) => link.kind === "vxlan");
   if (vxlan.length === 0) return [];
-  const byEnds = Map.groupBy(vxlan, (link) => `${saddr} ${link.peerPrivate} ${daddr} ${localEndOf(link)}`);
-  const known = each(
-    "tunnels",
-    [...byEnds],
-    ([ends, same]) => `udp dport ${vxlanPort} ${ends} @th,96,24 ${oneOf(same.map(({ id }) => id))} notrack accept`,
-  );
+  const known = [...Map.groupBy(vxlan, ({ peer }) => peer)].flatMap(([peer, own]) => {
+    const ends = own.map((link) => `${link.peerPrivate} . ${localEndOf(link)}`);
+    // A packet can miss an anonymous set while a transaction replaces it. It must not be dropped then.
+    const foreign = vxlan.flatMap((link) => (link.peer === peer ? [] : link.id)).sort((a, b) => a - b);
+    return listed(`tunnels_${deviceKey(peer)}`, `${addressType} . ${addressType}`, ends, (set) => {
+      const isFromPeer = `udp dport ${vxlanPort} ${saddr} . ${daddr} ${set}`;
+      return [
+        ...when(foreign.length > 0, `${isFromPeer} @th,96,24 ${oneOf(foreign)} drop`),
+        `${isFromPeer} notrack accept`,
+      ];
+    });
+  });
   return [...known, `udp dport ${vxlanPort} drop`];
 }
 
@@ -251,31 +293,39 @@ function vxlanGuard(scope: RuleScope, links: readonly Link[]): Rule[] {
  */
 function tunnelsUnmarked(scope: RuleScope): Rule[] {
   const tunnels = scope.state.links.filter((link) => link.kind !== "direct");
-  return each("unmarked", tunnels, (link) => `oifname "${channelDeviceName(link)}" ${scope.setMark(0)}`);
+  const devices = tunnels.map((link) => `"${channelDeviceName(link)}"`);
+  return listed("devices", "ifname", devices, (set) => [`oifname ${set} ${scope.setMark(0)}`]);
 }
 
 /** Leads to the chains for sent packets. Return traffic has the private address by now, and is recognised by its mark. */
 function toSent(scope: RuleScope, sending: readonly IpAddress[]): Rule[] {
   const { saddr, daddr } = scope.words;
-  const returned = each(
-    "returned",
-    scope.heldLinks,
-    (link) => `${scope.hasMark(packetMark(scope.host.marks, "returned", link.id))} accept`,
-  );
-  const own = each(
-    "sent",
-    sending,
-    (address) => `${saddr} ${address} ${scope.outsideFabric(daddr)} goto ${scope.chain("sent", address)}`,
-  );
+  const { field, type, keyOf } = scope.markKey("returned");
+  const returned = listed("returned", type, scope.heldLinks.map(keyOf), (marks) => [`${field} ${marks} accept`]);
+  const addresses = sending.flatMap((own) => scope.addressesAt(own));
+  const toChain = (address: AgentAddress): string => `goto ${scope.chain("sent", address.private)}`;
+  const own = scope.byAddress("sent", saddr, addresses, toChain, scope.outsideFabric(daddr));
   return own.length === 0 ? [] : [...returned, ...own];
 }
 
 function tracked(scope: RuleScope): Rule[] {
   const { saddr, daddr } = scope.words;
-  const { state } = scope;
+  const { addresses } = scope.state;
   const owners = scope.ownedLinks;
-  const noOpen = [...new Set(owners.map((link) => link.localPrivate))];
+  const firstOwners = [...Map.groupBy(owners, (link) => link.localPrivate).values()].flatMap(([first]) => first ?? []);
   const arrived = scope.hasMark(arrivedMark(scope.host.marks));
+  const ending = (address: AgentAddress): string[] => [
+    ...takeRefusals(scope, address),
+    ...countSuperseded(scope, address),
+  ];
+  const unknown = (address: AgentAddress): string[] => [
+    ...when(
+      address.follows.length > 0,
+      `meta l4proto tcp goto ${scope.chain("unknown", address.private)}`,
+      `meta l4proto udp goto ${scope.chain("udp_unknown", address.private)}`,
+    ),
+    ...relayOthers(scope, address),
+  ];
   return [
     ...markOpeningAgain(scope),
     ...catchCut(scope),
@@ -284,54 +334,43 @@ function tracked(scope: RuleScope): Rule[] {
       ? []
       : [`tcp flags & (syn | rst) == 0 ${arrived} accept`, `meta l4proto udp ${arrived} ct state != untracked accept`]),
     ...toUntracked(scope),
-    ...each("refusals", state.addresses, (address) => takeRefusals(scope, address)),
-    ...each("superseded", state.addresses, (address) => countSuperseded(scope, address)),
-    ...each("opening", noOpen, (address) => neverOpen(scope, address)),
-    ...each("unknown", state.addresses, (address) => [
-      ...(address.follows.length === 0
-        ? []
-        : [
-            `${daddr} ${address.private} ${scope.outsideFabric(saddr)} meta l4proto tcp goto ${scope.chain("unknown", address.private)}`,
-            `${daddr} ${address.private} ${scope.outsideFabric(saddr)} meta l4proto udp goto ${scope.chain("udp_unknown", address.private)}`,
-          ]),
-      ...relayOthers(scope, address),
-    ]),
+    ...scope.byAddress("ending", daddr, addresses, ending),
+    ...scope.byLink(
+      "opening",
+      scope.ownKey(daddr),
+      firstOwners,
+      (link) => neverOpen(scope, link.localPrivate),
+      arrived,
+    ),
+    ...scope.byAddress("unknown", daddr, addresses, unknown, scope.outsideFabric(saddr)),
   ];
 }
 
 function outputRoute(scope: RuleScope): Rule[] {
-  const { saddr, daddr, icmp } = scope.words;
-  const { state } = scope;
-  const external = ({ private: own }: AgentAddress) => `${saddr} ${own} ${scope.outsideFabric(daddr)}`;
-  const toEgress = ({ private: own }: AgentAddress) => `goto ${scope.chain("egress", own)}`;
+  const { saddr, daddr } = scope.words;
+  const { addresses } = scope.state;
+  const external = scope.outsideFabric(daddr);
+  const toEgress = ({ private: own }: AgentAddress): string => `goto ${scope.chain("egress", own)}`;
+  const established = (address: AgentAddress): string[] => [
+    ...returnReply(scope, address),
+    // Nearly all other packets of old connections. None of the next rules concerns them.
+    ...when(address.egress.kind !== "normal" && !address.holdOpens, `ct state established ${toEgress(address)}`),
+  ];
+  const others = (address: AgentAddress): string[] => [
+    ...when(address.holdOpens, `${pureSyn}${scope.exceptControl} drop`),
+    ...when(address.egress.kind !== "normal", toEgress(address)),
+  ];
   return [
     ...catchCut(scope),
     ...routeSegments(scope),
     ...routeCopies(scope),
     ...routeOpeningCopies(scope),
     ...acceptOwnClients(scope, "output"),
-    ...each("replies", state.addresses, (address) => returnReply(scope, address)),
-    // Nearly all other packets of old connections. None of the next rules concerns them.
-    ...each(
-      "established",
-      state.addresses.filter(({ egress, holdOpens }) => egress.kind !== "normal" && !holdOpens),
-      (address) => `${external(address)} ct state established ${toEgress(address)}`,
-    ),
-    ...each("proofs", scope.ownedLinks, (link) => {
-      const mark = scope.setMark(packetMark(scope.host.marks, "egress", link.id));
-      const answer = `${saddr} ${link.localPrivate} ${daddr} ${state.probeSource}`;
-      const proof = `${answer} tcp sport ${link.id}`;
-      return [
-        link.returnPath === "direct" ? `${proof} accept` : `${proof} ${mark} accept`,
-        `${answer} ${icmp} type echo-reply ${icmp} id ${link.id} ${mark} accept`,
-      ];
-    }),
+    ...scope.byAddress("established", saddr, addresses, established, external),
+    ...routeAnswers(scope),
     ...refusalsToOwners(scope),
-    ...each("egress", state.addresses, (address) => [
-      ...(address.holdOpens ? [`${external(address)}${scope.exceptControl} ${pureSyn} drop`] : []),
-      ...(address.egress.kind === "normal" ? [] : [`${external(address)} ${toEgress(address)}`]),
-      ...translatedEgress(scope, address),
-    ]),
+    ...scope.byAddress("others", saddr, addresses, others, external),
+    ...translatedEgress(scope),
   ];
 }
 

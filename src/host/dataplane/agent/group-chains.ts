@@ -1,44 +1,19 @@
 /** Renders the chains of one group (groups.ts), to which the hooks lead. */
 
-import type { IpAddress } from "../../../core/flow/address.ts";
-import { type AgentAddress, hasSwitched, hostAddressOf, type Link, localEndOf } from "../../../core/node/state.ts";
-import { errorsToOwners, errorToSender } from "../nft/icmp-errors.ts";
+import type { AgentAddress, Link } from "../../../core/node/state.ts";
+import { errorsToOwners } from "../nft/icmp-errors.ts";
 import { arrivedMark } from "../nft/mark.ts";
-import type { Memo } from "../nft/memo.ts";
-import {
-  addressSets,
-  affinityAddressSets,
-  affinitySets,
-  answeringOwnerSets,
-  chainFor,
-  clientShareSets,
-  counterKinds,
-  counterName,
-  cuttingOwnerSets,
-  definitionOf,
-  drainingRelaySets,
-  flippedSet,
-  followSets,
-  offerSets,
-  ownerSets,
-  revivedSet,
-  setName,
-  sharedAddressSets,
-} from "../nft/names.ts";
-import { stayingEgress } from "../nft/port-rules.ts";
-import { awaitedFlip, oldPathCounters } from "./edge-rules.ts";
-import { decisionChains, fromOwner, toOwner } from "./holder-rules.ts";
-import { offerChains } from "./new-flow-rules.ts";
-import { candidatesOf, isDrainingRelay, shareOf } from "./new-flows.ts";
-import { offerSetName } from "./offer-rules.ts";
+import { counterName } from "../nft/names.ts";
+import { decisionChains, returnChains, toOwner } from "./holder-rules.ts";
+import { offerChains, unservedChain } from "./new-flow-rules.ts";
 import { openingChain } from "./opening-rules.ts";
-import { decidesOthers, otherProtocolChains } from "./other-protocols.ts";
+import { otherProtocolChains } from "./other-protocols.ts";
 import { learnTranslated, resendChains, tagOpened } from "./own-opens.ts";
-import { egress } from "./owner-rules.ts";
-import { acceptAttached, acceptPassedOn } from "./passing-host.ts";
-import { clashChains, isShared, noteOwnOpens } from "./port-clashes.ts";
-import { type Chain, RuleScope } from "./rule-scope.ts";
-import { answerCounters } from "./share-rules.ts";
+import { egressChains } from "./owner-rules.ts";
+import { acceptPassedOn } from "./passing-host.ts";
+import { clashChains, noteOwnOpens } from "./port-clashes.ts";
+import { probeChain } from "./proof-rules.ts";
+import type { Chain, RuleScope } from "./rule-scope.ts";
 import { noteAnswer } from "./shortcuts.ts";
 import { handOver } from "./translated-rules.ts";
 import {
@@ -47,7 +22,6 @@ import {
   noteHeardDatagrams,
   noteOwnDatagrams,
   noteSentDatagrams,
-  ownerDatagramChains,
 } from "./udp-rules.ts";
 import { untrackedChains } from "./untracked-ports.ts";
 
@@ -57,23 +31,28 @@ export function groupChains(scope: RuleScope): Chain[] {
 }
 
 function linkChains(scope: RuleScope, link: Link): Chain[] {
-  const { saddr } = scope.words;
+  const { saddr, daddr } = scope.words;
   if (link.ownerEnd) {
     const rules = [
       scope.setMark(arrivedMark(scope.host.marks)),
       `${saddr} ${scope.state.probeSource} notrack accept`,
       ...dropCutDatagrams(scope, link.id),
-      `counter name ${counterName("followed", link.id)} accept`,
+      `${scope.count(counterName("followed", link.id), daddr)} accept`,
+      "accept",
     ];
-    return [{ name: scope.chain("arrival_link", link.id), rules }];
+    return [{ name: scope.chain("arrival_link", link.id), rules }, probeChain(scope, link)];
   }
   return [
     { name: scope.chain("follow_link", link.id), rules: toOwner(scope, link) },
     ...(scope.follows(link)
-      ? [{ name: scope.chain("hand_over_link", link.id), rules: handOver(scope, link) }, openingChain(scope, link)]
+      ? [
+          { name: scope.chain("hand_over_link", link.id), rules: handOver(scope, link) },
+          openingChain(scope, link),
+          unservedChain(scope, link),
+        ]
       : []),
-    { name: scope.chain("return_link", link.id), rules: fromOwner(scope, link) },
-    errorToSender(scope, link.id),
+    ...returnChains(scope, link),
+    probeChain(scope, link),
   ];
 }
 
@@ -87,8 +66,7 @@ function addressChains(scope: RuleScope): Chain[] {
     ...offerChains(scope, address),
     ...otherProtocolChains(scope, address),
     ...datagramChains(scope, address),
-    ...ownerDatagramChains(scope, address),
-    ...(address.egress.kind === "normal" ? [] : egressChains(scope, address)),
+    ...egressChains(scope, address),
   ]);
 }
 
@@ -104,11 +82,7 @@ export function sentChains(scope: RuleScope, address: AgentAddress): Chain[] {
   // Nearly all packets. None of the other rules concerns them.
   const served = "meta l4proto tcp ct direction reply accept";
   const first = [served, ...acceptPassedOn(scope), ...noteAnswer(scope, address)];
-  return rules.length === 0 ? [] : [{ name: scope.chain("sent", address.private), rules: [...first, ...rules] }];
-}
-
-function egressChains(scope: RuleScope, address: AgentAddress): Chain[] {
-  const staying = stayingEgress(address);
-  const rules = [...acceptAttached(scope), ...staying.map(({ name }) => `jump ${name}`), ...egress(scope, address)];
-  return [...staying, { name: scope.chain("egress", address.private), rules }];
+  return rules.length === 0
+    ? []
+    : [{ name: scope.chain("sent", address.private), rules: [...first, ...rules, "accept"] }];
 }

@@ -8,9 +8,10 @@
 
 import type { IpAddress } from "../../../core/flow/address.ts";
 import { type Protocol, protocols } from "../../../core/flow/flow.ts";
-import type { AgentAddress, Follow, LinkId } from "../../../core/node/state.ts";
-import { packetMark } from "../nft/mark.ts";
-import { chainFor, counterName, ownSynSeconds, setName } from "../nft/names.ts";
+import type { AgentAddress, Follow, Link, LinkId } from "../../../core/node/state.ts";
+import type { Rule } from "../nft/hook-chains.ts";
+import { hasRole } from "../nft/mark.ts";
+import { counterName, ownSynSeconds, setName } from "../nft/names.ts";
 import { forStayingPorts } from "../nft/port-rules.ts";
 import { askedPort, followedPorts } from "./followed-ports.ts";
 import {
@@ -27,12 +28,14 @@ import { type Chain, openingTtl, pureSyn, type RuleScope } from "./rule-scope.ts
 import { shareRules } from "./share-rules.ts";
 
 /**
+ * The rules of each place get only external packets for their address.
+ *
  * - `first`: every packet, before the sets of followed flows
  * - `tcp`: a SYN that belongs to no known connection
  * - `udp`: a datagram that belongs to no known flow
  * - `other`: a packet of another protocol
- * - `translated`: the first packet of a connection that the host's NAT has not translated
- * - `tcpAfterNat`, `udpAfterNat`: every packet, when the host's NAT has translated its destination or has not
+ * - `translated`: the SYN of a connection that the host's NAT has not translated
+ * - `tcpAfterNat`, `udpAfterNat`: when the host's NAT has translated the destination or has not; see {@link newFlowsAfterNat}
  */
 export type NewFlowPlace = "first" | Protocol | "other" | "translated" | `${Protocol}AfterNat`;
 
@@ -43,41 +46,37 @@ type Renderers = {
   >;
 };
 
-/** New connections to ports without a listener, most of them of scans. Those above this rate are refused here. */
-const unservedLimit = "limit rate over 1000/second burst 1000 packets";
-/** Datagrams for ports without a socket. Those of scans would otherwise all be forwarded. */
-const unheardLimit = "limit rate 20000/second burst 5000 packets";
 /** Unlike `wildcard`, this also matches sockets in TIME_WAIT. */
 const hasSocket = "socket transparent { 0, 1 }";
 
 const renderers: Renderers = {
   "staying-ports": {
-    first: (scope, address) => forStayingPorts(address, external(scope, address), scope.keep),
-    translated: ({ words }, address) => forStayingPorts(address, `${words.daddr} ${address.private}`, "accept"),
+    first: (scope, address) => forStayingPorts(address, "", scope.keep),
+    translated: (_scope, address) => forStayingPorts(address, "", "accept"),
   },
   "own-clients": {
     ...offering((scope, address, _entry, protocol) =>
-      ownClients(scope, address).map((client) => `${client} jump ${offerChainName(address, "relay", protocol)}`),
+      ownClients(scope, address).map((client) => `${client} jump ${offerChainName(scope, address, "relay", protocol)}`),
     ),
     other: (scope, address) => ownClients(scope, address).map((client) => `${client} ${scope.keep}`),
   },
   clients: {
     ...offering((scope, address, { to }, protocol) => [
-      `${clientsOf(scope, to)} jump ${offerChainName(address, to, protocol)}`,
+      `${clientsOf(scope, to)} jump ${offerChainName(scope, address, to, protocol)}`,
     ]),
-    other: (scope, _address, { to }) => [`${clientsOf(scope, to)} ${passOn(to.link)}`],
+    other: (scope, _address, { to }) => [`${clientsOf(scope, to)} ${passOn(scope, to.link)}`],
   },
   share: {
     ...offering((scope, address, entry, protocol) =>
-      shareRules(scope, address, entry, protocol, `jump ${offerChainName(address, entry.to, protocol)}`),
+      shareRules(scope, address, entry, protocol, `jump ${offerChainName(scope, address, entry.to, protocol)}`),
     ),
     other: (scope, address, { to, ...entry }) =>
-      shareRules(scope, address, entry, "other", to === "relay" ? scope.keep : passOn(to.link)),
+      shareRules(scope, address, entry, "other", to === "relay" ? scope.keep : passOn(scope, to.link)),
   },
   "refused-ports": {
     ...offering((scope, address, { to }, protocol) =>
       listeners(scope, address.private, protocol).flatMap((listens) => [
-        `${listens} jump ${offerChainName(address, to, protocol)}`,
+        `${listens} jump ${offerChainName(scope, address, to, protocol)}`,
         `${listens} ${scope.keep}`,
       ]),
     ),
@@ -89,25 +88,22 @@ const renderers: Renderers = {
   },
   "unserved-ports": {
     udpAfterNat: (scope, address, { to: { link } }) => {
-      const unknown = `meta l4proto udp ${external(scope, address)} ${scope.hasMark(0)}`;
-      const mark = scope.setMark(packetMark(scope.host.marks, "opening", link));
+      const { daddr } = scope.words;
+      const count = scope.count(counterName("unknown", link), daddr);
       return [
-        `${unknown} ct status seen-reply,dnat accept`,
-        ...listeners(scope, address.private, "udp").map((listens) => `${unknown} ${listens} accept`),
-        `${unknown} ${unheardLimit} counter name ${counterName("unknown", link)} ${mark} accept`,
+        "ct status seen-reply,dnat accept",
+        ...listeners(scope, address.private, "udp").map((listens) => `${listens} accept`),
+        `${scope.limit("unheard_rate", link, daddr)} ${count} goto ${scope.chain("unserved_link", link)}`,
       ];
     },
     translated: (scope, address, { to: { link } }) => {
-      const { ttl, inbound } = scope.words;
-      const { marks } = scope.host;
-      const opening = `${external(scope, address)} ${pureSyn}`;
-      const forget = `delete ${scope.set(setName.ofLink("own_syn", link))} { ${inbound} }`;
-      const mark = scope.setMark(packetMark(marks, "opening", link));
+      const { daddr, ttl, flowIn } = scope.words;
+      const forget = `delete ${scope.set(setName.ofLink("own_syn", link))} { ${flowIn} }`;
       return [
-        ...listeners(scope, address.private, "tcp").map((listens) => `${opening} ${listens} accept`),
-        `${scope.hasMark(packetMark(marks, "opening", link))} accept`,
-        `${opening} ${unservedLimit} accept`,
-        `${opening} ${forget} ${mark} ${ttl} set ${openingTtl} accept`,
+        ...listeners(scope, address.private, "tcp").map((listens) => `${listens} accept`),
+        `${hasRole(scope.host.marks, "opening")} accept`,
+        `${scope.limit("unserved_rate", link, daddr)} accept`,
+        `${forget} ${ttl} set ${openingTtl} goto ${scope.chain("unserved_link", link)}`,
       ];
     },
   },
@@ -138,6 +134,30 @@ export function newFlowRules(scope: RuleScope, address: AgentAddress, place: New
   });
 }
 
+/** Prerouting, after the host's NAT. Only the mark names the address of a packet that a relay passes on. */
+export function newFlowsAfterNat(scope: RuleScope): Rule[] {
+  const { saddr, daddr } = scope.words;
+  const rulesOf = (address: AgentAddress): string[] =>
+    protocols.flatMap((protocol) => newFlowRules(scope, address, `${protocol}AfterNat`));
+  const ofRelay = ({ id, localPrivate }: Link): string[] =>
+    scope.addressesAt(localPrivate).flatMap((address) => (holderBehind(address)?.link === id ? rulesOf(address) : []));
+  const relayed = scope.followedLinks.filter((link) => scope.addressesAt(link.localPrivate).some(isDrainingRelay));
+  const held = scope.state.addresses.filter((address) => holderBehind(address) === undefined);
+  const isUndecided = `meta l4proto udp ${scope.hasMark(0)} ${scope.outsideFabric(saddr)}`;
+  return [
+    ...scope.byLink("offered", scope.markKey("opening"), relayed, ofRelay, "ct status dnat"),
+    ...scope.byAddress("unheard", daddr, held, rulesOf, isUndecided),
+  ];
+}
+
+/** Marks a packet for a port at which nothing listens here. */
+export function unservedChain(scope: RuleScope, { id }: Link): Chain {
+  return {
+    name: scope.chain("unserved_link", id),
+    rules: [...scope.markAs("opening", id, scope.words.daddr), "accept"],
+  };
+}
+
 /** The chains to which the rules of the list jump, and those that handle refusals. */
 export function offerChains(scope: RuleScope, address: AgentAddress): Chain[] {
   const offers = candidatesOf(address).flatMap((to) =>
@@ -158,8 +178,7 @@ function listeners(scope: RuleScope, own: IpAddress, protocol: Protocol): string
 
 /** A relay takes back a packet that is on its way to the holder, if its own NAT has a backend and the holder refuses. */
 function offerTranslated(scope: RuleScope, { link }: Follow, protocol: Protocol, opening: string): string[] {
-  const passed = `${scope.hasMark(packetMark(scope.host.marks, "opening", link))} ${opening}ct status dnat`;
-  return [`${passed} jump ${chainFor.translatedOffer(protocol, link)}`, `${passed} ${scope.keep}`];
+  return [`${opening}jump ${scope.chain(`offer_translated_${protocol}`, link)}`, `${opening}${scope.keep}`];
 }
 
 /** Renders an entry for both protocols. It does not apply to UDP ports that the policy moves at once. */
@@ -179,36 +198,37 @@ function offering<Entry extends NewFlowEntry>(
 function deliver(scope: RuleScope, address: AgentAddress, to: Candidate, protocol: Protocol): string[] {
   if (to === "relay") return [scope.keep];
   if (to === holderBehind(address)) return toHolder(scope, address, to, protocol);
-  if (protocol === "udp") return [passOn(to.link)];
-  const { ttl, inbound } = scope.words;
+  if (protocol === "udp") return [passOn(scope, to.link)];
+  const { ttl, flowIn } = scope.words;
   // The handshake is this host's until the SYN has passed its firewall, because a SYN proxy there answers it.
-  const reserve = `update ${scope.set(setName.ofLink("own_syn", to.link))} { ${inbound} timeout ${ownSynSeconds}s }`;
-  return [reserve, `${ttl} set ${openingTtl}`, passOn(to.link)];
+  const reserve = `update ${scope.set(setName.ofLink("own_syn", to.link))} { ${flowIn} timeout ${ownSynSeconds}s }`;
+  return [reserve, `${ttl} set ${openingTtl}`, passOn(scope, to.link)];
 }
 
 function toHolder(scope: RuleScope, address: AgentAddress, { link, settled }: Follow, protocol: Protocol): string[] {
-  if (protocol === "udp") return [passOn(link)];
-  const { ttl, inbound } = scope.words;
+  if (protocol === "udp") return [passOn(scope, link)];
+  const { ttl, flowIn } = scope.words;
   // A SYN that gets here reuses the ports of a connection that has ended.
-  const reused = `${inbound} ${scope.set(setName.ofLink("own", link))} update ${scope.set(setName.ofLink("learnt", link))} { ${inbound} }`;
+  const reused = `${flowIn} ${scope.set(setName.ofLink("own", link))} update ${scope.set(setName.ofLink("learnt", link))} { ${flowIn} }`;
   // A holder that was draining until the flip accepts only a SYN with this time to live.
-  return [...(address.watchDrain ? [reused] : []), ...(settled ? [] : [`${ttl} set ${openingTtl}`]), passOn(link)];
+  return [
+    ...(address.watchDrain ? [reused] : []),
+    ...(settled ? [] : [`${ttl} set ${openingTtl}`]),
+    passOn(scope, link),
+  ];
 }
 
 /** The agent adds the relay's own address when the set is complete. Until then every client stays. */
-function ownClients({ words: { saddr, daddr } }: RuleScope, address: AgentAddress): string[] {
+function ownClients(scope: RuleScope, address: AgentAddress): string[] {
+  const { saddr, daddr } = scope.words;
   const clients = scope.set(setName.ofAddress("own_clients", address.private));
-  return [`${daddr} != ${clients}`, `${saddr} ${clients}`];
+  return [`${daddr} . ${daddr} != ${clients}`, `${daddr} . ${saddr} ${clients}`];
 }
 
-function clientsOf({ words }: RuleScope, { link }: Follow): string {
-  return `${words.saddr} ${scope.set(setName.ofLink("clients", link))}`;
+function clientsOf(scope: RuleScope, { link }: Follow): string {
+  return `${scope.words.daddr} . ${scope.words.saddr} ${scope.set(setName.ofLink("clients", link))}`;
 }
 
-function passOn(link: LinkId): string {
+function passOn(scope: RuleScope, link: LinkId): string {
   return `goto ${scope.chain("opening_link", link)}`;
-}
-
-function external({ words: { saddr, daddr }, outsideFabric }: RuleScope, address: AgentAddress): string {
-  return `${daddr} ${address.private} ${outsideFabric(saddr)}`;
 }

@@ -6,13 +6,13 @@
  */
 
 import { type AddressFamily, familyOf } from "../../../core/flow/address.ts";
-import { type Link, type LinkId, localEndOf } from "../../../core/node/state.ts";
-import { each, type HookChain, type Rule } from "../nft/hook-chains.ts";
-import { packetMark } from "../nft/mark.ts";
+import type { Link } from "../../../core/node/state.ts";
+import type { HookChain, Rule } from "../nft/hook-chains.ts";
+import { classOfMark, copyClass, packetMark, setRole } from "../nft/mark.ts";
 import { when, withinConnection } from "../nft/matches.ts";
-import { chainFor, setName } from "../nft/names.ts";
-import { noteMark, restoreMark } from "./hidden-marks.ts";
+import { setName } from "../nft/names.ts";
 import { keepForDeadOwner } from "./holder-rules.ts";
+import { idField } from "./link-tables.ts";
 import { candidatesOf } from "./new-flows.ts";
 import { mayTranslate } from "./passing-host.ts";
 import type { Chain, RuleScope } from "./rule-scope.ts";
@@ -23,31 +23,52 @@ const afterFirewalls = 2_147_483_645;
 /** IPVS takes its packets from the input hook at the priorities 98 and 99. */
 const beforeIpvs = 97;
 
-const markOf = ({ host }: RuleScope, link: LinkId): number => packetMark(host.marks, "opening", link);
+const classOf = ({ host: { marks } }: RuleScope, link: number): string =>
+  classOfMark(marks, packetMark(marks, "opening", link));
 
-/** A packet is `invalid` before connection tracking. Other programs may replace the mark that it gets there. */
+/**
+ * For packets to the own address. A packet is `invalid` before connection tracking. Other programs may replace the mark that it
+ * gets there, so its class stands for the mark.
+ */
 export function openingChain(scope: RuleScope, link: Link): Chain {
-  const mark = markOf(scope, link.id);
+  const { daddr, icmp } = scope.words;
+  const [identify, mark] = scope.markAs("opening", link.id, daddr);
+  const note = `meta priority set ${idField(scope.host.marks)} map ${scope.table("opening_class_of_id", link.id)}`;
   const rules = [
     ...keepForDeadOwner(scope, link),
     // It opens nothing, and this host's firewall has not seen the request.
-    `${scope.words.icmp} type echo-reply goto ${scope.chain("follow_link", link.id)}`,
-    `ct state invalid ${noteMark(scope, mark)}`,
-    `${scope.setMark(mark)} accept`,
+    `${icmp} type echo-reply goto ${scope.chain("follow_link", link.id)}`,
+    identify,
+    `${mark} ct state invalid ${note}`,
+    "accept",
   ];
   return { name: scope.chain("opening_link", link.id), rules };
 }
 
 /** Prerouting, after the priority mangle. */
 export function markOpeningAgain(scope: RuleScope): Rule[] {
-  return each("marked", scope.followedLinks, ({ id }) => restoreMark(scope, markOf(scope, id)));
+  const key = { field: "meta priority", type: "classid", keyOf: ({ id }: Link) => classOf(scope, id) };
+  const restore = ({ id }: Link): string[] => {
+    const [identify, mark] = scope.markAs("opening", id, scope.words.daddr);
+    return [`meta priority set none ${identify}`, `${mark} accept`];
+  };
+  return scope.byLink("marked", key, scope.followedLinks, restore, "meta priority != none");
+}
+
+/** The mark has the link's id. */
+function copyToHost(scope: RuleScope, { id, hostAddress }: Link): string {
+  return `dup to ${hostAddress ?? scope.ownOfMark(id)} drop`;
 }
 
 /** The copy starts towards the loopback device, so an output filter takes it for a local packet. */
 export function copyOpeningChains(scope: RuleScope, family: AddressFamily): HookChain[] {
   const links = scope.followedLinks.filter(({ localPrivate }) => familyOf(localPrivate) === family);
   if (links.length === 0) return [];
-  const rules = each("opening", links, ({ id }) => `${scope.hasMark(markOf(scope, id))} goto ${scope.chain("opening_link", id)}`);
+  const rules = scope.byLink("opening", scope.markKey("opening"), links, (link) => [
+    `iifname "lo" accept`,
+    ...restorePort("ct status dnat", "dport"),
+    copyToHost(scope, link),
+  ]);
   const chain = (name: string, hook: string, priority: number): HookChain => ({
     name,
     hook: `type filter hook ${hook} priority ${priority}`,
@@ -57,10 +78,6 @@ export function copyOpeningChains(scope: RuleScope, family: AddressFamily): Hook
   return [
     hasIpvs ? chain("input_ipvs", "input", beforeIpvs) : chain("input", "input", afterFirewalls),
     ...(mayTranslate(scope) ? [chain("forward", "forward", afterFirewalls)] : []),
-    ...links.map((link) => ({
-      name: scope.chain("opening_link", link.id),
-      rules: [`iifname "lo" accept`, ...restorePort("ct status dnat", "dport"), `dup to ${localEndOf(link)} drop`],
-    })),
   ];
 }
 
@@ -70,10 +87,8 @@ export function copyOpeningChains(scope: RuleScope, family: AddressFamily): Hook
  */
 export function copyUnknownChains(scope: RuleScope, family: AddressFamily): readonly HookChain[] {
   const links = scope.followedLinks.filter(({ localPrivate }) => familyOf(localPrivate) === family);
-  const rules = each("followed", links, (link) => {
-    const isPassedOn = `${withinConnection} ${scope.hasMark(packetMark(scope.host.marks, "followed", link.id))}`;
-    return `${isPassedOn} ${scope.setMark(markOf(scope, link.id))} dup to ${localEndOf(link)} drop`;
-  });
+  const copy = (link: Link): string => `${setRole(scope.host.marks, "opening")} ${copyToHost(scope, link)}`;
+  const rules = scope.byLink("followed", scope.markKey("followed"), links, copy, withinConnection);
   return when(rules.length > 0, { name: "picked_up", hook: "type nat hook prerouting priority dstnat - 30", rules });
 }
 
@@ -82,13 +97,17 @@ export function copyUnknownChains(scope: RuleScope, family: AddressFamily): read
  * test the forward filter. With `fwmark_reflect` a firewall's refusal has the mark too, but a local source.
  */
 export function routeOpeningCopies(scope: RuleScope): Rule[] {
-  return each("opening", scope.followedLinks, ({ id, localPrivate, peerPrivate }) => {
+  const { daddr, flowIn } = scope.words;
+  return scope.byLink("opening", scope.markKey("opening"), scope.followedLinks, (link) => {
+    const { id, localPrivate } = link;
     const candidates = scope.addressesAt(localPrivate).flatMap(candidatesOf);
-    const mark = markOf(scope, id);
-    const follow = `${scope.setMark(packetMark(scope.host.marks, "followed", id))} ${scope.words.daddr} set ${peerPrivate}`;
-    const isCopy = `${scope.hasMark(mark)} fib saddr type != local`;
-    const release = `${isCopy} delete ${scope.set(setName.ofLink("own_syn", id))} { ${scope.words.inbound} }`;
     const getsOffers = candidates.some((to) => to !== "relay" && to.link === id);
-    return [...(getsOffers ? [release] : []), `${isCopy} ${noteMark(scope, mark)} ${follow} accept`];
+    const release = `${daddr} set ${scope.ownOfMark(id)} delete ${scope.set(setName.ofLink("own_syn", id))} { ${flowIn} }`;
+    const follow = `${setRole(scope.host.marks, "followed")} ${daddr} set ${scope.peerOf(link)}`;
+    return [
+      "fib saddr type local return",
+      ...when(getsOffers, release),
+      `meta priority set ${copyClass(scope.host.marks)} ${follow} accept`,
+    ];
   });
 }

@@ -6,7 +6,7 @@
  */
 import { type AgentAddress, type Follow, hasSwitched } from "../../../core/node/state.ts";
 import { formatMark, relayedMark } from "../nft/mark.ts";
-import { chainFor, counterName, setName } from "../nft/names.ts";
+import { counterName, setName } from "../nft/names.ts";
 import { newFlowRules } from "./new-flow-rules.ts";
 import { isDrainingRelay } from "./new-flows.ts";
 import { pureSyn, type RuleScope, synAck } from "./rule-scope.ts";
@@ -19,9 +19,9 @@ export function relaySegments(scope: RuleScope, address: AgentAddress, { link }:
   return [
     isDecided(scope),
     "ct status seen-reply accept",
-    `tcp dport != ${scope.set(setName.ofAddress("bound", address.private))} socket wildcard 0 ${scope.keep}`,
+    `${scope.words.daddr} . tcp dport != ${scope.set(setName.ofAddress("bound", address.private))} socket wildcard 0 ${scope.keep}`,
     `${pureSyn} goto ${scope.chain("new", address.private)}`,
-    ...(address.watchDrain ? [`${scope.words.inbound} ${scope.set(setName.ofLink("own", link))} ${scope.keep}`] : []),
+    ...(address.watchDrain ? [`${scope.words.flowIn} ${scope.set(setName.ofLink("own", link))} ${scope.keep}`] : []),
     // The mark keeps an entry that this packet has created out of the relay's flows.
     `ct state new ${scope.setConnectionMark(relayedMark(scope.host.marks))}`,
     `goto ${scope.chain("follow_link", link)}`,
@@ -35,21 +35,19 @@ export function relayDatagrams(scope: RuleScope, address: AgentAddress, followed
     isDrainingRelay(address) && hasSwitched(egress) && followed !== undefined
       ? [
           `${followed}ct status seen-reply accept`,
-          `${followed}${scope.words.inboundDatagram} ${scope.set(setName.ofLink("udp_sent", egress.link))} ${scope.keep}`,
+          `${followed}${scope.words.datagramIn} ${scope.set(setName.ofLink("udp_sent", egress.link))} ${scope.keep}`,
         ]
       : [];
   return [isDecided(scope), "ct direction reply accept", ...old, ...newFlowRules(scope, address, "udp")];
 }
 
 /** Passes on other protocols, except answers and errors for this host. They belong to the rest of the address. */
-export function relayOthers(scope: RuleScope, { private: own, egress, moving }: AgentAddress): string[] {
-  const { saddr, daddr, icmp } = scope.words;
+export function relayOthers(scope: RuleScope, { egress, moving }: AgentAddress): string[] {
   if (egress.kind !== "relay" || moving?.kind === "only") return [];
-  const undecided = `meta mark & ${formatMark(scope.host.marks.mask)} == 0`;
-  const other = `${daddr} ${own} ${scope.outsideFabric(saddr)} ${undecided}`;
+  const undecided = scope.hasMark(0);
   return [
-    `${other} ct state new goto ${scope.chain("opening_link", egress.link)}`,
-    `${other} ct state invalid ${icmp} type echo-reply goto ${scope.chain("follow_link", egress.link)}`,
+    `${undecided} ct state new goto ${scope.chain("opening_link", egress.link)}`,
+    `${undecided} ct state invalid ${scope.words.icmp} type echo-reply goto ${scope.chain("follow_link", egress.link)}`,
   ];
 }
 
@@ -60,13 +58,13 @@ export function relayOthers(scope: RuleScope, { private: own, egress, moving }: 
  * Until the switch has settled, the holder may get packets of other owners. Its resets for them are dropped.
  */
 export function fromHolder(scope: RuleScope, { link, settled }: Follow): string[] {
-  const { outbound } = scope.words;
+  const { saddr, flowOut } = scope.words;
   return [
-    ...(settled ? [] : [`tcp flags & (rst | ack) == rst counter name ${counterName("refused", link)} drop`]),
-    "tcp flags & rst == rst accept",
+    ...(settled ? [] : [`tcp flags & (rst | ack) == rst ${scope.count(counterName("refused", link), saddr)} drop`]),
+    "tcp flags & rst == rst return",
     // It is the first packet of a new connection that meets the relay's forward filter.
-    `${synAck} counter name ${counterName("entered", link)}`,
-    `update ${scope.set(setName.ofLink("half", link))} { ${outbound} timeout ${unreportedSeconds}s }`,
+    `${synAck} ${scope.count(counterName("entered", link), saddr)}`,
+    `update ${scope.set(setName.ofLink("half", link))} { ${flowOut} timeout ${unreportedSeconds}s }`,
   ];
 }
 

@@ -6,11 +6,10 @@
  */
 
 import type { Protocol } from "../../../core/flow/flow.ts";
-import type { AgentAddress, AgentState, LinkId } from "../../../core/node/state.ts";
+import type { AgentAddress, LinkId } from "../../../core/node/state.ts";
+import type { HookChain } from "../nft/hook-chains.ts";
 import { isPortUnreachable } from "../nft/icmp-errors.ts";
-import { each, type HookChain } from "../nft/hook-chains.ts";
-import { packetMark } from "../nft/mark.ts";
-import { addressKey, setName } from "../nft/names.ts";
+import { addressKey, type answerKinds, setName } from "../nft/names.ts";
 import { holderBehind, type ShareEntry, shareOf } from "./new-flows.ts";
 import { synRefusal } from "./offer-rules.ts";
 import { openingTtl, type RuleScope, synAck } from "./rule-scope.ts";
@@ -26,16 +25,17 @@ export function shareRules(
   protocol: Protocol | "other",
   toSource: string,
 ): string[] {
-  const { saddr } = scope.words;
+  const { saddr, daddr } = scope.words;
   const ofSource = (key: string, unless = ""): string[] =>
     percent === 100 ? [] : [`${unless}jhash ${key} mod 100 seed ${seed} >= ${percent} ${toSource}`];
   if (graceMs === undefined) return ofSource(`${saddr} . ${protocol} sport . ${protocol} dport`);
   const holder = holderBehind(address);
   const served = holder ? setName.ofLink("clients", holder.link) : setName.ofAddress("own_clients", address.private);
-  const recent = setName.ofAddress("shared_clients", address.private);
+  const recent = scope.set(setName.ofAddress("shared_clients", address.private));
+  const client = `${daddr} . ${saddr}`;
   return [
-    ...ofSource(saddr, `${saddr} != @${served} ${saddr} != @${recent} `),
-    `update @${recent} { ${saddr} timeout ${Math.max(1_000, graceMs)}ms }`,
+    ...ofSource(saddr, `${client} != ${scope.set(served)} ${client} != ${recent} `),
+    `update ${recent} { ${client} timeout ${Math.max(1_000, graceMs)}ms }`,
   ];
 }
 
@@ -52,44 +52,34 @@ export function mayReopen(scope: RuleScope, address: AgentAddress, link: LinkId)
  * Forgets the holder's handshake soon after the client has ended the connection. Otherwise a client that reuses its ports
  * would stay with the holder for minutes after the share has fallen.
  */
-export function freeEndedPorts({ words: { inbound } }: RuleScope, address: AgentAddress): string[] {
+export function freeEndedPorts(scope: RuleScope, address: AgentAddress): string[] {
+  const { flowIn } = scope.words;
   const to = shareOf(address)?.to;
   if (to === undefined || to === "relay") return [];
   const taken = scope.set(setName.ofLink("own_syn", to.link));
-  return [`tcp flags & (fin | rst) != 0 ${inbound} ${taken} update ${taken} { ${inbound} timeout ${endedSeconds}s }`];
+  return [`tcp flags & (fin | rst) != 0 ${flowIn} ${taken} update ${taken} { ${flowIn} timeout ${endedSeconds}s }`];
 }
-
-const answerKinds = ["accepted", "refused", "resets"] as const;
 
 export function answerCounter(kind: (typeof answerKinds)[number], address: AgentAddress): string {
   return `${kind}_packets_${addressKey(address.private)}_${address.compared}`;
-}
-
-export function answerCounters({ addresses }: AgentState): string[] {
-  return addresses.flatMap((address) =>
-    address.compared ? answerKinds.map((kind) => answerCounter(kind, address)) : [],
-  );
 }
 
 /** Runs after the host's NAT, and before refusals of offers are dropped. Return traffic is counted by its own host. */
 export function countAnswers(scope: RuleScope): HookChain {
   const { saddr, daddr } = scope.words;
   const compared = scope.state.addresses.filter((address) => address.compared);
-  const returned = each(
-    "returned",
-    compared.flatMap(({ follows }) => follows),
-    ({ link }) => `${scope.hasMark(packetMark(scope.host.marks, "returned", link))} accept`,
-  );
-  const counts = each("counts", compared, (address) => {
+  const rulesOf = (address: AgentAddress): string[] => {
     const count = (packet: string, kind: (typeof answerKinds)[number]): string =>
-      `${packet} ${saddr} ${address.private} ${scope.outsideFabric(daddr)} counter name ${answerCounter(kind, address)} accept`;
+      `${packet} ${scope.count(answerCounter(kind, address), saddr)} accept`;
     return [
+      ...address.follows.map(({ link }) => `${scope.hasMarkOf("returned", link)} accept`),
       count(synAck, "accepted"),
       count(synRefusal, "refused"),
       count("tcp flags & rst == rst", "resets"),
       count(isPortUnreachable(scope.family), "refused"),
     ];
-  });
-  const rules = counts.length === 0 ? [] : ["tcp flags & (syn | rst) == 0 accept", ...returned, ...counts];
+  };
+  const counts = scope.byAddress("counts", saddr, compared, rulesOf, scope.outsideFabric(daddr));
+  const rules = counts.length === 0 ? [] : ["tcp flags & (syn | rst) == 0 accept", ...counts];
   return { name: "postrouting_answers", hook: "type filter hook postrouting priority srcnat + 14", rules };
 }

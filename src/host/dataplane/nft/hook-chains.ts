@@ -33,7 +33,22 @@ export interface LookUp extends Key {
   readonly cases: readonly Case[];
 }
 
-export type Rule = string | LookUp;
+/** Rules that are the same for all values of a set. */
+export interface Listed {
+  /** Unique within the chain. */
+  readonly name: string;
+  readonly type: string;
+  readonly values: readonly string[];
+  /** `set` has its `@`. */
+  rulesOf(set: string): readonly string[];
+}
+
+export type Rule = string | LookUp | Listed;
+
+/** Needs no verdict map. Returns nothing if there are no values or no rules. */
+export function listed(name: string, type: string, values: readonly string[], rulesOf: Listed["rulesOf"]): Listed[] {
+  return values.length === 0 || rulesOf("@").length === 0 ? [] : [{ name, type, values, rulesOf }];
+}
 
 /** A base chain, or a chain that only `goto` leads to. A packet that reaches its end is accepted. */
 export type HookChain = Chain<Rule>;
@@ -50,13 +65,18 @@ export function compileHooks(hooks: readonly HookChain[], usesMaps = true): Comp
   const elements = new Map<string, Elements>();
   const verdictOf = (section: string, { name, rules }: Case): string => {
     const [first = ""] = rules;
-    if (bareVerdict.test(first)) return first;
+    if (rules.length === 1 && bareVerdict.test(first)) return first;
     cases.push({ name: `${section}_${name}`, rules });
     return `jump ${section}_${name}`;
   };
   const expand = (chain: string, rule: Rule): string[] => {
     if (typeof rule === "string") return [rule];
     const section = `${chain}_${rule.name}`;
+    if ("values" in rule) {
+      sets.set(section, `type ${rule.type}`);
+      elements.set(section, new Map(rule.values.map((value) => [value, undefined])));
+      return [...rule.rulesOf(`@${section}`)];
+    }
     const key = `${rule.condition} ${rule.field}`.trim();
     const verdicts = rule.cases.map((one) => ({ values: one.values, verdict: verdictOf(section, one) }));
     if (!usesMaps) return verdicts.map(({ values, verdict }) => `${key} { ${values.join(", ")} } ${verdict}`);

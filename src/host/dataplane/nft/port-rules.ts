@@ -3,8 +3,7 @@ import { type AddressFamily, familyOf, type IpAddress } from "../../../core/flow
 import type { Protocol } from "../../../core/flow/flow.ts";
 import { type Port, partsOfPort } from "../../../core/flow/port.ts";
 import type { Accept, AgentAddress } from "../../../core/node/state.ts";
-import type { Chain } from "../agent/rule-scope.ts";
-import { chainFor } from "./names.ts";
+import type { Chain, RuleScope } from "../agent/rule-scope.ts";
 import type { FamilyWords } from "./rule-family.ts";
 
 export interface PortTranslation {
@@ -33,18 +32,20 @@ export function portsToPrivate(words: FamilyWords, translations: readonly PortTr
   return [`ct state != new ${daddr} set ${daddr} . meta l4proto . th dport map { ${entries.join(", ")} } ${ending}`];
 }
 
-/** Instance: applies `verdict` to incoming packets for the part of the address that stays. */
+/** Instance: applies `verdict` to incoming packets for the part of the address that stays. `match` may be empty. */
 export function forStayingPorts({ moving }: AgentAddress, match: string, verdict: string): string[] {
   if (moving === undefined) return [];
   const operator = moving.kind === "only" ? "!= " : "";
-  return [`${match} meta l4proto { tcp, udp } meta l4proto . th dport ${operator}${portSet(moving.ports)} ${verdict}`];
+  return [
+    `${match} meta l4proto { tcp, udp } meta l4proto . th dport ${operator}${portSet(moving.ports)} ${verdict}`.trim(),
+  ];
 }
 
 /**
  * Instance: a chain that accepts outgoing packets of the part that stays, and returns for the others. A container may reply
  * from another port than the client has asked, so connection tracking names the port if it knows the connection.
  */
-export function stayingEgress({ private: own, moving }: AgentAddress): Chain[] {
+export function stayingEgress(scope: RuleScope, { private: own, moving }: AgentAddress): Chain[] {
   if (moving === undefined) return [];
   const [listed, other] = moving.kind === "only" ? ["return", "accept"] : ["accept", "return"];
   const asked = (["tcp", "udp"] as const).flatMap((protocol) => {
@@ -61,6 +62,6 @@ export function stayingEgress({ private: own, moving }: AgentAddress): Chain[] {
   return [{ name: scope.chain("staying", own), rules }];
 }
 
-function portSet(ports: readonly Port[]): string {
+export function portSet(ports: readonly Port[]): string {
   return `{ ${ports.map((port) => port.replace("/", " . ")).join(", ")} }`;
 }
