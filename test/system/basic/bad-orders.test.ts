@@ -105,7 +105,7 @@ const forged: readonly [string, Partial<Fence>, RegExp][] = [
 describe("an agent that has applied a state", () => {
   test("has written it to the kernel when it reports it", async () => {
     await give(states.sourceSwitched);
-    expect(kernel()).toContain("egress_10_77_0_11");
+    expect(kernel()).toMatch(/chain egress_g\d/);
   });
 
   test.each(forged)("answers %s with a fault, and leaves the kernel unchanged", async (_, change, reason) => {

@@ -2,9 +2,8 @@
 import { execFileSync } from "node:child_process";
 import { describe, expect, it } from "vitest";
 import type { Link } from "../../../src/core/node/state.ts";
-import { renderAgentRuleset } from "../../../src/host/dataplane/agent/agent-ruleset.ts";
 import { counterName } from "../../../src/host/dataplane/nft/names.ts";
-import { noObjects } from "../../../src/host/dataplane/nft/table-update.ts";
+import { agentRuleset, ListedSets } from "../../support/agent-rules.ts";
 import { agentState, host, ip, plain, sourceLink, states } from "../../unit/host/dataplane/agent-states.ts";
 import { Namespace } from "./namespace.ts";
 
@@ -16,15 +15,16 @@ function passed(ruleset: string, { localPrivate }: Link, links: readonly Link[])
   for (const end of [source, client]) end.ip("route add default dev eth0");
   execFileSync("ip", ["netns", "exec", source.name, "sh", "-c", "cat | nft -f -"], { input: ruleset });
   client.exec("ping", "-c1", "-W20", localPrivate);
-  const packets = (name: string): number =>
-    Number(/packets (\d+)/.exec(source.exec("nft", `list counter inet baton ${name}`))?.[1]);
-  return links.flatMap(({ id }) => [packets(counterName("passed_on", id)), packets(counterName("passed_back", id))]);
+  const sets = new ListedSets(source.exec("nft", "list sets"));
+  return links.flatMap(({ id }) =>
+    (["passed_on", "passed_back"] as const).map((kind) => sets.packetsOf(counterName(kind, id))),
+  );
 }
 
 describe("a source's counters of passed packets", () => {
   it("count for the links to both holders while the address moves on (R20)", () => {
     const links = [sourceLink, { ...sourceLink, id: 6, peer: "vm-c", peerPrivate: ip("10.77.0.13") }];
-    const { text } = renderAgentRuleset({ ...states.sourceSwitched, links }, host, noObjects);
+    const text = agentRuleset({ ...states.sourceSwitched, links }, host);
     expect(passed(text, sourceLink, links)).toEqual([1, 1, 1, 1]);
   });
 
@@ -39,7 +39,7 @@ describe("a source's counters of passed packets", () => {
     }));
     const deviceOf = new Map(links.map(({ localPrivate }) => [localPrivate, "eth0"]));
     const translating = { ...host, deviceOf, trackExternalOnly: false };
-    const { text } = renderAgentRuleset(agentState(addresses, links), translating, noObjects);
+    const text = agentRuleset(agentState(addresses, links), translating);
     expect(passed(text, linkAt(200), [linkAt(1), linkAt(200)])).toEqual([0, 0, 1, 1]);
   });
 });

@@ -2,7 +2,7 @@
 import { registerHooks } from "node:module";
 
 const at = (path: string) => new URL(path, import.meta.url).href;
-const importer = at("../../../src/host/dataplane/agent/agent-ruleset.ts");
+const importer = at("../../../src/host/dataplane/agent/group-chains.ts");
 const right = at("../../../src/host/dataplane/agent/holder-rules.ts");
 const swapped = at("swapped-holder-rules.ts");
 

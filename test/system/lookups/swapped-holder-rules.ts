@@ -10,8 +10,11 @@ import type { Chain, RuleScope } from "../../../src/host/dataplane/agent/rule-sc
 // biome-ignore lint/performance/noBarrelFile: replaces the whole module
 export * from "../../../src/host/dataplane/agent/holder-rules.ts";
 
-export function fromOwner(scope: RuleScope, link: Link): string[] {
-  return right.fromOwner(scope, link).filter((rule) => !/update @(?:learnt|half)_/.test(rule));
+export function returnChains(scope: RuleScope, link: Link): Chain[] {
+  const learns = (rule: string): boolean => /update @(?:learnt|half)_/.test(rule);
+  return right
+    .returnChains(scope, link)
+    .map((chain) => ({ ...chain, rules: chain.rules.filter((rule) => !learns(rule)) }));
 }
 
 export function decisionChains(scope: RuleScope, address: AgentAddress): Chain[] {

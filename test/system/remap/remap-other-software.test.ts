@@ -102,7 +102,7 @@ it("leaves wg-quick's routing rules in their order, and moves its own before the
     for (const family of ["-4", "-6"])
       await expect
         .poll(() => shell(host, `ip ${family} rule`), soon)
-        .toMatch(/lookup 7\d{3}.*\n.*suppress_prefixlength 0.*\n.*lookup 51820.*\n5210:/);
+        .toMatch(/lookup (7\d{3}|8028).*\n.*suppress_prefixlength 0.*\n.*lookup 51820.*\n5210:/);
   }
   await expectConnections();
   await expectAnswers("vm-a");

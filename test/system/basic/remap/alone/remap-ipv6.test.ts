@@ -87,7 +87,8 @@ describe("a cluster without IPv4", () => {
   it("restores what another program removes, and finds neighbours again during a drain (D15)", async () => {
     await client.open({ group: "last", kind: "download", to, count: 1, bytesPerSecond });
     await fixture.remap("vm-a", "draining");
-    for (const host of ["vm-a", "vm-b"]) await fixture.exec(host, "ip", "-6", "rule", "del", "pref", "21");
+    for (const [host, preference] of Object.entries({ "vm-a": "22", "vm-b": "21" }))
+      await fixture.exec(host, "ip", "-6", "rule", "del", "pref", preference);
     for (const host of ["vm-a", "vm-b", "gw1"]) {
       await fixture.exec(host, "sh", "-c", "ip -6 neigh flush all; echo 0 >/proc/sys/net/ipv6/conf/all/forwarding");
       await fixture.nft(host, "flush ruleset");

@@ -1,0 +1,82 @@
+/** An actor that runs an agent's kernel code for many addresses. */
+import { FlowWriter } from "../../../../src/agent/follow/flow-writer.ts";
+import { KernelState } from "../../../../src/agent/kernel/kernel-state.ts";
+import type { IpAddress } from "../../../../src/core/flow/address.ts";
+import type { AgentState, LinkId } from "../../../../src/core/node/state.ts";
+import { defaultMarks } from "../../../../src/host/dataplane/nft/mark.ts";
+import { type CounterKind, counterName } from "../../../../src/host/dataplane/nft/names.ts";
+import { createWireguardKeys } from "../../../../src/host/kernel/devices/wireguard.ts";
+import { Nftables } from "../../../../src/host/kernel/nftables/nftables.ts";
+import { publicOf } from "../../../support/drain-states.ts";
+import { quietLog } from "../../../support/tracker.ts";
+import { serveCalls } from "../actor.ts";
+
+let kernel: KernelState | undefined;
+let generation = 0n;
+
+function opened(): KernelState {
+  if (kernel === undefined) throw new Error("call open first");
+  return kernel;
+}
+
+function apply(state: AgentState): void {
+  opened().apply(state, { term: 1n, leader: "coordinator1", generation: ++generation, digest: "ab".repeat(32) });
+}
+
+const calls = {
+  /** A second call is like a restart of the agent. */
+  open(sysctlFile: string, fastPath: boolean) {
+    kernel?.[Symbol.dispose]();
+    kernel = new KernelState({
+      marks: defaultMarks,
+      trackExternalOnly: true,
+      hostedPorts: [],
+      fastPath,
+      sysctlFile,
+      wireguardKeys: createWireguardKeys(),
+      onSysctlsLost: console.error,
+      onLimited: console.error,
+      onUnguarded: console.error,
+    });
+    kernel.begin();
+  },
+  apply,
+  /** Applies the states in turn. */
+  cycle(states: readonly AgentState[], rounds: number) {
+    for (let round = 0; round < rounds; round++) for (const state of states) apply(state);
+  },
+  /** For a control: from now on, the commands that prepare a change wait for the transaction that has the fence. */
+  joinTransactions() {
+    const { run } = Nftables.prototype;
+    let waiting = "";
+    Nftables.prototype.run = function (commands, options) {
+      if (commands.startsWith("add table inet baton\n") && !commands.includes("baton_fence")) {
+        waiting += commands;
+        return { ok: true, output: "" };
+      }
+      const all = waiting + commands;
+      waiting = "";
+      return run.call(this, all, options);
+    };
+  },
+  /** Reports an open TCP connection of each link's owner, as the trackers do. */
+  follow(
+    links: readonly LinkId[],
+    flow: { readonly peer: IpAddress; readonly peerPort: number; readonly port: number },
+  ) {
+    const writer = new FlowWriter(opened().sets, quietLog);
+    for (const link of links)
+      writer.write(link, [{ key: { ...flow, address: publicOf(link), protocol: "tcp" }, state: "open" }]);
+  },
+  packets: (kind: CounterKind, link: LinkId) => Number(opened().counters().get(counterName(kind, link))?.packets),
+  refusedLinks: ({ links }: AgentState) => links.filter((link) => opened().failureOf(link)).map(({ id }) => id),
+  check() {
+    opened().damage("everything");
+    opened().followRoutes("everything");
+  },
+  damage: () => opened().damage("everything"),
+};
+
+export type HostCalls = typeof calls;
+
+serveCalls(calls);
