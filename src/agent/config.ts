@@ -79,7 +79,7 @@ const settings = z.strictObject({
    * possible.
    */
   fastPath: z.boolean().default(true),
-  /** False: the agent writes rules that an agent of version 0.6.0 or earlier can replace. */
+  /** False: the hooks have a rule for each group of addresses, and no verdict maps. */
   verdictMaps: z.boolean().default(true),
   /** `on-demand`: the agent tracks connections and publishes their events only while it takes part in a remap. */
   tracking: z.enum(trackingKinds).default("always"),

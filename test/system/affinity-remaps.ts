@@ -91,7 +91,7 @@ export function affinityRemap(theme: string, ...options: readonly string[]): voi
     expect(await askOnce()).toEqual(["no answer", "no answer"]);
     expect(await lab.ask("client1", ports.nobody)).toEqual(["ECONNREFUSED"]);
     const rules = async () => (await Promise.all(instances.map((host) => lab.fixture.nft(host, "list sets")))).join("");
-    await expect.poll(rules, { ...soon, interval: 200 }).not.toMatch(new RegExp(`[{,]\\s+${ports.rare} `));
+    await expect.poll(rules, { ...soon, interval: 200 }).not.toMatch(new RegExp(`[{,]\\s+\\S+ \\. ${ports.rare} [^.]`));
     expect(await askOnce()).toEqual(["vm-b", "vm-b"]);
   });
 

@@ -1,4 +1,5 @@
 /** Everything that baton changes in a host's kernel, as text that can be compared. */
+import { poolKinds } from "../../src/host/dataplane/nft/names.ts";
 import { clientAddress, type LabFixture } from "./lab-fixture.ts";
 
 export interface KernelState {
@@ -15,7 +16,7 @@ const volatileSysctls = /nf_conntrack_count|\/stable_secret|\/fib_notify_on_flag
 export async function kernelState(fixture: LabFixture, host: string): Promise<KernelState> {
   const sh = (script: string) => fixture.exec(host, "sh", "-c", script);
   return {
-    nftables: inNameOrder(withoutCounts(await sh("nft -s list ruleset"))),
+    nftables: inNameOrder(withoutCounts(withoutNumbers(await sh("nft -s list ruleset")))),
     rules: await sh("ip rule; ip -6 rule"),
     routes: sorted(await sh("ip route show table all; ip -6 route show table all")),
     links: await sh("ip -o -d link show"),
@@ -35,6 +36,11 @@ function withoutCounts(ruleset: string): string {
     .replaceAll(/ ?expires \S+/g, "");
 }
 
+/** An address that returns to a host gets a new pool and a new group. */
+export function withoutNumbers(ruleset: string): string {
+  return ruleset.replaceAll(/_([pg])\d+(?![a-z\d])/g, "_$1");
+}
+
 /** nft lists the chains and sets of a table in the order of their creation, which has no effect on packets. */
 function inNameOrder(ruleset: string): string {
   return ruleset.replaceAll(/^\t(?:chain|set|map|counter) .*?(?=\n\})/gms, (objects) =>
@@ -50,13 +56,47 @@ function sorted(text: string): string {
     .join("\n");
 }
 
-/** Number of entries in each set of baton's table, by the set's name. */
-export async function setEntries(fixture: LabFixture, host: string): Promise<Map<string, number>> {
-  const listed = JSON.parse(await fixture.exec(host, "nft", "-j", "list", "table", "inet", "baton")) as {
-    nftables: { set?: { name: string; elem?: unknown[] } }[];
+interface ListedSet {
+  readonly family: string;
+  readonly name: string;
+  readonly flags?: readonly string[];
+  readonly elem?: readonly {
+    readonly concat?: readonly (string | number)[];
+    readonly elem?: { readonly counter?: { readonly packets: number; readonly bytes: number } };
+  }[];
+}
+
+async function listSets(fixture: LabFixture, host: string, ...what: string[]): Promise<ListedSet[]> {
+  const listed = JSON.parse(await fixture.exec(host, "nft", "-j", "list", ...what)) as {
+    nftables: { set?: ListedSet }[];
   };
-  const sets = listed.nftables.flatMap((entry) => (entry.set === undefined ? [] : [entry.set]));
-  return new Map(sets.map((set) => [set.name, set.elem?.length ?? 0]));
+  return listed.nftables.flatMap(({ set }) => set ?? []);
+}
+
+const kindsWithEntries = Object.values(poolKinds).flatMap(({ sets }) =>
+  sets.flatMap(({ name, key }) => (key.length > 0 ? name : [])),
+);
+
+/** Number of entries in each set of baton's table, by the set's name. It leaves out the sets that only list addresses or links. */
+export async function setEntries(fixture: LabFixture, host: string): Promise<Map<string, number>> {
+  const hasEntries = ({ name, flags = [] }: ListedSet): boolean =>
+    flags.includes("timeout") || kindsWithEntries.includes(name.replace(/_p\d+$/, ""));
+  const sets = await listSets(fixture, host, "table", "inet", "baton");
+  return new Map(sets.filter(hasEntries).map((set) => [set.name, set.elem?.length ?? 0]));
+}
+
+/** The sum of the counters of this kind, of all links, in the tables of these families. The fast path counts in `netdev`. */
+export async function counted(
+  fixture: LabFixture,
+  host: string,
+  kind: string,
+  families: readonly string[] = ["inet", "netdev"],
+): Promise<{ packets: number; bytes: number }> {
+  const counters = (await listSets(fixture, host, "sets"))
+    .filter(({ family, name }) => families.includes(family) && name.startsWith(`${kind}_packets_p`))
+    .flatMap(({ elem = [] }) => elem.flatMap((one) => one.elem?.counter ?? []));
+  if (counters.length === 0) throw new Error(`no counter ${kind} at ${host}`);
+  return counters.reduce((sum, { packets, bytes }) => ({ packets: sum.packets + packets, bytes: sum.bytes + bytes }));
 }
 
 /**
@@ -68,8 +108,13 @@ export async function forgetFollowed(
   host: string,
   { fromPort, count, port }: { readonly fromPort: number; readonly count: number; readonly port: number },
 ): Promise<string> {
-  const [set = ""] = [...(await setEntries(fixture, host)).keys()].filter((name) => name.startsWith("follow_"));
-  const tuples = Array.from({ length: count }, (_, index) => `${clientAddress} . ${fromPort + index} . ${port}`);
+  const sets = await listSets(fixture, host, "table", "inet", "baton");
+  const { name: set = "", elem = [] } = sets.find(({ name }) => name.startsWith("follow_")) ?? {};
+  const own = elem[0]?.concat?.[0];
+  const tuples = Array.from(
+    { length: count },
+    (_, index) => `${own} . ${clientAddress} . ${fromPort + index} . ${port}`,
+  );
   for (const table of flowTables)
     await fixture.exec(host, "nft", `delete element ${table} ${set} { ${tuples.join(", ")} }`);
   return set;

@@ -1,12 +1,10 @@
 /** Replaces a service of a lab by that of a released version. */
-import { spawn } from "node:child_process";
 import { join } from "node:path";
 import { expect } from "vitest";
 import { tryCommand } from "../../services/lab/command.ts";
 import { serviceOf } from "../../services/lab/lab.ts";
 import { serviceState } from "../../services/lab/services.ts";
 import type { Checkout } from "../support/checkout.ts";
-import { killed } from "../support/killed.ts";
 import type { OperatedLab } from "./operated-lab.ts";
 
 function labArguments(lab: OperatedLab, { root }: Checkout, verb: string, service: string): string[] {
@@ -21,10 +19,4 @@ export async function startReleased(lab: OperatedLab, released: Checkout, servic
     expect(code, stderr).toBe(0);
   }
   for (const instance of ["vm-a", "vm-b"]) await lab.connected(instance);
-}
-
-/** Starts a stopped service that may never become ready. Disposal ends the wait for it, and leaves the service. */
-export function launchReleased(lab: OperatedLab, released: Checkout, service: string): AsyncDisposable {
-  const child = spawn(process.execPath, labArguments(lab, released, "start", service), { stdio: "ignore" });
-  return { [Symbol.asyncDispose]: () => killed(child) };
 }

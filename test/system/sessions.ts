@@ -35,7 +35,7 @@ export class Sessions {
     await until(
       "UDP to settle",
       withinMs,
-      async () => !/\{ (udp|17) [^.]/.test(await this.#fixture.nft(web, "list sets inet")),
+      async () => !/set udp_settling[^}]*elements/.test(await this.#fixture.nft(web, "list sets inet")),
     );
     const common = { group, to: this.#fixture.publicAddress, count: sessionsPerKind };
     await this.#client.datagrams({ ...common, intervalMs: 50 });

@@ -32,6 +32,9 @@ const elementsPerStep = 500;
 /** An element whose end has moved by less was not renewed: a listing takes time. */
 const toleranceMs = 250;
 
+/** Packets fill these sets again without a loss, together with others that an earlier agent lacks. */
+const refilled = /^(?:translated|clashing)_/;
+
 interface Move extends Place {
   readonly table: string;
   readonly name: string;
@@ -67,7 +70,7 @@ export class EarlierSets {
     const movesOf = (kind: "sets" | "counters"): Move[] =>
       updates.flatMap(({ table, present, wanted }) =>
         present[kind].flatMap((name) => {
-          const place = pools.placeOf(name);
+          const place = refilled.test(name) ? undefined : pools.placeOf(name);
           return place !== undefined && wanted.sets.includes(place.set) ? { ...place, table, name } : [];
         }),
       );

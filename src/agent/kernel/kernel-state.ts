@@ -189,6 +189,7 @@ export class KernelState implements Disposable {
       new PooledSets({
         netfilter: this.#netfilter,
         pools: () => this.#grouping.pools,
+        ownedLinks: () => this.#scope?.ownedLinks ?? [],
         fastSets: () => this.#fastPath.objects.sets,
         run: (commands) => this.run(commands),
       }),

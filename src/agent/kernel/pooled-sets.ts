@@ -3,10 +3,13 @@
  * methods take the names of names.ts, such as `follow_7`. The keys that they return lack the address.
  */
 import { type IpAddress, ipAddressFromBytes } from "../../core/flow/address.ts";
+import type { Link } from "../../core/node/state.ts";
 import { type ElementChange, renderElementChanges } from "../../host/dataplane/agent/elements.ts";
 import { fastTableName } from "../../host/dataplane/agent/fast-path.ts";
 import type { FlowTuple, SetChange } from "../../host/dataplane/agent/flow-sets.ts";
 import {
+  balancedCounter,
+  counterName,
   fastShareOf,
   membersSet,
   type PoolKind,
@@ -18,7 +21,7 @@ import { type Place, type Pool, type Pools, pooledName } from "../../host/datapl
 import { KernelError } from "../../host/kernel/kernel-error.ts";
 import { viewOf } from "../../host/kernel/netlink/attributes.ts";
 import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
-import type { Counter } from "../../host/kernel/nftables/nft-objects.ts";
+import { type Counter, readCounters } from "../../host/kernel/nftables/nft-objects.ts";
 import { absentFrom, commit, keysAt, packed, stepsOf } from "../../host/kernel/nftables/set-changes.ts";
 import { type SetElement, streamSetElements } from "../../host/kernel/nftables/set-elements.ts";
 import { SetReadings } from "../../host/kernel/nftables/set-readings.ts";
@@ -30,6 +33,8 @@ export interface PooledSetsParts {
   readonly netfilter: NetlinkSocket;
   /** Those that the kernel has now. */
   pools(): Pools;
+  /** The links at which this host is the owner. */
+  ownedLinks(): readonly Link[];
   /** The sets of which the table of the fast path has a copy. */
   fastSets(): readonly string[];
   /** @throws Error with nft's message */
@@ -102,7 +107,7 @@ export class PooledSets implements Disposable {
     const { netfilter, pools, fastSets } = this.#parts;
     const counters = new Map<string, Counter>();
     for (const pool of pools().all) {
-      const kinds = poolKinds[pool.kind].sets.filter(({ key }) => key.length === 0);
+      const kinds = poolKinds[pool.kind].sets.filter(({ options }) => options === "counter");
       const suffixes = kinds.length === 0 ? [] : suffixesOf(pool);
       for (const { name } of kinds) {
         const set = pooledName(name, pool);
@@ -116,6 +121,12 @@ export class PooledSets implements Disposable {
         }
       }
     }
+    // The packets of IPVS show no address of a link, so they count for each.
+    const owned = this.#parts.ownedLinks();
+    const balanced = owned.length === 0 ? undefined : readCounters(netfilter, tableName).get(balancedCounter);
+    if (balanced !== undefined)
+      for (const name of owned.map(({ id }) => counterName("passed_on", id)))
+        counters.set(name, sumOf(counters.get(name) ?? { packets: 0n, bytes: 0n }, balanced));
     return counters;
   }
 

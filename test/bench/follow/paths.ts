@@ -97,8 +97,10 @@ export class Paths implements AsyncDisposable {
     };
     const sets = listing.nftables.flatMap(({ set }) => (set?.name.startsWith("follow_") ? [set] : []));
     if (sets.length === 0) throw new Error(`${host} follows nobody`);
+    const members = await this.#exec(host, "nft", "list", "sets", "inet");
+    const [, own] = /set members_follow_p\d+ \{[^}]*elements = \{ (\S+)/.exec(members) ?? [];
     const flow = (n: number): string =>
-      `192.0.2.${1 + Math.floor(n / portsPerPeer)} . ${1_024 + (n % portsPerPeer)} . 443`;
+      `${own} . 192.0.2.${1 + Math.floor(n / portsPerPeer)} . ${1_024 + (n % portsPerPeer)} . 443`;
     const elements = Array.from({ length: flows }, (_, n) => flow(n)).join(", ");
     const file = this.#lab.directory.config("flows.nft");
     await writeFile(

@@ -22,7 +22,8 @@ test("100,000 flows are previewed and in the target's sets", async () => {
   const endpoint = await tracker.call("open", directory, flows);
 
   expect(await agent.call("arm", endpoint)).toMatchObject({ entries: flows });
-  const inKernel = host.exec("sh", "-c", "nft list set inet baton follow_5 | tr , '\\n' | grep -c ' [.] 443'");
+  const [set] = host.exec("nft", "--terse", "list", "sets").match(/\bfollow_p\d+/) ?? [];
+  const inKernel = host.exec("sh", "-c", `nft list set inet baton ${set} | tr , '\\n' | grep -c ' [.] 443'`);
   expect(Number(inKernel)).toBe(flows);
 
   expect(await agent.call("preview", endpoint)).toMatchObject({ flows });

@@ -158,7 +158,7 @@ describe("the policy of a remap", () => {
   it("leaves nothing in the kernels, whatever it was", async () => {
     for (const host of ["vm-a", "vm-b"]) {
       const { nftables, rules } = await kernelState(fixture, host);
-      expect(`${nftables}${rules}`).not.toMatch(/_link_\d|fwmark/);
+      expect(`${nftables}${rules}`).not.toMatch(/_link_|fwmark/);
     }
   });
 

@@ -1,15 +1,15 @@
 /** A remap while programs on the source and on the target are clients of the address. */
 import { expect } from "vitest";
+import { counted } from "../kernel-state.ts";
 import type { LabFixture } from "../lab-fixture.ts";
 
 const patiently = { timeout: 60_000 };
 
 /** The bytes of answers that the host has counted at its first hook, but not at its last. They would show as a stall. */
 async function lostBytes(fixture: LabFixture, host: string): Promise<number> {
-  const counters = await fixture.exec(host, "nft", "list", "counters", "table", "inet", "baton");
-  const bytes = (name: string): number =>
-    Number(new RegExp(`${name}_packets_\\d+ \\{[^}]*bytes (\\d+)`).exec(counters)?.[1]);
-  return bytes("returned") - bytes("passed_back");
+  // The first counter is read first, so that it has no packet that the second one has yet to count.
+  const bytes = async (kind: string): Promise<number> => (await counted(fixture, host, kind, ["inet"])).bytes;
+  return (await bytes("returned")) - (await bytes("passed_back"));
 }
 
 /** Each connection counts once, no answer counts as lost, and a cut resets all connections. */

@@ -4,7 +4,8 @@ import { readFileSync } from "node:fs";
 import { resendFirstPackets } from "../../../src/agent/channels/first-packets.ts";
 import { SshTunnels } from "../../../src/agent/channels/ssh-tunnels.ts";
 import { type FlowSetsKernel, FlowWriter } from "../../../src/agent/follow/flow-writer.ts";
-import { KernelState } from "../../../src/agent/kernel/kernel-state.ts";
+import { visitEntries } from "../../../src/agent/follow/set-entries.ts";
+import { type KernelDamage, KernelState } from "../../../src/agent/kernel/kernel-state.ts";
 import type { FlowKey, FlowState } from "../../../src/core/flow/flow.ts";
 import type { AgentState } from "../../../src/core/node/state.ts";
 import type { ReportedFlow } from "../../../src/host/dataplane/agent/flow-sets.ts";
@@ -15,6 +16,7 @@ import { quietLog } from "../../support/tracker.ts";
 import { ip, plain, states } from "../../unit/host/dataplane/agent-states.ts";
 import { serveCalls } from "./actor.ts";
 
+const { signal } = new AbortController();
 let kernel: KernelState | undefined;
 let writer: FlowWriter | undefined;
 let sshTunnels: SshTunnels | undefined;
@@ -50,7 +52,7 @@ const calls = {
     if (sshTunnels === undefined) throw new Error("this host does not support channels of kind ssh");
     return sshTunnels.publicKey;
   },
-  apply(wanted: keyof typeof states | AgentState, generation: number) {
+  apply(wanted: keyof typeof states | AgentState, generation: number): void {
     const state = typeof wanted === "string" ? states[wanted] : wanted;
     opened().apply(state, {
       term: 1n,
@@ -61,15 +63,15 @@ const calls = {
     sshTunnels?.sync(state.links);
   },
   run: (commands: string) => opened().run(commands),
-  /** Reports `count` flows of link 5, with the peer ports from `first` on. */
-  follow(state: FlowState, first: number, count: number) {
-    writer ??= new FlowWriter(opened(), quietLog);
+  /** Reports `count` flows of a link, with the peer ports from `first` on. */
+  follow(state: FlowState, first: number, count: number, link = 5) {
+    writer ??= new FlowWriter(opened().sets, quietLog);
     const keyOf = (n: number): FlowKey => {
       const [peer, peerPort] = [ip(`198.51.100.${2 + (n >> 16)}`), n & 0xffff];
       return { address: plain.address, protocol: "tcp", peer, peerPort, port: 80 };
     };
     const flows = Array.from({ length: count }, (_, index) => ({ key: keyOf(first + index), state }));
-    for (let at = 0; at < count; at += 500) writer.write(5, flows.slice(at, at + 500));
+    for (let at = 0; at < count; at += 500) writer.write(link, flows.slice(at, at + 500));
   },
   /**
    * Reports one flow of link 5. After `pause.after` calls of the kernel, it blocks until the test has closed a named pipe.
@@ -84,8 +86,8 @@ const calls = {
       return call();
     };
     const stepping: FlowSetsKernel = {
-      changeSets: (changes) => paused(() => opened().changeSets(changes)),
-      absentFrom: (set, flows) => paused(() => opened().absentFrom(set, flows)),
+      changeSets: (changes) => paused(() => opened().sets.changeSets(changes)),
+      absentFrom: (set, flows) => paused(() => opened().sets.absentFrom(set, flows)),
     };
     new FlowWriter(stepping, quietLog).write(5, [flow]);
     pauseIf((after) => after >= calls);
@@ -94,6 +96,26 @@ const calls = {
     opened().damage("everything");
     opened().followRoutes("everything");
   },
+  /** Repairs the rules as the agent does, and returns what was wrong with them. */
+  restore(wanted: keyof typeof states | AgentState): KernelDamage["rules"] {
+    const { rules } = opened().damage("everything");
+    if (rules === "complete") return rules;
+    opened().reread();
+    calls.apply(wanted, 1);
+    opened().restored();
+    return rules;
+  },
+  /** The peers' ports of the flows that each link has in its sets. */
+  entries: (links: readonly number[]) =>
+    Promise.all(
+      links.map(async (link) => {
+        const ports: number[] = [];
+        await visitEntries(opened().sets, link, plain.address, ({ peerPort }) => ports.push(peerPort), signal);
+        return ports.sort();
+      }),
+    ),
+  hasInherited: (link: number) => opened().hasInherited(link),
+  packets: (counter: string) => Number(opened().counters().get(counter)?.packets),
   generation: () => Number(opened().fence?.generation ?? 0n),
   channels: () => opened().channels(),
   counters: () => [...opened().counters().keys()],

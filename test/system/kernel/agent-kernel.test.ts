@@ -9,7 +9,7 @@ import { Namespace } from "./namespace.ts";
 
 type StateName = keyof typeof states;
 
-const followed = "198.51.100.2 . 40000 . 80";
+const followed = "10.77.0.12 . 198.51.100.2 . 40000 . 80";
 
 describe("an agent's changes to the kernel", () => {
   let host: Namespace;
@@ -47,6 +47,11 @@ describe("an agent's changes to the kernel", () => {
     host.ip("-4 addr flush dev eth0");
     host.ip(`addr add ${own}/24 dev eth0`);
     await agent.call("apply", name, generation);
+  }
+
+  /** The name of the first set of this kind. */
+  function pooled(kind: string): string {
+    return new RegExp(`set (${kind}_p\\d+)`).exec(host.exec("nft", "--terse", "list sets inet"))?.[1] ?? kind;
   }
 
   /** Everything in the kernel that an agent may change. */
@@ -91,20 +96,22 @@ describe("an agent's changes to the kernel", () => {
 
   test("keep the flows that the kernel has learnt, if a state is applied again by this process or the next one (D6)", async () => {
     await apply("targetArmed", 1);
-    await agent.call("run", `add element inet baton learnt_5 { ${followed} }`);
+    await agent.call("run", `add element inet baton ${pooled("learnt")} { ${followed} }`);
     await apply("targetDraining", 2);
-    expect(host.exec("nft", "list", "set", "inet", "baton", "learnt_5")).toContain(followed);
+    expect(host.exec("nft", "list", "set", "inet", "baton", pooled("learnt"))).toContain(followed);
     await agent[Symbol.asyncDispose]();
-    expect(host.exec("nft", "list", "set", "inet", "baton", "learnt_5")).toContain(followed);
+    expect(host.exec("nft", "list", "set", "inet", "baton", pooled("learnt"))).toContain(followed);
     agent = await start();
     expect(await agent.call("generation")).toBe(2);
     await apply("targetDraining", 2);
-    expect(host.exec("nft", "list", "set", "inet", "baton", "learnt_5")).toContain(followed);
+    expect(host.exec("nft", "list", "set", "inet", "baton", pooled("learnt"))).toContain(followed);
   });
 
   test("add and remove open flows in both tables, also while a SYN flood has filled the set of handshakes", async () => {
     const tablesWithFlow = () =>
-      ["inet", "netdev"].filter((family) => host.exec("nft", `list set ${family} baton follow_5`).includes(followed));
+      ["inet", "netdev"].filter((family) =>
+        host.exec("nft", `list set ${family} baton ${pooled("follow")}`).includes(followed),
+      );
     await apply("targetArmed", 1);
     await agent.call("follow", "half-open", 100_000, 65_536);
     await agent.call("follow", "half-open", 200_000, 1_000);

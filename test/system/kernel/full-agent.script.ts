@@ -3,6 +3,7 @@
  * transactions.
  */
 
+import { execFileSync } from "node:child_process";
 import { flowAges } from "../../../services/coordinator/trackers.ts";
 import { FollowSets } from "../../../src/agent/follow/follow-sets.ts";
 import { visitEntries } from "../../../src/agent/follow/set-entries.ts";
@@ -77,7 +78,10 @@ const calls = {
     const { flows } = await flowAges(trackers, address.address, "vm-a", Date.now(), signal);
     return { flows, tookMs: ownTimeMs() - startMs };
   },
-  forget: (): void => kernel?.run("flush set inet baton follow_5\nflush set netdev baton follow_5\n"),
+  forget(): void {
+    const [set] = execFileSync("nft", ["--terse", "list", "sets"], { encoding: "utf8" }).match(/\bfollow_p\d+/) ?? [];
+    kernel?.run(`flush set inet baton ${set}\nflush set netdev baton ${set}\n`);
+  },
   /** Sends packets of flows that only the tracker knows, and measures the time until each flow is in the kernel. */
   async judge(endpoint: string, packets: number, perSecond: number): Promise<Verdicts> {
     using trackers = new TrackerClient([endpoint]);
@@ -91,9 +95,9 @@ const calls = {
         return trackers.lookup(keys, [], { signal: stop });
       },
       kernel: {
-        absentFrom: (set, flows) => kernel?.absentFrom(set, flows) ?? [],
+        absentFrom: (set, flows) => kernel?.sets.absentFrom(set, flows) ?? [],
         changeSets(changes) {
-          kernel?.changeSets(changes);
+          kernel?.sets.changeSets(changes);
           const added = changes.filter(({ action, set }) => action === "add" && set === "follow_5");
           for (const { peerPort } of added.flatMap(({ flows }) => flows))
             timesMs.push(performance.now() - (sentMs[peerPort - firstPacket.sourcePort] ?? Number.NaN));
@@ -127,8 +131,9 @@ const calls = {
     using sets = new FollowSets({
       watch: (query, stop) => trackers.watch(query, { signal: stop }),
       lookup: (keys, atLeast, stop) => trackers.lookup(keys, atLeast, { signal: stop }),
-      kernel,
-      visitEntries,
+      kernel: kernel.sets,
+      hasInherited: () => false,
+      visitEntries: visitEntries.bind(undefined, kernel.sets),
       onLoaded: () => {
         loaded = true;
       },

@@ -73,9 +73,9 @@ function neighbours() {
 /** Everything of baton in this kernel, without what packets change. Sorted, because a restored table has another order. */
 function snapshot(): readonly string[] {
   const listings = tables.map((table) => nftables.text(`list table ${table}`));
-  const maps = translations.map((name) => nftables.run(`list map inet baton ${name}`));
+  const elements = maps.map((name) => nftables.run(`list map inet baton ${name}`));
   return [
-    ...[...listings, ...maps].flatMap((listing) => (listing.ok ? listing.output.split("\n") : [])),
+    ...[...listings, ...elements].flatMap((listing) => (listing.ok ? listing.output.split("\n") : [])),
     ...ownRules().map((rule) => JSON.stringify(rule)),
     ...ownRoutes().map((route) => JSON.stringify(route)),
     ...tunnels().map(({ index: _, addresses, ...device }) =>
@@ -141,7 +141,7 @@ function removals(): readonly Removal[] {
 
 /** Without the tables whose names are padded. The kernel lets no other program change those. */
 const tables = execFileSync("nft", ["list", "tables"], { encoding: "utf8" }).match(/\w+ baton\w*$/gm) ?? [];
-const translations = namesIn("inet baton", "map").filter((name) => /^to_(private|public)/.test(name));
+const maps = namesIn("inet baton", "map").filter((name) => /^to_(private|public)|^by_|_of_/.test(name));
 const removed: string[] = [];
 const lost: string[] = [];
 let slowestMs = 0;

@@ -84,7 +84,10 @@ describe("a reboot without a coordinator", () => {
     });
 
     it("resets no connection before the tracker has named the source's flows again", async () => {
-      const chain = () => fixture.nft("vm-b", "list chain inet baton unknown_10_77_0_112");
+      const chain = async (): Promise<string> => {
+        const [name] = (await fixture.nft("vm-b", "list chains inet")).match(/(?<=chain )unknown_g\d+/) ?? [];
+        return await fixture.nft("vm-b", `list chain inet baton ${name}`);
+      };
       expect(await chain()).not.toContain("reject");
       start("tracker1");
       await until("the policy to take effect again", timeoutMs, async () => (await chain()).includes("reject"));

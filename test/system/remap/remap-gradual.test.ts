@@ -147,7 +147,7 @@ describe("a remap with a share", { timeout: 180_000 }, () => {
     const [source, target] = [(await lab.holder()) as string, await other()];
     const { id } = await lab.fixture.remap(target, "draining", "--share", "20%", "--udp-idle", "2s", ...more);
     const settling = () => lab.fixture.nft(target, "list table inet baton");
-    await expect.poll(settling, { timeout: withinMs }).not.toMatch(/elements = \{ udp [^.]/);
+    await expect.poll(settling, { timeout: withinMs }).not.toMatch(/set udp_settling[^}]*elements/);
     const first = await lab.open(client, 400);
     await client.datagrams({ group: `udp ${id}`, to: lab.address, count: 200, intervalMs: 500, apartMs: 2 });
     expect(first.servers[target]).toSatisfy((count: number) => count > 45 && count < 115);

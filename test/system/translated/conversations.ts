@@ -114,7 +114,9 @@ export function expectServerReset(backend: Ends, server: string): Promise<void> 
 
 /** For a moment after a switch, new UDP flows still go to the previous holder. */
 export async function untilUdpSettled(listSets: () => Promise<string>): Promise<void> {
-  await vi.waitFor(async () => expect(await listSets()).not.toMatch(/\{ (udp|17) [^.]/), { timeout: 30_000 });
+  await vi.waitFor(async () => expect(await listSets()).not.toMatch(/set udp_settling[^}]*elements/), {
+    timeout: 30_000,
+  });
 }
 
 /** Cuts the drains, and returns their reports. */

@@ -18,6 +18,7 @@ export class MemoryKernel implements AgentKernel {
   fence: Fence | undefined;
   state: AgentState | undefined;
   restorations = 0;
+  readonly sets = { changeElements(): void {} };
   /** The message with which the kernel refuses every state. */
   refusal: string | undefined;
   #rules: KernelDamage["rules"] = "complete";
@@ -62,7 +63,6 @@ export class MemoryKernel implements AgentKernel {
     this.restorations++;
   }
 
-  run(): void {}
   reread(): void {}
   restoreRouting(): void {}
   followRoutes(): void {}
@@ -102,7 +102,11 @@ export class FakeAgentHost {
       parts: { sync: [{ sync: step("sync parts") }], watch: [], tick: [], tickWithRules: [], ...parts },
       kernel: this.kernel,
       own: new OwnConnections({
-        kernel: { run: step("write bound ports"), changeSets: step("keep own connections") },
+        kernel: {
+          keysOf: () => [],
+          changeElements: step("write bound ports"),
+          changeSets: step("keep own connections"),
+        },
         boundPorts: () => new Map(),
         sockets: () => [],
         sweepEntries: () => [],

@@ -23,8 +23,8 @@ const soon = { signal, timeoutMs: 30_000 };
 class Rig implements Disposable {
   readonly events = new BoundedQueue<WatchEvent>(16);
   readonly commands: string[] = [];
-  /** Commands for nft. */
-  readonly texts: string[] = [];
+  /** The keys in each small set of the kernel. */
+  readonly keys = new Map<string, Uint8Array[]>();
   readonly asked: number[] = [];
   answer: (key: FlowKey) => FlowAnswer = () => ({ kind: "unknown", reason: "nobody was asked" });
   readonly watched: { owner: string | undefined; aborted: () => boolean }[] = [];
@@ -50,7 +50,8 @@ class Rig implements Disposable {
       return keys.map((key) => this.answer(key));
     },
     kernel: {
-      run: (text) => void this.texts.push(text),
+      changeElements: () => {},
+      keysOf: (set) => this.keys.get(set) ?? [],
       absentFrom: (_set, flows) => flows.filter(({ peerPort }) => !this.accepted.has(peerPort)),
       changeSets: (changes) => {
         if (changes.some(({ set }) => set === this.full)) throw new SetFull("a set of flows is full");
@@ -61,8 +62,8 @@ class Rig implements Disposable {
           else this.held.delete(Number(change.slice(1)));
         }
       },
-      hasInherited: () => this.inherited,
     },
+    hasInherited: () => this.inherited,
     visitEntries: async (_link, _address, visit) => {
       this.visits++;
       for (const port of this.held) visit(flow(port, "open").key);
@@ -197,8 +198,9 @@ describe("sets of followed flows", () => {
 
   test("that an earlier run of the agent has filled lose the flows that it was adding when it died", () => {
     rig.inherited = true;
+    rig.keys.set("adding_5", [Uint8Array.of(198, 51, 100, 2, 0, 7, 0, 0, 0, 80, 0, 0)]);
     rig.sets.sync([address]);
-    expect(rig.texts).toEqual(["flush set inet baton adding_5\n"]);
+    expect(rig.commands).toEqual(["remove adding_5 { 198.51.100.2 . 7 . 80 }"]);
   });
 
   test("leave no flow in the set `adding` if a step fails", async () => {

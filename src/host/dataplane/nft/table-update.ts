@@ -86,6 +86,11 @@ function commandsOf(table: string, content: TableContent, present: TableObjects)
   const presentChains = new Set(present.chains);
   const knownChains = new Set(known.chains);
   const chains = content.chains.filter(({ name, rules }) => !areSame(rules, known.rules?.get(name)));
+  /** How many rules stay, because the others only follow them. */
+  const keptOf = ({ name, rules }: Chain): number => {
+    const before = known.rules?.get(name) ?? [];
+    return areSame(rules.slice(0, before.length), before) ? before.length : 0;
+  };
   const stepOf = ({ name, hook }: Chain): Step =>
     hook === undefined && !presentChains.has(name) ? "preparation" : "change";
   const staleChains = without(present.chains, wanted.chains);
@@ -101,7 +106,7 @@ function commandsOf(table: string, content: TableContent, present: TableObjects)
         return [stepOf(chain), `add chain ${table} ${chain.name}${options}`];
       }),
     ...each("change", "flush chain", staleChains),
-    ...chains.flatMap((chain) => each(stepOf(chain), "flush chain", [chain.name])),
+    ...chains.flatMap((chain) => each(stepOf(chain), "flush chain", keptOf(chain) === 0 ? [chain.name] : [])),
     ...elements.removals,
     // The kernel deletes a chain only if no element leads to it.
     ...each("removal", "flush map", staleSets.filter(isVerdictMap)),
@@ -115,7 +120,9 @@ function commandsOf(table: string, content: TableContent, present: TableObjects)
     ...each("preparation", "add counter", without(wanted.counters, known.counters)),
     ...elements.additions,
     ...chains.flatMap((chain) =>
-      chain.rules.map((rule): Command => [stepOf(chain), `add rule ${table} ${chain.name} ${rule}`]),
+      chain.rules
+        .slice(keptOf(chain))
+        .map((rule): Command => [stepOf(chain), `add rule ${table} ${chain.name} ${rule}`]),
     ),
   ];
 }

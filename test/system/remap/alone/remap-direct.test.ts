@@ -12,7 +12,7 @@ import type { Client } from "../../../../services/lab/traffic/driver.ts";
 import { ports } from "../../../../services/lab/traffic/protocol.ts";
 import { hasVariants, inSoak } from "../../../support/variants.ts";
 import { Capture } from "../../capture.ts";
-import { kernelState } from "../../kernel-state.ts";
+import { counted, kernelState } from "../../kernel-state.ts";
 import { clientAddress, LabFixture, privateOf, publicAddress, until } from "../../lab-fixture.ts";
 import { expectFlipped, expectWhole, OriginalKernels, openEveryKind, UnwantedPackets } from "../../live-remap.ts";
 
@@ -163,13 +163,7 @@ describe("a remap with a direct return path", () => {
 
   /** Packets in baton's counter of this kind, at either end of the only channel. */
   async function packets(host: string, kind: string): Promise<number> {
-    // The fast path has counters of its own, in another table.
-    const listed = JSON.parse(await fixture.exec(host, "nft", "-j", "list", "counters")) as {
-      nftables: { counter?: { name: string; packets: number } }[];
-    };
-    const counters = listed.nftables.filter((entry) => entry.counter?.name.startsWith(`${kind}_packets_`));
-    if (counters.length === 0) throw new Error(`no counter ${kind} at ${host}`);
-    return counters.reduce((sum, { counter }) => sum + (counter?.packets ?? 0), 0);
+    return (await counted(fixture, host, kind)).packets;
   }
 
   /** Private addresses that a gateway translates to the public one. */

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import type { FlowKey } from "../../../../src/core/flow/flow.ts";
-import { setBoundPorts } from "../../../../src/host/dataplane/agent/elements.ts";
+import { beginSettling, renderElementChanges } from "../../../../src/host/dataplane/agent/elements.ts";
 import {
   elementKeyBytes,
   flowOfElement,
@@ -53,10 +53,14 @@ describe("commands that change the agent's sets", () => {
     });
   });
 
-  test("replace the ports of bound listeners", () => {
-    expect(setBoundPorts(ip("10.77.0.12"), [80, 443])).toBe(
-      "flush set inet baton bound_10_77_0_12\nadd element inet baton bound_10_77_0_12 { 80, 443 }\n",
-    );
-    expect(setBoundPorts(ip("10.77.0.12"), [])).toBe("flush set inet baton bound_10_77_0_12\n");
+  test("change the elements of several links with the same commands, and flush no set", () => {
+    const placeOf = (name: string) => ({ set: "udp_settling_p2", own: ip(`10.77.0.${name.at(-1)}`) });
+    const set = "inet baton udp_settling_p2";
+    expect(renderElementChanges([beginSettling(5), beginSettling(6)], placeOf).split("\n")).toEqual([
+      `add element ${set} { 10.77.0.5 . udp, 10.77.0.6 . udp }`,
+      `delete element ${set} { 10.77.0.5 . udp, 10.77.0.6 . udp }`,
+      `add element ${set} { 10.77.0.5 . udp timeout 900ms, 10.77.0.6 . udp timeout 900ms }`,
+      "",
+    ]);
   });
 });

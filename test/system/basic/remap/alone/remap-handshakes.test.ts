@@ -7,7 +7,7 @@ import { pauseService, resumeService } from "../../../../../services/lab/service
 import type { Client } from "../../../../../services/lab/traffic/driver.ts";
 import { none } from "../../../../support/none.ts";
 import { inSoak } from "../../../../support/variants.ts";
-import { setEntries } from "../../../kernel-state.ts";
+import { counted, setEntries } from "../../../kernel-state.ts";
 import { LabFixture, publicAddress, until } from "../../../lab-fixture.ts";
 
 const waves = 8;
@@ -106,8 +106,7 @@ describe.each(["channel", ...inSoak("direct")] as const)(
       });
       await fixture.nft("vm-a", "delete table inet straddle");
       await until("the target to refuse an answer of the source", handshakeMs, async () => {
-        const counter = `refused_packets_${half?.slice("half_".length)}`;
-        return !/packets 0 /.test(await fixture.exec("vm-a", "nft", "list", "counter", "inet", "baton", counter));
+        return (await counted(fixture, "vm-a", "refused")).packets > 0;
       });
       await startCardWatch(fixture.namespace("client1"), "10.77.0.0/24");
       await fixture.nft("client1", "delete table inet straddle");

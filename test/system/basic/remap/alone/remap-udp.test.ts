@@ -151,11 +151,11 @@ describe("UDP flows", () => {
           (await lab.fixture.baton("flows", publicAddress, "--peer", clientAddress)).json.flat();
         await expect.poll(listed, soon).not.toContainEqual(expect.objectContaining({ port: highPort }));
         // The ports are also known again after another program has damaged the table.
-        const sets = (await lab.fixture.nft("vm-a", "list sets inet")).match(/udp_served_\d+/g) ?? [];
+        const sets = (await lab.fixture.nft("vm-a", "list sets inet")).match(/udp_served_p\d+/g) ?? [];
         const damage = [...sets.map((set) => `flush set inet baton ${set}`), "add chain inet baton stranger"];
         await lab.fixture.nft("vm-a", damage.join("; "));
         // The drain of the other family may end meanwhile, and its set with it.
-        const served = async () => (await lab.fixture.nft("vm-a", "list sets inet")).match(/udp_served_\d+ \{[^}]*/g);
+        const served = async () => (await lab.fixture.nft("vm-a", "list sets inet")).match(/udp_served_p\d+ \{[^}]*/g);
         await expect.poll(async () => (await served())?.every((set) => set.includes(`${highPort}`)), soon).toBe(true);
         await lab.peers["vm-a"].call("tell", highPort, [clientAddress, tunnelPort], "keepalive");
         await eventually(() => lab.peers.client1.call("receive", tunnels[family]), "keepalive");
