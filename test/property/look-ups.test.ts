@@ -1,19 +1,12 @@
-/** Runs packets through random rules, as they are and with look-ups. */
+/** Runs packets through random rules: listed for each address, and with look-ups. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { type Compiled, each, onlyFor, withLookUps, withoutLookUps } from "../../src/host/dataplane/nft/hook-chains.ts";
+import { type Compiled, compileHooks, listed, type Rule } from "../../src/host/dataplane/nft/hook-chains.ts";
 
-/** Each field of a packet belongs to one group, or to none. `other` is a second value of the group. */
-const fields = {
-  "ip daddr": (group: number) => `10.0.0.${group}`,
-  "ip saddr": (group: number) => `10.0.1.${group}`,
-  "meta mark & 0xff": (group: number, other = false) => `0x${other ? "a" : "b"}${group}`,
-} as const;
-type Field = keyof typeof fields;
-type Packet = Record<string, string>;
+type Packet = Readonly<Record<string, string>>;
 
 /** Returns the counters that the packet has passed, and its fate. */
-function run({ chains, maps }: Compiled, packet: Packet): string[] {
+function run({ chains, elements }: Compiled, packet: Packet): string[] {
   const trace: string[] = [];
   const decide = (verdict: string): string | undefined => {
     const [kind, target = ""] = verdict.split(" ");
@@ -22,12 +15,13 @@ function run({ chains, maps }: Compiled, packet: Packet): string[] {
   };
   const step = (rule: string): string | undefined => {
     const parts =
-      /(ip [sd]addr|meta mark & 0xff|meta l4proto) (?:== )?(?!vmap)(\S+)|(ip [sd]addr|meta mark & 0xff) vmap @(\w+)|counter name (\w+)|meta mark set (\w+)|((?:jump|goto) \w+|accept|drop)/g;
-    for (const [, field, value, mapped, map, counter, mark, verdict] of rule.matchAll(parts)) {
-      if (field !== undefined && packet[field] !== value) return undefined;
+      /(ip [sd]addr|meta l4proto) (?:vmap @(\w+)|@(\w+)|\{ (.*?) \}|(\S+))|counter name (\w+)|((?:jump|goto) \w+|accept|drop)/g;
+    for (const [, field = "", map, set, list, single, counter, verdict] of rule.matchAll(parts)) {
+      const value = packet[field] ?? "";
+      if (set !== undefined && !elements.get(set)?.has(value)) return undefined;
+      if ((list ?? single)?.split(", ").includes(value) === false) return undefined;
       if (counter !== undefined) trace.push(counter);
-      if (mark !== undefined) packet["meta mark & 0xff"] = mark;
-      const next = verdict ?? (mapped && maps.get(map ?? "")?.verdicts.get(packet[mapped] ?? ""));
+      const next = verdict ?? elements.get(map ?? "")?.get(value);
       if (next !== undefined) return decide(next);
     }
     return undefined;
@@ -43,60 +37,61 @@ function run({ chains, maps }: Compiled, packet: Packet): string[] {
   return [...trace, fate];
 }
 
-const field = fc.constantFrom(...(Object.keys(fields) as Field[]));
-const template = fc.record({
-  field,
-  other: fc.boolean(),
-  onlyTcp: fc.boolean(),
-  action: fc.constantFrom("count", "mark", ""),
-  verdict: fc.constantFrom("", "", "accept", "drop", "goto open_end", "jump open_end"),
-  /** The groups that lack this rule. */
-  without: fc.subarray([0, 1, 2], { maxLength: 1 }),
+const addresses = ["10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4"];
+const anyCondition = fc.constantFrom("", "meta l4proto tcp");
+const anyRule = fc
+  .tuple(
+    anyCondition,
+    fc.constantFrom("", "counter name a", "counter name b"),
+    fc.constantFrom("", "", "accept", "drop", "goto closed_end", "jump open_end"),
+  )
+  .map((parts) => parts.filter(Boolean).join(" ") || "counter name c");
+const anySection = fc.record({
+  field: fc.constantFrom("ip daddr", "ip saddr"),
+  condition: anyCondition,
+  rulesOfCases: fc.array(fc.array(anyRule, { minLength: 1, maxLength: 4 }), { minLength: 1, maxLength: 3 }),
+  /** Some addresses have no case. */
+  caseOfAddresses: fc.array(fc.nat(3), { minLength: addresses.length, maxLength: addresses.length }),
+  isSet: fc.boolean(),
+});
+const anyPacket = fc.record({
+  "ip daddr": fc.constantFrom(...addresses),
+  "ip saddr": fc.constantFrom(...addresses),
+  "meta l4proto": fc.constantFrom("tcp", "udp"),
 });
 
-test("a packet of one address meets the same rules in the same order (D46)", () => {
-  const sections = fc.array(fc.array(template, { minLength: 1, maxLength: 5 }), { minLength: 1, maxLength: 3 });
-  const own = fc.record({
-    group: fc.nat(3),
-    matching: fc.subarray(Object.keys(fields) as Field[]),
-    other: fc.boolean(),
-    isTcp: fc.boolean(),
-  });
+function tableOf(rules: readonly Rule[], usesMaps: boolean): Compiled {
+  const chains = [
+    { name: "hook", rules: [...rules, "counter name last"] },
+    { name: "open_end", rules: ["counter name open_end"] },
+    { name: "closed_end", rules: ["counter name closed_end", "accept"] },
+  ];
+  return compileHooks(chains, usesMaps);
+}
+
+test("a packet meets the same rules in the same order as if each address had its own (D46)", () => {
   fc.assert(
-    fc.property(sections, own, (all, { group, matching, other, isTcp }) => {
-      const rulesOf = (section: number, at: number): string[] =>
-        (all[section] ?? []).flatMap((one, index) => {
-          const key = `${one.field} ${one.field.startsWith("meta") ? "== " : ""}${fields[one.field](at, one.other)}`;
-          const actions = {
-            count: `counter name c${section}_${index}_${at}`,
-            mark: `meta mark set ${fields["meta mark & 0xff"](at, !one.other)}`,
-            "": "",
-          };
-          const parts = [one.onlyTcp ? "meta l4proto tcp" : "", key, actions[one.action], one.verdict];
-          return one.without.includes(at) ? [] : parts.filter(Boolean).join(" ");
-        });
-      const groups = [0, 1, 2];
-      const guarded = ["meta l4proto tcp counter name first", "meta l4proto tcp ip daddr 10.0.0.1 goto open_end"];
-      const end = { name: "open_end", rules: ["counter name open_end"] };
-      const flat = [
-        ...all.flatMap((_, section) => groups.flatMap((at) => rulesOf(section, at))),
-        ...guarded,
-        "counter name last",
-      ];
-      const looked = [
-        ...all.flatMap((_, section) => each(`s${section}`, groups, (at) => rulesOf(section, at))),
-        ...onlyFor("guarded", "meta l4proto tcp", guarded),
-        "counter name last",
-      ];
-      const packet = {
-        "meta l4proto": isTcp ? "tcp" : "udp",
-        ...Object.fromEntries(matching.map((name) => [name, fields[name](group, other)])),
-      };
-      const plain = { chains: [{ name: "hook", rules: flat }, end], maps: new Map() };
-      expect(withoutLookUps([{ name: "hook", rules: looked }, end])).toEqual(plain);
-      expect(run(withLookUps([{ name: "hook", rules: looked }, end]), { ...packet })).toEqual(
-        run(plain, { ...packet }),
-      );
+    fc.property(fc.array(anySection, { minLength: 1, maxLength: 3 }), anyPacket, (sections, packet) => {
+      const flat: string[] = [];
+      const looked = sections.flatMap(({ field, condition, rulesOfCases, caseOfAddresses, isSet }, at): Rule[] => {
+        const cases = rulesOfCases
+          .map((rules, index) => ({
+            name: `s${at}_${index}`,
+            values: addresses.filter((_, address) => caseOfAddresses[address] === index),
+            rules,
+          }))
+          .filter(({ values }) => values.length > 0);
+        const matching = (value: string, rules: readonly string[]): string[] =>
+          rules.map((rule) => `${condition} ${field} ${value} ${rule}`);
+        flat.push(...cases.flatMap(({ values, rules }) => values.flatMap((value) => matching(value, rules))));
+        if (!isSet) return [{ name: `s${at}`, field, type: "ipv4_addr", condition, cases }];
+        return cases.flatMap(({ name, values, rules }) =>
+          listed(name, "ipv4_addr", values, (set) => matching(set, rules)),
+        );
+      });
+      const wanted = run(tableOf(flat, false), packet);
+      expect(run(tableOf(looked, true), packet)).toEqual(wanted);
+      expect(run(tableOf(looked, false), packet)).toEqual(wanted);
     }),
     { numRuns: 1_500 },
   );
