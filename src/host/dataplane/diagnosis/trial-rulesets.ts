@@ -4,8 +4,9 @@
  */
 import { addressFamilies, type IpAddress, parseIpAddress, parsePrefix } from "../../../core/flow/address.ts";
 import type { AgentAddress, AgentState, Egress, Follow, Link } from "../../../core/node/state.ts";
-import { renderAgentRuleset } from "../agent/agent-ruleset.ts";
+import { agentTable } from "../agent/agent-ruleset.ts";
 import { copyTable, copyTableName } from "../agent/copy-table.ts";
+import { groupingOf } from "../agent/groups.ts";
 import { RuleScope } from "../agent/rule-scope.ts";
 import { fastPathRules, fastTable } from "../floating/fast-path.ts";
 import { floatingGuard } from "../floating/guard.ts";
@@ -31,6 +32,7 @@ const device = "lo";
 export function trialRulesets(marks: MarkLayout): readonly TrialRuleset[] {
   const deviceOf = new Map(links.map(({ localPrivate }) => [localPrivate, device]));
   const host = { marks, deviceOf, guardedDevices: [device], trackExternalOnly: true, hostedPorts, passing };
+  const grouping = groupingOf(agentState, host);
   const devices = { publicDevice: device, fabricDevice: device, guardedDevices: [device] };
   const floating = floatingLayout(marks);
   const floatingTables = addressFamilies.map((family) =>
@@ -40,13 +42,13 @@ export function trialRulesets(marks: MarkLayout): readonly TrialRuleset[] {
     {
       neededBy: "agent",
       effect: "the agent of a cluster can't run",
-      text: inTrialTable(renderAgentRuleset(agentState, host, noObjects).text),
+      text: renderUpdate(trialTableName, agentTable(new RuleScope(agentState, host, grouping)), noObjects),
     },
     {
       effect: "shares, affinity and relays pass no new connections on",
       text: addressFamilies
         .flatMap((family) => {
-          const content = copyTable(new RuleScope(agentState, { ...host, reentryDevices: [device] }), family);
+          const content = copyTable(new RuleScope(agentState, { ...host, reentryDevices: [device] }, grouping), family);
           return content === undefined ? [] : renderUpdate(copyTableName(family), content, noObjects);
         })
         .join(""),

@@ -8,8 +8,8 @@ import {
   fastPathTable,
   type NoEgressRoute,
 } from "../../../../src/host/dataplane/agent/fast-path.ts";
-import { RuleScope } from "../../../../src/host/dataplane/agent/rule-scope.ts";
 import { noObjects, renderUpdate } from "../../../../src/host/dataplane/nft/table-update.ts";
+import { scopeOf } from "../../../support/agent-rules.ts";
 import { host, ip, states, targetLink } from "./agent-states.ts";
 
 const routes = (...texts: string[]) => texts.flatMap((text) => parsePrefix(text) ?? []);
@@ -18,7 +18,7 @@ const by = (way: EgressRoute | NoEgressRoute): FastPathHost => ({ use: "on", egr
 const usual = by(egressRoute);
 
 function render(state: AgentState, fastPath: FastPathHost): string | undefined {
-  const content = fastPathTable(new RuleScope(state, host), fastPath);
+  const content = fastPathTable(scopeOf(state, host), fastPath);
   return content && renderUpdate("netdev baton", content, noObjects);
 }
 
@@ -39,7 +39,7 @@ describe("the fast path", () => {
     const moving = { kind: "except", ports: ["udp/53"] };
     const addresses = states.targetDraining.addresses.map((address) => ({ ...address, moving }));
     const text = render({ ...states.targetDraining, addresses } as AgentState, usual) ?? "";
-    expect(text.split("@follow_5")[0]).toMatch(/ip daddr 10.77.0.12 .* th dport \{ udp . 53 \} accept/);
+    expect(text.split("@follow_p")[0]).toMatch(/ip daddr 10.77.0.12 .* th dport \{ udp . 53 \} accept/);
   });
 
   test.each<[string, AgentState, Partial<FastPathHost>, string]>([
@@ -51,20 +51,22 @@ describe("the fast path", () => {
     ["a way out by another device", states.targetDraining, by({ ...egressRoute, device: "eth1" }), "uses eth1"],
   ])("is not used because of %s, and the reason is known", (_what, state, change, reason) => {
     const fastPath = { ...usual, ...change };
-    expect(fastPathObstacles(new RuleScope(state, host), fastPath).get(5)).toContain(reason);
+    expect(fastPathObstacles(scopeOf(state, host), fastPath).get(5)).toContain(reason);
     expect(render(state, fastPath) ?? "").not.toContain("fwd");
   });
 
   test("needs no way out if the owner replies to the gateways itself", () => {
     const state = { ...states.targetDraining, links: [{ ...targetLink, returnPath: "direct" as const }] };
     const text = render(state, by("no gateway"));
-    expect(text?.match(/fwd ip to \S+/g)).toEqual(Array(2).fill(`fwd ip to ${targetLink.peerPrivate}`));
+    expect(text?.match(/\S+ fwd ip to \S+ \S+/g)).toEqual(
+      Array(2).fill(`${targetLink.peerPrivate} fwd ip to ip daddr`),
+    );
   });
 
   test("leaves datagrams for ports that move at once to the target", () => {
     const toOwner = (flows: "follow" | "move", exceptPorts: number[]) => {
       const links = [{ ...targetLink, udp: { flows, exceptPorts, idleMs: 1_000 } }];
-      return render({ ...states.targetDraining, links }, usual)?.match(/.*@udp_5 counter name followed.*/)?.[0];
+      return render({ ...states.targetDraining, links }, usual)?.match(/.*@udp_p\d+ ip daddr @followed.*/)?.[0];
     };
     expect(toOwner("follow", [53])).toContain("udp dport != 53 ");
     expect(toOwner("move", [])).toBeUndefined();
