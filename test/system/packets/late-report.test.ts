@@ -7,6 +7,7 @@ import { open as openFile } from "node:fs/promises";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { FlowKey } from "../../../src/core/flow/flow.ts";
+import { ListedSets } from "../../support/agent-rules.ts";
 import { temporaryDirectory } from "../../support/tracker.ts";
 import { ip, states } from "../../unit/host/dataplane/agent-states.ts";
 import { ipv6States } from "../../unit/host/dataplane/ipv6-states.ts";
@@ -75,6 +76,6 @@ describe.each(["ipv4", "ipv6"] as const)("a client that reuses its ports over %s
       return received !== "" || network.resets().includes(peerPort);
     });
     expect({ received, isReset: network.resets().includes(peerPort) }).toEqual({ received: "hello", isReset: false });
-    expect(hosts.holder.exec("nft", "list table inet baton")).not.toMatch(/set adding_5 \{[^}]*elements/);
+    expect(new ListedSets(hosts.holder.exec("nft", "list sets")).elementsOf("adding_5")).toEqual([]);
   });
 });

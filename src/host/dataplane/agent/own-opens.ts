@@ -71,20 +71,20 @@ export function tagOpened(scope: RuleScope, address: AgentAddress): string[] {
 }
 
 /** Holder: learns the owner's question. It does not count as a flow. */
-export function learnQuestion(scope: RuleScope, link: LinkId, accept: string): string[] {
+export function learnQuestion(scope: RuleScope, link: LinkId): string[] {
   const { ttl, datagramOut } = scope.words;
   const question = `meta l4proto udp ${ttl} ${tags.brief}`;
   return [
     `${question} jump ${scope.chain("clash_link", link)}`,
-    `${question} ${ttl} set ${usualTtl} update ${scope.set(setName.ofLink("asked", link))} { ${datagramOut} } ${accept}`,
+    `${question} ${ttl} set ${usualTtl} update ${scope.set(setName.ofLink("asked", link))} { ${datagramOut} } return`,
   ];
 }
 
 /** Holder: learns the owner's connection. An agent before version 0.3.0 tags nothing, so its SYN has to do. */
-export function learnOpened(scope: RuleScope, link: LinkId, accept: string): string[] {
+export function learnOpened(scope: RuleScope, link: LinkId): string[] {
   const { ttl, flowOut } = scope.words;
   const set = scope.set(setName.ofLink("opened", link));
-  const learn = (seconds: number) => `${keepOpen(set, flowOut, seconds)} ${accept}`;
+  const learn = (seconds: number) => `${keepOpen(set, flowOut, seconds)} return`;
   return [
     `${ttl} ${tags.lasting} ${ttl} set ${usualTtl} ${learn(openSeconds.lasting)}`,
     `${ttl} ${tags.brief} ${ttl} set ${usualTtl} ${learn(openSeconds.brief)}`,

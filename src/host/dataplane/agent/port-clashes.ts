@@ -54,14 +54,14 @@ function clashesWithOwners(scope: RuleScope, protocol: Protocol, follows: AgentA
 
 /** The ends of a connection before this host's NAT. They are the same for a repeated packet, and for an error about it. */
 function innerEnds({ words: { saddr, daddr } }: RuleScope): string {
-  return `ct original ${saddr} . ct original proto-src . ct original ${daddr} . ct original proto-dst . ct protocol`;
+  return `ct original ${saddr} . ct original proto-src . ct original ${daddr} . ct original proto-dst`;
 }
 
 /** `own`: the field with the own address. */
 function noteClash(scope: RuleScope, address: AgentAddress, own: string): string {
   const ends = innerEnds(scope);
   const ofAddress = scope.set(setName.ofAddress("clashing", address.private));
-  return `update ${ofAddress} { ${own} . ${ends} } update @${scope.words.named(clashingSet.name)} { ${ends} }`;
+  return `update ${ofAddress} { ${own} . ${ends} } update @${scope.words.named(clashingSet.name)} { ${ends} . ct protocol }`;
 }
 
 /** The link through which this host sends what it opens; undefined if it needs none. */
@@ -86,7 +86,11 @@ export function clashChains(scope: RuleScope, address: AgentAddress): Chain[] {
   const [first] = address.follows;
   if (first === undefined) return [];
   const remember = mayTranslate(scope) ? [rememberChain(scope, first.link)] : [];
-  const rules = [...remember.map(({ name }) => `jump ${name}`), `${noteClash(scope, address, scope.words.saddr)} drop`];
+  const note = noteClash(scope, address, scope.words.saddr);
+  const rules = [
+    ...remember.map(({ name }) => `jump ${name}`),
+    ...bothProtocols.map((protocol) => `meta l4proto ${protocol} ${note} drop`),
+  ];
   return [...refusingChains(scope, address), ...remember, { name: scope.chain("own_clash", address.private), rules }];
 }
 
@@ -120,9 +124,8 @@ export function refusalsToOwners(scope: RuleScope): Rule[] {
   const byPeer = [...Map.groupBy(scope.followedLinks, ({ peerPrivate }) => peerPrivate).values()];
   // If several links have one peer's address, the reset has the mark of the refused packet (`fwmark_reflect`).
   const marked = byPeer.filter((same) => same.length > 1).flat();
-  const firsts = byPeer.flatMap(([first]) => first ?? []);
-  const ownOfPeer = ({ id, hostAddress, localPrivate }: Link): string =>
-    hostAddress === undefined ? `${daddr} map ${scope.table("own_of_served", id)}` : localPrivate;
+  const alone = byPeer.filter((same) => same.length === 1).flat();
+  const ownOfPeer = ({ id }: Link): string => `${daddr} map ${scope.table("own_of_peer", id)}`;
   const peerKey = { ...scope.ownKey(daddr), keyOf: ({ peerPrivate }: Link) => peerPrivate };
   return [
     ...scope.byLink(
@@ -132,7 +135,7 @@ export function refusalsToOwners(scope: RuleScope): Rule[] {
       (link) => `${daddr} ${link.peerPrivate} ${send(link, scope.ownOfMark(link.id))}`,
       isReset,
     ),
-    ...scope.byLink("refusals", peerKey, firsts, (link) => send(link, ownOfPeer(link)), isReset),
+    ...scope.byLink("refusals", peerKey, alone, (link) => send(link, ownOfPeer(link)), isReset),
   ];
 }
 
@@ -176,8 +179,12 @@ export function changePorts(scope: RuleScope): Rule[] {
 
 /** For a packet that has the own address as its source. */
 export function changeNotedPorts(scope: RuleScope, address: AgentAddress): string[] {
-  const isNoted = `${scope.words.saddr} . ${innerEnds(scope)} ${scope.set(setName.ofAddress("clashing", address.private))}`;
-  return bothProtocols.map((protocol) => `meta l4proto ${protocol} ${isNoted} ${changePort(scope, address)}`);
+  const ofAddress = `${scope.words.saddr} . ${innerEnds(scope)} ${scope.set(setName.ofAddress("clashing", address.private))}`;
+  return bothProtocols.map((protocol) => `${isNoted(scope, protocol)} ${ofAddress} ${changePort(scope, address)}`);
+}
+
+function isNoted(scope: RuleScope, protocol: Protocol): string {
+  return `meta l4proto ${protocol} ${innerEnds(scope)} . ct protocol @${scope.words.named(clashingSet.name)}`;
 }
 
 function changePort({ words }: RuleScope, { follows }: AgentAddress): string {
@@ -194,8 +201,6 @@ function changeContainerPorts(scope: RuleScope): Rule[] {
   if (!containersMayClash(scope)) return [];
   const { marks } = scope.host;
   const role = packetMark(marks, "followed", 0);
-  const isNoted = (protocol: Protocol): string =>
-    `meta l4proto ${protocol} ${innerEnds(scope)} @${scope.words.named(clashingSet.name)}`;
   const isRecalled = hasMark({ ...marks, mask: marks.mask & ~idMaskOf(marks) }, role);
   const change = ({ id, localPrivate }: Link): string[] => [
     `${borrowSource(scope, id)} ${scope.setMark(0)}`,
@@ -203,15 +208,15 @@ function changeContainerPorts(scope: RuleScope): Rule[] {
     restoreSource(scope),
   ];
   return bothProtocols.flatMap((protocol) => [
-    `${scope.hasMark(0)} ${isNoted(protocol)} ${scope.setMark(role)} ${recallLink(scope)}`,
+    `${scope.hasMark(0)} ${isNoted(scope, protocol)} ${scope.setMark(role)} ${recallLink(scope)}`,
     ...scope.byLink(
       `noted_${protocol}`,
       scope.markKey("followed"),
       scope.followedLinks,
       change,
-      `${isRecalled} ${isNoted(protocol)}`,
+      `${isRecalled} ${isNoted(scope, protocol)}`,
     ),
-    `${isRecalled} ${isNoted(protocol)} ${scope.setMark(0)}`,
+    `${isRecalled} ${isNoted(scope, protocol)} ${scope.setMark(0)}`,
   ]);
 }
 

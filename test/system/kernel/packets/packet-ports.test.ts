@@ -1,6 +1,11 @@
 /** The source ports of what holder and owner send to the outside during a drain, with real sockets. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { familyOf, type IpAddress } from "../../../../src/core/flow/address.ts";
+import type { AgentState } from "../../../../src/core/node/state.ts";
+import { setName } from "../../../../src/host/dataplane/nft/names.ts";
+import { ListedSets } from "../../../support/agent-rules.ts";
 import { sourceLink, states } from "../../../unit/host/dataplane/agent-states.ts";
+import { ip } from "../../../unit/host/dataplane/gateway-states.ts";
 import { ipv6States } from "../../../unit/host/dataplane/ipv6-states.ts";
 import { until } from "../../lab-fixture.ts";
 import { PacketNetwork } from "../../packets/network.ts";
@@ -10,14 +15,35 @@ import type { PeerCalls } from "../peer.script.ts";
 
 const soon = { timeout: 30_000, interval: 20 };
 const peerPort = 5_432;
+type End = "holder" | "owner";
 type Sender = "holder" | "owner" | "holder's container" | "owner's container";
+
+/** Puts a second drain first. Its address stands for the group, and its link carries the owner's packets. */
+function afterAnother(state: AgentState, own: IpAddress, peer: IpAddress): AgentState {
+  const id = 2;
+  const addresses = state.addresses.map((address) => ({
+    ...address,
+    address: ip(familyOf(own) === 4 ? "203.0.113.20" : "2001:db8::20"),
+    private: own,
+    egress: address.egress.kind === "normal" ? address.egress : { ...address.egress, link: id },
+    follows: address.follows.map((follow) => ({ ...follow, link: id, ownerPrivate: peer })),
+  }));
+  const links = state.links.map((link) => ({ ...link, id, localPrivate: own, peerPrivate: peer }));
+  return { ...state, addresses: [...addresses, ...state.addresses], links: [...links, ...state.links] };
+}
 
 describe.each([
   ["ipv4", "direct"],
   ["ipv6", "direct"],
   ["ipv4", "vxlan"],
 ] as const)("over %s and a %s channel", (family, kind) => {
-  const { targetDraining, sourceSwitched } = family === "ipv4" ? states : ipv6States;
+  const alone = family === "ipv4" ? states : ipv6States;
+  const others = {
+    holder: ip(family === "ipv4" ? "10.77.0.22" : "fd77::22"),
+    owner: ip(family === "ipv4" ? "10.77.0.21" : "fd77::21"),
+  };
+  const targetDraining = afterAnother(alone.targetDraining, others.holder, others.owner);
+  const sourceSwitched = afterAnother(alone.sourceSwitched, others.owner, others.holder);
   const [bridge, boxed, length] = family === "ipv4" ? ["172.17.0.1", "172.17.0.2", 24] : ["fd17::1", "fd17::2", 64];
   const resources = new AsyncDisposableStack();
   const senders = new Map<Sender, { readonly actor: Actor<PeerCalls>; readonly address: string }>();
@@ -27,8 +53,11 @@ describe.each([
   let listener: number;
   let nextPort = 40_000;
 
-  const nft = (command: string) => network.hosts.holder.exec("nft", command);
-  const counted = () => nft("list counters").match(/(followed|returned)_packets_5 \{\s+packets \d+/g);
+  const setsAt = (end: End) => new ListedSets(network.hosts[end].exec("nft", "list sets"));
+  const flush = (end: End, name: string) =>
+    network.hosts[end].exec("nft", `flush set inet baton ${setsAt(end).placeOf(name).set}`);
+  const counted = () =>
+    ["followed_packets_5", "returned_packets_5"].flatMap((name) => setsAt("holder").elementsOf(name));
 
   function senderOf(name: Sender) {
     const sender = senders.get(name);
@@ -36,7 +65,7 @@ describe.each([
     return sender;
   }
 
-  async function addContainer(end: "holder" | "owner"): Promise<void> {
+  async function addContainer(end: End): Promise<void> {
     const [host, box] = [network.hosts[end], resources.use(new Namespace(`${family}-${end}-box`))];
     boxes.set(end, box);
     box.exec("sysctl", "-qw", "net.ipv6.conf.default.accept_dad=0");
@@ -89,6 +118,8 @@ describe.each([
     network = resources.use(new PacketNetwork(family));
     await network.start();
     network.hosts.holder.ip(`link set eth0 address ${sourceLink.peerLinkAddress}`);
+    for (const end of ["holder", "owner"] as const)
+      network.hosts[end].ip(`addr add ${others[end]}/${length} dev eth0 preferred_lft 0`);
     await Promise.all([addContainer("holder"), addContainer("owner")]);
     if (kind === "vxlan") await network.applyWithTunnel(kind, { holder: targetDraining, owner: sourceSwitched });
     else await Promise.all([network.apply(targetDraining), network.apply(sourceSwitched, "owner")]);
@@ -101,7 +132,7 @@ describe.each([
   afterAll(() => resources.disposeAsync());
 
   it("the first packet of the owner's container arrives, from any port (D21)", async () => {
-    const forget = () => network.hosts.owner.exec("nft", "flush set inet baton translated_5");
+    const forget = () => flush("owner", "translated_5");
     for (const port of [3_478, ++nextPort]) {
       forget();
       expect(await ask("owner's container", port)).toBe(port);
@@ -143,7 +174,7 @@ describe.each([
   it("the owner's connection is not counted, also after the holder has lost its sets (D21)", async () => {
     const before = counted();
     const connection = await connect("owner", ++nextPort);
-    nft("flush set inet baton opened_5");
+    flush("holder", "opened_5");
     await connection.talk();
     await connection.talk();
     expect(before).toHaveLength(kind === "direct" ? 4 : 2);
@@ -152,13 +183,13 @@ describe.each([
 
   it.each([
     ["owner", "opened_5"],
-    ["holder", "own_open"],
+    ["holder", setName.ofAddress("own_open", ip(family === "ipv4" ? "10.77.0.12" : "fd77::12"))],
   ] as const)(
     "a connection of the %s reserves its port for hours, and for seconds once it has ended",
     async (name, set) => {
       const port = ++nextPort;
       const expiry = () =>
-        new RegExp(`set ${set}[^}]*\\. ${port} timeout \\w+ expires (\\w+)`).exec(nft("list table inet baton"))?.[1];
+        new RegExp(`\\. ${port} timeout \\w+ expires (\\w+)`).exec(setsAt("holder").elementsOf(set).join())?.[1];
       const connection = await connect(name, port);
       expect(expiry()).toMatch(/^\dh/);
       await connection.close();
