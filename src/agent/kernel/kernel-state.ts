@@ -169,8 +169,17 @@ export class KernelState implements Disposable {
     const balances = (): boolean => this.#passing.translates;
     this.#reentries = new Reentries(this.#routes, options.marks, options.onLimited);
     this.#neighbours = new PeerNeighbours(this.#routes);
+    const silentPeers = (): ReadonlySet<IpAddress> => this.#neighbours.silent;
     this.#routing = this.#resources.use(
-      new RoutingState({ marks: options.marks, sockets, network: this.#network, sysctls, balances, tracking }),
+      new RoutingState({
+        marks: options.marks,
+        sockets,
+        network: this.#network,
+        sysctls,
+        balances,
+        silentPeers,
+        tracking,
+      }),
     );
     this.#objects = this.#listObjects(tableName) ?? noObjects;
     const canForward = options.fastPath && this.#tableWatch.during(() => canForwardAtIngress(this.#nftables));
@@ -302,7 +311,9 @@ export class KernelState implements Disposable {
     const before = this.#followed;
     const network = this.#network.current();
     if (state === undefined || (depth === "notified" && network === before)) return;
+    const { silent } = this.#neighbours;
     this.#neighbours.read(network);
+    if (!isDeepStrictEqual(silent, this.#neighbours.silent)) this.#routing.restore(state);
     this.#reentries.keep(state.links, network);
     const host = this.#host(state, this.#routing.written);
     const isRecreated = hasRecreatedDevice(before, network);

@@ -12,6 +12,7 @@ export class PeerNeighbours {
   readonly #routes: NetlinkSocket;
   #links: readonly Link[] = [];
   #found: ReadonlyMap<IpAddress, string> = new Map();
+  #silent: ReadonlySet<IpAddress> = new Set();
 
   constructor(routes: NetlinkSocket) {
     this.#routes = routes;
@@ -20,6 +21,14 @@ export class PeerNeighbours {
   /** By the peer's private address. A peer keeps its last link-layer address while the kernel has none. */
   get found(): ReadonlyMap<IpAddress, string> {
     return this.#found;
+  }
+
+  /**
+   * The holders' addresses that the kernel has asked for in vain. One stays until it answers, also if the kernel forgets its entry.
+   * Empty if none answers, so that each is tried again.
+   */
+  get silent(): ReadonlySet<IpAddress> {
+    return this.#silent;
   }
 
   /**
@@ -47,11 +56,15 @@ export class PeerNeighbours {
     const direct = this.#links.filter(({ kind }) => kind === "direct");
     const listed = direct.length === 0 ? [] : listNeighbours(this.#routes);
     const known = new Map(listed.map((entry) => [`${names.get(entry.device)} ${entry.address}`, entry.linkAddress]));
+    const entryOf = (link: Link): string | undefined =>
+      known.get(`${deviceOf.get(localEndOf(link))} ${link.peerPrivate}`);
+    const owned = direct.filter(({ ownerEnd }) => ownerEnd);
+    const silent = owned.filter((link) => (this.#silent.has(link.peerPrivate) ? !entryOf(link) : entryOf(link) === ""));
+    this.#silent = new Set(silent.length === owned.length ? [] : silent.map(({ peerPrivate }) => peerPrivate));
     this.#found = new Map(
       direct.flatMap((link) => {
         const { peerPrivate } = link;
-        const linkAddress =
-          known.get(`${deviceOf.get(localEndOf(link))} ${peerPrivate}`) || this.#found.get(peerPrivate);
+        const linkAddress = entryOf(link) || this.#found.get(peerPrivate);
         return linkAddress === undefined ? [] : [[peerPrivate, linkAddress]];
       }),
     );

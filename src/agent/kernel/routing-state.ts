@@ -3,6 +3,7 @@
 import { isDeepStrictEqual } from "node:util";
 import type { BatonError } from "../../core/api/error.ts";
 import type { ChannelKind } from "../../core/api/policy.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
 import type { AgentState, Link, LinkId } from "../../core/node/state.ts";
 import { carriersOf } from "../../host/dataplane/agent/carriers.ts";
 import { reservedPortsPath, withChannelPorts } from "../../host/dataplane/agent/channel-ports.ts";
@@ -30,6 +31,8 @@ export interface RoutingStateParts {
   readonly sysctls: SavedSysctls;
   /** Whether IPVS translates connections of a private address. */
   balances(): boolean;
+  /** The holders' addresses that are no use as next hops. */
+  silentPeers(): ReadonlySet<IpAddress>;
   /** The timeouts of connection tracking. Those that a channel needs take precedence. */
   tracking(state: AgentState | undefined): readonly Sysctl[];
 }
@@ -143,7 +146,7 @@ export class RoutingState implements Disposable {
     const { marks, network, sysctls } = this.#parts;
     const links = part.links.filter((link) => this.failureOf(link) === undefined);
     const originalSysctl = (path: string) => sysctls.originalValue(path);
-    const host = { ...network.current(), marks, originalSysctl };
+    const host = { ...network.current(), marks, originalSysctl, silentPeers: this.#parts.silentPeers() };
     const routing = renderRouting({ ...part, links }, host, carriersOf(state.links, host));
     const timeouts = this.#parts
       .tracking(state)

@@ -22,6 +22,7 @@ import {
   prefixContains,
 } from "../../../core/flow/address.ts";
 import { type AgentState, type Link, type LinkId, localEndOf } from "../../../core/node/state.ts";
+import { sharedPeers } from "../nft/icmp-errors.ts";
 import { type ForwardingHost, type GuardedDevices, ipv6Forwarding, type Sysctl } from "../nft/ipv6-forwarding.ts";
 import { type MarkLayout, packetMark, type packetRoles, roleMaskOf } from "../nft/mark.ts";
 import { channelDeviceName } from "../nft/names.ts";
@@ -123,6 +124,8 @@ export interface RoutingHost extends ForwardingHost {
   readonly rules: readonly HostRule[];
   /** Whether another program or a floating address has IPv4 routing rules for marks. */
   readonly routesByMark?: boolean;
+  /** Addresses of holders that don't answer ARP or neighbour discovery. */
+  readonly silentPeers?: ReadonlySet<IpAddress>;
   /** Without those of baton. By default the host has only the devices of its private addresses. */
   readonly devices?: readonly AddressedDevice[];
 }
@@ -252,16 +255,18 @@ function ownerRouting(
   carriers: ReadonlyMap<LinkId, Link>,
   { ofLinks }: Preferences,
 ): LinkRouting {
-  const byCarrier = new Map<LinkId, Link>();
-  for (const link of links.filter(({ ownerEnd }) => ownerEnd)) {
-    const { id } = carriers.get(link.id) ?? link;
-    // Another link stands in for a carrier whose route the kernel has refused.
-    if (id === link.id || !byCarrier.has(id)) byCarrier.set(id, link);
-  }
-  return {
-    routes: [...byCarrier].flatMap(([id, link]) => linkRoute(link, host, tableBase + id) ?? []),
-    rules: [...byCarrier].map(([id, link]) => linkRule({ ...link, id }, "egress", tableBase + id, host, ofLinks)),
-  };
+  const answers = ({ peerPrivate }: Link): boolean => !host.silentPeers?.has(peerPrivate);
+  const byCarrier = Map.groupBy(
+    links.filter(({ ownerEnd }) => ownerEnd),
+    (link) => carriers.get(link.id) ?? link,
+  );
+  const ways = Array.from(byCarrier, ([carrier, same]) => {
+    const table = tableBase + carrier.id;
+    // Another link gives the next hop if the kernel has refused the carrier's, or if the holder has lost that address.
+    const link = same.find(answers) ?? same[0] ?? carrier;
+    return { route: linkRoute(link, host, table), rule: linkRule(carrier, "egress", table, host, ofLinks) };
+  });
+  return { routes: ways.flatMap(({ route }) => route ?? []), rules: ways.map(({ rule }) => rule) };
 }
 
 function holderRouting(links: readonly Link[], host: RoutingHost, { ofLinks, ofRoles }: Preferences): LinkRouting {
@@ -333,7 +338,7 @@ const udpTimeouts = [
  *   senders.
  * - `nf_conntrack_udp_timeout` and `…_stream`: the owner's kernel must not forget a UDP flow before its idle time is over.
  * - `ip_nonlocal_bind` 1: a UDP server may name an address as its source that no device has any more.
- * - `fwmark_reflect` 1: see `smallerPaths` in icmp-errors.ts.
+ * - `fwmark_reflect` 1: see `smallerPaths` and `sharedPeers` in icmp-errors.ts.
  * - `arp_announce` 2: see `askAsHost` in on-host-rules.ts, and `sourceRouteSysctls` in source-routes.ts.
  * - `rp_filter` 2 on a tunnel: the route to the inner source uses another device.
  */
@@ -352,8 +357,9 @@ function sysctls(state: AgentState, forwarding: readonly string[]): Sysctl[] {
   const relays = state.addresses.some(({ egress }) => egress.kind === "relay");
   if (state.addresses.some(({ address, onHost }) => onHost && !onHost.announce && familyOf(address) === 6))
     wanted.push({ path: "net/ipv6/ip_nonlocal_bind", value: "1" });
-  if (state.links.some((link) => link.ownerEnd && familyOf(link.localPrivate) === 6))
-    wanted.push({ path: "net/ipv6/fwmark_reflect", value: "1" });
+  const reflecting = new Set(Array.from(sharedPeers(state.links), familyOf));
+  if (state.links.some((link) => link.ownerEnd && familyOf(link.localPrivate) === 6)) reflecting.add(6);
+  for (const family of reflecting) wanted.push({ path: `net/ipv${family}/fwmark_reflect`, value: "1" });
   const idleMs = Math.max(
     0,
     ...state.links.filter(({ ownerEnd }) => ownerEnd || relays).map(({ udp = defaultUdpPolicy }) => udp.idleMs),

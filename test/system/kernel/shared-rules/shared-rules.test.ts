@@ -1,6 +1,6 @@
 /** What the addresses of a host share in the kernel, and what stays their own. */
 import { describe, expect, it } from "vitest";
-import { forms, ownOf, type Phase, sourcePhases, targetPhases } from "../../../support/drain-states.ts";
+import { forms, ownOf, type Phase, servedOf, sourcePhases, targetPhases } from "../../../support/drain-states.ts";
 import { ip } from "../../../unit/host/dataplane/agent-states.ts";
 import type { Namespace } from "../namespace.ts";
 import { flow, Site } from "./site.ts";
@@ -107,6 +107,16 @@ describe("the first address of a source, whose route the others use", () => {
     };
     await site.agent.call("apply", state);
     expect(await site.agent.call("refusedLinks", state)).toEqual([1]);
+    expect(await site.passing("reply", [2, 3])).toEqual([2, 3]);
+  });
+
+  it("holds back no other if the holder loses its end (D39)", async () => {
+    await using site = await Site.start(form, 3);
+    await site.apply(...all("switched", 3));
+    site.peer.ip(`route add throw ${servedOf(form, 1)} table local`);
+    await site.send("reply", [2, 3]);
+    expect(site.host.ip(`neigh show ${servedOf(form, 1)}`)).toMatch(/INCOMPLETE|FAILED/);
+    await site.agent.call("check");
     expect(await site.passing("reply", [2, 3])).toEqual([2, 3]);
   });
 

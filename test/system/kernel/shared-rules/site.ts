@@ -34,10 +34,10 @@ export type Direction = "request" | "reply";
 
 export class Site implements AsyncDisposable {
   readonly host: Namespace;
+  readonly peer: Namespace;
   readonly #form: Form;
   readonly #resources = new AsyncDisposableStack();
   readonly #client: Namespace;
-  readonly #peer: Namespace;
   readonly #directory = mkdtempSync(join(tmpdir(), "baton-t-shared-"));
   readonly #senders = new Map<Direction, Actor<SenderCalls>>();
   #agent: Actor<HostCalls> | undefined;
@@ -47,7 +47,7 @@ export class Site implements AsyncDisposable {
     this.#resources.defer(() => rmSync(this.#directory, { recursive: true }));
     this.host = this.#resources.use(new Namespace("shared-host"));
     this.#client = this.#resources.use(new Namespace("shared-client"));
-    this.#peer = this.#resources.use(new Namespace("shared-peer"));
+    this.peer = this.#resources.use(new Namespace("shared-peer"));
   }
 
   /** @param count of the addresses that the host may get */
@@ -83,14 +83,17 @@ export class Site implements AsyncDisposable {
     return this.agent.call("apply", this.stateOf(...phases));
   }
 
+  async send(direction: Direction, links: readonly LinkId[]): Promise<void> {
+    await (await this.#sender(direction)).call("send", this.#ends(direction, links));
+  }
+
   /** Sends a segment for each link, and returns the links whose segments the peer has got. That of the last link must arrive. */
   async passing(direction: Direction, links: readonly LinkId[]): Promise<LinkId[]> {
-    this.#peer.exec("nft", "flush set ip witness arrived");
-    const sender = await this.#sender(direction);
+    this.peer.exec("nft", "flush set ip witness arrived");
     let arrived: LinkId[] = [];
     // A segment may wait for a neighbour's answer. So the result is that of a second pass, which finds them all known.
     for (let pass = 0; pass < 2; pass++) {
-      await sender.call("send", this.#ends(direction, links));
+      await this.send(direction, links);
       await until("the last link's segment", 10_000, () => {
         const counts = this.#arrivals(direction, links);
         arrived = links.filter((_, index) => (counts[index] ?? 0) > 0);
@@ -103,7 +106,7 @@ export class Site implements AsyncDisposable {
   /** Floods the links while `work` runs, and returns how many segments were sent and how many of them the peer has not got. */
   async flood(direction: Direction, links: readonly LinkId[], work: () => Promise<void>) {
     const sender = await this.#sender(direction);
-    this.#peer.exec("nft", "flush set ip witness arrived");
+    this.peer.exec("nft", "flush set ip witness arrived");
     const flooding = sender.call("flood", this.#ends(direction, links));
     try {
       await work();
@@ -130,7 +133,7 @@ export class Site implements AsyncDisposable {
   }
 
   #arrivals(direction: Direction, links: readonly LinkId[]): number[] {
-    const listing = this.#peer.exec("nft", "list set ip witness arrived").matchAll(/([\d.]+) counter packets (\d+)/g);
+    const listing = this.peer.exec("nft", "list set ip witness arrived").matchAll(/([\d.]+) counter packets (\d+)/g);
     const counts = new Map(Array.from(listing, ([, address, packets]) => [address, Number(packets)]));
     return links.map((link) => counts.get((direction === "request" ? servedOf : ownOf)(this.#form, link)) ?? 0);
   }
@@ -145,7 +148,7 @@ export class Site implements AsyncDisposable {
   }
 
   #cable(count: number): void {
-    const [client, peer, { host }] = [this.#client, this.#peer, this];
+    const [client, peer, { host }] = [this.#client, this.peer, this];
     client.exec("sysctl", "-qew", "net.bridge.bridge-nf-call-iptables=0");
     client.ip("link add lan up type bridge");
     for (const address of [`${router}/16`, flow.peer]) client.ip(`addr add ${address} dev lan`);
