@@ -13,7 +13,7 @@ import type { PooledSets } from "../kernel/pooled-sets.ts";
 /** Time for which a refused kind of change is left out, because the kernel needs milliseconds to undo a transaction. */
 const pauseMs = 1_000;
 
-export type FlowSetsKernel = Pick<PooledSets, "changeSets" | "absentFrom">;
+export type FlowSetsKernel = Pick<PooledSets, "changeSets" | "absentFrom" | "sharedName">;
 
 export class FlowWriter {
   readonly #kernel: FlowSetsKernel;
@@ -69,13 +69,13 @@ export class FlowWriter {
   #apply(link: LinkId, wanted: readonly SetChange[]): void {
     const nowMs = performance.now();
     for (const [kind, atMs] of this.#refusedAtMs) if (nowMs - atMs >= pauseMs) this.#refusedAtMs.delete(kind);
-    const changes = wanted.filter((change) => !this.#refusedAtMs.has(kindOf(change)));
+    const changes = wanted.filter((change) => !this.#refusedAtMs.has(this.#kindOf(change)));
     if (this.#fits(changes)) return;
     for (const change of changes) {
       if (this.#fits([change])) continue;
       if (change.action === "remove" && change.set !== setName.ofLink("half", link))
         throw new SetFull(`could not remove ended flows from the full set ${change.set}`);
-      this.#refusedAtMs.set(kindOf(change), nowMs);
+      this.#refusedAtMs.set(this.#kindOf(change), nowMs);
       this.#log.warn({ set: change.set }, "a set of flows is full: the policy for unknown packets applies to the rest");
     }
   }
@@ -89,8 +89,9 @@ export class FlowWriter {
       throw error;
     }
   }
-}
 
-function kindOf({ action, set }: SetChange): string {
-  return `${action} ${set}`;
+  /** A full set refuses the changes of all links that share it. */
+  #kindOf({ action, set }: SetChange): string {
+    return `${action} ${this.#kernel.sharedName(set)}`;
+  }
 }

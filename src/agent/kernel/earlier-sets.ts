@@ -25,7 +25,7 @@ import { elementRequests } from "../../host/kernel/nftables/table-copy.ts";
 import { TableWatch } from "../../host/kernel/nftables/table-watch.ts";
 import { rawAddress } from "../../host/kernel/routing/rtnetlink.ts";
 import { keyOfText, textOfKey } from "./flow-listings.ts";
-import { countersIn, elementsIn, sumOf } from "./pooled-sets.ts";
+import { countersOf, elementsIn, sumOf } from "./pooled-sets.ts";
 
 /** A replacement takes three messages, which must fit into one transaction. */
 const elementsPerStep = 500;
@@ -71,7 +71,10 @@ export class EarlierSets {
       updates.flatMap(({ table, present, wanted }) =>
         present[kind].flatMap((name) => {
           const place = refilled.test(name) ? undefined : pools.placeOf(name);
-          return place !== undefined && wanted.sets.includes(place.set) ? { ...place, table, name } : [];
+          if (place === undefined) return [];
+          const isWanted =
+            kind === "sets" ? wanted.sets.includes(place.set) : wanted.elements?.get(place.set)?.has(place.own);
+          return isWanted ? { ...place, table, name } : [];
         }),
       );
     this.#netfilter = netfilter;
@@ -101,12 +104,11 @@ export class EarlierSets {
     const commands = [...tables].flatMap(([table, ofTable]) => {
       const earlier = readCounters(this.#netfilter, table);
       return [...Map.groupBy(ofTable, ({ set }) => set)].flatMap(([set, moves]) => {
-        const present = countersIn(this.#netfilter, table, set);
+        const present = countersOf(elementsIn(this.#netfilter, table, set));
         const sums = moves.flatMap(({ name, own }) => {
-          const [before, since] = [earlier.get(name), present.get(own)];
-          return before === undefined || since === undefined || before.packets === 0n
-            ? []
-            : { own, ...sumOf(before, since) };
+          const before = earlier.get(name);
+          const since = present.get(own) ?? { packets: 0n, bytes: 0n };
+          return before === undefined || before.packets === 0n ? [] : { own, ...sumOf(before, since) };
         });
         const keys = sums.map(({ own }) => own).join(", ");
         const elements = sums

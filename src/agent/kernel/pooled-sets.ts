@@ -70,6 +70,11 @@ export class PooledSets implements Disposable {
     if (commands !== "") this.#parts.run(commands);
   }
 
+  /** The name of the kernel's set. */
+  sharedName(name: string): string {
+    return this.#placeOf(name).set;
+  }
+
   absentFrom(name: string, flows: readonly FlowTuple[]): FlowTuple[] {
     const { set, own } = this.#placeOf(name);
     return absentFrom(this.#parts.netfilter, tableName, set, flows, keysAt(own));
@@ -94,7 +99,7 @@ export class PooledSets implements Disposable {
     return this.#listings.take(place, pool?.members.keys() ?? []);
   }
 
-  /** Counters of the same name in both tables are added up. @throws Error if some are missing */
+  /** Counters of the same name in both tables are added up. Those without packets may be absent. @throws Error if some are missing */
   counters(): ReadonlyMap<string, Counter> {
     return this.#counters.get("all", () => this.#readCounters());
   }
@@ -106,27 +111,30 @@ export class PooledSets implements Disposable {
   #readCounters(): ReadonlyMap<string, Counter> {
     const { netfilter, pools, fastSets } = this.#parts;
     const counters = new Map<string, Counter>();
-    for (const pool of pools().all) {
-      const kinds = poolKinds[pool.kind].sets.filter(({ options }) => options === "counter");
-      const suffixes = kinds.length === 0 ? [] : suffixesOf(pool);
-      for (const { name } of kinds) {
+    const add = (name: string, counter: Counter): void => {
+      const before = counters.get(name);
+      counters.set(name, before === undefined ? counter : sumOf(before, counter));
+    };
+    for (const pool of pools().all)
+      for (const { name } of poolKinds[pool.kind].sets.filter(({ options }) => options === "counter")) {
         const set = pooledName(name, pool);
-        const normal = countersIn(netfilter, tableName, set);
-        const fast = fastSets().includes(set) ? countersIn(netfilter, fastTableName, set) : undefined;
-        for (const [own, suffix] of suffixes) {
-          const [counter, share] = [normal.get(own), fast?.get(own)];
-          if (counter === undefined) throw new Error("counters of baton are missing in the kernel");
-          counters.set(`${name}_${suffix}`, share === undefined ? counter : sumOf(counter, share));
-          if (share !== undefined) counters.set(fastShareOf(`${name}_${suffix}`), share);
+        for (const table of fastSets().includes(set) ? [tableName, fastTableName] : [tableName]) {
+          const elements = elementsIn(netfilter, table, set);
+          if (table === tableName && elements.length < pool.members.size)
+            throw new Error("counters of baton are missing in the kernel");
+          for (const [own, counter] of countersOf(elements)) {
+            const id = pool.members.get(own);
+            if (id === undefined) continue;
+            const member = `${name}_${suffixOf(pool.kind, own, id)}`;
+            add(member, counter);
+            if (table === fastTableName) add(fastShareOf(member), counter);
+          }
         }
       }
-    }
     // The packets of IPVS show no address of a link, so they count for each.
     const owned = this.#parts.ownedLinks();
     const balanced = owned.length === 0 ? undefined : readCounters(netfilter, tableName).get(balancedCounter);
-    if (balanced !== undefined)
-      for (const name of owned.map(({ id }) => counterName("passed_on", id)))
-        counters.set(name, sumOf(counters.get(name) ?? { packets: 0n, bytes: 0n }, balanced));
+    if (balanced !== undefined) for (const { id } of owned) add(counterName("passed_on", id), balanced);
     return counters;
   }
 
@@ -151,13 +159,12 @@ export function readPools(netfilter: NetlinkSocket, sets: readonly string[]): Po
   });
 }
 
-export function countersIn(netfilter: NetlinkSocket, table: string, set: string): Map<IpAddress, Counter> {
-  return new Map(
-    elementsIn(netfilter, table, set).map(({ key, packets, bytes }) => [
-      ipAddressFromBytes(key),
-      { packets: BigInt(packets), bytes: BigInt(bytes) },
-    ]),
-  );
+/** By address. It leaves out those that have counted nothing, which are most. */
+export function countersOf(elements: readonly SetElement[]): Map<IpAddress, Counter> {
+  const counters = new Map<IpAddress, Counter>();
+  for (const { key, packets, bytes } of elements)
+    if (packets > 0) counters.set(ipAddressFromBytes(key), { packets: BigInt(packets), bytes: BigInt(bytes) });
+  return counters;
 }
 
 export function sumOf(one: Counter, other: Counter): Counter {
@@ -167,13 +174,9 @@ export function sumOf(one: Counter, other: Counter): Counter {
 /** None if another program has just removed the set. */
 export function elementsIn(netfilter: NetlinkSocket, table: string, set: string): SetElement[] {
   try {
-    return Array.from(streamSetElements(netfilter, table, set), (one) => ({ ...one, key: Uint8Array.from(one.key) }));
+    return [...streamSetElements(netfilter, table, set)];
   } catch (error) {
     if (error instanceof KernelError && error.errno === "ENOENT") return [];
     throw error;
   }
-}
-
-function suffixesOf({ kind, members }: Pool): (readonly [own: IpAddress, suffix: string])[] {
-  return Array.from(members, ([own, id]) => [own, suffixOf(kind, own, id)]);
 }

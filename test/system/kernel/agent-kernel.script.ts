@@ -87,6 +87,7 @@ const calls = {
     };
     const stepping: FlowSetsKernel = {
       changeSets: (changes) => paused(() => opened().sets.changeSets(changes)),
+      sharedName: (set) => opened().sets.sharedName(set),
       absentFrom: (set, flows) => paused(() => opened().sets.absentFrom(set, flows)),
     };
     new FlowWriter(stepping, quietLog).write(5, [flow]);
@@ -115,10 +116,9 @@ const calls = {
       }),
     ),
   hasInherited: (link: number) => opened().hasInherited(link),
-  packets: (counter: string) => Number(opened().counters().get(counter)?.packets),
+  packets: (counter: string) => Number(opened().counters().get(counter)?.packets ?? 0),
   generation: () => Number(opened().fence?.generation ?? 0n),
   channels: () => opened().channels(),
-  counters: () => [...opened().counters().keys()],
   cleanup: () => opened().cleanup(),
 };
 

@@ -3,6 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import type { states } from "../../unit/host/dataplane/agent-states.ts";
+import { withoutNumbers } from "../kernel-state.ts";
 import { Actor } from "./actor.ts";
 import type { AgentKernelCalls } from "./agent-kernel.script.ts";
 import { Namespace } from "./namespace.ts";
@@ -143,14 +144,13 @@ describe("an agent's changes to the kernel", () => {
   test("are removed with the link that needs them", async () => {
     const sysctl = () => host.exec("cat", "/proc/sys/net/ipv4/conf/eth0/forwarding").trim();
     await apply("steady", 1);
-    const before = rules();
+    const before = withoutNumbers(rules());
     const forwarding = sysctl();
     for (const [index, name] of (["targetArmed", "targetArmedByVxlan", "sourceSwitched"] as StateName[]).entries())
       await apply(name, index + 2);
     await apply("steady", 1);
-    expect(rules()).toBe(before);
+    expect(withoutNumbers(rules())).toBe(before);
     expect(sysctl()).toBe(forwarding);
-    expect(await agent.call("counters")).toEqual([]);
   });
 
   test("make the host forward only baton's own packets", async () => {

@@ -95,6 +95,7 @@ const calls = {
         return trackers.lookup(keys, [], { signal: stop });
       },
       kernel: {
+        sharedName: (set) => set,
         absentFrom: (set, flows) => kernel?.sets.absentFrom(set, flows) ?? [],
         changeSets(changes) {
           kernel?.sets.changeSets(changes);

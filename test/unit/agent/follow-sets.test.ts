@@ -51,6 +51,7 @@ class Rig implements Disposable {
     },
     kernel: {
       changeElements: () => {},
+      sharedName: (set) => set,
       keysOf: (set) => this.keys.get(set) ?? [],
       absentFrom: (_set, flows) => flows.filter(({ peerPort }) => !this.accepted.has(peerPort)),
       changeSets: (changes) => {
