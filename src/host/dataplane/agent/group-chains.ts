@@ -6,6 +6,7 @@ import { arrivedMark } from "../nft/mark.ts";
 import { counterName } from "../nft/names.ts";
 import { decisionChains, returnChains, toOwner } from "./holder-rules.ts";
 import { offerChains, unservedChain } from "./new-flow-rules.ts";
+import { ownClientChains } from "./on-host-rules.ts";
 import { openingChain } from "./opening-rules.ts";
 import { otherProtocolChains } from "./other-protocols.ts";
 import { learnTranslated, resendChains, tagOpened } from "./own-opens.ts";
@@ -49,6 +50,7 @@ function linkChains(scope: RuleScope, link: Link): Chain[] {
           { name: scope.chain("hand_over_link", link.id), rules: handOver(scope, link) },
           openingChain(scope, link),
           unservedChain(scope, link),
+          ...ownClientChains(scope, link),
         ]
       : []),
     ...returnChains(scope, link),

@@ -3,7 +3,7 @@
  * mark. Each pool of links has its own, so an address occurs in each at most once. A table gets only those that its rules name.
  */
 import { type Link, servedAtPeer } from "../../../core/node/state.ts";
-import { formatMark, idMarkBits, idMaskOf, linkMark, type MarkLayout } from "../nft/mark.ts";
+import { classOfMark, formatMark, idMarkBits, idMaskOf, linkMark, type MarkLayout, packetMark } from "../nft/mark.ts";
 import { channelDeviceName } from "../nft/names.ts";
 import { type Pool, pooledName } from "../nft/pools.ts";
 import { type FamilyWords, familyWords } from "../nft/rule-family.ts";
@@ -29,14 +29,21 @@ const linkTables = {
   own_of_id: { definition: markMap, element: (link, marks) => [idOf(link, marks), link.localPrivate] },
   peer_of_id: { definition: markMap, element: (link, marks) => [idOf(link, marks), link.peerPrivate] },
   peer_of_own: { definition: addressMap, element: (link) => [link.localPrivate, link.peerPrivate] },
+  /** Only for a peer's address that one link has. */
+  own_of_peer: { definition: addressMap, element: (link) => [link.peerPrivate, link.localPrivate] },
   own_of_served: { definition: addressMap, element: (link) => [servedAtPeer(link), link.localPrivate] },
   /** The port of a proof is the link's id. */
   own_proofs: { definition: withPort, element: (link) => [`${link.localPrivate} . ${link.id}`] },
   served_proofs: { definition: withPort, element: (link) => [`${servedAtPeer(link)} . ${link.id}`] },
-  /** So is the id of a probe. */
-  own_probes: {
-    definition: ({ saddr, icmp }) => `typeof ${saddr} . ${icmp} id`,
-    element: (link) => [`${link.localPrivate} . ${link.id}`],
+  peer_proofs: { definition: withPort, element: (link) => [`${link.peerPrivate} . ${link.id}`] },
+  own_pairs: {
+    definition: ({ addressType }) => `type ${addressType} . ${addressType}`,
+    element: ({ localPrivate }) => [`${localPrivate} . ${localPrivate}`],
+  },
+  ids: { definition: () => "type mark", element: (link, marks) => [idOf(link, marks)] },
+  opening_class_of_id: {
+    definition: () => "type mark : classid",
+    element: (link, marks) => [idOf(link, marks), classOfMark(marks, packetMark(marks, "opening", link.id))],
   },
   own_devices: {
     definition: ({ addressType }) => `type ${addressType} . ifname`,
@@ -48,7 +55,7 @@ const linkTables = {
   },
 } as const satisfies Record<string, LinkTable>;
 
-export type LinkTableName = keyof typeof linkTables;
+export type LinkTableName = keyof typeof linkTables | `id_bit_${number}`;
 
 const bitTables = idMarkBits.map((bit): [string, LinkTable] => [
   `id_bit_${bit}`,
@@ -58,7 +65,12 @@ const bitTables = idMarkBits.map((bit): [string, LinkTable] => [
   },
 ]);
 
-const ownFields = ({ saddr, daddr }: FamilyWords): string[] => [saddr, daddr, `ct original ${daddr}`, `ct reply ${daddr}`];
+const ownFields = ({ saddr, daddr }: FamilyWords): string[] => [
+  saddr,
+  daddr,
+  `ct original ${daddr}`,
+  `ct reply ${daddr}`,
+];
 
 /** The chain that replaces baton's bits of the mark by the id of the link whose address is in the field. */
 export function idChainName(pool: Pick<Pool, "number">, field: string): string {

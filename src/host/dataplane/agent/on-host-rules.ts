@@ -10,7 +10,7 @@ import { type AgentAddress, type AgentState, hasSwitched, hostAddressOf, type Li
 import { type HookChain, type Listed, listed, type Rule } from "../nft/hook-chains.ts";
 import { hasRole, keptMark } from "../nft/mark.ts";
 import { addressKey, setName } from "../nft/names.ts";
-import type { AgentHost, RuleScope } from "./rule-scope.ts";
+import type { AgentHost, Chain, RuleScope } from "./rule-scope.ts";
 
 const loopbacks = ["127.0.0.0/8", "::1/128"].flatMap((text) => parsePrefix(text) ?? []);
 
@@ -101,10 +101,17 @@ function followOwn(scope: RuleScope, { follows }: AgentAddress): string[] {
     ...follows.slice(0, 1).map(({ link }) => `${saddr} . ${daddr} ${scope.table("own_pairs", link)} return`),
     ...follows.flatMap(({ link }) =>
       (Object.keys(keys) as (keyof typeof keys)[]).map(
-        (kind) => `${keys[kind]} ${scope.set(setName.ofLink(kind, link))} goto ${scope.chain("hand_over_link", link)}`,
+        (kind) => `${keys[kind]} ${scope.set(setName.ofLink(kind, link))} goto ${scope.chain("own_client_link", link)}`,
       ),
     ),
   ];
+}
+
+/** Takes the packets that {@link followOwn} has found. */
+export function ownClientChains(scope: RuleScope, { id, hostAddress }: Link): Chain[] {
+  if (hostAddress === undefined) return [];
+  const [identify] = scope.markAs("followed", id, scope.words.daddr);
+  return [{ name: scope.chain("own_client_link", id), rules: [identify, `goto ${scope.chain("hand_over_link", id)}`] }];
 }
 
 /**

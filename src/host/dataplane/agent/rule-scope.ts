@@ -14,17 +14,28 @@ import {
 import type { Port } from "../../../core/flow/port.ts";
 import type { ClientWatch } from "../../../core/node/clients.ts";
 import { type AgentAddress, type AgentState, type Link, type LinkId, servedAtPeer } from "../../../core/node/state.ts";
+import { compileHooks, type HookChain, type Key, type Listed, type LookUp, listed } from "../nft/hook-chains.ts";
 import type { GuardedDevices } from "../nft/ipv6-forwarding.ts";
-import { compileHooks, type HookChain, type Key, type LookUp } from "../nft/hook-chains.ts";
-import { formatMark, hasMark, keptMark, type MarkLayout, packetMark, type packetRoles, setMark, setRole } from "../nft/mark.ts";
-import { type AddressChain, type LinkChain } from "../nft/names.ts";
-import { type Pool, type Pools, pooledName } from "../nft/pools.ts";
-import type { TableContent } from "../nft/table-update.ts";
-import { idChainName, idField, type LinkTableName, withLinkTables } from "./link-tables.ts";
+import {
+  formatMark,
+  hasMark,
+  hasRole,
+  keptMark,
+  linkMark,
+  type MarkLayout,
+  packetMark,
+  type packetRoles,
+  setMark,
+  setRole,
+} from "../nft/mark.ts";
+import { type AddressChain, type LinkChain, type RateSet, setName } from "../nft/names.ts";
 import { inNoneOf, oneOf } from "../nft/one-of.ts";
+import { type Pool, type Pools, pooledName } from "../nft/pools.ts";
 import { type FamilyWords, familyWords } from "../nft/rule-family.ts";
+import type { TableContent } from "../nft/table-update.ts";
 import type { VirtualService } from "../nft/virtual-services.ts";
 import { probeSourceOf } from "../packets/probe-source.ts";
+import { idChainName, idField, type LinkTableName, withLinkTables } from "./link-tables.ts";
 
 export type { Chain } from "../nft/table-update.ts";
 
@@ -287,6 +298,22 @@ export class RuleScope {
     return { field: `meta mark & ${formatMark(marks.mask)}`, type: "mark", keyOf };
   }
 
+  /** The mark has the link's id, with any role. */
+  get idKey(): LinkKey {
+    const { marks } = this.host;
+    return { field: idField(marks), type: "mark", keyOf: ({ id }) => formatMark(linkMark(marks, id)) };
+  }
+
+  /** Matches the link's mark among the packets of the link's address. */
+  hasMarkOf(role: Role, link: LinkId): string {
+    return `${hasRole(this.host.marks, role)} ${idField(this.host.marks)} ${this.table("ids", link)}`;
+  }
+
+  /** Rules that are the same for all of these addresses. `name` is unique within the chain. */
+  listed(name: string, addresses: readonly IpAddress[], rulesOf: Listed["rulesOf"]): Listed[] {
+    return listed(name, this.words.addressType, addresses, rulesOf);
+  }
+
   /** The name of a chain of the group to which the address or the link belongs. */
   chain(kind: LinkChain, of: LinkId): string;
   chain(kind: AddressChain, of: IpAddress): string;
@@ -304,6 +331,11 @@ export class RuleScope {
   /** Counts the packet. `field` has the own address; the rule ends if it has another one. */
   count(counter: string, field: string): string {
     return `${field} ${this.set(counter)}`;
+  }
+
+  /** The match of one of `rateSets`. `field` has the own address. */
+  limit(kind: RateSet, link: LinkId, field: string): string {
+    return `${field} ${this.set(setName.ofLink(kind, link))}`;
   }
 
   /** A set or map of link-tables.ts, with its `@`. */
@@ -347,7 +379,8 @@ export class RuleScope {
     const identified = items.map((item) => ({ item, id: identify(item) }));
     const byCase = Map.groupBy(
       Map.groupBy(identified, ({ id: [value] }) => value),
-      ([, same]) => same.map(({ id: [, own, index] }) => `g${this.grouping.groupOf.get(own)?.number}_${index}`).join("_"),
+      ([, same]) =>
+        same.map(({ id: [, own, index] }) => `g${this.grouping.groupOf.get(own)?.number}_${index}`).join("_"),
     );
     const cases = Array.from(byCase, ([name, values]) => ({
       name,
@@ -427,7 +460,7 @@ export class RuleScope {
 
   /** Matches packets from the link's peer, identified by the tunnel device or the link-layer source address. */
   fromPeer(link: Link): string {
-    const { saddr, daddr } = this.words;
+    const { saddr, daddr } = familyWords[familyOf(link.localPrivate)];
     if (link.kind !== "direct")
       return link.ownerEnd
         ? `${daddr} . iifname ${this.table("own_devices", link.id)}`

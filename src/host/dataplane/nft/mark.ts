@@ -157,6 +157,16 @@ export function hasRole(layout: MarkLayout, role: keyof typeof packetRoles): str
   return `${ofRole} meta mark & ${formatMark(links)} != 0`;
 }
 
+/** The traffic control class that stands for a mark while other programs may replace it. */
+export function classOfMark({ shift }: MarkLayout, mark: number): string {
+  return `ba70:${(mark >>> shift).toString(16)}`;
+}
+
+/** The class of the copies that a holder sends to an owner (opening-rules.ts). */
+export function copyClass(layout: MarkLayout): string {
+  return classOfMark(layout, packetMark(layout, "opening", 0));
+}
+
 export function formatMark(mark: number): string {
   return `0x${(mark >>> 0).toString(16).padStart(8, "0")}`;
 }

@@ -1,7 +1,6 @@
 /** Names of everything that baton creates in the kernel. baton finds and removes its objects by these names. */
 import type { IpAddress } from "../../../core/flow/address.ts";
 import type { Protocol } from "../../../core/flow/flow.ts";
-import { portsPerAddressMax } from "../../../core/flow/port.ts";
 import type { Link, LinkId } from "../../../core/node/state.ts";
 import type { FamilyWords } from "./rule-family.ts";
 
@@ -56,15 +55,20 @@ type KeyField = "address" | "inet_service" | "inet_proto" | "nf_proto" | "mark";
 
 interface SetKind {
   readonly name: string;
-  /** The fields after the host's own address, with which every key begins. A set without any has counters. */
+  /** The fields after the host's own address, with which every key begins. A set without any has counters or limits. */
   readonly key: readonly KeyField[];
   readonly options?: string;
 }
 
 const tuple = ["address", "inet_service", "inet_service"] as const;
 
-export function definitionOf({ key, options }: SetKind, { addressType }: FamilyWords): string {
-  const type = `type ${["address", ...key].map((field) => (field === "address" ? addressType : field)).join(" . ")}`;
+export function definitionOf(kind: SetKind, words: FamilyWords): string {
+  return hostWideDefinitionOf({ ...kind, key: ["address", ...kind.key] }, words);
+}
+
+/** For a set that all addresses share, and whose keys lack the own address. */
+export function hostWideDefinitionOf({ key, options }: SetKind, { addressType }: FamilyWords): string {
+  const type = `type ${key.map((field) => (field === "address" ? addressType : field)).join(" . ")}`;
   return options === undefined ? type : `${type}; ${options}`;
 }
 
@@ -119,6 +123,20 @@ export const followSets = [
   { name: "udp_settling", key: ["inet_proto"], options: "flags timeout" },
 ] as const;
 
+/** The holder's limits. Each element has its own rate, so a flood at one address harms no other. */
+export const rateSets = [
+  /** Unknown packets above this rate are dropped. Real connections retransmit theirs, and those of scans don't matter. */
+  { name: "unknown_rate", key: [], options: "limit rate over 20000/second burst 5000 packets" },
+  /** Unknown packets about which the agent asks the trackers. */
+  { name: "lookup_rate", key: [], options: "limit rate 2000/second burst 2000 packets" },
+  /** New connections to ports without a listener, most of them of scans. Those above this rate are refused here. */
+  { name: "unserved_rate", key: [], options: "limit rate over 1000/second burst 1000 packets" },
+  /** Datagrams for ports without a socket. Those of scans would otherwise all be forwarded. */
+  { name: "unheard_rate", key: [], options: "limit rate 20000/second burst 5000 packets" },
+  /** Refusals of offers that the agent gets. */
+  { name: "report_rate", key: [], options: "limit rate 500/second burst 500 packets" },
+] as const;
+
 /** Sets of one link at the owner's end. */
 export const ownerSets = [
   /** Flows whose client has recently sent a new SYN with the same ports. */
@@ -138,7 +156,11 @@ export const ownerSets = [
 ] as const;
 
 /** At the owner's end of a link whose edge flips at an unknown moment. It has an element from that moment. */
-export const flippedSet = { name: "flipped", key: ["nf_proto"], options: `size ${portEntriesMax}; flags dynamic` } as const;
+export const flippedSet = {
+  name: "flipped",
+  key: ["nf_proto"],
+  options: `size ${portEntriesMax}; flags dynamic`,
+} as const;
 
 /** Holder: has an element once a dead owner has sent a packet. The agent notices its return only later. */
 export const revivedSet = { ...flippedSet, name: "revived" } as const;
@@ -184,11 +206,26 @@ export const clashingSet = {
   options: `size ${handshakeEntriesMax}; flags dynamic,timeout; timeout ${ownSynSeconds}s`,
 } as const;
 
+/** Host-wide: containers, each with a destination, whose first packet is on its way from routing to the host's NAT. */
+export const divertedSet = {
+  name: "diverted",
+  key: ["address", "address"],
+  options: expiring(clientEntriesMax, askedSeconds),
+} as const;
+
+/** Host-wide, one for each bit of a link's id: see agent/recalled-links.ts. */
+export const recalledBitSet = {
+  name: "recalled_bit",
+  key: ["address", "address"],
+  options: expiring(clientEntriesMax, learntSeconds),
+} as const;
+
 /** Further sets of an address from which another instance sends, too. */
 export const sharedAddressSets = [
   /** Connections that the holder has opened. */
   { name: "own_open", key: tuple, options: `size ${followEntriesMax}; flags dynamic,timeout` },
-  clashingSet,
+  // nft knows keys of at most five fields, so the own address takes the place of the protocol.
+  { ...clashingSet, key: ["address", "inet_service", "address", "inet_service"] },
 ] as const;
 
 /** Clients that have flows at this host, if they stay here. */
@@ -240,6 +277,7 @@ function expiring(entries: number, seconds: number): string {
 }
 
 export type OfferSet = (typeof offerSets)[number]["name"];
+export type RateSet = (typeof rateSets)[number]["name"];
 export type FollowSet = (typeof followSets)[number]["name"];
 export type OwnerSet =
   | (typeof ownerSets | typeof answeringOwnerSets | typeof cuttingOwnerSets)[number]["name"]
@@ -256,20 +294,21 @@ export type AddressSet = (
 
 /** Such a name stands for the elements of one link or address. pools.ts finds their set. */
 export const setName = {
-  ofLink: (kind: FollowSet | OwnerSet | AffinitySet | OfferSet, link: LinkId): string => `${kind}_${link}`,
+  ofLink: (kind: RateSet | FollowSet | OwnerSet | AffinitySet | OfferSet, link: LinkId): string => `${kind}_${link}`,
   ofAddress: (kind: AddressSet | OfferSet, address: IpAddress): string => `${kind}_${addressKey(address)}`,
 };
 
 /** The chains that a group has for each of its links, and for its addresses. */
 export type LinkChain =
-  | `${"follow" | "opening" | "hand_over" | "return" | "arrival" | "clash"}_link`
+  | `${"follow" | "opening" | "unserved" | "probe" | "learn" | "hand_over" | "return" | "arrival" | "clash" | "remember"}_link`
   | `${"offer" | "offer_translated"}_${Protocol}`
-  | "error_to_sender";
+  | ("error_link" | "own_client_link");
 export type AddressChain =
   | ("decide" | "syn" | "new" | "unknown" | "errors" | "other" | "without_tracking")
   | ("resets" | "unreachable" | "refusal" | `offer_${Protocol}`)
-  | ("egress" | "resend" | "sent" | "staying")
-  | ("udp" | "udp_unknown" | "udp_egress");
+  | `egress${"" | "_reply" | "_masqueraded" | "_diverted"}`
+  | ("own_clash" | "resend" | "sent" | "staying")
+  | ("udp" | "udp_unknown");
 
 /**
  * Counters, one of each kind per link.
@@ -303,6 +342,9 @@ export function counterName(kind: CounterKind, link: LinkId): string {
   return `${kind}_packets_${link}`;
 }
 
+/** Owner: packets from a channel that have passed IPVS. They no longer show their address, so they count as `passed_on` of every link. */
+export const balancedCounter = "passed_balanced_packets";
+
 /** Source behind a driver, until the flip: the packets of clients. */
 export function oldPathCounter(link: LinkId): string {
   return `old_path_packets_${link}`;
@@ -326,7 +368,7 @@ const pooledSets = {
   relay_offers: { of: "address", sets: offerSets },
   answers: { of: "answers", sets: counterSets(answerKinds) },
   link: { of: "link", sets: counterSets(counterKinds) },
-  follow: { of: "link", sets: followSets },
+  follow: { of: "link", sets: [...followSets, ...rateSets] },
   affinity: { of: "link", sets: affinitySets },
   offers: { of: "link", sets: offerSets },
   flip: { of: "link", sets: [flippedSet] },

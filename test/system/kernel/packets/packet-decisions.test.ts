@@ -3,8 +3,9 @@
 import { isDeepStrictEqual } from "node:util";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { Follow, Link } from "../../../../src/core/node/state.ts";
-import { setBoundPorts } from "../../../../src/host/dataplane/agent/elements.ts";
+import { setName } from "../../../../src/host/dataplane/nft/names.ts";
 import { dumpConntrack, openConntrack } from "../../../../src/host/kernel/conntrack/conntrack.ts";
+import { ListedSets } from "../../../support/agent-rules.ts";
 import { ip, states } from "../../../unit/host/dataplane/agent-states.ts";
 import { ipv6States } from "../../../unit/host/dataplane/ipv6-states.ts";
 import { until } from "../../lab-fixture.ts";
@@ -209,12 +210,12 @@ describe.each(["ipv4", "ipv6"] as const)("a packet over %s", (family) => {
       const [captured, resets, listed] = [
         network.captured(),
         network.resets(),
-        nft("list table inet baton").split("\tset "),
+        new ListedSets(nft("list table inet baton")),
       ];
       return stage.rows.map((row) => ({
         seen: captured.get(portOf(row)) ?? {},
         sets: watchedSets
-          .filter((set) => listed.some((text) => text.startsWith(`${set}_5 `) && text.includes(keyOf(row))))
+          .filter((set) => listed.elementsOf(`${set}_5`).some((element) => `${element} `.startsWith(`${keyOf(row)} `)))
           .join(" "),
         isReset: resets.includes(portOf(row)),
       }));
@@ -257,16 +258,17 @@ describe.each(["ipv4", "ipv6"] as const)("a packet over %s", (family) => {
       const holder = { ...targetDraining, addresses, links };
       if (stage.tunnel === undefined) await network.apply(holder);
       else await network.applyWithTunnel(stage.tunnel, { holder, owner: sourceSwitched });
-      nft(setBoundPorts(ip(network.plan.holder), [open.bound]));
+      const sets = new ListedSets(nft("list table inet baton"));
       const copied = stage.fast === undefined ? "" : nft("list sets netdev");
+      const add = (name: string, key: string | number): string[] => {
+        const { set, own } = sets.placeOf(name);
+        const tables = ["inet baton", ...(copied.includes(`set ${set} `) ? ["netdev baton"] : [])];
+        return tables.map((table) => `add element ${table} ${set} { ${own} . ${key} }`);
+      };
       const additions = stage.rows.flatMap((row) =>
-        (row[3].match(/\w+/g) ?? []).flatMap((set) =>
-          ["inet baton", ...(copied.includes(`set ${set}_5 `) ? ["netdev baton"] : [])].map(
-            (table) => `add element ${table} ${set}_5 { ${keyOf(row)} }`,
-          ),
-        ),
+        (row[3].match(/\w+/g) ?? []).flatMap((set) => add(`${set}_5`, keyOf(row))),
       );
-      if (additions.length > 0) nft(additions.join("\n"));
+      nft([...add(setName.ofAddress("bound", ip(network.plan.holder)), open.bound), ...additions].join("\n"));
       await send(stage.rows.map((row) => craft(row, portOf(row))));
       // The tests below say which packets have not arrived.
       await until("the packets", 5_000, () => isDeepStrictEqual(observe(), stage.rows.map(expected))).catch(

@@ -1,15 +1,15 @@
 import { describe, expect, it } from "vitest";
 import { CopyTables } from "../../../../src/agent/kernel/copy-tables.ts";
 import type { AgentState } from "../../../../src/core/node/state.ts";
-import { renderAgentRuleset } from "../../../../src/host/dataplane/agent/agent-ruleset.ts";
-import { type AgentHost, RuleScope } from "../../../../src/host/dataplane/agent/rule-scope.ts";
+import type { AgentHost } from "../../../../src/host/dataplane/agent/rule-scope.ts";
 import { noObjects } from "../../../../src/host/dataplane/nft/table-update.ts";
+import { agentRuleset, scopeOf } from "../../../support/agent-rules.ts";
 import { host, states } from "./agent-states.ts";
 
 function write(tables: CopyTables, state: AgentState, more: Partial<AgentHost> = {}): string {
-  const update = tables.update(new RuleScope(state, { ...host, ...more }));
-  update.written();
-  return update.text;
+  const updates = tables.update(scopeOf(state, { ...host, ...more }));
+  tables.written(updates);
+  return updates.map(({ preparation, change, removal }) => preparation + change + removal).join("");
 }
 
 describe("the tables that copy packets", () => {
@@ -20,7 +20,7 @@ describe("the tables that copy packets", () => {
 
   it("equal their golden file at a holder with NAT and a loosened filter, beside its main table (D43, D45)", async () => {
     const more = { trackExternalOnly: false, loosenedDevices: [{ name: "eth0", usesMarks: true }] };
-    const main = renderAgentRuleset(states.targetDraining, { ...host, ...more }, noObjects).text;
+    const main = agentRuleset(states.targetDraining, { ...host, ...more });
     const copies = write(new CopyTables(), states.targetDraining, more);
     await expect(main + copies).toMatchFileSnapshot("./golden/targetWithFirewall.nft");
   });

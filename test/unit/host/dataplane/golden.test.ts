@@ -1,15 +1,15 @@
 /** Golden files of the rules for the options of a remap, and for IPv6. `vitest run --update` writes them. */
 import { describe, expect, test } from "vitest";
 import type { Port } from "../../../../src/core/flow/port.ts";
-import { renderAgentRuleset } from "../../../../src/host/dataplane/agent/agent-ruleset.ts";
 import { fastPathTable } from "../../../../src/host/dataplane/agent/fast-path.ts";
-import { RuleScope } from "../../../../src/host/dataplane/agent/rule-scope.ts";
 import { gatewayTable, renderTable } from "../../../../src/host/dataplane/gateway/gateway-ruleset.ts";
 import { agentGuard, gatewayGuard } from "../../../../src/host/dataplane/nft/guard-table.ts";
 import { noObjects, renderUpdate } from "../../../../src/host/dataplane/nft/table-update.ts";
+import { agentRuleset, scopeOf } from "../../../support/agent-rules.ts";
 import { host, ip, states } from "./agent-states.ts";
 import { before, devices, prefix } from "./gateway-states.ts";
 import { bothFamilies, bothFamiliesHost, ipv6Host, ipv6States, withIpv6Addresses } from "./ipv6-states.ts";
+import { multiplied } from "./many-addresses.ts";
 import { optionStates } from "./option-states.ts";
 
 const golden = (text: string | undefined, name: string) => expect(text).toMatchFileSnapshot(`./golden/${name}.nft`);
@@ -23,7 +23,7 @@ const dualGateway = {
 
 describe("the agent's ruleset equals its golden file", () => {
   test.each(Object.entries(optionStates))("for %s", async (name, state) => {
-    await golden(renderAgentRuleset(state, host, noObjects).text, name);
+    await golden(agentRuleset(state, host), name);
   });
 
   const { steady, targetArmedByVxlan, sourceArmed, sourceSwitchedByVxlan, sourceAnswering } = states;
@@ -40,11 +40,16 @@ describe("the agent's ruleset equals its golden file", () => {
     hostedPorts: [{ protocol: "tcp", address: undefined, port: 7400 } as const],
   };
   test.each(Object.entries(inIpv6))("for %s in IPv6", async (name, state) => {
-    await golden(renderAgentRuleset(withIpv6Addresses(state), busyHost, noObjects).text, `${name}.ipv6`);
+    await golden(agentRuleset(withIpv6Addresses(state), busyHost), `${name}.ipv6`);
+  });
+
+  test.each(["targetArmedByVxlan", "sourceSwitched"] as const)("for %s with two addresses on a LAN", async (name) => {
+    const onLan = multiplied(states[name], 2, true);
+    await golden(agentRuleset(onLan.state, onLan.host), `${name}.lan`);
   });
 
   test("for a target in both families", async () => {
-    const { text } = renderAgentRuleset(bothFamilies("targetDraining"), bothFamiliesHost, noObjects);
+    const text = agentRuleset(bothFamilies("targetDraining"), bothFamiliesHost);
     await golden(text, "targetDraining.dual-stack");
   });
 });
@@ -52,7 +57,7 @@ describe("the agent's ruleset equals its golden file", () => {
 describe("the other tables equal their golden files", () => {
   test("the fast path in IPv6", async () => {
     const egressRoute = { device: "eth0", gateways: [ip("fd77::1"), ip("fd77::2")], exceptions: [prefix("fd00::/64")] };
-    const scope = new RuleScope(ipv6States.targetDraining, ipv6Host);
+    const scope = scopeOf(ipv6States.targetDraining, ipv6Host);
     const content = fastPathTable(scope, { use: "on", egressRoutes: new Map([[6, egressRoute]]) });
     await golden(content && renderUpdate("netdev baton", content, noObjects), "targetDraining.ipv6.fast-path");
   });

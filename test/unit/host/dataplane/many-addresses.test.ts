@@ -1,12 +1,13 @@
 /** The rules of a host with many addresses. */
 import { describe, expect, test } from "vitest";
 import type { AgentState } from "../../../../src/core/node/state.ts";
-import { RulesetMemos, renderAgentRuleset } from "../../../../src/host/dataplane/agent/agent-ruleset.ts";
-import { copyTable } from "../../../../src/host/dataplane/agent/copy-table.ts";
-import { fastPathTable } from "../../../../src/host/dataplane/agent/fast-path.ts";
+import { agentTable } from "../../../../src/host/dataplane/agent/agent-ruleset.ts";
+import { groupingOf } from "../../../../src/host/dataplane/agent/groups.ts";
 import { type AgentHost, RuleScope } from "../../../../src/host/dataplane/agent/rule-scope.ts";
-import { noObjects, objectsOf, renderUpdate } from "../../../../src/host/dataplane/nft/table-update.ts";
-import { ip, states } from "./agent-states.ts";
+import { objectsOf, renderUpdate, type TableContent } from "../../../../src/host/dataplane/nft/table-update.ts";
+import { scopeOf } from "../../../support/agent-rules.ts";
+import { tablesOf } from "../../../support/busy-hosts.ts";
+import { states } from "./agent-states.ts";
 import { multiplied } from "./many-addresses.ts";
 import { optionStates } from "./option-states.ts";
 
@@ -21,32 +22,30 @@ const hosts: Readonly<Record<string, Partial<AgentHost>>> = {
 };
 
 /** Only the exceptions of D46 lead to these chains. */
-const isRare = (chain: string): boolean =>
-  /^(forget|correct)_|_(errors|noted_tcp|noted_udp|opens_known|translated_known)$/.test(chain);
+const isRare = (chain: string): boolean => /^(forget|correct|try)_/.test(chain);
 
-/** The number of rules of each kind of chain, in all tables. */
-function lengths(fixture: AgentState, count: number, isOnLan: boolean, traits: Partial<AgentHost>) {
-  const { state, host: plain } = multiplied(fixture, count, isOnLan);
-  const host = { ...plain, ...traits };
-  const scope = new RuleScope(state, host);
-  const route = { device: "eth0", gateways: [ip("10.77.0.1")], exceptions: [] };
-  const others = [fastPathTable(scope, { use: "on", egressRoutes: new Map([[4, route]]) }), copyTable(scope, 4)];
-  const tables = [
-    renderAgentRuleset(state, host, noObjects).objects,
-    ...others.flatMap((one) => (one ? objectsOf(one) : [])),
-  ];
-  const chains = tables.flatMap(({ rules }) => [...(rules ?? [])]).filter(([name]) => !isRare(name));
-  return [
-    ...new Set(chains.map(([name, rules]) => `${name.replaceAll(/0x[0-9a-f]+|ba70_\w+|\d+/g, "N")}: ${rules.length}`)),
-  ].sort();
+/** The chains of all tables with the number of their rules, and the names of the sets. */
+function shapeOf(fixture: AgentState, count: number, isOnLan: boolean, traits: Partial<AgentHost>): string[] {
+  const { state, host } = multiplied(fixture, count, isOnLan);
+  return [...tablesOf(scopeOf(state, { ...host, ...traits })).values()].flatMap(({ chains, sets }) => [
+    ...chains.map(({ name, rules }) => (isRare(name) ? name : `${name}: ${rules.length}`)),
+    ...sets.keys(),
+  ]);
 }
 
 describe.each(Object.entries(hosts))("on a host %s", (_, traits) => {
   test.each(Object.entries({ ...states, ...optionStates }))(
-    "no chain of %s grows with the addresses (D46)",
+    "%s has the same chains and sets for any number of addresses (D46)",
     (name, state) => {
-      expect(lengths(state, 9, false, traits)).toEqual(lengths(state, 2, false, traits));
-      if (!/relay|ports/i.test(name)) expect(lengths(state, 9, true, traits)).toEqual(lengths(state, 2, true, traits));
+      expect(shapeOf(state, 9, false, traits)).toEqual(shapeOf(state, 2, false, traits));
+      if (!/relay|ports/i.test(name)) expect(shapeOf(state, 9, true, traits)).toEqual(shapeOf(state, 2, true, traits));
+    },
+  );
+
+  test.each([false, true])(
+    "addresses at rest (on a LAN: %s) need no verdict map, so 0.6.0 can replace their rules",
+    (isOnLan) => {
+      expect(shapeOf(states.steady, 3, isOnLan, traits).filter((name) => name.startsWith("by_"))).toEqual([]);
     },
   );
 });
@@ -54,34 +53,39 @@ describe.each(Object.entries(hosts))("on a host %s", (_, traits) => {
 describe("a change of one address (D47)", () => {
   const draining = multiplied(states.targetDraining, 60, true);
   const resetting = multiplied(optionStates.targetThatResets, 60, true).state.addresses[7] ?? expect.fail();
-  const changed = { ...draining.state, addresses: draining.state.addresses.with(7, resetting) };
+  const more = multiplied(optionStates.targetThatResets, 60, true).state.addresses[8] ?? expect.fail();
+  const first = { ...draining.state, addresses: draining.state.addresses.with(7, resetting) };
+  const second = { ...first, addresses: first.addresses.with(8, more) };
 
-  test("rewrites only chains of that address, and no hook", () => {
-    const { objects } = renderAgentRuleset(draining.state, draining.host, noObjects);
-    const { text } = renderAgentRuleset(changed, draining.host, objects);
-    expect(text.match(/(?<=^flush chain inet baton ).*/gm)).toEqual(["unknown_203_0_7_10"]);
+  function change(before: RuleScope, state: AgentState): [after: RuleScope, commands: string[]] {
+    const after = new RuleScope(state, before.host, groupingOf(state, before.host, before.grouping));
+    const text = renderUpdate("inet baton", agentTable(after), objectsOf(agentTable(before)));
+    return [after, text.trim().split("\n").slice(1)];
+  }
+
+  test("writes only the chains of its new group, and no hook", () => {
+    const [, commands] = change(scopeOf(draining.state, draining.host), first);
+    const written = commands.filter((command) => /^\w+ (chain|rule) /.test(command));
+    expect(written).toContain("flush chain inet baton unknown_g2");
+    expect(written.filter((command) => !/^\w+ \w+ inet baton \w+_g2(_0)?\b/.test(command))).toEqual([]);
   });
 
-  test("renders only that address again, and gives the same rules as a fresh rendering", () => {
-    const memos = new RulesetMemos();
-    const before = renderAgentRuleset(draining.state, draining.host, noObjects, memos).objects;
-    const { text, objects } = renderAgentRuleset(structuredClone(changed), draining.host, noObjects, memos);
-    expect(text).toBe(renderAgentRuleset(changed, draining.host, noObjects).text);
-    const isKept = (chain: string) => objects.rules?.get(chain) === before.rules?.get(chain);
-    expect([isKept("decide_203_0_6_10"), isKept("decide_203_0_7_10")]).toEqual([true, false]);
+  test("changes only its verdicts if it joins a group", () => {
+    const [before] = change(scopeOf(draining.state, draining.host), first);
+    const [, commands] = change(before, second);
+    expect(commands).toContain("delete element inet baton by_on_host_prerouting_raw_decide { 203.0.8.10 }");
+    expect(commands.filter((command) => !/^(add|delete) element inet baton by_\w+ \{ [^,]* \}$/.test(command))).toEqual(
+      [],
+    );
   });
 });
 
 describe("verdict maps", () => {
-  const contentOf = (...keys: string[]) => ({
+  const contentOf = (...keys: string[]): TableContent => ({
     chains: keys.map((key) => ({ name: `to_${key}`, rules: ["accept"] })),
-    sets: new Map(),
+    sets: new Map(keys.length === 0 ? [] : [["by_port", "type inet_service : verdict"]]),
     counters: [],
-    maps: new Map(
-      keys.length === 0
-        ? []
-        : [["by_port", { type: "inet_service", verdicts: new Map(keys.map((key) => [key, `jump to_${key}`])) }]],
-    ),
+    elements: new Map(keys.length === 0 ? [] : [["by_port", new Map(keys.map((key) => [key, `jump to_${key}`]))]]),
   });
   const commands = (text: string) => text.split("\n").filter((line) => /element|map|delete/.test(line));
 
