@@ -116,7 +116,7 @@ export class PooledSets implements Disposable {
       counters.set(name, before === undefined ? counter : sumOf(before, counter));
     };
     for (const pool of pools().all)
-      for (const { name } of poolKinds[pool.kind].sets.filter(({ options }) => options === "counter")) {
+      for (const { name } of poolKinds[pool.kind].sets.filter(({ options }) => options?.endsWith("counter"))) {
         const set = pooledName(name, pool);
         for (const table of fastSets().includes(set) ? [tableName, fastTableName] : [tableName]) {
           const elements = elementsIn(netfilter, table, set);

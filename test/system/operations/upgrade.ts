@@ -92,7 +92,7 @@ export function upgradeAndBack(version: Release): void {
   async function removeVerdictMaps(): Promise<void> {
     for (const host of ["vm-a", "vm-b"]) {
       const nft = ["netns", "exec", hostOf(lab, host).namespace, "nft", "list", "ruleset"];
-      const hasMaps = async (): Promise<boolean> => (await run("ip", nft)).stdout.includes("vmap @");
+      const hasMaps = async (): Promise<boolean> => (await run("ip", nft)).stdout.includes(" : verdict");
       if (!(await hasMaps())) continue;
       vi.stubEnv("BATON_VERDICT_MAPS", "false");
       await after.takeOver(`agent-${host}`);

@@ -24,7 +24,7 @@ import {
 import type { Protocol } from "../../../core/flow/flow.ts";
 import { fnv1a32 } from "../../../core/flow/shard.ts";
 import { type AgentState, type Link, type LinkId, servedAtPeer } from "../../../core/node/state.ts";
-import { counterName, setName } from "../nft/names.ts";
+import { counterName, ofLinksSize, setName } from "../nft/names.ts";
 import { oneOf } from "../nft/one-of.ts";
 import { forStayingPorts } from "../nft/port-rules.ts";
 import { type FamilyWords, wordsOf } from "../nft/rule-family.ts";
@@ -148,7 +148,8 @@ export function fastPathTable(scope: RuleScope, host: FastPathHost): TableConten
   const sets = new Map(content.sets);
   const elements = new Map<string, Elements>(content.elements);
   const list = (name: string, addresses: readonly IpAddress[], options = ""): void => {
-    for (const first of addresses.slice(0, 1)) sets.set(name, `type ${wordsOf(first).addressType}${options}`);
+    for (const first of addresses.slice(0, 1))
+      sets.set(name, `type ${wordsOf(first).addressType}; ${ofLinksSize}${options}`);
     elements.set(name, new Map(addresses.map((address) => [address, undefined])));
   };
   const pooled = (nameOf: (link: LinkId) => string) => Map.groupBy(links, ({ id }) => scope.set(nameOf(id)).slice(1));

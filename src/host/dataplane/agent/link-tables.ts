@@ -4,7 +4,7 @@
  */
 import { type Link, servedAtPeer } from "../../../core/node/state.ts";
 import { classOfMark, formatMark, idMarkBits, idMaskOf, linkMark, type MarkLayout, packetMark } from "../nft/mark.ts";
-import { channelDeviceName } from "../nft/names.ts";
+import { channelDeviceName, ofLinksSize } from "../nft/names.ts";
 import { type Pool, pooledName } from "../nft/pools.ts";
 import { type FamilyWords, familyWords } from "../nft/rule-family.ts";
 import type { Chain, Elements, TableContent } from "../nft/table-update.ts";
@@ -118,7 +118,7 @@ export function withLinkTables(
       const name = pooledName(kind, pool);
       if (!used.has(`@${name}`)) continue;
       const own = links.map((link) => table.element(link, marks)).filter((element) => element !== undefined);
-      sets.set(name, table.definition(familyWords[pool.family]));
+      sets.set(name, `${table.definition(familyWords[pool.family])}; ${ofLinksSize}`);
       elements.set(name, new Map(own.map(([key, value]) => [key, value])));
     }
   }

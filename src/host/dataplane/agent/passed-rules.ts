@@ -24,7 +24,7 @@ interface Counting {
   readonly key: LinkKey;
   readonly condition: string;
   rulesOf(link: Link): readonly string[];
-  /** The last rule; by default it accepts the packet. */
+  /** Ends the last rule; by default it accepts the packet. */
   verdictOf?(link: Link): string;
 }
 
@@ -83,10 +83,11 @@ function count(scope: RuleScope, way: "on" | "back", { id }: Link, own: string):
 /** Several links can have the same key, as when an address moves on during a drain. All count before the verdict. */
 function counting(scope: RuleScope, links: readonly Link[], { name, key, condition, ...own }: Counting): Rule[] {
   const lastOf = new Map(links.map((link) => [key.keyOf(link), link]));
-  const rulesOf = (link: Link): string[] => [
-    ...own.rulesOf(link),
-    ...(lastOf.get(key.keyOf(link)) === link ? [own.verdictOf?.(link) ?? "accept"] : []),
-  ];
+  const rulesOf = (link: Link): readonly string[] => {
+    const rules = own.rulesOf(link);
+    const verdict = own.verdictOf?.(link) ?? "accept";
+    return lastOf.get(key.keyOf(link)) === link ? rules.with(-1, `${rules.at(-1)} ${verdict}`) : rules;
+  };
   return scope.byLink(name, key, links, rulesOf, condition);
 }
 
@@ -135,7 +136,6 @@ function delivered(scope: RuleScope, name: string, own: string, condition: strin
     key: scope.ownKey(own),
     condition,
     rulesOf: (link) => [`${ofChannel(link)}${count(scope, "on", link, own)}`],
-    verdictOf: (link) => `${ofChannel(link)}accept`,
   };
 }
 

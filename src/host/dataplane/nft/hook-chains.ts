@@ -4,6 +4,7 @@
  *
  * The maps have names. If a transaction replaced an anonymous one, a packet that is under way could miss an unchanged element.
  */
+import { linkEntriesMax, ofLinksSize } from "./names.ts";
 import type { Chain, Elements, TableContent } from "./table-update.ts";
 
 /** A field of the packet that names an address or a link. */
@@ -80,9 +81,15 @@ export function compileHooks(hooks: readonly HookChain[], usesMaps = true): Comp
     const key = `${rule.condition} ${rule.field}`.trim();
     const verdicts = rule.cases.map((one) => ({ values: one.values, verdict: verdictOf(section, one) }));
     if (!usesMaps) return verdicts.map(({ values, verdict }) => `${key} { ${values.join(", ")} } ${verdict}`);
-    const map = `by_${section}`;
-    sets.set(map, `type ${rule.type} : verdict`);
+    const count = verdicts.reduce((sum, { values }) => sum + values.length, 0);
+    // The kernel can't change a map's size, so a larger one has another name.
+    const isSmall = count <= linkEntriesMax;
+    const map = `by_${section}${isSmall ? "" : "_large"}`;
+    sets.set(map, `type ${rule.type} : verdict${isSmall ? `; ${ofLinksSize}` : ""}`);
     elements.set(map, new Map(verdicts.flatMap(({ values, verdict }) => values.map((value) => [value, verdict]))));
+    // A comparison is faster. The map stays, because a packet that is under way during a change may still meet the look-up.
+    const [only] = verdicts;
+    if (count === 1 && !rule.field.includes(" . ")) return [`${key} ${only?.values[0]} ${only?.verdict}`];
     return [`${key} vmap @${map}`];
   };
   const chains = hooks.map((hook) => ({ ...hook, rules: hook.rules.flatMap((rule) => expand(hook.name, rule)) }));

@@ -19,6 +19,13 @@ export const logGroups = {
   proofAtHolder: 7710,
 } as const;
 
+/**
+ * The size of a set with one element for each link. It has room for the links before and after a change. With a size, the kernel
+ * chooses a hash table whose look-ups are much faster.
+ */
+export const linkEntriesMax = 3_072;
+export const ofLinksSize = `size ${linkEntriesMax}`;
+
 /** Maximum sizes of the sets, elements. */
 export const followEntriesMax = 1_048_576;
 const handshakeEntriesMax = 65_536;
@@ -354,7 +361,7 @@ export function oldPathCounter(link: LinkId): string {
 export const answerKinds = ["accepted", "refused", "resets"] as const;
 
 function counterSets(kinds: readonly string[]): SetKind[] {
-  return kinds.map((kind) => ({ name: `${kind}_packets`, key: [], options: "counter" }));
+  return kinds.map((kind) => ({ name: `${kind}_packets`, key: [], options: `${ofLinksSize}; counter` }));
 }
 
 /** The sets that a link or an address gets and loses together. `answers`: those of an address in one remap. */
