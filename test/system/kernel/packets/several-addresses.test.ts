@@ -3,9 +3,9 @@
  * learn a path's MTU only from an error with right checksums that quotes one of their sockets. Only the holder has baton's rules.
  */
 import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { constants, tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import type { AgentState, Link } from "../../../../src/core/node/state.ts";
 import { ListedSets } from "../../../support/agent-rules.ts";
 import { agentState, follow, ip, plain, targetLink } from "../../../unit/host/dataplane/agent-states.ts";
@@ -155,6 +155,25 @@ describe.each(cases)("three $family addresses $form", ({ family, form }) => {
       await peers.client.call("send", (await open(id)).client, large);
       await expect.poll(() => mtuAt(hosts.client, ownOf(id)), soon).toBe(`${smallMtu}`);
     }
+  });
+
+  it("get the refusals of the owner, and those of the holder's firewall (D17)", async () => {
+    const expectRefusal = async (socket: number): Promise<void> => {
+      const outcome = () => peers.client.call("send", socket, "hello").then(() => "sent", String);
+      await expect.poll(outcome, soon).toContain(`errno ${constants.errno.ECONNREFUSED}`);
+    };
+    // A channel with a smaller MTU has no fast path.
+    await apply(stateOf(ids, { pathMtu: smallMtu }));
+    for (const id of ids) {
+      const { client, owner } = await open(id);
+      await peers.owner.call("close", owner);
+      await expectRefusal(client);
+    }
+    const firewall =
+      "inet firewall { chain forward { type filter hook forward priority 0; meta l4proto udp reject; }; }";
+    hosts.holder.exec("nft", `table ${firewall}`);
+    onTestFinished(() => void hosts.holder.exec("nft", "delete table inet firewall"));
+    for (const id of ids) await expectRefusal((await open(id)).client);
   });
 
   it("bring a router's errors to the owner (D17)", async () => {
