@@ -74,12 +74,9 @@ const host: AgentHost = {
   deviceOf: new Map([...plainHost.deviceOf, ...owns.map((own) => [own, "eth0"] as const)]),
 };
 
-/** A holder gives a refusal without a mark to the first link of its peer, so that chain has the link's address. */
 function groupChains(state: AgentState, grouping: Grouping): Record<string, readonly string[]> {
   const { chains } = agentTable(new RuleScope(state, host, grouping));
-  return Object.fromEntries(
-    chains.filter(({ name }) => /(?<!route_refusals)_g\d/.test(name)).map(({ name, rules }) => [name, rules]),
-  );
+  return Object.fromEntries(chains.filter(({ name }) => /_g\d/.test(name)).map(({ name, rules }) => [name, rules]));
 }
 
 describe("groups", () => {

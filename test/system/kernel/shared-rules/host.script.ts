@@ -45,6 +45,30 @@ const calls = {
   cycle(states: readonly AgentState[], rounds: number) {
     for (let round = 0; round < rounds; round++) for (const state of states) apply(state);
   },
+  /**
+   * Lets each of the present hooks begin with 2,500 idle rules, also after the agent has rewritten it. A packet of a flood is then
+   * nearly always inside a hook, and before its look-ups, when the kernel commits.
+   */
+  slowHooks() {
+    using nftables = new Nftables();
+    const listing = nftables.list("list chains");
+    const hooks = (listing.ok ? listing.objects : [])
+      .map(({ chain }) => chain as { family: string; table: string; name: string; hook?: string })
+      .filter(({ table, hook }) => table === "baton" && hook !== undefined);
+    const chains = hooks.map(({ family, name }) => `${family} baton ${name}`);
+    const [idle, slow] = ["counter;".repeat(50), "jump idle;".repeat(50)];
+    for (const family of new Set(hooks.map((hook) => hook.family)))
+      opened().run(`table ${family} baton { chain idle { ${idle} }; chain slow { ${slow} }; }`);
+    opened().run(chains.map((chain) => `insert rule ${chain} jump slow\n`).join(""));
+    const { run } = Nftables.prototype;
+    Nftables.prototype.run = function (commands, options) {
+      const slowed = (flush: string, chain: string): string =>
+        chains.includes(chain) && !commands.includes(`delete chain ${chain}\n`)
+          ? `${flush}add rule ${chain} jump slow\n`
+          : flush;
+      return run.call(this, commands.replaceAll(/^flush chain (.*)\n/gm, slowed), options);
+    };
+  },
   /** For a control: from now on, the commands that prepare a change wait for the transaction that has the fence. */
   joinTransactions() {
     const { run } = Nftables.prototype;

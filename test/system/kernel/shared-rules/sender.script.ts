@@ -7,7 +7,7 @@ import { serveCalls } from "../actor.ts";
 export type Ends = Pick<TcpPacket, "source" | "sourcePort" | "destination" | "destinationPort">;
 
 const socket = new RawIpSocket();
-const batchPackets = 500;
+const batchPackets = 50;
 let isFlooding = false;
 
 /** Returns how often it has sent each segment. */
