@@ -29,8 +29,11 @@ const linkTables = {
   own_of_id: { definition: markMap, element: (link, marks) => [idOf(link, marks), link.localPrivate] },
   peer_of_id: { definition: markMap, element: (link, marks) => [idOf(link, marks), link.peerPrivate] },
   peer_of_own: { definition: addressMap, element: (link) => [link.localPrivate, link.peerPrivate] },
-  /** Only for a peer's address that one link has. */
-  own_of_peer: { definition: addressMap, element: (link) => [link.peerPrivate, link.localPrivate] },
+  /** Holder: only for a peer's address that one link has. */
+  own_of_peer: {
+    definition: addressMap,
+    element: (link) => (link.ownerEnd ? undefined : [link.peerPrivate, link.localPrivate]),
+  },
   own_of_served: { definition: addressMap, element: (link) => [servedAtPeer(link), link.localPrivate] },
   /** The port of a proof is the link's id. */
   own_proofs: { definition: withPort, element: (link) => [`${link.localPrivate} . ${link.id}`] },

@@ -9,6 +9,7 @@
 import type { Protocol } from "../../../core/flow/flow.ts";
 import type { AgentAddress, Link, LinkId } from "../../../core/node/state.ts";
 import type { Rule } from "../nft/hook-chains.ts";
+import { sharedPeers } from "../nft/icmp-errors.ts";
 import { arrivedMark, hasMark, idMaskOf, packetMark } from "../nft/mark.ts";
 import { clashingSet, counterName, type FollowSet, hostWideDefinitionOf, logGroups, setName } from "../nft/names.ts";
 import { followedPorts } from "./followed-ports.ts";
@@ -121,10 +122,10 @@ export function refusalsToOwners(scope: RuleScope): Rule[] {
   const isReset = "tcp flags & rst == rst";
   const send = ({ id }: Link, own: string): string =>
     `fib saddr type != local ${ttl} set ${refusalTtl} ${daddr} set ${own} goto ${scope.chain("follow_link", id)}`;
-  const byPeer = [...Map.groupBy(scope.followedLinks, ({ peerPrivate }) => peerPrivate).values()];
+  const shared = sharedPeers(scope.state.links);
   // If several links have one peer's address, the reset has the mark of the refused packet (`fwmark_reflect`).
-  const marked = byPeer.filter((same) => same.length > 1).flat();
-  const alone = byPeer.filter((same) => same.length === 1).flat();
+  const marked = scope.followedLinks.filter(({ peerPrivate }) => shared.has(peerPrivate));
+  const alone = scope.followedLinks.filter(({ peerPrivate }) => !shared.has(peerPrivate));
   const ownOfPeer = ({ id }: Link): string => `${daddr} map ${scope.table("own_of_peer", id)}`;
   const peerKey = { ...scope.ownKey(daddr), keyOf: ({ peerPrivate }: Link) => peerPrivate };
   return [

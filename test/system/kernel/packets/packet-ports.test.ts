@@ -4,6 +4,7 @@ import { familyOf, type IpAddress } from "../../../../src/core/flow/address.ts";
 import type { AgentState } from "../../../../src/core/node/state.ts";
 import { setName } from "../../../../src/host/dataplane/nft/names.ts";
 import { ListedSets } from "../../../support/agent-rules.ts";
+import { drainState, publicOf } from "../../../support/drain-states.ts";
 import { sourceLink, states } from "../../../unit/host/dataplane/agent-states.ts";
 import { ip } from "../../../unit/host/dataplane/gateway-states.ts";
 import { ipv6States } from "../../../unit/host/dataplane/ipv6-states.ts";
@@ -196,4 +197,44 @@ describe.each([
       await expect.poll(expiry, soon).toMatch(/^\d+s/);
     },
   );
+});
+
+describe("on a LAN, where two addresses drain from one host", () => {
+  const ends = { holder: "draining", owner: "switched" } as const;
+
+  function stateAt(end: End): AgentState {
+    const state = drainState("on a LAN", [ends[end], ends[end]]);
+    if (end === "holder") return state;
+    const { localPrivate: hostAddress, peerPrivate, peerLinkAddress } = sourceLink;
+    return {
+      ...state,
+      addresses: state.addresses.map((address) => ({ ...address, onHost: { hostAddress } })),
+      links: state.links.map((link) => ({ ...link, hostAddress, peerPrivate, peerLinkAddress })),
+    };
+  }
+
+  it("the owner's connection from each gets another port if the holder has its ends (D28)", async () => {
+    await using network = new PacketNetwork("ipv4");
+    await network.start();
+    const { hosts, plan } = network;
+    hosts.holder.ip(`link set eth0 address ${sourceLink.peerLinkAddress}`);
+    hosts.gateway.ip(`route add 203.0.113.0/24 via ${plan.holder}`);
+    hosts.owner.exec("nft", "delete table inet capture");
+    const server = await network.peer("gateway");
+    const listener = await server.call("listen", peerPort);
+    for (const end of ["holder", "owner"] as const) await network.apply(stateAt(end), end);
+    for (const end of ["holder", "owner"] as const) {
+      const sender = await network.peer(end);
+      for (const id of [1, 2]) {
+        await sender.call("connect", [publicOf(id), 40_000], [plan.gateway, peerPort]);
+        await until(
+          `connection ${id} of the ${end}`,
+          10_000,
+          async () => (await server.call("accept", listener)) !== -1,
+        );
+      }
+    }
+    const sources = hosts.gateway.exec("ss", "-Htn").match(/203\.0\.113\.\d+/g);
+    expect(sources?.sort()).toEqual([1, 1, 2, 2].map(publicOf));
+  });
 });
