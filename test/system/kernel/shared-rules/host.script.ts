@@ -3,10 +3,12 @@ import { FlowWriter } from "../../../../src/agent/follow/flow-writer.ts";
 import { KernelState } from "../../../../src/agent/kernel/kernel-state.ts";
 import type { IpAddress } from "../../../../src/core/flow/address.ts";
 import type { AgentState, LinkId } from "../../../../src/core/node/state.ts";
-import { defaultMarks } from "../../../../src/host/dataplane/nft/mark.ts";
+import { defaultMarks, probingMark } from "../../../../src/host/dataplane/nft/mark.ts";
 import { type CounterKind, counterName } from "../../../../src/host/dataplane/nft/names.ts";
+import { buildTcpPacket, tcpFlags } from "../../../../src/host/dataplane/packets/packet.ts";
 import { createWireguardKeys } from "../../../../src/host/kernel/devices/wireguard.ts";
 import { Nftables } from "../../../../src/host/kernel/nftables/nftables.ts";
+import { RawIpSocket } from "../../../../src/host/kernel/sockets/raw-socket.ts";
 import { publicOf } from "../../../support/drain-states.ts";
 import { quietLog } from "../../../support/tracker.ts";
 import { serveCalls } from "../actor.ts";
@@ -92,7 +94,25 @@ const calls = {
     for (const link of links)
       writer.write(link, [{ key: { ...flow, address: publicOf(link), protocol: "tcp" }, state: "open" }]);
   },
-  packets: (kind: CounterKind, link: LinkId) => Number(opened().counters().get(counterName(kind, link))?.packets),
+  /** Sends a segment through each link, as the holder sends its probes and proofs. */
+  probe({ links, probeSource: source }: AgentState, sourcePort: number) {
+    using socket = new RawIpSocket();
+    const segment = {
+      source,
+      sourcePort,
+      sequence: 1,
+      acknowledgement: 0,
+      flags: tcpFlags.syn,
+      payload: new Uint8Array(),
+    };
+    for (const { id, peerPrivate: destination } of links)
+      socket.send(
+        buildTcpPacket({ ...segment, destination, destinationPort: id }),
+        destination,
+        probingMark(defaultMarks, id),
+      );
+  },
+  packets: (kind: CounterKind, link: LinkId) => Number(opened().counters().get(counterName(kind, link))?.packets ?? 0n),
   refusedLinks: ({ links }: AgentState) => links.filter((link) => opened().failureOf(link)).map(({ id }) => id),
   check() {
     opened().damage("everything");

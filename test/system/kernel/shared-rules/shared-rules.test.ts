@@ -42,6 +42,15 @@ describe.each(forms)("addresses %s", (form) => {
     expect(await counted(many)).toEqual(few);
   });
 
+  it("send their probes by the shared route, and count none as followed (D46)", async () => {
+    await using site = await Site.start(form, 2);
+    await site.apply("draining", "draining");
+    site.host.ip(`route add blackhole ${site.stateOf("draining").links[0]?.peerPrivate}`);
+    await site.agent.call("probe", site.stateOf("draining", "draining"), flow.peerPort);
+    await expect.poll(() => site.arrivals("request", [1, 2]), { timeout: 10_000 }).toEqual([1, 1]);
+    expect(await site.agent.call("packets", "left", 1)).toBe(0);
+  });
+
   it.each(["the same agent", "a restarted agent"])(
     "meet none of their old flows when they return to %s (D48)",
     async (agent) => {

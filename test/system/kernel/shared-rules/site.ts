@@ -95,7 +95,7 @@ export class Site implements AsyncDisposable {
     for (let pass = 0; pass < 2; pass++) {
       await this.send(direction, links);
       await until("the last link's segment", 10_000, () => {
-        const counts = this.#arrivals(direction, links);
+        const counts = this.arrivals(direction, links);
         arrived = links.filter((_, index) => (counts[index] ?? 0) > 0);
         return (counts.at(-1) ?? 0) > pass;
       });
@@ -114,7 +114,7 @@ export class Site implements AsyncDisposable {
       await sender.call("stop");
     }
     const sent = (await flooding) * links.length;
-    return { sent, missed: this.#arrivals(direction, links).reduce((left, packets) => left - packets, sent) };
+    return { sent, missed: this.arrivals(direction, links).reduce((left, packets) => left - packets, sent) };
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -132,7 +132,8 @@ export class Site implements AsyncDisposable {
       );
   }
 
-  #arrivals(direction: Direction, links: readonly LinkId[]): number[] {
+  /** How many segments of each link the peer has got. */
+  arrivals(direction: Direction, links: readonly LinkId[]): number[] {
     const listing = this.peer.exec("nft", "list set ip witness arrived").matchAll(/([\d.]+) counter packets (\d+)/g);
     const counts = new Map(Array.from(listing, ([, address, packets]) => [address, Number(packets)]));
     return links.map((link) => counts.get((direction === "request" ? servedOf : ownOf)(this.#form, link)) ?? 0);
