@@ -43,7 +43,7 @@ it.each(["0.7.0", "0.6.0"] as const)(
       expect(before).toMatch(/counter followed_packets_\d/);
       await lab.restart(host);
       await lab.connected(host);
-      await expect.poll(() => rulesetOf(host), patiently).not.toMatch(/(counter \w+_packets|set [a-z_]+)_\d+ \{/);
+      await expect.poll(() => rulesetOf(host), patiently).not.toMatch(/ (followed_packets|follow|udp_sent|bound)_\d/);
       const packets = Array.from(before.matchAll(/counter followed_packets_\d+ \{\s+packets (\d+)/g), ([, count]) =>
         Number(count),
       );

@@ -121,3 +121,14 @@ test("the sets and counters of version 0.7.0 move into the shared ones, with the
   expect([await agent.call("packets", "followed_packets_2"), await agent.call("hasInherited", 1)]).toEqual([35, true]);
   expect(nft("list ruleset")).not.toMatch(/(follow|learnt|own_syn|packets|link)_\d+ \{/);
 });
+
+test("what the old rules and the new ones change during that move is kept", () => {
+  const listing = host.exec(process.execPath, join(import.meta.dirname, "earlier-sets.script.ts"));
+  const elements = listing.matchAll(/fd00::12 \. 2001:db8::2 \. (\d) \. 80 timeout 5m expires (\d+m(?!s))?/g);
+  // The old rules have removed flow 2, renewed 3 and added 5. The new ones have removed 4.
+  expect(Object.fromEntries(Array.from(elements, ([, port, minutes]) => [port, minutes !== undefined]))).toEqual({
+    1: false,
+    3: true,
+    5: true,
+  });
+});
