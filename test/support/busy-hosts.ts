@@ -108,7 +108,8 @@ function hostWith(options: readonly (typeof hostOptions)[number][], { addresses,
     deviceOf: new Map(own.map((address) => [address, "eth0"])),
     passing: { attached, routed: [], virtualServices: services, directServices: services },
     filteringBridges: options.includes("bridge") ? [bridge] : [],
-    loosenedDevices: options.includes("loosened filter") ? [{ name: "eth0", usesMarks: false }] : [],
+    loosenedDevices:
+      options.includes("loosened filter") && links.length > 0 ? [{ name: "eth0", usesMarks: false }] : [],
     reentryDevices: options.includes("reentry") ? ["eth0", "eth1"] : [],
   };
 }

@@ -144,10 +144,10 @@ describe("the agent's ruleset", () => {
       const text = agentRuleset(state, host);
       const entry = rulesOf(text, "prerouting_raw");
       const arrivals = entry.flatMap((rule, index) =>
-        /@by_prerouting_raw_(arrived|returned)$/.test(rule) ? [index] : [],
+        / jump prerouting_raw_(arrived|returned)_g/.test(rule) ? [index] : [],
       );
       expect(arrivals).toHaveLength(both.links.length);
-      expect(entry.findIndex((rule) => rule.endsWith("@by_prerouting_raw_decide"))).toBeGreaterThan(
+      expect(entry.findIndex((rule) => rule.includes(" jump prerouting_raw_decide_g"))).toBeGreaterThan(
         Math.max(...arrivals),
       );
       const [arrived, ...more] = rulesOf(text, "arrival_link_g1_1");
@@ -175,7 +175,9 @@ describe("the agent's ruleset", () => {
   test("drops new connections of the target until the flip", () => {
     const syn = "tcp flags & (fin | syn | rst | ack) == syn drop";
     const armed = agentRuleset(states.targetArmed, host);
-    expect(rulesOf(armed, "output_route")).toContain("ip daddr != 10.77.0.0/24 ip saddr vmap @by_output_route_others");
+    expect(rulesOf(armed, "output_route")).toContain(
+      "ip daddr != 10.77.0.0/24 ip saddr 10.77.0.12 jump output_route_others_g1_0",
+    );
     expect(holding(armed)).toEqual([syn]);
     expect(agentRuleset(states.targetDraining, host)).not.toContain(` ${syn}`);
   });
@@ -274,7 +276,7 @@ describe("the agent's ruleset", () => {
           );
         // Proofs must be matched first, because their port is a link id and may equal that of the tracker.
         const input = rulesOf(beside?.join("\n") ?? "", "input");
-        expect(input.findLastIndex((rule) => rule.endsWith("@by_input_proofs"))).toBeLessThan(
+        expect(input.findLastIndex((rule) => rule.includes(" jump input_proofs_g"))).toBeLessThan(
           input.length - drops.length,
         );
       },
