@@ -24,6 +24,10 @@ interface Listing {
 export const textOfKey = (key: Uint8Array): string => String.fromCharCode.apply(null, key as unknown as number[]);
 export const keyOfText = (text: string): Uint8Array => Buffer.from(text, "latin1");
 
+function* decoded(keys: Iterable<string>): Generator<Uint8Array> {
+  for (const key of keys) yield keyOfText(key);
+}
+
 export class FlowListings implements Disposable {
   /** The newest one of each set. */
   readonly #listings = new Map<string, Listing>();
@@ -40,7 +44,7 @@ export class FlowListings implements Disposable {
     const keys = waiting.get(prefix) ?? new Set<string>();
     await done;
     waiting.delete(prefix);
-    return keys.values().map(keyOfText);
+    return decoded(keys);
   }
 
   /** Call it when the kernel has made the change. */

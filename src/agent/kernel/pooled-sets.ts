@@ -22,7 +22,14 @@ import { KernelError } from "../../host/kernel/kernel-error.ts";
 import { viewOf } from "../../host/kernel/netlink/attributes.ts";
 import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
 import { type Counter, readCounters } from "../../host/kernel/nftables/nft-objects.ts";
-import { absentFrom, commit, keysAt, packed, stepsOf } from "../../host/kernel/nftables/set-changes.ts";
+import {
+  absentFrom,
+  commit,
+  keysAt,
+  packed,
+  stepsOf,
+  type Transaction,
+} from "../../host/kernel/nftables/set-changes.ts";
 import { type SetElement, streamSetElements } from "../../host/kernel/nftables/set-elements.ts";
 import { SetReadings } from "../../host/kernel/nftables/set-readings.ts";
 import { TableWatch } from "../../host/kernel/nftables/table-watch.ts";
@@ -59,8 +66,10 @@ export class PooledSets implements Disposable {
       .map((change) => ({ ...change, ...this.#placeOf(change.set) }));
     const fastSets = this.#parts.fastSets();
     const tablesOf = (set: string): string[] => (fastSets.includes(set) ? [tableName, fastTableName] : [tableName]);
-    const steps = placed.values().flatMap((change) => stepsOf(change, tablesOf(change.set), keysAt(change.own)));
-    for (const transaction of packed(steps)) TableWatch.own(() => commit(this.#parts.netfilter, transaction));
+    function* steps(): Generator<Transaction> {
+      for (const change of placed) yield* stepsOf(change, tablesOf(change.set), keysAt(change.own));
+    }
+    for (const transaction of packed(steps())) TableWatch.own(() => commit(this.#parts.netfilter, transaction));
     for (const change of placed) this.#listings.note(change);
   }
 

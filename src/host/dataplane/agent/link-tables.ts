@@ -112,7 +112,7 @@ export function withLinkTables(
   const idChains = ofLinks
     .flatMap((pool) => ownFields(familyWords[pool.family]).map((field) => idChain(pool, field, marks)))
     .filter(({ name }) => named.has(name));
-  const used = named.union(wordsIn(idChains));
+  const used = new Set([...named, ...wordsIn(idChains)]);
   const sets = new Map(content.sets);
   const elements = new Map<string, Elements>(content.elements);
   for (const pool of ofLinks) {

@@ -58,8 +58,12 @@ export function renderUpdate(table: string, content: TableContent, present: Tabl
 }
 
 export function updateOf(table: string, content: TableContent, present: TableObjects): TableUpdate {
-  const steps = Object.groupBy(commandsOf(table, content, present), ([step]) => step);
-  const { preparation = [], change = [], removal = [] } = steps;
+  const steps = Map.groupBy(commandsOf(table, content, present), ([step]) => step);
+  const [preparation = [], change = [], removal = []] = [
+    steps.get("preparation"),
+    steps.get("change"),
+    steps.get("removal"),
+  ];
   return {
     table,
     preparation: preparation.length === 0 ? "" : `add table ${table}\n${textOf(preparation)}`,

@@ -46,7 +46,7 @@ export class ElementWatch {
 
   #count(table: string, set: string): number {
     try {
-      return streamSetKeys(this.#netlink, table, set).reduce((count) => count + 1, 0);
+      return [...streamSetKeys(this.#netlink, table, set)].length;
     } catch (error) {
       if (error instanceof KernelError && error.errno === "ENOENT") return 0;
       throw error;

@@ -55,7 +55,10 @@ export function transactionsOf<T extends FlowTuple>(
   tablesOf: (set: string) => readonly string[],
   keys: ElementKeys<T>,
 ): Generator<Transaction> {
-  return packed(changes.values().flatMap((change) => stepsOf(change, tablesOf(change.set), keys)));
+  function* steps(): Generator<Transaction> {
+    for (const change of changes) yield* stepsOf(change, tablesOf(change.set), keys);
+  }
+  return packed(steps());
 }
 
 /** The messages for a change, in steps that each belong into one transaction. */

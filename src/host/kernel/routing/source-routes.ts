@@ -84,7 +84,8 @@ export function keepSourceRoutes(socket: NetlinkSocket, device: string, addresse
 }
 
 function without(addresses: readonly IpAddress[], others: readonly IpAddress[]): IpAddress[] {
-  return [...new Set(addresses).difference(new Set(others))];
+  const excluded = new Set(others);
+  return addresses.filter((address) => !excluded.has(address));
 }
 
 interface Survey {
