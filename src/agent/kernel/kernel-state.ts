@@ -449,7 +449,13 @@ export class KernelState implements Disposable {
 
   /** See {@link PooledSets.counters}. */
   counters(): ReadonlyMap<string, Counter> {
-    return this.sets.counters();
+    try {
+      return this.sets.counters();
+    } catch (error) {
+      // The next complete comparison must find the cause, or the agent ends.
+      this.#elementWatch.doubt();
+      throw error;
+    }
   }
 
   /** Removes everything that baton added to the kernel, and restores the sysctls that it changed. */
@@ -471,7 +477,8 @@ export class KernelState implements Disposable {
   }
 
   #damagedRules(complete: boolean): KernelDamage["rules"] {
-    const changed = this.#tableWatch.hasChanged() || this.#elementWatch.hasChanged() || this.#emptied || this.#isCopy;
+    const changed =
+      this.#tableWatch.hasChanged() || this.#elementWatch.hasChanged(complete) || this.#emptied || this.#isCopy;
     if (!changed && (!complete || this.#hadRules.get(this.#netfilter, () => this.hasRules()))) return "complete";
     this.#hadRules.forget();
     return this.#emptied || isSavedCopy(this.#netfilter) || !this.#hasAllSets() ? "lost" : "damaged";

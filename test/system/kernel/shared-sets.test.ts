@@ -91,6 +91,13 @@ test("an element that another program removes from a map comes back, and the flo
   nft(`delete element inet baton ${map} { ${second} }`);
   await expect.poll(() => agent.call("restore", draining), { timeout: 10_000 }).toBe("damaged");
   expect(found(map).text).toContain(second);
+  // An agent that can't read its counters ends, unless its next comparison finds the damage.
+  nft(`flush set inet baton ${pooled("followed_packets").name}`);
+  await expect(agent.call("packets", "followed_packets_1")).rejects.toThrow("counters of baton are missing");
+  expect([await agent.call("restore", draining), await agent.call("packets", "followed_packets_1")]).toEqual([
+    "damaged",
+    0,
+  ]);
   expect(await agent.call("entries", [1])).toEqual([[1_000]]);
 });
 

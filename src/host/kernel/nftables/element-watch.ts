@@ -33,8 +33,10 @@ export class ElementWatch {
     this.#isDamaged = false;
   }
 
-  hasChanged(): boolean {
-    if (this.#isDamaged || !this.#isInDoubt || performance.now() < this.#dueMs) return this.#isDamaged;
+  /** `atOnce` ends the pause. */
+  hasChanged(atOnce: boolean): boolean {
+    const isDue = this.#isInDoubt && (atOnce || performance.now() >= this.#dueMs);
+    if (this.#isDamaged || !isDue) return this.#isDamaged;
     const beforeMs = processorMs();
     this.#isDamaged = [...this.#tables()].some(([table, { elements = new Map() }]) =>
       [...elements].some(([set, { size }]) => this.#count(table, set) < size),
