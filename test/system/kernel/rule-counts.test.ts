@@ -137,9 +137,16 @@ async function count(title: string, host: Host, server: Server, exchanges: reado
   return `${lines.join("\n")}\n`;
 }
 
+/** The number of a group depends on the order of events, and the name of a lane on the peer's link-layer address. */
+function withoutNumber(chain: string): string {
+  return chain.replace(/_[gp]\d+|(?<=^lane)_[0-9a-f]+/, "");
+}
+
 function line(packet: string, visits: readonly Visit[]): string {
   const total = visits.reduce((sum, { rules }) => sum + rules, 0);
-  const each = visits.map(({ table, chain, rules }) => `${table === "baton" ? "" : `${table}/`}${chain} ${rules}`);
+  const each = visits.map(
+    ({ table, chain, rules }) => `${table === "baton" ? "" : `${table}/`}${withoutNumber(chain)} ${rules}`,
+  );
   const counts = `${String(visits.length).padStart(2)} chains ${String(total).padStart(3)} rules`;
   return `${packet.padEnd(17)}${counts}   ${each.join(", ")}`.trimEnd();
 }

@@ -28,8 +28,8 @@ export interface Visit {
 const field = { table: 1, chain: 2, handle: 3, type: 4, verdict: 5 } as const;
 const verdictCodeField = 1;
 const policyEvent = 1;
-/** NFT_CONTINUE, NFT_JUMP */
-const stayingVerdicts = [-1, -3];
+/** A verdict from 0 on ends the packet's way through the hook. */
+const verdicts = { continue: -1, jump: -3, return: -5 } as const;
 const traceGroup = 9;
 
 interface Place {
@@ -53,20 +53,26 @@ export class Trace implements Disposable {
       ({ key }) => key,
     );
     const packets: Visit[][] = [];
+    /** The visits of the chains that have jumped. They count unless the packet returns there. */
+    const jumps = new Map<string, Visit>();
     for (const { key, handle, attributes } of this.#read()) {
       const [table = "", chain = ""] = [attributes.text(field.table), attributes.text(field.chain)];
       if (table === tracerTable) {
         if (handle !== undefined) packets.push([]);
-      } else if (leavesChain(attributes)) {
-        const all = chains.get(key) ?? [];
-        const position = all.findIndex((rule) => rule.handle === handle);
-        if (handle !== undefined && position < 0) throw new Error(`the chain ${chain} has changed during the trace`);
-        packets.at(-1)?.push({
-          table: table.trimEnd(),
-          chain: chain.trimEnd(),
-          rules: handle === undefined ? all.length : position + 1,
-        });
+        continue;
       }
+      const verdict = verdictOf(attributes);
+      if (verdict === verdicts.continue) continue;
+      const all = chains.get(key) ?? [];
+      const position = all.findIndex((rule) => rule.handle === handle);
+      if (handle !== undefined && position < 0) throw new Error(`the chain ${chain} has changed during the trace`);
+      const rules = handle === undefined ? all.length : position + 1;
+      const visit = { table: table.trimEnd(), chain: chain.trimEnd(), rules };
+      const visits = packets.pop();
+      if (visits !== undefined) packets.push([...visits.filter((one) => one !== jumps.get(key)), visit]);
+      jumps.delete(key);
+      if (verdict === verdicts.jump) jumps.set(key, visit);
+      if (verdict >= 0) jumps.clear();
     }
     return packets;
   }
@@ -98,7 +104,7 @@ function placeOf(payload: Uint8Array): Place {
 }
 
 /** The event for the end of a chain names no rule. Its type differs between kernels. */
-function leavesChain(event: Attributes): boolean {
-  if (!event.has(field.handle)) return event.be32(field.type) !== policyEvent;
-  return !stayingVerdicts.includes((event.nested(field.verdict)?.be32(verdictCodeField) ?? 0) | 0);
+function verdictOf(event: Attributes): number {
+  if (!event.has(field.handle)) return event.be32(field.type) === policyEvent ? verdicts.continue : verdicts.return;
+  return (event.nested(field.verdict)?.be32(verdictCodeField) ?? 0) | 0;
 }
