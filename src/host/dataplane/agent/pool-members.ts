@@ -26,7 +26,8 @@ const ofAddresses: Partial<Record<PoolKind, Ids<AgentAddress>>> = {
   relay_offers: (address) => candidatesOf(address).includes("relay") && 0,
   answers: ({ compared }) => !!compared && Number(compared),
   follow: ({ follows }) => follows.map(({ link }) => link),
-  affinity: ({ follows }) => follows.flatMap(({ link, clientAffinityMs }) => (clientAffinityMs === undefined ? [] : link)),
+  affinity: ({ follows }) =>
+    follows.flatMap(({ link, clientAffinityMs }) => (clientAffinityMs === undefined ? [] : link)),
   offers: (address) => candidatesOf(address).flatMap((to) => (to === "relay" ? [] : to.link)),
   flip: awaitedFlip,
   old_path: oldPathLink,

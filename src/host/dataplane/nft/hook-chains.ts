@@ -87,7 +87,7 @@ export function compileHooks(hooks: readonly HookChain[], usesMaps = true): Comp
     const map = `by_${section}${isSmall ? "" : "_large"}`;
     sets.set(map, `type ${rule.type} : verdict${isSmall ? `; ${ofLinksSize}` : ""}`);
     elements.set(map, new Map(verdicts.flatMap(({ values, verdict }) => values.map((value) => [value, verdict]))));
-    // A comparison is faster. The map stays, because a packet that is under way during a change may still meet the look-up.
+    // A comparison is faster. table-update.ts leaves the map out when no packet can need it.
     const [only] = verdicts;
     if (count === 1 && !rule.field.includes(" . ")) return [`${key} ${only?.values[0]} ${only?.verdict}`];
     return [`${key} vmap @${map}`];

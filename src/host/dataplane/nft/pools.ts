@@ -84,7 +84,8 @@ export class Pools {
     let lastNumber = this.#lastNumber;
     for (const member of members) {
       const { kind, own, id, peer } = member;
-      let draft = drafts.get(this.poolOf(member)?.number ?? 0) ?? [...drafts.values()].find((one) => admits(one, member));
+      let draft =
+        drafts.get(this.poolOf(member)?.number ?? 0) ?? [...drafts.values()].find((one) => admits(one, member));
       if (draft === undefined) {
         draft = draftOf({ number: ++lastNumber, kind, family: familyOf(own), open: { peer, joined: new Set() } });
         drafts.set(draft.number, draft);

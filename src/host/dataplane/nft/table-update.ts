@@ -57,7 +57,8 @@ export function renderUpdate(table: string, content: TableContent, present: Tabl
   return `add table ${table}\n${textOf(commandsOf(table, content, present))}`;
 }
 
-export function updateOf(table: string, content: TableContent, present: TableObjects): TableUpdate {
+export function updateOf(table: string, whole: TableContent, present: TableObjects): TableUpdate {
+  const content = withoutIdleMaps(whole, present);
   const steps = Map.groupBy(commandsOf(table, content, present), ([step]) => step);
   const [preparation = [], change = [], removal = []] = [
     steps.get("preparation"),
@@ -71,6 +72,23 @@ export function updateOf(table: string, content: TableContent, present: TableObj
     removal: textOf(removal),
     present,
     wanted: objectsOf(content),
+  };
+}
+
+/**
+ * Leaves out the verdict maps that no rule names, because nft 1.0 can't load a listing in JSON that has one. A map that the present
+ * rules name stays until the next update, for the packets that are under way.
+ */
+function withoutIdleMaps(content: TableContent, present: TableObjects): TableContent {
+  const rules = [...content.chains.flatMap((chain) => chain.rules), ...[...(present.rules?.values() ?? [])].flat()];
+  const named = new Set(rules.flatMap((rule) => /vmap @(\w+)$/.exec(rule)?.[1] ?? []));
+  const mayBeNamed = new Set(present.rules === undefined ? present.sets : []);
+  const isKept = ([name]: readonly [string, unknown]): boolean =>
+    !isVerdictMap(name) || named.has(name) || mayBeNamed.has(name);
+  return {
+    ...content,
+    sets: new Map([...content.sets].filter(isKept)),
+    elements: new Map([...(content.elements ?? [])].filter(isKept)),
   };
 }
 

@@ -89,17 +89,20 @@ describe.each(forms)("addresses %s", (form) => {
   });
 
   it.each([
-    ["target", "dropping", "request"],
-    ["source", "watched", "reply"],
-  ] as const)("pass a %s whose 200 drains were saved and loaded with the firewall", async (_, phase, way) => {
-    await using site = await Site.start(form, many);
-    await site.apply(...all(phase));
-    if (way === "request") await site.agent.call("follow", links, flow);
-    expect(await site.passing(way, links)).toEqual(links);
+    ["target", many, "nft", "dropping", "request"],
+    ["source", many, "nft", "watched", "reply"],
+    // nft 1.0 lists the hook of a target's fast path in JSON without its device.
+    ["source", 1, "nft -j", "watched", "reply"],
+  ] as const)("pass a %s whose %i drains were saved and loaded by %s", async (_, count, nft, phase, way) => {
+    await using site = await Site.start(form, count);
+    const own = links.slice(0, count);
+    await site.apply(...all(phase, count));
+    if (way === "request") await site.agent.call("follow", own, flow);
+    expect(await site.passing(way, own)).toEqual(own);
     // The guard is a table of the agent's process, which nft can't replace.
     await site.stop();
-    site.host.exec("sh", "-c", 'saved=$(nft list ruleset) && nft flush ruleset && echo "$saved" | nft -f -');
-    expect(await site.passing(way, links)).toEqual(links);
+    site.host.exec("sh", "-c", `saved=$(${nft} list ruleset) && nft flush ruleset && echo "$saved" | ${nft} -f -`);
+    expect(await site.passing(way, own)).toEqual(own);
   });
 });
 
