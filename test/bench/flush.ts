@@ -5,7 +5,7 @@
  * disk by delaying those calls. So flushes don't wait for each other, and writes with O_SYNC are not delayed.
  */
 import { spawn } from "node:child_process";
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { tryCommand } from "../../services/lab/command.ts";
@@ -111,6 +111,8 @@ class Site implements AsyncDisposable {
     await cluster.serve();
     for (const address of [site.address, site.#quietAddress])
       await cluster.eventually("c1", ["addresses", "add", address, "--instance", "vm-a", "--edge", edge]);
+    const identity = await cluster.done("c1", ["users", "add", "alice"]);
+    writeFileSync(cluster.at("alice.json"), JSON.stringify(identity), { mode: 0o600 });
     await cluster.eventually("c1", ["status"]);
     onFailure.move();
     return site;
@@ -132,8 +134,9 @@ class Site implements AsyncDisposable {
 
   async load({ rate, seconds, signal }: FlushOptions): Promise<Figures> {
     const { cluster } = this;
-    const [program, ...prefix] = cluster.inside("c1");
+    const [program, ...prefix] = cluster.inside("c1", { env: { BATON_IDENTITY: cluster.at("alice.json") } });
     const follower = spawn(program, [...prefix, baton, "flows", this.#quietAddress, "--follow", "--json"]);
+    follower.stderr.pipe(process.stderr);
     await using _follower = { [Symbol.asyncDispose]: () => killed(follower) };
     const delaysMs: number[] = [];
     let latestMs = 0;
