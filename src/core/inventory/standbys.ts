@@ -63,8 +63,7 @@ export function standbyLoss(
   const remedy = standbyChoices(address);
   if (standbyPrefix !== undefined)
     return `no other instance has a name that begins with ${standbyPrefix}. Add such an instance, or ${remedy}`;
-  if (others.length === 0) return undefined;
-  return `${others.join(", ")} ${others.length === 1 ? "was" : "were"} removed from the cluster. To decide, ${remedy}`;
+  return others.length === 0 ? undefined : `its last one was removed from the cluster. To decide, ${remedy}`;
 }
 
 /** How an operator decides about an address that has lost its standbys. */

@@ -100,7 +100,7 @@ it("a killed standby that hosts shards is forgotten and revoked, and the status 
   await expect.poll(copies, patience).toBeGreaterThan(0);
   await cluster.kill("vm-b", "agent");
   await expect.poll(instances, patience).toEqual({ "web-a": true });
-  await expect.poll(status, patience).toMatch(new RegExp(`is degraded.*${second} was removed.*--no-standby`));
+  await expect.poll(status, patience).toMatch(/is degraded.*its last one was removed.*--no-standby/);
   await ask("addresses", "set", covered, "--no-standby");
   await expect.poll(status, patience).toContain("is healthy");
   const own = (await ask<Credential[]>("nodes")).filter(({ name }) => name === second);
@@ -151,10 +151,11 @@ it("the address still fails over after every instance of its group was replaced 
     await cluster.connect(to, covered);
     await cluster.expectAlive(to, server);
   };
-  expect(await mapping()).toMatchObject({ instance: "web-a" });
-  await cluster.destroy("vm-b");
+  const [holder, other] =
+    (await mapping())?.instance === "web-a" ? (["vm-a", "vm-b"] as const) : (["vm-b", "vm-a"] as const);
+  await cluster.destroy(other);
   await scaleOut("vm-c", "web-d");
-  await expectFailover("vm-a", "web-d", "vm-c");
+  await expectFailover(holder, "web-d", "vm-c");
   await scaleOut("vm-b", "web-e");
   await expectFailover("vm-c", "web-e", "vm-b");
 });

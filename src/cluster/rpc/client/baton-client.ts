@@ -86,6 +86,7 @@ import {
   type ListOptions,
   lackOfOption,
   readArgument,
+  refused,
   removed,
   throwFailedChange,
   throwInDoubt,
@@ -484,7 +485,11 @@ export class BatonClient implements Disposable {
     const fields = updateToProto(readArgument(requests.addressUpdate, update));
     const request = { ...readNames({ address }), ...fields, requestedBy: this.#requestedBy };
     const answer = await this.#calls.change(InventoryServiceClient, "updateAddress", request, options);
-    if (fields.standbyPrefix && answer.standbyPrefix === "") throw lackOfOption("standbyPrefix");
+    if (fields.standbyPrefix && answer.standbyPrefix === "")
+      throw refused(
+        "UNSUPPORTED",
+        "the leading coordinator's version has ignored the standby prefix: upgrade all coordinators",
+      );
     return valid(addressFromProto(answer));
   }
 

@@ -113,7 +113,9 @@ describe("an address that has lost its last standby (W19)", () => {
       await remove("vm-b");
       await changeLeader();
       await set({ group: "web" });
-      expect(troubles()).toMatch(/vm-b was removed from the cluster.*baton addresses set 203.0.113.10.*--no-standby/);
+      expect(troubles()).toMatch(
+        /its last one was removed from the cluster.*baton addresses set 203.0.113.10.*--no-standby/,
+      );
       await set(decision);
       await set({ group: "" });
       expect(troubles()).toBe("");
