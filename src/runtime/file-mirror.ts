@@ -1,5 +1,5 @@
 /**
- * The small files of a running service, in its memory, so that its main thread never waits for their disk (SPEC B15).
+ * The small files of a running service, in its memory, so that its main thread never waits for their disk (SPEC B14).
  *
  * The functions of durable-file.ts and boot-file.ts use the mirror for each file that it covers. The service's own change counts at
  * once, and reaches the disk through the disk queue. The mirror learns of another process's change from inotify.

@@ -45,7 +45,7 @@ describe.skipIf(process.getuid?.() !== 0 || !natsServerInstalled)(
 
     afterAll(() => cluster?.[Symbol.asyncDispose]());
 
-    it("learn a further one within moments, and save it off the main thread (B15)", async () => {
+    it("learn a further one within moments, and save it off the main thread (B14)", async () => {
       const configured = parseDocument(readFileSync(cluster.at("vm-a", "agent.yaml"), "utf8")).toJS();
       expect(configured.coordinators).toEqual([coordinatorOf("c1")]);
       await expect.poll(() => readiness("vm-a", 9466), patiently).toMatch(/200$/);

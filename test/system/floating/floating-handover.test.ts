@@ -65,7 +65,7 @@ it("gives no address to a peer with a failed check, and ends the drain if one fa
   await traffic.expectProgress();
 });
 
-it("hands the address over, stays drained through Ctrl-C and a firewall's restart, and resumes (Z1, B15)", async () => {
+it("hands the address over, stays drained through Ctrl-C and a firewall's restart, and resumes (Z1, B14)", async () => {
   await using holder = await traceAgent("lb1");
   await using peer = await traceAgent("lb2");
   await traffic.visit(100);

@@ -35,7 +35,7 @@ describe.skipIf(!(newNatsServer && hasLoopDevices && faketimeLibrary))("running 
     return saved.kind === "found" ? saved.value.state.addresses.map(({ address }) => address) : [];
   }
 
-  it("remap and fail over on stalled disks, and no main thread touches a state directory (B15)", async () => {
+  it("remap and fail over on stalled disks, and no main thread touches a state directory (B14)", async () => {
     const { cluster } = site;
     using _standbyServer = listen("vm-a");
     using holderServer = listen("vm-b");

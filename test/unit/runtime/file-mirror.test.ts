@@ -40,7 +40,7 @@ function stall(): Disposable {
   return { [Symbol.dispose]: resolve };
 }
 
-it("shows a service its own changes at once, and stores only the newest when the disk works (B15)", async () => {
+it("shows a service its own changes at once, and stores only the newest when the disk works (B14)", async () => {
   writeFileSync(file, "old");
   await using mirror = await open();
   const skipped = vi.fn(async () => undefined);
@@ -90,7 +90,7 @@ it("reports a failed write, and gives it up for a file that another process writ
   await filesWritten(file);
 });
 
-it("lets a caller wait five seconds for a stalled disk, and the next one not at all (B15)", async () => {
+it("lets a caller wait five seconds for a stalled disk, and the next one not at all (B14)", async () => {
   vi.useFakeTimers();
   const kept = new KeptState({ write: () => inDiskQueue(async () => undefined), onError: warn });
   const later = vi.fn(async () => undefined);
