@@ -82,7 +82,7 @@ export interface FloatingParts extends Disposable {
   };
   readonly host: FloatingHost;
   /** See handover/upkeep.ts. */
-  readonly handover: { keep(): void; endFailedDrain(): void };
+  readonly handover: { keep(onFailure: (error: unknown) => void): void; endFailedDrain(): void };
   readonly events: Pick<RoutingEvents, "take">;
   readonly pace: Pick<Pace, "next" | "stir">;
   readonly countPace: Pick<CountPace, "isAffordable" | "measure">;
@@ -135,7 +135,7 @@ export function openAgentParts(config: FloatingSettings, context: AgentContext):
     clock,
     host: hostOf(kernelReader, roles, clock),
     handover: {
-      keep: () => keepHandover(config, kernelReader, log),
+      keep: (onFailure) => keepHandover(config, kernelReader, onFailure),
       endFailedDrain: () => endFailedDrain(config, kernelReader, log),
     },
     events,

@@ -168,10 +168,14 @@ export class FloatingAgent implements Disposable {
     try {
       work();
     } catch (error) {
-      const fault = `the kernel lacks what baton needs: ${error instanceof Error ? error.message : String(error)}`;
-      if (fault !== this.#fault) this.#parts.log.error({ error }, "could not restore what baton needs in the kernel");
-      this.#fault = fault;
+      this.#noteFault(error);
     }
+  }
+
+  #noteFault(error: unknown): void {
+    const fault = `the kernel lacks what baton needs: ${error instanceof Error ? error.message : String(error)}`;
+    if (fault !== this.#fault) this.#parts.log.error({ error }, "could not restore what baton needs in the kernel");
+    this.#fault = fault;
   }
 
   #keepKernel(due: Due): void {
@@ -216,7 +220,7 @@ export class FloatingAgent implements Disposable {
       if (hasNewSets) this.#writes++;
       this.#report(addresses.map(({ address }) => address));
     }
-    if (isDamaged) this.#parts.handover.keep();
+    if (isDamaged) this.#parts.handover.keep((error) => this.#noteFault(error));
     this.#fault = undefined;
   }
 

@@ -13,6 +13,9 @@ import { HandoverFile, isOfThisBoot } from "./record.ts";
 
 type Directory = { readonly stateDirectory: string };
 
+/** Gets an error of the work that continues after the call has returned. */
+type OnFailure = (error: unknown) => void;
+
 interface VrrpRules {
   readonly hasRules: boolean;
   readonly hasFloors: boolean;
@@ -22,11 +25,11 @@ interface VrrpRules {
  * Ends a handover that a reboot has undone. Restores the rules for keepalived after a reboot or a firewall has removed them, and
  * removes those that a saved firewall has loaded. Returns whether the rules have floors.
  */
-export function keepHandover(directory: Directory, sockets: HostSockets, log: Pick<Logger, "warn">): boolean {
+export function keepHandover(directory: Directory, sockets: HostSockets, onFailure: OnFailure): boolean {
   const file = new HandoverFile(directory);
   const found = file.read();
   if (found !== undefined && found.mover !== "commands" && !found.outlastsBoot && !isOfThisBoot(found)) file.remove();
-  keepHolds(directory, sockets, log);
+  keepHolds(directory, sockets, onFailure);
   const { chains } = listObjects(sockets.netfilter, vrrpTable);
   const hasRules = areInForce(chains);
   if (!hasRules && chains.length > 0) setVrrpRules(false);
@@ -37,7 +40,7 @@ export function keepHandover(directory: Directory, sockets: HostSockets, log: Pi
   };
   // A command may change the file meanwhile. It does so before it changes the rules.
   const mend = (present: VrrpRules): void =>
-    afterReading(file.path, log, () => {
+    afterReading(file.path, onFailure, () => {
       const next = wanted();
       if (areSame(present, next)) return;
       setVrrpRules(next.hasRules, next.floors);
@@ -53,18 +56,18 @@ function areSame(one: VrrpRules, other: VrrpRules): boolean {
   return one.hasRules === other.hasRules && one.hasFloors === other.hasFloors;
 }
 
-function keepHolds(directory: Directory, sockets: HostSockets, log: Pick<Logger, "warn">): void {
+function keepHolds(directory: Directory, sockets: HostSockets, onFailure: OnFailure): void {
   const { chains } = listObjects(sockets.netfilter, holdTable);
   const file = new HoldFile(directory);
   const areWrong = (): boolean => (file.read().length > 0 ? !areInForce(chains) : chains.length > 0);
-  if (areWrong()) afterReading(file.path, log, () => (areWrong() ? setHoldRules(file.read()) : undefined));
+  if (areWrong()) afterReading(file.path, onFailure, () => (areWrong() ? setHoldRules(file.read()) : undefined));
 }
 
 /** The agent's mirror may still lack what a command has just written. The agent must not undo that command's rules. */
-function afterReading(path: string, log: Pick<Logger, "warn">, work: () => void): void {
+function afterReading(path: string, onFailure: OnFailure, work: () => void): void {
   const reading = mirrorOf(path)?.reread(path);
   if (reading === undefined) work();
-  else reading.then(work).catch((error: unknown) => log.warn({ error }, "could not restore the rules for keepalived"));
+  else reading.then(work).catch(onFailure);
 }
 
 /**
@@ -74,7 +77,8 @@ function afterReading(path: string, log: Pick<Logger, "warn">, work: () => void)
 export function endFailedDrain(directory: Directory, sockets: HostSockets, log: Pick<Logger, "warn">): void {
   const file = new HandoverFile(directory);
   if (!file.read()?.floors?.length) return;
-  const hasFloors = keepHandover(directory, sockets, log);
+  const onFailure: OnFailure = (error) => log.warn({ error }, "could not restore the rules for keepalived");
+  const hasFloors = keepHandover(directory, sockets, onFailure);
   if (!hasFloors || readElection().failure !== "old") return;
   file.remove();
   setVrrpRules(false);

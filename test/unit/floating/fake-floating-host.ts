@@ -32,6 +32,8 @@ export class FakeFloatingHost implements Disposable {
   attempts = 0;
   /** How often an agent has checked the rules that a handover needs. */
   handoverChecks = 0;
+  /** Reports that the last check of the handover has failed after its return. */
+  failHandoverCheck: (error: unknown) => void = () => undefined;
   /** The role of the last report to the peers, for each address. */
   readonly told = new Map<IpAddress, string>();
   /** The TCP connections of each address. */
@@ -73,7 +75,13 @@ export class FakeFloatingHost implements Disposable {
         newPaths: () => [],
         handedPackets: () => [],
       },
-      handover: { keep: () => void this.handoverChecks++, endFailedDrain: nothing },
+      handover: {
+        keep: (onFailure) => {
+          this.handoverChecks++;
+          this.failHandoverCheck = onFailure;
+        },
+        endFailedDrain: nothing,
+      },
       events: { take: () => this.#takeRerouted() },
       pace: { next: async () => nextTick(ticks++, 0).due, stir: nothing },
       countPace: { isAffordable: () => true, measure: (count) => count() },

@@ -59,6 +59,18 @@ describe("a floating agent", () => {
     expect([host.rules, host.handoverChecks, agent.writes]).toEqual([rules, handoverChecks + 1, writes + 1]);
   });
 
+  it("reports and repeats a restore of a handover's rules that fails after its tick", async () => {
+    using host = new FakeFloatingHost();
+    const agent = host.start([web]);
+    host.rules = undefined;
+    await tick(agent);
+    const { handoverChecks } = host;
+    host.failHandoverCheck(new Error("no memory"));
+    expect(agent.troubles()).toEqual(["the kernel lacks what baton needs: no memory"]);
+    await tick(agent, ticksPerCheck);
+    expect([host.handoverChecks, agent.troubles()]).toEqual([handoverChecks + 1, []]);
+  });
+
   it("repeats a refused restore only with each report", async () => {
     using host = new FakeFloatingHost();
     const agent = host.start([web]);
