@@ -220,7 +220,7 @@ export class FloatingAgent implements Disposable {
       if (hasNewSets) this.#writes++;
       this.#report(addresses.map(({ address }) => address));
     }
-    if (isDamaged) this.#parts.handover.keep((error) => this.#noteFault(error));
+    if (isDamaged || this.#fault !== undefined) this.#parts.handover.keep((error) => this.#noteFault(error));
     this.#fault = undefined;
   }
 
