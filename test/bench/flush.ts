@@ -134,7 +134,7 @@ class Site implements AsyncDisposable {
 
   async load({ rate, seconds, signal }: FlushOptions): Promise<Figures> {
     const { cluster } = this;
-    const [program, ...prefix] = cluster.inside("c1", { env: { BATON_IDENTITY: cluster.at("alice.json") } });
+    const [program, ...prefix] = cluster.inside("vm-b", { env: { BATON_IDENTITY: cluster.at("alice.json") } });
     const follower = spawn(program, [...prefix, baton, "flows", this.#quietAddress, "--follow", "--json"]);
     follower.stderr.pipe(process.stderr);
     await using _follower = { [Symbol.asyncDispose]: () => killed(follower) };
