@@ -19,9 +19,10 @@ import type { CoordinatorConfig } from "../../src/coordinator/config.ts";
 import { type ControlPlan, natsEndpoints, storeHosts } from "../../src/coordinator/control-hosts/plan.ts";
 import { formatPrefix } from "../../src/core/flow/address.ts";
 import { systemClock } from "../../src/runtime/clock.ts";
-import { besideIdentity, filesWritten, type MirroredFolder } from "../../src/runtime/file-mirror.ts";
+import { besideIdentity, type MirroredFolder } from "../../src/runtime/file-mirror.ts";
 import type { Logger } from "../../src/runtime/log.ts";
 import { ServiceError } from "../../src/runtime/service-error.ts";
+import { filesWritten } from "../../src/runtime/small-files.ts";
 import { type Control, type ControlParts, openControl } from "./control.ts";
 import { hostResolver } from "./host-resolver.ts";
 

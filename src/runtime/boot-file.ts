@@ -10,9 +10,9 @@ import { existsSync, unlinkSync, writeFileSync } from "node:fs";
 import { rm, writeFile } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
 import { diskFaultOf } from "./disk-fault.ts";
-import { privateFileMode, replaceFile } from "./disk-queue.ts";
+import { replaceFile } from "./disk-queue.ts";
 import { hasDurableFile, readDurableFile, writeAtOnce } from "./durable-file.ts";
-import { mirrorOf } from "./file-mirror.ts";
+import { mirrorOf, privateFileMode } from "./small-files.ts";
 
 /** The RuntimeDirectory of baton-agent.service. */
 const spareDirectory = "/run/baton-agent";

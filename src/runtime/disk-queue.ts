@@ -4,25 +4,12 @@
  * A write to a stalled disk keeps a thread of libuv's pool until the disk works again. The pool has few threads, and name
  * resolution, crypto and LevelDB need them too. So all writes together get one.
  */
-import type { Stats } from "node:fs";
 import { lstat, mkdir, open, readdir, rename, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
-
-export interface WriteOptions {
-  /** Without it, only the owner can read the file. */
-  readonly access?: Pick<Stats, "mode" | "uid" | "gid">;
-  /** Processes that write the same file each need their own. */
-  readonly temporary?: string;
-  /** False for a file that a crash of the host may leave empty. */
-  readonly flush?: boolean;
-  /** The directory is created if it is missing. */
-  readonly makesDirectory?: boolean;
-}
+import { privateDirectoryMode, privateFileMode, type WriteOptions } from "./small-files.ts";
 
 /** The longest time for which a caller with other work waits for the disk. */
 const overdueMs = 5_000;
-export const privateFileMode = 0o600;
-export const privateDirectoryMode = 0o700;
 
 let last: Promise<unknown> = Promise.resolve();
 let runningSinceMs: number | undefined;

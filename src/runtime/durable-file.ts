@@ -22,9 +22,8 @@ import {
 } from "node:fs";
 import { rm } from "node:fs/promises";
 import { dirname } from "node:path";
-import { privateDirectoryMode, privateFileMode, replaceFile, type WriteOptions } from "./disk-queue.ts";
-import { mirrorOf, mirrorOfFolder } from "./file-mirror.ts";
 import { systemCodeOf } from "./service-error.ts";
+import { mirrorOf, mirrorOfFolder, privateDirectoryMode, privateFileMode, type WriteOptions } from "./small-files.ts";
 
 /** For a file that people maintain. It keeps its owner and mode, and a symbolic link keeps its target. */
 export function replaceDurableFile(path: string, content: string): void {
@@ -42,9 +41,8 @@ export function replaceDurableFile(path: string, content: string): void {
 
 export function writeDurableFile(path: string, text: string, options: WriteOptions = {}): void {
   const mirror = mirrorOf(path);
-  const content = { text, mode: options.access?.mode ?? privateFileMode, mtimeMs: Date.now() };
   if (mirror === undefined) writeAtOnce(path, text, options);
-  else mirror.change(path, { content, store: () => replaceFile(path, text, options) });
+  else mirror.write(path, text, options);
 }
 
 /** Waits for the disk, also in a service. */

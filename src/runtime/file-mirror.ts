@@ -8,31 +8,27 @@ import { type FSWatcher, watch } from "node:fs";
 import { open, readdir, stat } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
 import { systemClock } from "./clock.ts";
-import { inDiskQueue, unlessOverdue } from "./disk-queue.ts";
+import { inDiskQueue, replaceFile, unlessOverdue } from "./disk-queue.ts";
 import { KeptState } from "./kept-state.ts";
 import type { Logger } from "./log.ts";
 import { everyPulse } from "./pulse.ts";
 import { systemCodeOf } from "./service-error.ts";
+import {
+  type Change,
+  type Mirror,
+  mirrors,
+  privateFileMode,
+  type SmallFile,
+  type WriteOptions,
+} from "./small-files.ts";
 
 export interface MirroredFolder {
   readonly directory: string;
   readonly covers: (name: string) => boolean;
 }
 
-export interface SmallFile {
-  readonly text: string;
-  readonly mode: number;
-  readonly mtimeMs: number;
-}
-
 /** Undefined: the file does not exist. An error: it can't be read. */
 type Content = SmallFile | Error | undefined;
-
-interface Change {
-  readonly content: SmallFile | undefined;
-  /** Makes the change on the disk. */
-  readonly store: () => Promise<void>;
-}
 
 interface Entry {
   onDisk: Content;
@@ -51,22 +47,7 @@ const scanMs = 30_000;
 /** For a directory that inotify refuses to watch. */
 const unwatchedScanMs = 500;
 
-const mirrors = new Set<FileMirror>();
 const listeners = new Set<(path: string) => void>();
-
-/** Undefined in a command or a library, and for a file that no mirror covers. */
-export function mirrorOf(path: string): FileMirror | undefined {
-  return [...mirrors].find((mirror) => mirror.covers(path));
-}
-
-export function mirrorOfFolder(directory: string): FileMirror | undefined {
-  return [...mirrors].find((mirror) => mirror.hasFolder(directory));
-}
-
-/** Resolves when this process's changes of the files are on the disk. Rejects if a write has failed or is overdue. */
-export async function filesWritten(...paths: readonly string[]): Promise<void> {
-  for (const path of paths) await mirrorOf(path)?.written(path);
-}
 
 /** Calls the listener when a mirror has found that another process has changed the file. */
 export function onFileChange(path: string, listener: () => void): Disposable {
@@ -80,7 +61,7 @@ export function besideIdentity(file: string | undefined): readonly MirroredFolde
   return file === undefined ? [] : [{ directory: dirname(file), covers: (name) => name.startsWith(basename(file)) }];
 }
 
-export class FileMirror implements AsyncDisposable {
+export class FileMirror implements Mirror, AsyncDisposable {
   readonly #folders: readonly MirroredFolder[];
   readonly #log: Pick<Logger, "warn">;
   readonly #entries = new Map<string, Entry>();
@@ -119,19 +100,21 @@ export class FileMirror implements AsyncDisposable {
     return contentOf(this.#entries.get(resolve(path))) !== undefined;
   }
 
-  /** Undefined if the file does not exist. Throws the error of the last attempt to read it. */
   read(path: string): SmallFile | undefined {
     const content = contentOf(this.#entries.get(resolve(path)));
     if (content instanceof Error) throw content;
     return content;
   }
 
-  /** The names of the covered files. */
   list(directory: string): string[] {
     return this.#pathsIn(resolve(directory)).flatMap((path) => (this.has(path) ? basename(path) : []));
   }
 
-  /** Of the changes that wait for the disk, only the newest is stored. A failed one is tried again. */
+  write(path: string, text: string, options: WriteOptions): void {
+    const content = { text, mode: options.access?.mode ?? privateFileMode, mtimeMs: Date.now() };
+    this.change(path, { content, store: () => replaceFile(path, text, options) });
+  }
+
   change(path: string, change: Change): void {
     const file = resolve(path);
     const entry = this.#entries.get(file) ?? { onDisk: undefined, writes: 0 };
@@ -154,7 +137,6 @@ export class FileMirror implements AsyncDisposable {
     if (entry.change !== undefined && entry.failure !== undefined) throw entry.failure;
   }
 
-  /** Resolves when the mirror has what the disk had at the call. */
   reread(path: string): Promise<void> {
     const file = resolve(path);
     this.#readLater(file, () => this.#load(file));

@@ -9,8 +9,9 @@ import { createHash } from "node:crypto";
 import { accessSync, constants, mkdirSync } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
 import type { Result } from "../core/api/result.ts";
-import { inDiskQueue, privateDirectoryMode, replaceFile } from "./disk-queue.ts";
+import { inDiskQueue, replaceFile } from "./disk-queue.ts";
 import { ServiceError } from "./service-error.ts";
+import { privateDirectoryMode } from "./small-files.ts";
 
 export interface FileCodec<T> {
   encode(value: T): Uint8Array;

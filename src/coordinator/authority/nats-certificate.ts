@@ -18,7 +18,7 @@ import {
 import { faultAt, validityOf } from "../../cluster/authority/validity.ts";
 import { inDiskQueue, unlessOverdue } from "../../runtime/disk-queue.ts";
 import { hasDurableFile } from "../../runtime/durable-file.ts";
-import { mirrorOf } from "../../runtime/file-mirror.ts";
+import { mirrorOf } from "../../runtime/small-files.ts";
 import { readOrNothing, replacePublicFile } from "./nats-users-file.ts";
 
 export interface NatsCertificateOptions {

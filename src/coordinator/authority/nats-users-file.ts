@@ -11,9 +11,9 @@ import { addsAccount, type NatsTls, natsConfiguration } from "../../cluster/auth
 import type { NatsUser } from "../../cluster/authority/nats-permissions.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import { readDurableFile, writeDurableFile } from "../../runtime/durable-file.ts";
-import { filesWritten } from "../../runtime/file-mirror.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { readPid } from "../../runtime/pid-file.ts";
+import { filesWritten } from "../../runtime/small-files.ts";
 import type { Admission } from "../control-hosts/admission.ts";
 
 export interface NatsUsersFileOptions {

@@ -3,9 +3,9 @@
 import { removeServer } from "../../cluster/bus/stream-copies.ts";
 import { writeFaultOfPeer } from "../../cluster/bus/write-fault.ts";
 import { accept, type Result } from "../../core/api/result.ts";
-import { filesWritten } from "../../runtime/file-mirror.ts";
 import { nextPulse } from "../../runtime/pulse.ts";
 import { isAbort } from "../../runtime/retry.ts";
+import { filesWritten } from "../../runtime/small-files.ts";
 import { type Admission, admissionOf, closedAdmission } from "./admission.ts";
 import { checkFirstHost, describeFirstHost, type OwnServices } from "./first-host.ts";
 import { createHostKeys, type HostKeys, readHostKeys, writeHostKeys } from "./host-keys.ts";

@@ -3,8 +3,8 @@
 import type { HostSockets } from "../../host/connections/listeners.ts";
 import { areInForce, haveFloors, holdTable, vrrpTable } from "../../host/dataplane/floating/vrrp-rules.ts";
 import { listObjects } from "../../host/kernel/nftables/nft-objects.ts";
-import { mirrorOf } from "../../runtime/file-mirror.ts";
 import type { Logger } from "../../runtime/log.ts";
+import { mirrorOf } from "../../runtime/small-files.ts";
 import { failedCheck, readElection, setHoldRules, setVrrpRules } from "../movers/keepalived.ts";
 import { DrainRequestFile } from "../planned/drain-request.ts";
 import { HoldFile } from "./hold-file.ts";

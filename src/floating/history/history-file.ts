@@ -5,8 +5,8 @@ import { join } from "node:path";
 import { networkIdentity, systemBootId } from "../../host/kernel/network-identity.ts";
 import { inDiskQueue } from "../../runtime/disk-queue.ts";
 import { readDurableFile } from "../../runtime/durable-file.ts";
-import { mirrorOf } from "../../runtime/file-mirror.ts";
 import { systemCodeOf } from "../../runtime/service-error.ts";
+import { mirrorOf } from "../../runtime/small-files.ts";
 import {
   type History,
   historySchema,

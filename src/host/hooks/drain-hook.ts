@@ -11,8 +11,8 @@ import { type Port, parsePort } from "../../core/flow/port.ts";
 import { ordersToFollow, type Side } from "../../core/maintenance/drain-hook.ts";
 import { readBootFile, spareOf, writeBootFile } from "../../runtime/boot-file.ts";
 import { modifiedAtMs } from "../../runtime/durable-file.ts";
-import { filesWritten, mirrorOf } from "../../runtime/file-mirror.ts";
 import type { Logger } from "../../runtime/log.ts";
+import { filesWritten, mirrorOf } from "../../runtime/small-files.ts";
 import { hostListeners, type ListenerSource, ListenerWatch } from "./listener-watch.ts";
 import { failedHook, type Hook, runHook } from "./run.ts";
 

@@ -29,6 +29,8 @@ function leader(own = [evacuation("d1")]) {
   const told = new Map<string, unknown>();
   const cluster = {
     awaitingClients: new Set<string>(),
+    readyToLeave: new Set<string>(),
+    nodes: new Map(),
     heldBy: () => facts.held,
     openRemapsAt: vi.fn(() => facts.open),
     drainView: () => ({ movedClients: facts.clients.map((outcome) => ({ outcome })) }),

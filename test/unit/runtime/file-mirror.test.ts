@@ -10,8 +10,9 @@ import {
   removeDurableFile,
   writeDurableFile,
 } from "../../../src/runtime/durable-file.ts";
-import { FileMirror, filesWritten } from "../../../src/runtime/file-mirror.ts";
+import { FileMirror } from "../../../src/runtime/file-mirror.ts";
 import { KeptState } from "../../../src/runtime/kept-state.ts";
+import { filesWritten } from "../../../src/runtime/small-files.ts";
 
 let directory: string;
 let file: string;

@@ -3,9 +3,9 @@
  * cluster's authority is replaced.
  */
 import { hostname, networkInterfaces } from "node:os";
-import { filesWritten } from "../../../runtime/file-mirror.ts";
 import type { Logger } from "../../../runtime/log.ts";
 import { backoffBoundMs } from "../../../runtime/retry.ts";
+import { filesWritten } from "../../../runtime/small-files.ts";
 import type { Identity } from "../../authority/identity.ts";
 import { createKeyPair } from "../../authority/key-pair.ts";
 import { isNodeRole } from "../../authority/role.ts";
