@@ -7,6 +7,7 @@ import {
   ipAddressFromBytes,
   ipAddressToBytes,
   parseIpAddress,
+  sortedIpAddresses,
 } from "../../src/core/flow/address.ts";
 import { addressArgument, withoutPrefixLength } from "./command.ts";
 
@@ -15,13 +16,33 @@ const addressesMax = 4_096;
 
 /** Keeps the order, and takes a repeated address once. */
 export function addressListArgument(text: string, earlier: readonly IpAddress[] = []): readonly IpAddress[] {
-  const words = text.split(/[\s,]+/).filter((word) => word !== "");
+  const words = wordsOf(text);
   const all = new Set(earlier);
   for (const word of words.length === 0 ? [text] : words) {
     for (const address of word.includes("-") ? rangeOf(word) : [addressArgument(word)]) all.add(address);
     expectWithinLimit(all.size);
   }
   return [...all];
+}
+
+/** The addresses that these arguments give by ranges, and not one by one. */
+export function addressesInRanges(texts: readonly string[]): IpAddress[] {
+  return [...new Set(texts.flatMap(wordsOf).flatMap((word) => (word.includes("-") ? rangeOf(word) : [])))];
+}
+
+/** The fewest arguments that give exactly these addresses. */
+export function asRanges(addresses: Iterable<IpAddress>): string[] {
+  const ranges: { readonly first: IpAddress; last: IpAddress }[] = [];
+  for (const address of sortedIpAddresses(addresses)) {
+    const range = ranges.at(-1);
+    if (range !== undefined && numberOf(range.last) + 1n === numberOf(address)) range.last = address;
+    else ranges.push({ first: address, last: address });
+  }
+  return ranges.map(({ first, last }) => (first === last ? first : `${first}-${last}`));
+}
+
+function wordsOf(text: string): string[] {
+  return text.split(/[\s,]+/).filter((word) => word !== "");
 }
 
 function rangeOf(text: string): IpAddress[] {

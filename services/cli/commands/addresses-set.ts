@@ -10,7 +10,7 @@ import { CommandFailed } from "../failure.ts";
 import { type OptionGroups, withOptionGroups } from "../option-groups.ts";
 import { checkOption, choice } from "../policy-options.ts";
 import { addressJson, addressTable } from "../render/inventory.ts";
-import { type CommonOptions, type Shell, usableEndpoints, withCoordinators } from "../shell.ts";
+import { type CommonOptions, type Shell, usableEndpoints } from "../shell.ts";
 
 /** False: the option with "no-" was given. */
 interface SetOptions extends CommonOptions {
@@ -72,30 +72,29 @@ export function addSet(group: Command, host: Host): void {
 async function set(shell: Shell, addresses: readonly IpAddress[], options: SetOptions): Promise<ExitCode> {
   const { terminal } = shell;
   const update = updateOf(options);
-  return await withCoordinators(shell, options, (coordinators) =>
-    callForEach(shell, addresses, {
-      async call(address) {
-        const view = await coordinators.updateAddress(address, update);
-        if (update.onFailover === "cut" && view.onFailover !== "cut")
-          throw new CommandFailed(
-            exitCodes.failed,
-            "the coordinator's version has ignored --on-failover",
-            "upgrade all coordinators",
-          );
-        return view;
-      },
-      async show(views) {
-        if (options.json) for (const view of views) terminal.json(addressJson(view));
-        else terminal.lines(addressTable(views));
-        for (const warning of new Set(views.flatMap(({ warnings = [] }) => warnings)))
-          terminal.note(`warning: ${warning}`);
-        if (!(options.standby || options.standbyPrefix) || shell.signal.aborted) return;
-        const { gatherRisks } = await import("../status/failover-risks.ts");
-        for (const risk of await gatherRisks(shell, await usableEndpoints(shell, options), views))
-          terminal.note(`warning: ${risk}`);
-      },
-    }),
-  );
+  return await callForEach(shell, options, addresses, {
+    participle: "changed",
+    async call(coordinators, address) {
+      const view = await coordinators.updateAddress(address, update);
+      if (update.onFailover === "cut" && view.onFailover !== "cut")
+        throw new CommandFailed(
+          exitCodes.failed,
+          "the coordinator's version has ignored --on-failover",
+          "upgrade all coordinators",
+        );
+      return view;
+    },
+    async show(views) {
+      if (options.json) for (const view of views) terminal.json(addressJson(view));
+      else terminal.lines(addressTable(views));
+      for (const warning of new Set(views.flatMap(({ warnings = [] }) => warnings)))
+        terminal.note(`warning: ${warning}`);
+      if (!(options.standby || options.standbyPrefix) || shell.signal.aborted) return;
+      const { gatherRisks } = await import("../status/failover-risks.ts");
+      for (const risk of await gatherRisks(shell, await usableEndpoints(shell, options), views))
+        terminal.note(`warning: ${risk}`);
+    },
+  });
 }
 
 function groupArgument(text: string): string {

@@ -4,8 +4,8 @@ import type { ValueKind } from "./values.ts";
 
 /** The first arguments of commands, and the options, whose values baton looks up while the user types. */
 export const lookUps: readonly (readonly [ValueKind, places: readonly string[]])[] = [
-  ["address", ["addresses take", "addresses rm", "rehearse", "cluster buckets", "remaps list --address"]],
-  ["address...", ["remap", "addresses set"]],
+  ["address", ["addresses take", "rehearse", "cluster buckets", "remaps list --address"]],
+  ["address...", ["remap", "addresses set", "addresses rm"]],
   ["floating", ["floating rm"]],
   ["floating...", ["floating wait"]],
   ["any-address...", ["flows"]],

@@ -9,6 +9,7 @@ import { type IpAddress, sortedIpAddresses } from "../../core/flow/address.ts";
 import { type NodeRecord, unknownInstance } from "../../core/inventory/inventory.ts";
 import { planSettings } from "../../core/inventory/settings.ts";
 import { withoutStandby } from "../../core/inventory/standbys.ts";
+import { networksOf } from "../../core/node/devices.ts";
 import { holderOf, placementOf } from "../../core/remap/address-remaps.ts";
 import { clientTroubles } from "../../core/remap/holder-clients.ts";
 import { hasEnded, isPending } from "../../core/remap/phase.ts";
@@ -249,9 +250,11 @@ export class InventoryRequests {
     const status = this.#cluster.world.agents.get(name)?.status;
     const coveredAddresses = addresses.filter((address) => this.#cluster.covered.has(address));
     const ofEdges = addresses.flatMap((address) => this.#cluster.edges.troubleOf(address) ?? []);
+    const networks = networksOf(node?.hello?.devices ?? []);
     return {
       name,
       privateAddresses,
+      ...(networks.length > 0 && { networks }),
       addresses,
       connected: node?.connected === true,
       ...(node?.lastSeenMs !== undefined && { lastSeenMs: node.lastSeenMs }),

@@ -67,6 +67,8 @@ export interface HeldBack {
 export interface InstanceView extends HeldBack, TroubleLists {
   readonly name: string;
   readonly privateAddresses: readonly IpAddress[];
+  /** The networks of its host, such as "10.0.1.0/24". Absent if the coordinator knows none. */
+  readonly networks?: readonly string[];
   /** Public addresses mapped to it. */
   readonly addresses: readonly IpAddress[];
   readonly connected: boolean;

@@ -141,4 +141,51 @@ describe("baton addresses rm", () => {
     expect(refused.called).not.toContain("removeAddress");
     expect((await run(`${rm} -y`, { flows: [flow] }, false)).called).toContain("removeAddress");
   });
+
+  it("takes lists and ranges, and counts the connections of each address", async () => {
+    const { code, text } = await run(`${rm}-203.0.113.11,203.0.113.20 --json`, { flows: [flow, flow] });
+    expect([code, ...text.trim().split("\n")]).toEqual([
+      0,
+      '{"removed":"203.0.113.10","connections":2}',
+      '{"removed":"203.0.113.11","connections":0}',
+      '{"removed":"203.0.113.20","connections":0}',
+    ]);
+  });
+
+  it.each<[string, FakeCluster]>([
+    ["1 open connection", { flows: [flow] }],
+    ["an unknown number of connections", {}],
+  ])("asks once before it removes a range with %s", async (connections, fake) => {
+    const { code, text, called } = await run(`${rm}-203.0.113.12`, fake, false);
+    expect([code, text]).toEqual([1, `This breaks ${connections}. Remove 3 addresses?\nNo address was removed.\n`]);
+    expect(called).not.toContain("removeAddress");
+  });
+});
+
+describe("baton addresses add", () => {
+  const lan = { instance: { networks: ["10.0.1.0/24", "2001:db8::/64"] } };
+  const add = (words: string, fake: FakeCluster) => run(`addresses add ${words} --instance vm-a`, fake);
+
+  it.each([
+    ["10.0.1.250-10.0.2.253 --edge lan", "10.0.2.0-10.0.2.253"],
+    ["10.0.1.5,10.0.3.1-10.0.3.2 10.0.4.1 --edge LAN", "10.0.3.1-10.0.3.2"],
+    ["2001:db8:1::1-2001:db8:1::9 --edge lan", "2001:db8:1::1-2001:db8:1::9"],
+  ])("refuses %s before it adds an address", async (words, outside) => {
+    expect(await add(words, lan)).toEqual({
+      code: 3,
+      text: expect.stringContaining(`(10.0.1.0/24 2001:db8::/64) contains ${outside}, so`),
+      called: ["listInstances"],
+    });
+  });
+
+  it.each<[string, FakeCluster]>([
+    ["10.0.1.1-10.0.1.2 --edge lan", lan],
+    ["10.0.2.1-10.0.2.2 --edge lan --force", lan],
+    ["10.0.2.1 10.0.2.2 --edge lan", lan],
+    ["10.0.2.1-10.0.2.2 --edge routed", lan],
+    ["10.0.2.1-10.0.2.2", lan],
+    ["10.0.2.1-10.0.2.2 --edge lan", {}],
+  ])("asks the leader to add %s, given %j", async (words, fake) => {
+    expect((await add(words, fake)).called?.filter((method) => method === "addAddress")).toHaveLength(2);
+  });
 });

@@ -11,6 +11,7 @@ import type { AddressEdge } from "../../../core/api/edge.ts";
 import { type AddressUpdate, standbysMax } from "../../../core/api/requests.ts";
 import type { Result } from "../../../core/api/result.ts";
 import type { AddressView, FloatingAddressView, GatewayView, InstanceView } from "../../../core/api/views.ts";
+import { formatPrefix } from "../../../core/flow/address.ts";
 import { portsPerAddressMax } from "../../../core/flow/port.ts";
 import type {
   AddressEdge as AddressEdgeMessage,
@@ -21,11 +22,11 @@ import type {
   Instance as InstanceMessage,
   UpdateAddressRequest,
 } from "../../gen/baton/v1/inventory.ts";
-import { addressesMax, addressesPerDeviceMax, nodesMax } from "../limits.ts";
+import { addressesMax, addressesPerDeviceMax, devicesMax, nodesMax } from "../limits.ts";
 import { clientEvidenceToProto, readClientEvidence } from "./attempt-codec.ts";
 import { heldBackToProto, readHeldBack, readTroubles, troublesToProto } from "./cause-codec.ts";
 import { checksToProto, checkTextsOf, readChecks } from "./check-codec.ts";
-import { decode, readAddress, readCount, readId, readList, readName, readText } from "./fields.ts";
+import { decode, readAddress, readCount, readId, readList, readName, readPrefix, readText } from "./fields.ts";
 import { readServicePort } from "./port-codec.ts";
 import { readRemarks } from "./remap-codec.ts";
 
@@ -148,6 +149,7 @@ export function instanceToProto(view: InstanceView): InstanceMessage {
   return {
     name: view.name,
     privateAddresses: [...view.privateAddresses],
+    networks: [...(view.networks ?? [])],
     addresses: [...view.addresses],
     connected: view.connected,
     lastSeenMs: BigInt(view.lastSeenMs ?? 0),
@@ -177,6 +179,11 @@ export function instanceFromProto(message: InstanceMessage): Result<InstanceView
     version: readText("version", message.version),
     ...readHeldBack(message),
     ...readTroubles(message),
+    ...(message.networks.length > 0 && {
+      networks: readList("networks", message.networks, devicesMax * addressesPerDeviceMax, (text, field) =>
+        formatPrefix(readPrefix(field, text)),
+      ),
+    }),
     ...(message.flowsUnknown && { flowsUnknown: true }),
     ...(message.flowsOnDemand && { flowsOnDemand: true }),
     ...(message.coveredAddresses.length > 0 && {

@@ -3,9 +3,9 @@
 import { type AddressEdge, isAgentEdge } from "../../api/edge.ts";
 import type { AddressRequest } from "../../api/requests.ts";
 import { accept, type Result, refuse, reject } from "../../api/result.ts";
-import { familyOf, type IpAddress, ipAddressToBytes, isLinkScoped, networkOf } from "../../flow/address.ts";
+import { familyOf, type IpAddress, ipAddressToBytes, networkOf } from "../../flow/address.ts";
 import type { AddressRecord } from "../../inventory/inventory.ts";
-import { devicesInNetworkOf } from "../../node/devices.ts";
+import { devicesInNetworkOf, networksOf } from "../../node/devices.ts";
 import type { Device } from "../../node/status.ts";
 import { overheadBytes } from "../channel.ts";
 import { type AgentFacts, lackOf, type World } from "../world.ts";
@@ -46,11 +46,7 @@ export function planEdge(
 export function networkWarnings({ address, instance, edge }: AddressRecord, { agents }: World): string[] {
   const devices = agents.get(instance)?.hello?.devices;
   if (edge?.name !== "lan" || devices === undefined || devicesInNetworkOf(address, devices).length > 0) return [];
-  const networks = devices
-    .flatMap(({ name, addresses }) => (name === "lo" ? [] : addresses))
-    .filter(({ address: own }) => familyOf(own) === familyOf(address) && !isLinkScoped(own))
-    .map(({ address: own, prefixLength }) => `${networkOf(own, prefixLength)}/${prefixLength}`);
-  const named = [...new Set(networks)].slice(0, networksNamedMax).join(", ");
+  const named = networksOf(devices).slice(0, networksNamedMax).join(", ") || "it has none";
   return [
     `${address} belongs to no network of ${instance} (${named}), so clients reach it only by a route of their own. If it is a typing error:  baton addresses rm ${address}`,
   ];

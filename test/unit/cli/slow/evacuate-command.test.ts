@@ -188,7 +188,9 @@ test("baton addresses add and set go on after an address that fails", async () =
   expect(added.out.match(/"address":"[^"]+"/g)).toEqual(['"address":"203.0.113.12"', '"address":"203.0.113.13"']);
   expect(added).toMatchObject({
     code: 1,
-    err: expect.stringMatching(/^baton: 203.0.113.11: refused \(ADDRESS_EXISTS\).*\n.*for 2 of 3 addresses\n$/),
+    err: expect.stringMatching(
+      /^baton: 203.0.113.11: refused \(ADDRESS_EXISTS\).*\n.*for 2 of 3 addresses\n.* rm 203.0.113.12-203.0.113.13\n$/m,
+    ),
   });
   const set = await run(cluster, "addresses set 203.0.113.12-203.0.113.14 --group web", always);
   expect(set).toMatchObject({
@@ -199,7 +201,7 @@ test("baton addresses add and set go on after an address that fails", async () =
   const refused = await run(cluster, "addresses add 203.0.113.20-203.0.113.59 --instance vm-x", always);
   expect(refused).toMatchObject({
     code: 3,
-    err: expect.stringMatching(/^baton: 203.0.113.20 .* and 30 more: refused \(UNKNOWN_INSTANCE\).*\n.*0 of 40 .*\n$/),
+    err: expect.stringMatching(/^baton: 203.0.113.20 .* and 30 more: refused \(UNKNOWN_INSTANCE\).*\n.*0 of 40 .*\n$/m),
   });
   expect(
     await run(cluster, "addresses add 203.0.113.20 203.0.113.21 --instance vm-b --private 10.77.0.12"),

@@ -1,6 +1,8 @@
 /** What the command line says after a change that the store did not confirm. */
 import { expect, test } from "vitest";
+import { InventoryServiceService } from "../../../../src/cluster/gen/baton/v1/inventory.ts";
 import { RemapServiceService } from "../../../../src/cluster/gen/baton/v1/remap.ts";
+import { addressToProto } from "../../../../src/cluster/rpc/codec/inventory-codec.ts";
 import { remapToProto } from "../../../../src/cluster/rpc/codec/remap-codec.ts";
 import { unaryHandler } from "../../../../src/cluster/rpc/server/handler.ts";
 import { serveGrpc } from "../../../../src/cluster/rpc/server/server.ts";
@@ -9,7 +11,7 @@ import type { Remap } from "../../../../src/core/api/remap.ts";
 import type { Result } from "../../../../src/core/api/result.ts";
 import { fakeRemapService, socketDirectory } from "../../cluster/rpc/fake-remaps.ts";
 import { freshRemap as sample } from "../../cluster/rpc/remap-samples.ts";
-import { baton, type Ran } from "../baton.ts";
+import { baton, type Ran, start } from "../baton.ts";
 
 type Answer = ErrorCode | Remap | readonly Remap[];
 
@@ -89,4 +91,35 @@ test.each<[string, Record<string, readonly Answer[]>]>([
 test("a request that changes nothing has failed", async () => {
   const ran = await run(`remaps show ${id}`, { getRemap: ["STORE_UNAVAILABLE"] });
   expect(ran).toMatchObject({ code: 1, err: "baton: failed (STORE_UNAVAILABLE): cause\n" });
+});
+
+test("after SIGTERM, baton addresses add reports what it has added, and leaves an unanswered address out of the undo", async () => {
+  using directory = socketDirectory();
+  const [asked, never] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const addAddress = async (request: { readonly address: string }): Promise<Result<unknown>> => {
+    if (request.address !== address) {
+      asked.resolve();
+      await never.promise;
+    }
+    return { ok: true, value: addressToProto({ address, instance: source, private: address, generation }) };
+  };
+  const endpoint = directory.endpoint("1");
+  await using _server = await serveGrpc({
+    endpoints: [endpoint],
+    services: [
+      [InventoryServiceService, { addAddress: unaryHandler(addAddress, (bug) => expect.unreachable(String(bug))) }],
+    ],
+    signal: new AbortController().signal,
+  });
+  const running = start(["addresses", "add", address, "203.0.113.99", "--instance", source], {
+    BATON_ENDPOINT: endpoint,
+  });
+  await asked.promise;
+  running.child.kill("SIGTERM");
+  const { out, err } = await running.ended;
+  never.resolve();
+  expect(running.child.signalCode).toBe("SIGTERM");
+  expect(out).toBe(`${address} is mapped to ${source} (${address})\n`);
+  expect(err).toContain("baton: 203.0.113.99: the coordinator has not answered, so the outcome is unknown");
+  expect(err).toContain(`To undo what it has added:  baton addresses rm ${address}\n`);
 });

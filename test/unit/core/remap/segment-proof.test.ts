@@ -195,6 +195,7 @@ it("adding an address outside the host's networks warns, and names them", async 
     value: { warnings: [expect.stringContaining("10.77.10.100 belongs to no network of vm-a (10.77.0.0/24)")] },
   });
   expect(await add("10.77.0.101")).not.toHaveProperty("value.warnings");
+  expect(cluster.inventory.instance("vm-a")?.networks).toEqual(["10.77.0.0/24"]);
 });
 
 it("a host lacks the network of an address only if the holder has it", async () => {

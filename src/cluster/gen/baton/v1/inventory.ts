@@ -202,6 +202,8 @@ export interface Instance {
     | undefined;
   /** It is not connected, after a drain that has ended. That may be its drain at shutdown. */
   leftInOrder: boolean;
+  /** The networks of its host, such as "10.0.1.0/24". Coordinators up to version 0.7.0 send none. */
+  networks: string[];
 }
 
 /** A draining host's hook, and the connections that stay. */
@@ -1656,6 +1658,7 @@ function createBaseInstance(): Instance {
     movedClients: [],
     drainStatus: undefined,
     leftInOrder: false,
+    networks: [],
   };
 }
 
@@ -1717,6 +1720,9 @@ export const Instance: MessageFns<Instance> = {
     }
     if (message.leftInOrder !== false) {
       writer.uint32(344).bool(message.leftInOrder);
+    }
+    for (const v of message.networks) {
+      writer.uint32(354).string(v!);
     }
     return writer;
   },
@@ -1878,6 +1884,14 @@ export const Instance: MessageFns<Instance> = {
             message.leftInOrder = reader.bool();
             continue;
           }
+          case 44: {
+            if (tag !== 354) {
+              break;
+            }
+
+            message.networks.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1917,6 +1931,7 @@ export const Instance: MessageFns<Instance> = {
       ? DrainStatus.fromPartial(object.drainStatus)
       : undefined;
     message.leftInOrder = object.leftInOrder ?? false;
+    message.networks = object.networks?.map((e) => e) || [];
     return message;
   },
 };
