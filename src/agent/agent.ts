@@ -159,11 +159,22 @@ export class Agent {
     return this.#state;
   }
 
-  /** Whether the agent must look at its host many times a second. */
-  get isBusy(): boolean {
+  /**
+   * Whether the agent must check the kernel between its ticks, and can't wait for its notices. A host that forwards connections
+   * depends on the routes of the main table, and changes the elements of sets all the time.
+   */
+  get needsChecks(): boolean {
     const isMending = this.#pending !== undefined || this.#unrestored !== undefined;
+    return (
+      isMending ||
+      (this.#state?.addresses ?? []).some(({ follows, egress }) => follows.length > 0 || egress.kind === "relay")
+    );
+  }
+
+  /** Whether the agent needs every tick. */
+  get isBusy(): boolean {
     const isMoving = this.#state !== undefined && !isAtRest(this.#state);
-    return isMending || isMoving || this.#parts.some((part) => part.isBusy?.());
+    return this.needsChecks || isMoving || this.#parts.some((part) => part.isBusy?.());
   }
 
   watch(order: WatchOrder): void {

@@ -122,7 +122,7 @@ describe("an agent whose rules another program", () => {
     host.kernel.harm("lost");
     host.kernel.refusal = "no memory";
     agent.tick();
-    expect(agent).toMatchObject({ unrestored: "no memory", hasRules: false, isBusy: true });
+    expect(agent).toMatchObject({ unrestored: "no memory", hasRules: false, isBusy: true, needsChecks: true });
     host.kernel.refusal = undefined;
     agent.tick();
     expect(agent).toMatchObject({ unrestored: undefined, hasRules: true, isBusy: false });
@@ -196,7 +196,7 @@ describe("an agent's parts", () => {
     const agent = host.start({ sync: [first, second], tick: [first, troubled] });
     await agent.take(desired(5n, states.steady));
     expect(host.status?.loads.map(({ id }) => id)).toEqual(["first", "second"]);
-    expect(agent).toMatchObject({ troubles: ["the disk is full"], isBusy: true });
+    expect(agent).toMatchObject({ troubles: ["the disk is full"], isBusy: true, needsChecks: false });
   });
 });
 
