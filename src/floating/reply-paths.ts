@@ -42,6 +42,8 @@ export class ReplyPaths {
       if (!devices.has(device)) devices.set(device, findDevice(kernelReader.routes, device)?.up === true);
       return devices.get(device);
     };
+    const earlier = new Map(this.#chosen.map((path) => [path.address, path]));
+    const lacksRoute = addresses.length > 0 && pathTowards(kernelReader.routes, anyClient[4]) === undefined;
     this.#chosen = addresses.flatMap(({ address, peers: named }): ReplyPath[] => {
       if (roles.of(address) === "idle") return [];
       const exit = pathTowards(kernelReader.routes, anyClient[familyOf(address)], address)?.device;
@@ -52,7 +54,7 @@ export class ReplyPaths {
         this.#exits.set(address, [...exits.slice(-1), exit]);
         return [];
       }
-      const last = this.#chosen.find((path) => path.address === address);
+      const last = earlier.get(address);
       const reachable = peers.filter((peer) => named.includes(peer.address) && isUp(peer));
       const holder =
         reachable.find((peer) => kernelReader.ofPeer("holding", peer.address)?.has(address)) ??
@@ -65,19 +67,18 @@ export class ReplyPaths {
       const isPreferred =
         last?.isPreferred === true ||
         (relays && kernelReader.passesAnyPort(holder.address) && (hasOtherExit || doubted.has(address)));
-      return [{ address, holder, isPreferred, servers: this.#unroutedServers(address, roles, last) }];
+      const servers = lacksRoute && familyOf(address) === 4 ? unroutedServers(address, roles, last) : [];
+      return [{ address, holder, isPreferred, servers }];
     });
     return this.#chosen;
   }
+}
 
-  /**
-   * The mover may have taken the default route away. `rp_filter` then drops a client's packet for a container, because it looks
-   * for a route from the container's address and ignores the mark that replies have.
-   */
-  #unroutedServers(address: IpAddress, roles: Roles, last: ReplyPath | undefined): readonly IpAddress[] {
-    const { routes } = this.#kernelReader;
-    if (familyOf(address) !== 4 || pathTowards(routes, anyClient[4]) !== undefined) return [];
-    const servers = new Set([...(last?.servers ?? []), ...(roles.tally(address)?.innerAddresses ?? [])]);
-    return [...servers].slice(0, serversMax);
-  }
+/**
+ * The mover may have taken the default route away. `rp_filter` then drops a client's packet for a container, because it looks
+ * for a route from the container's address and ignores the mark that replies have.
+ */
+function unroutedServers(address: IpAddress, roles: Roles, last: ReplyPath | undefined): readonly IpAddress[] {
+  const servers = new Set([...(last?.servers ?? []), ...(roles.tally(address)?.innerAddresses ?? [])]);
+  return [...servers].slice(0, serversMax);
 }

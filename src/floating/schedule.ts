@@ -26,6 +26,9 @@ export const drainBudget = {
 /** From this number of connections on, baton reuses counts and listings. Listing fewer takes a few milliseconds. */
 export const manyConnections = 2_000;
 
+/** From this number of addresses on, a drain looks less often at those that show no trouble. */
+export const manyAddresses = 16;
+
 export type Due = Readonly<Record<keyof typeof brisk, boolean>>;
 
 export interface Tick {

@@ -24,8 +24,8 @@ import type { PeerMessage } from "../planned/questions.ts";
 import type { Roles } from "../roles.ts";
 import { AddressClients, type Conclusion } from "./address-clients.ts";
 import type { EvidenceEntry, EvidenceFile } from "./evidence-file.ts";
-import { MessagePace } from "./message-pace.ts";
-import { type Message, messageIn, numbersOf } from "./messages.ts";
+import { MessagePace, summaryOf } from "./message-pace.ts";
+import { type Message, messageIn } from "./messages.ts";
 
 interface Parts {
   readonly kernelReader: FloatingKernelReader;
@@ -54,7 +54,7 @@ export class ClientWatch implements Disposable {
   #listeners: readonly HostListener[] = [];
   #ports: readonly Port[] = [];
   #pending: ReadonlySet<IpAddress> = new Set();
-  #situation = "";
+  #situation: readonly unknown[] = [];
   #changedMs = 0;
   #neededMs = 0;
   #listedMs = -Infinity;
@@ -103,12 +103,15 @@ export class ClientWatch implements Disposable {
     );
     if (entries.some(({ judgement }) => judgement && isFailing(outcomeOf(judgement).outcome))) this.#neededMs = nowMs;
     const briskMs = Math.max(pausesMs.brisk, pausePerWork * (clock.monotonicMs() - nowMs));
-    if (nowMs - this.#changedMs < pendingMaxMs) this.#dueMs = nowMs + Math.min(briskMs, pausesMs.calm);
+    const mayBePending = nowMs - this.#changedMs < pendingMaxMs;
+    const summary = summaryOf([...conclusions.values()], mayBePending);
+    if (mayBePending && summary === undefined) this.#dueMs = nowMs + Math.min(briskMs, pausesMs.calm);
     return layout.peers.flatMap((peer) => {
       const shared = sharedWith(peer.address, planned);
       const [address] = shared;
-      const numbers = numbersOf(Object.fromEntries(shared.map((each) => [each, conclusions.get(each)?.news ?? {}])));
-      if (address === undefined || !this.#pace.isDue(peer.address, numbers, nowMs)) return [];
+      if (address === undefined) return [];
+      const message = Object.fromEntries(shared.map((each) => [each, conclusions.get(each)?.news ?? {}]));
+      const numbers = this.#pace.due(peer.address, message, summary, nowMs);
       return numbers.map((value): PeerMessage => ({ peer, address, message: { kind: "answer", value } }));
     });
   }
@@ -126,9 +129,10 @@ export class ClientWatch implements Disposable {
     const { kernelReader, plans } = this.#parts;
     if (nowMs >= this.#dueMs)
       this.#leavingPeers = peers.map(({ address }) => kernelReader.ofPeer("leaves", address)?.size).join();
-    const held = planned.map(({ address }) => `${address} ${this.#isHolder(address)}`);
-    const situation = [plans.ticket, this.#leavingPeers, ...held].join();
-    if (situation === this.#situation) return false;
+    const situation: unknown[] = [plans.ticket, this.#leavingPeers];
+    for (const { address } of planned) situation.push(address, this.#isHolder(address));
+    const before = this.#situation;
+    if (situation.length === before.length && situation.every((each, index) => each === before[index])) return false;
     this.#situation = situation;
     this.#changedMs = nowMs;
     this.#neededMs = nowMs;

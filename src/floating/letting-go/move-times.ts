@@ -9,7 +9,8 @@ const bypassMs = 1_500;
 
 export class MoveTimes {
   readonly #roles: Pick<Roles, "of" | "left" | "isCounting">;
-  #addressedMs: ReadonlyMap<IpAddress, number | undefined> = new Map();
+  readonly #addressedMs = new Map<IpAddress, number>();
+  #addresses: readonly { readonly address: IpAddress }[] = [];
 
   constructor(roles: Pick<Roles, "of" | "left" | "isCounting">) {
     this.#roles = roles;
@@ -19,9 +20,11 @@ export class MoveTimes {
   note(addresses: readonly { readonly address: IpAddress }[], nowMs: number): void {
     const isAddressed = (address: IpAddress): boolean =>
       !this.#roles.isCounting && this.#roles.of(address) === "holder" && this.#roles.left(address) === 0;
-    this.#addressedMs = new Map(
-      addresses.map(({ address }) => [address, isAddressed(address) ? nowMs : this.#addressedMs.get(address)]),
-    );
+    for (const { address } of addresses) if (isAddressed(address)) this.#addressedMs.set(address, nowMs);
+    if (addresses === this.#addresses) return;
+    this.#addresses = addresses;
+    const listed = new Set(addresses.map(({ address }) => address));
+    for (const address of this.#addressedMs.keys()) if (!listed.has(address)) this.#addressedMs.delete(address);
   }
 
   /** Undefined if the address left before this agent started. */

@@ -13,11 +13,11 @@ import type { TcpSocket } from "../../host/kernel/sockets/sock-diag-codec.ts";
 import { scanTcpSockets } from "../../host/kernel/sockets/socket-scan.ts";
 import { nextTurn } from "../../runtime/clock.ts";
 import type { Account, ProcessorBudget } from "../../runtime/processor-budget.ts";
-import { inSlices } from "../../runtime/slices.ts";
+import { atOnce, inSlices } from "../../runtime/slices.ts";
 import type { Tally } from "../counting/tally.ts";
 import type { FloatingKernelReader } from "../kernel-reader.ts";
 import type { Roles } from "../roles.ts";
-import { drainBudget } from "../schedule.ts";
+import { drainBudget, manyAddresses } from "../schedule.ts";
 import { type Confirmation, confirmHung, confirmLost } from "./confirmations.ts";
 import { Containers } from "./containers.ts";
 import { Cuts, type CutsParts } from "./cuts.ts";
@@ -39,8 +39,14 @@ interface Parts extends CutsParts {
 
 /** The time between two rounds of samples. It makes a round due at every fifth tick of the agent. */
 const intervalMs = 225;
+/** With many addresses, this is the time between two samples of an address without a sign of a stall. */
+const calmIntervalMs = 900;
+/** An address is not calm for this long after its move or a retransmission, because the next retransmission may take seconds. */
+const attentiveMs = 4_000;
 /** A longer time between two ticks is a pause of this process or of the machine. */
 const pauseMs = 1_000;
+/** A round lets the agent's other work run after this time. */
+const sliceMs = 4;
 
 const newJudges = ({ hungMs = floatingLimits.hungMs }: Parts) => ({
   tcp: new HungServers({ ...floatingLimits, hungMs }),
@@ -60,6 +66,7 @@ interface Drain {
   readonly notices: Set<number>;
   readonly udp: UdpServers;
   judges: ReturnType<typeof newJudges>;
+  calmFromMs: number;
   suspectedMs?: number;
 }
 
@@ -81,6 +88,7 @@ export class StallWatch implements Disposable {
   #containers = new Containers();
   #tickedMs = 0;
   #dueMs = 0;
+  #calmDueMs = 0;
   #fault: string | undefined;
 
   constructor(parts: Parts) {
@@ -121,7 +129,8 @@ export class StallWatch implements Disposable {
     if (draining.some(({ address }) => !this.#drains.has(address))) this.#containers = new Containers();
     using _cost = this.#samples.measure();
     try {
-      for (let next = 0; next < draining.length; ) next += await this.#watchSome(draining.slice(next));
+      const due = await this.#dueAmong(draining, beganMs);
+      for (let next = 0; next < due.length; ) next += await this.#watchSome(due.slice(next));
       this.#fault = undefined;
     } catch (error) {
       if (!this.#closed.signal.aborted && String(error) !== this.#fault)
@@ -131,6 +140,31 @@ export class StallWatch implements Disposable {
     this.#dueMs = beganMs + intervalMs;
   }
 
+  /** One listing without details shows which of many addresses have sockets that wait. It can't show a client's retransmission. */
+  async #dueAmong(draining: readonly FloatingAddress[], nowMs: number): Promise<readonly FloatingAddress[]> {
+    const { kernelReader, clock } = this.#parts;
+    const calm = new Set(draining.flatMap(({ address }) => (this.#isCalm(address, nowMs) ? address : [])));
+    const hasNotices = (family: AddressFamily): boolean => readNotices(kernelReader, family).length > 0;
+    if (calm.size < manyAddresses || nowMs >= this.#calmDueMs || familiesOf(draining).some(hasNotices)) {
+      this.#calmDueMs = nowMs + calmIntervalMs;
+      return draining;
+    }
+    const listing = scanTcpSockets({ states: progressStates }, (row) => {
+      if (row.unreadBytes > 0 || row.unanswered > 0) calm.delete(row.local);
+    });
+    await inSlices(listing, clock, this.#closed.signal);
+    return draining.filter(({ address }) => !calm.has(address));
+  }
+
+  /** Whether the address has only a few sockets, and no sign of a stall. Outside a planned drain, a late sample would delay a cut. */
+  #isCalm(address: IpAddress, nowMs: number): boolean {
+    const drain = this.#drains.get(address);
+    const tally = this.#parts.roles.tally(address);
+    if (drain === undefined || tally === undefined || !this.#parts.isPlanned(address)) return false;
+    const hasNoSign = drain.suspectedMs === undefined && drain.notices.size === 0 && nowMs >= drain.calmFromMs;
+    return hasNoSign && tally.total === tally.sockets && isSampledWhole(tally);
+  }
+
   /** Watches the first of these addresses with one reading of the kernel, while that is recent. Returns their number. */
   async #watchSome(entries: readonly FloatingAddress[]): Promise<number> {
     const { roles, clock } = this.#parts;
@@ -138,8 +172,13 @@ export class StallWatch implements Disposable {
     const reading = this.#read(entries);
     const tallies = entries.flatMap(({ address }) => roles.tally(address) ?? []);
     using _shared = reading.listings.share(tallies.filter(isSampledWhole).map(({ entry }) => entry.address));
+    let sliceEndMs = clock.monotonicMs() + sliceMs;
     for (const [index, entry] of entries.entries()) {
       await this.#watch(entry, reading);
+      if (clock.monotonicMs() >= sliceEndMs) {
+        await nextTurn(clock);
+        sliceEndMs = clock.monotonicMs() + sliceMs;
+      }
       if (clock.monotonicMs() >= endMs) return index + 1;
     }
     return entries.length;
@@ -163,17 +202,19 @@ export class StallWatch implements Disposable {
     const { judges } = drain;
     await this.#followNotices(entry, drain, reading);
     const udp = await drain.udp.find(tally.udpFlows, judges.udp);
-    const { isComplete, random, waiting, alive } = await inSlices(
-      drain.sockets.take(tally, reading.listings),
-      clock,
-      this.#closed.signal,
-    );
+    // With hundreds of addresses, turns of the event loop would take longer than the samples.
+    const isListed = reading.listings.hasSockets(address);
+    const steps = drain.sockets.take(tally, reading.listings);
+    const { isComplete, random, waiting, alive } = isListed
+      ? atOnce(steps)
+      : await inSlices(steps, clock, this.#closed.signal);
     const sample: TcpSigns[] = [...random, ...(await drain.translated.take(tally))];
-    await nextTurn(this.#parts.clock);
+    if (!isListed) await nextTurn(clock);
     this.#closed.signal.throwIfAborted();
     const nowMs = this.#parts.clock.monotonicMs();
     // The address may have come back, or a pause may have interrupted the sample.
     if (roles.left(address) === 0 || judges !== drain.judges || nowMs - this.#tickedMs > pauseMs) return;
+    if (sample.some(({ repeats, unanswered }) => repeats || unanswered > 0)) drain.calmFromMs = nowMs + attentiveMs;
     this.#cuts.start(address, { udp: udp.gone });
     for (const [port, flows] of Map.groupBy(udp.hung, (flow) => flow.port))
       this.#cuts.suspect(address, { udp: flows }, { cause: "server-hung", port });
@@ -232,7 +273,7 @@ export class StallWatch implements Disposable {
     const from = [
       address,
       this.#containers,
-      { sliceMs: 4, itemsPerLook: 32, clock: this.#parts.clock, signal: this.#closed.signal },
+      { sliceMs, itemsPerLook: 32, clock: this.#parts.clock, signal: this.#closed.signal },
     ] as const;
     const drain = this.#drains.get(address) ?? {
       sockets: new SocketSamples(),
@@ -240,6 +281,7 @@ export class StallWatch implements Disposable {
       notices: new Set<number>(),
       udp: new UdpServers(...from),
       judges: newJudges(this.#parts),
+      calmFromMs: this.#parts.clock.monotonicMs() + attentiveMs,
     };
     this.#drains.set(address, drain);
     return drain;

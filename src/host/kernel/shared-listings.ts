@@ -49,6 +49,11 @@ export class SharedListings {
     return { [Symbol.dispose]: () => (this.#round = undefined) };
   }
 
+  /** Whether {@link sockets} has the address's sockets without asking the kernel. */
+  hasSockets(address: IpAddress): boolean {
+    return this.#round?.sockets?.has(address) === true;
+  }
+
   /** Like {@link scanTcpSockets}, but not for listeners. */
   *sockets(
     query: ScanQuery & { readonly localAddress: IpAddress },

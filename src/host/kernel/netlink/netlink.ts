@@ -78,13 +78,18 @@ const extendedFlag = { capped: 0x100, attributes: 0x200 } as const;
 const extendedMessageAttribute = 1;
 const familyNames: Readonly<Record<number, string>> = { 0: "route", 4: "sock_diag", 12: "netfilter", 16: "generic" };
 
+/** The buffers of closed sockets. Each listing opens a socket, and a new buffer for each would cause full garbage collections. */
+const spareBuffers: Uint8Array[] = [];
+const spareBuffersMax = 4;
+
 export class NetlinkSocket implements Disposable {
   readonly #socket: KernelSocket;
   readonly #family: string;
   /** Not filled with zeros, so that it takes memory only as far as the kernel has written to it. */
-  readonly #buffer = new Uint8Array(Buffer.allocUnsafeSlow(datagramBytes).buffer);
+  readonly #buffer = spareBuffers.pop() ?? new Uint8Array(Buffer.allocUnsafeSlow(datagramBytes).buffer);
   readonly #view = viewOf(this.#buffer);
   #sequence = 0;
+  #isClosed = false;
 
   constructor(family: NetlinkFamily, options: NetlinkSocketOptions = {}) {
     this.#family = familyNames[family] ?? String(family);
@@ -273,6 +278,8 @@ export class NetlinkSocket implements Disposable {
 
   [Symbol.dispose](): void {
     this.#socket[Symbol.dispose]();
+    if (!this.#isClosed && spareBuffers.length < spareBuffersMax) spareBuffers.push(this.#buffer);
+    this.#isClosed = true;
   }
 
   #send(requests: readonly NetlinkRequest[], operation: string): number {

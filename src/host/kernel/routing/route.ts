@@ -173,8 +173,11 @@ function routeTowards(socket: NetlinkSocket, destination: IpAddress, source?: Ip
   header.set([familyNumber[familyOf(destination)], 8 * raw.length, source ? 8 * raw.length : 0]);
   const from = source ? [attribute(field.source, rawAddress(source))] : [];
   const request = concatBytes([header, attribute(field.destination, raw), ...from]);
-  const outcome = socket.tryRequest(message.get, 0, request, `find the route to ${destination}`);
-  return outcome.ok ? outcome.messages[0]?.payload : undefined;
+  let route: Uint8Array | undefined;
+  socket.requestEach(message.get, [request], `find the route to ${destination}`, (view, start, end) => {
+    route = new Uint8Array(view.buffer, view.byteOffset + start, end - start).slice();
+  });
+  return route;
 }
 
 interface Target {

@@ -14,6 +14,14 @@ export interface SocketList extends Iterable<TcpSocket> {
 }
 
 const socketsPerPage = 128;
+/** A host may have hundreds of lists with a few sockets each, one for each address. */
+const socketsOfSmallPage = 4;
+
+function newPage(sockets: number, content?: DataView): DataView<ArrayBuffer> {
+  const bytes = new Uint8Array(sockets * answerBytes);
+  if (content !== undefined) bytes.set(new Uint8Array(content.buffer));
+  return new DataView(bytes.buffer);
+}
 
 export class PackedSockets implements SocketList {
   readonly #pages: DataView<ArrayBuffer>[] = [];
@@ -42,7 +50,8 @@ export class PackedSockets implements SocketList {
 
   add(row: SocketRow): void {
     const place = this.#length % socketsPerPage;
-    if (place === 0) this.#pages.push(new DataView(new ArrayBuffer(socketsPerPage * answerBytes)));
+    if (place === 0) this.#pages.push(newPage(this.#length === 0 ? socketsOfSmallPage : socketsPerPage));
+    else if (this.#length === socketsOfSmallPage) this.#pages[0] = newPage(socketsPerPage, this.#pages[0]);
     row.copyFixedPart(this.#pages.at(-1) as DataView, place * answerBytes);
     this.#length++;
   }
