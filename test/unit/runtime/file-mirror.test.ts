@@ -10,8 +10,9 @@ import {
   removeDurableFile,
   writeDurableFile,
 } from "../../../src/runtime/durable-file.ts";
-import { FileMirror, filesWritten } from "../../../src/runtime/file-mirror.ts";
+import { FileMirror } from "../../../src/runtime/file-mirror.ts";
 import { KeptState } from "../../../src/runtime/kept-state.ts";
+import { filesWritten } from "../../../src/runtime/small-files.ts";
 
 let directory: string;
 let file: string;
@@ -40,7 +41,7 @@ function stall(): Disposable {
   return { [Symbol.dispose]: resolve };
 }
 
-it("shows a service its own changes at once, and stores only the newest when the disk works (B15)", async () => {
+it("shows a service its own changes at once, and stores only the newest when the disk works (B14)", async () => {
   writeFileSync(file, "old");
   await using mirror = await open();
   const skipped = vi.fn(async () => undefined);
@@ -90,7 +91,7 @@ it("reports a failed write, and gives it up for a file that another process writ
   await filesWritten(file);
 });
 
-it("lets a caller wait five seconds for a stalled disk, and the next one not at all (B15)", async () => {
+it("lets a caller wait five seconds for a stalled disk, and the next one not at all (B14)", async () => {
   vi.useFakeTimers();
   const kept = new KeptState({ write: () => inDiskQueue(async () => undefined), onError: warn });
   const later = vi.fn(async () => undefined);
