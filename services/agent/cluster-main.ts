@@ -19,7 +19,6 @@ import { ControlPeers } from "../../src/agent/kernel/control-peers.ts";
 import { KernelState } from "../../src/agent/kernel/kernel-state.ts";
 import { chooseMarkMask, lowMarksFile } from "../../src/agent/kernel/mark-choice.ts";
 import { loadWireguardKeys } from "../../src/agent/kernel/wireguard-key.ts";
-import { pauseAfterStateMs } from "../../src/agent/pace.ts";
 import { adoptIdentity, identityTroubles, keepIdentity } from "../../src/cluster/rpc/client/identity-keeper.ts";
 import type { NodeClient } from "../../src/cluster/rpc/client/node-client.ts";
 import { receiptFileIn } from "../../src/cluster/rpc/client/receipt-file.ts";
@@ -43,7 +42,7 @@ import { probeDisks } from "../../src/runtime/disk-watch.ts";
 import { besideIdentity, FileMirror } from "../../src/runtime/file-mirror.ts";
 import { onDrainSignal } from "../../src/runtime/lifetime.ts";
 import { createLog, type Logger } from "../../src/runtime/log.ts";
-import { isAbort, sleep } from "../../src/runtime/retry.ts";
+import { isAbort } from "../../src/runtime/retry.ts";
 import { ServiceError } from "../../src/runtime/service-error.ts";
 import { prepareStateDirectory, readStateFile } from "../../src/runtime/state-file.ts";
 import { awaitAdmission } from "./admission.ts";
@@ -304,10 +303,7 @@ function notReady(agent: Agent, client: NodeClient<"agent">): string[] {
 
 async function take({ agent, pace }: Parts, client: NodeClient<"agent">, signal: AbortSignal): Promise<void> {
   for await (const desired of client.states(signal)) {
-    const startMs = performance.now();
     await agent.take(desired);
     pace.wake();
-    const pauseMs = pauseAfterStateMs(desired.state.links.length, performance.now() - startMs);
-    if (pauseMs > 0) await sleep(pauseMs, signal);
   }
 }

@@ -9,6 +9,7 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 import type { BatonError } from "../core/api/error.ts";
 import type { StateOrigin } from "../core/failover/claims.ts";
+import { entryWith } from "../core/node/entries.ts";
 import { type Fence, type FenceVerdict, judgeFence, withUnknownState } from "../core/node/fence.ts";
 import { type AgentAddress, type AgentState, isAtRest, type LinkId, type WatchOrder } from "../core/node/state.ts";
 import { faultText, type NodeFault, type NodeStatus } from "../core/node/status.ts";
@@ -433,12 +434,12 @@ export class Agent {
     const before = this.state?.addresses.flatMap(({ follows }) => follows) ?? [];
     const now = state.addresses.flatMap(({ follows }) => follows);
     return now
-      .filter(({ link, settled }) => settled && before.some((known) => known.link === link && !known.settled))
+      .filter(({ link, settled }) => settled && entryWith(before, "link", link)?.settled === false)
       .map(({ link }) => link);
   }
 
   #isNewlyFollowing(address: AgentAddress): boolean {
-    const before = this.state?.addresses.find((known) => known.address === address.address)?.follows ?? [];
+    const before = entryWith(this.state?.addresses, "address", address.address)?.follows ?? [];
     return address.follows.some((follow) => !before.some((known) => known.link === follow.link));
   }
 

@@ -19,17 +19,7 @@ const restMs = tickMs * ticksPerRest;
 /** Checks after an order or a change. The watch of the rules needs 20 to settle. */
 const checksAfterChange = 40;
 const delayResolutionMs = 5;
-/** With fewer links, a pause would only prolong a switch. */
-const manyLinks = 8;
 const pauseMaxMs = 1_000;
-
-/**
- * How long the next state must wait. With many remaps, one arrives before the last is applied. Without a pause, the listings
- * that the remaps wait for would get a few milliseconds between two states, and the remaps would time out.
- */
-export function pauseAfterStateMs(links: number, tookMs: number): number {
-  return links < manyLinks ? 0 : Math.min(tookMs, pauseMaxMs);
-}
 
 /** With hundreds of addresses, ticks would otherwise leave the remaps too little processor time. */
 function pauseAfterTickMs(costMs: number): number {

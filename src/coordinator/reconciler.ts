@@ -64,6 +64,10 @@ export class Reconciler {
     return this.#leadership.stopped;
   }
 
+  get isStoringRemaps(): boolean {
+    return this.#steps.isWriting;
+  }
+
   /** Time since this leadership began. */
   get ledMs(): number {
     return this.#leadership.ledMs;

@@ -26,6 +26,7 @@ import {
   type NodeKind,
   type NodeStatus,
   nodeFeatures,
+  type ProofReport,
 } from "../../src/core/node/status.ts";
 
 /** All flows of these nodes have this port. */
@@ -63,7 +64,7 @@ export class FakeNode {
   alterDrain = (report: DrainReport): DrainReport[] => [report];
   readonly #atSwitch = new Map<string, number>();
   readonly #cut = new Map<string, number>();
-  #proofs: { id: string; sender: string; mtu: number }[] = [];
+  readonly #proofs = new Map<string, ProofReport>();
   refused: string[] = [];
   /** Why this host does not forward packets to the owners that it follows. */
   interruption: string | undefined;
@@ -162,7 +163,7 @@ export class FakeNode {
     this.held = undefined;
     this.agentState = undefined;
     this.gatewayState = undefined;
-    this.#proofs = [];
+    this.#proofs.clear();
     this.flows.clear();
     this.#probes.clear();
     this.kernel++;
@@ -207,8 +208,8 @@ export class FakeNode {
   }
 
   noteProof(id: string, sender: string, mtu: number): void {
-    if (this.#proofs.some((proof) => proof.id === id && proof.sender === sender)) return;
-    this.#proofs.push({ id, sender, mtu });
+    if (this.#proofs.has(`${id} ${sender}`)) return;
+    this.#proofs.set(`${id} ${sender}`, { id, sender, mtu });
     this.report();
   }
 
@@ -243,7 +244,7 @@ export class FakeNode {
       ...(this.devices && { devices: this.devices }),
       barriers: (agent?.barriers ?? []).map(({ id }) => ({ id, positions: this.positions, flows: 0 })),
       loads: this.#loadIds().map((id) => ({ id, entries: 0 })),
-      proofs: this.#proofs,
+      proofs: [...this.#proofs.values()],
       drains: (agent?.addresses ?? [])
         .filter((entry) => entry.watchDrain || entry.follows.length > 0)
         .map((entry) => ({

@@ -32,9 +32,10 @@ export class FakeNodes {
 
   /** Nodes send their proofs. A gateway's proof with a complete path arrives at the first gateway. */
   prove(): void {
+    const links = this.agents.map(({ agentState }) => new Set(agentState?.links.map(({ id }) => id)));
     for (const sender of this.nodes) {
       for (const proof of (sender.gatewayState ?? sender.agentState)?.proofs ?? []) {
-        const ends = this.agents.filter((agent) => agent.agentState?.links.some(({ id }) => id === proof.link));
+        const ends = links.filter((ids) => ids.has(proof.link));
         const receiver = sender.kind === "gateway" ? this.gateways[0] : sender;
         if (ends.length === 2 && sender.mtu >= proof.mtu) receiver?.noteProof(proof.id, sender.name, proof.mtu);
       }

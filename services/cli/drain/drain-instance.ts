@@ -13,6 +13,9 @@ import { moveSentences } from "../render/evacuation.ts";
 import { dryRunJson, expectNoRefusal, showFindings } from "./dry-run.ts";
 import { contextOf, explainOlderLeader, type Instance, requestOf, tellingOf } from "./instance.ts";
 
+/** The previews of more moves would delay the drain by seconds. */
+const previewedMax = 50;
+
 /** Shows the plan, and returns the steps that carry it out. Changes nothing. */
 export async function planDrain(instance: Instance): Promise<Alongside> {
   const { shell, options, coordinators, name, isInPair } = instance;
@@ -20,7 +23,9 @@ export async function planDrain(instance: Instance): Promise<Alongside> {
   const { story, remaps } = tellingOf(instance);
   const drain = new HostDrain(contextOf(instance, { story, remaps, news }), requestOf(instance));
   const { plan, facts, verdict } = await drain.plan().catch(explainOlderLeader(name, "drain"));
-  const findings = await previewMoves(coordinators, plan, { signal: shell.signal });
+  // The leader refuses a drain by itself, so only a dry run needs the previews. Others take the numbers of connections from them.
+  const moves = options.dryRun || plan.moves.length <= previewedMax ? plan.moves : [];
+  const findings = await previewMoves(coordinators, { ...plan, moves }, { signal: shell.signal });
   const { leaving = 0, staying = 0 } = facts.shards ?? {};
   // The end of this command says how the drain of an earlier one has gone.
   const later = mayBeSwitchedOff({ host: name, clients: facts.clients, drainStatus: facts.drainStatus }).notices;

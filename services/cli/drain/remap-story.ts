@@ -63,11 +63,11 @@ export class RemapStory implements EvacuationView {
     if (progress.kind === "refused") this.#tellFailure(address, `${address} → ${target}: refused, ${progress.message}`);
     if (progress.kind !== "moving") return;
     const { remap } = progress;
-    for (const warning of remap.warnings ?? []) this.warn(warning);
+    for (const warning of remap.warnings ?? []) this.#warn(warning);
     if (hasEnded(remap) && hasFailed(remap)) this.#tellFailure(address, phaseLine(remap));
   }
 
-  warn(text: string): void {
+  #warn(text: string): void {
     if (!this.#warnings.has(text)) this.#story.note(`warning: ${text}`);
     this.#warnings.add(text);
   }

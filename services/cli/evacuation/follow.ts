@@ -5,7 +5,6 @@ import { type EvacuationMove, movesIn, type PlannedMove } from "../../../src/cor
 import { hasReached, type RemapGoal } from "../../../src/core/api/goal.ts";
 import { withOptionNames } from "../../../src/core/api/option-names.ts";
 import type { Remap } from "../../../src/core/api/remap.ts";
-import { throttleWarning } from "../../../src/core/evacuation/throttle.ts";
 
 /** The state of one remap. `move` is the same object in all its states; an address can have several remaps. */
 export type Progress =
@@ -19,12 +18,6 @@ export type Progress =
 /** An evacuation, or the open remaps from an instance that has no address left to move. */
 export type Followed = { readonly id: string } | { readonly underWay: readonly Remap[] };
 
-export interface Follower {
-  readonly onProgress: (progress: Progress) => void;
-  /** About the whole evacuation. It may come repeatedly. */
-  readonly onWarning: (text: string) => void;
-}
-
 /**
  * Resolves when every remap has reached the goal or has failed, with the reason if the evacuation was stopped. Rejects with
  * the abort reason.
@@ -33,7 +26,7 @@ export async function follow(
   coordinators: BatonClient,
   followed: Followed,
   goal: RemapGoal,
-  { onProgress, onWarning }: Follower,
+  onProgress: (progress: Progress) => void,
   signal: AbortSignal,
 ): Promise<string | undefined> {
   const failure = new AbortController();
@@ -64,7 +57,6 @@ export async function follow(
         else if (now.error === undefined) onProgress({ kind: "gone", move });
         else onProgress({ kind: "refused", move, message: `${now.error.code}: ${withOptionNames(now.error.message)}` });
       }
-      if (evacuation.warnings?.includes(throttleWarning)) onWarning(throttleWarning);
       stopReason = evacuation.stopReason;
       if (movesIn("waiting", evacuation).length === 0) break;
     }

@@ -18,7 +18,6 @@ export interface EvacuationView {
   /** Begins a watch that lasts until the remaps have reached the goal. */
   open(goal: RemapGoal): Disposable | undefined;
   show(progress: Progress): void;
-  warn(text: string): void;
 }
 
 interface ViewOptions {
@@ -58,8 +57,6 @@ export class ProgressView implements EvacuationView {
   readonly #moves = new Map<PlannedMove, Progress>();
   /** The last line, by the id of its remap. */
   readonly #printed = new Map<string, { readonly line: string; readonly phase: string; readonly atMs: number }>();
-  /** The first line of the live view. */
-  #warning: string | undefined;
 
   constructor(shell: Shell, options: ViewOptions) {
     this.#shell = shell;
@@ -85,13 +82,9 @@ export class ProgressView implements EvacuationView {
   /** Begins a watch. A further watch repeats no line of the one before. */
   open(): Disposable | undefined {
     this.#moves.clear();
-    this.#warning = undefined;
     if (!this.#isLive) return undefined;
     const screen = new Screen(this.#shell.terminal);
-    const draw = (): void => {
-      const warnings = this.#warning === undefined ? [] : [[`Warning: ${this.#warning}.`]];
-      screen.draw(this.#moves.size === 0 ? [] : [...warnings, ...progressLines(this.#options.source, this.moves)]);
-    };
+    const draw = (): void => screen.draw(this.#moves.size === 0 ? [] : progressLines(this.#options.source, this.moves));
     const timer = setInterval(draw, redrawMs);
     return {
       [Symbol.dispose]: () => {
@@ -115,11 +108,6 @@ export class ProgressView implements EvacuationView {
     const where = target === source ? "was at" : "had left";
     if (progress.kind === "gone" && !json) terminal.lines([[`${address}: ${where} ${source} already`]]);
     if (progress.kind === "moving") this.#print(progress.remap);
-  }
-
-  warn(text: string): void {
-    if (this.#isLive) this.#warning = text;
-    else this.#warn([text]);
   }
 
   #print(remap: Remap): void {

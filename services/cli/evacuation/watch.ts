@@ -7,7 +7,7 @@ import { CommandFailed } from "../failure.ts";
 import { expectFree, expectFreeSources, warnIfOffline } from "../free.ts";
 import { type Awaited, awaitedOf, warnOfAwaitedLogin } from "../remap-login.ts";
 import type { Shell } from "../shell.ts";
-import { type Followed, type Follower, follow } from "./follow.ts";
+import { type Followed, follow } from "./follow.ts";
 import { type EvacuationView, ProgressView, phaseLine } from "./view.ts";
 
 export type WatchOptions = Followed & {
@@ -61,8 +61,7 @@ export async function followEvacuation(
   signal: AbortSignal,
 ): Promise<void> {
   using _shown = view.open(followed.goal);
-  const follower: Follower = { onProgress: (progress) => view.show(progress), onWarning: (text) => view.warn(text) };
-  const stopReason = await follow(coordinators, followed, followed.goal, follower, signal);
+  const stopReason = await follow(coordinators, followed, followed.goal, (progress) => view.show(progress), signal);
   if (stopReason === undefined) return;
   const waiting = view.moves.filter(({ kind }) => kind === "waiting");
   const message = `the evacuation ended before ${waiting.length} of its ${view.moves.length} remaps had started: ${stopReason}`;

@@ -12,6 +12,7 @@ import type { Logger } from "../../runtime/log.ts";
 import type { KernelState } from "../kernel/kernel-state.ts";
 import type { LinkProbes } from "./link-probes.ts";
 import { linkReport } from "./link-report.ts";
+import { provenThrough } from "./paths.ts";
 
 /** Values that the coordinator acts on or shows. */
 const watched = [
@@ -53,18 +54,21 @@ export class LinkCounters {
     const before = this.#links;
     if (state.links.length === 0) {
       this.#links = [];
+      this.#probes.tick(state, () => 0n);
       this.#held.clear();
       this.#unanswered.clear();
       return before.length > 0;
     }
-    this.#probes.send(state);
     const counters = this.#kernel.counters();
+    this.#probes.tick(state, (link) => counters.get(counterName("answered", link))?.packets ?? 0n);
+    const through = provenThrough(state);
     const held = new Set(state.links.filter((link) => this.#isHeld(link, counters)).map(({ id }) => id));
     this.#explain(held.size > 0);
     this.#links = state.links.map((link) => {
-      const report = linkReport(link, counters, this.#probes.sent(link.id), this.#kernel.fastPathObstacle(link.id));
+      const report = linkReport(link, counters, this.#probes.countsOf(link.id), this.#kernel.fastPathObstacle(link.id));
       const blocked = this.#isSilent(report) ? blockedTunnelText(link) : undefined;
-      const interruption = blocked ?? (held.has(link.id) ? this.#interruption : undefined);
+      const isHeld = held.has(link.id) || held.has(through.get(link.id) ?? link.id);
+      const interruption = blocked ?? (isHeld ? this.#interruption : undefined);
       return { ...report, ...(interruption !== undefined && { interruption }) };
     });
     return this.#links.some((link, index) => hasChanged(link, before[index]));

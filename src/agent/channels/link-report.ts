@@ -4,12 +4,13 @@ import type { Link } from "../../core/node/state.ts";
 import type { LinkReport } from "../../core/node/status.ts";
 import { counterName, fastShareOf } from "../../host/dataplane/nft/names.ts";
 import type { KernelState } from "../kernel/kernel-state.ts";
+import type { ProbeCounts } from "./link-probes.ts";
 
 /** `fastPathObstacle`: see {@link LinkReport}. */
 export function linkReport(
   link: Link,
   counters: ReturnType<KernelState["counters"]>,
-  probesSent: bigint,
+  probes: ProbeCounts,
   fastPathObstacle?: string,
 ): LinkReport {
   const read = (kind: Parameters<typeof counterName>[0]) =>
@@ -29,8 +30,7 @@ export function linkReport(
     unknownPackets: read("unknown").packets,
     refusedPackets: read("refused").packets,
     superseded: read("superseded").packets,
-    probesSent,
-    probesAnswered: read("answered").packets,
+    ...probes,
     passedOnBytes: read("passed_on").bytes + fastBytes("followed"),
     passedBackBytes: read("passed_back").bytes + fastBytes("returned") + refusedBytes,
     ...(fastPathObstacle !== undefined && { fastPathObstacle }),

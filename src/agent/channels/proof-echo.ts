@@ -4,6 +4,7 @@
  */
 
 import { familyOf, type IpAddress } from "../../core/flow/address.ts";
+import { entriesWith } from "../../core/node/entries.ts";
 import type { AgentState } from "../../core/node/state.ts";
 import { buildTcpPacket, parseTcpPacket, tcpFlags, tcpPacketHeaderBytes } from "../../host/dataplane/packets/packet.ts";
 import { probeSourceFor } from "../../host/dataplane/packets/probe-source.ts";
@@ -19,7 +20,7 @@ export function answerProof(
   const tcp = parseTcpPacket(packet);
   const proof = tcp === undefined ? undefined : decodeProof(tcp.payload);
   if (tcp === undefined || proof === undefined || proof.kind !== "request") return undefined;
-  const link = state.links.find((candidate) => candidate.id === proof.link && candidate.ownerEnd);
+  const link = entriesWith(state.links, "id", proof.link).find(({ ownerEnd }) => ownerEnd);
   const family = familyOf(tcp.destination);
   const whole = packet.length === proof.mtu && tcp.payload.length === proof.mtu - tcpPacketHeaderBytes(family);
   if (link === undefined || !whole || tcp.destination !== link.localPrivate) return undefined;

@@ -228,7 +228,8 @@ export class DrainWatch {
     const due = draining.filter((address) =>
       areMany && isWaiting(address) ? isShared : isDue(this.#drainOf(address), address, nowMs),
     );
-    const stepping = watched.filter((address) => this.#drainOf(address).cutsPart && !due.includes(address));
+    const listed = new Set(due);
+    const stepping = watched.filter((address) => this.#drainOf(address).cutsPart && !listed.has(address));
     const discarded = (state.discards ?? []).filter((own) => !this.#discarded.includes(own));
     this.#discarded = state.discards ?? [];
     if (due.length + stepping.length + discarded.length === 0) return undefined;

@@ -3,7 +3,9 @@
  * proof arrives at that device, and its answer is routed like a reply to a client. So both meet the sysctls and the firewall
  * rules of that device.
  */
+
 import { familyOf, type IpAddress } from "../../core/flow/address.ts";
+import { entryWith } from "../../core/node/entries.ts";
 import type { AgentState, Link, LinkId, ProofRequest } from "../../core/node/state.ts";
 import { proofDevice } from "../../host/dataplane/agent/on-host-routing.ts";
 import { hasStrictFilter } from "../../host/dataplane/agent/reverse-paths.ts";
@@ -52,7 +54,7 @@ export class ArrivalProofs implements Disposable {
   sync({ proofs = [], links, probeSource }: AgentState): void {
     this.#wanted.clear();
     for (const proof of proofs.filter(({ repeat }) => !repeat)) {
-      const link = links.find(({ id }) => id === proof.link);
+      const link = entryWith(links, "id", proof.link);
       const device = link && this.#clientDevice(link, probeSource);
       if (link === undefined || device === undefined) continue;
       const ends = { targetPrivate: link.localPrivate, answerPrivate: link.localPrivate };

@@ -21,6 +21,7 @@ import { Prover } from "../../host/proof/prover.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
 import { ProcessorBudget } from "../../runtime/processor-budget.ts";
+import { proofsToSend } from "../channels/paths.ts";
 import { drainBudget } from "../drain/budget.ts";
 import { Announcer, type AnnouncerParts } from "./announcer.ts";
 import { ArrivalProofs } from "./arrival-proofs.ts";
@@ -86,10 +87,10 @@ export class EdgeTasks implements AsyncDisposable {
 
   /** Takes a state that a coordinator has just sent. */
   sync(state: AgentState): void {
-    const { proofs = [], probeSource } = state;
+    const proofs = proofsToSend(state);
     this.#announcer.sync(state);
     if (proofs.length > 0) this.#subscription ??= this.#subscribe().catch(this.#parts.fail);
-    this.#prover.want({ proofs, probeSource });
+    this.#prover.want({ proofs, probeSource: state.probeSource });
     this.#arrivals.sync(state);
     this.#segments.sync(state.segments);
     this.#lanUsedMs = this.#parts.clock.monotonicMs();

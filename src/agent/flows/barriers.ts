@@ -1,4 +1,5 @@
 /** Publishes each barrier that a state requests, once, and keeps its stream positions for the reports. */
+import { entryWith } from "../../core/node/entries.ts";
 import type { BarrierRequest } from "../../core/node/state.ts";
 import type { BarrierReport } from "../../core/node/status.ts";
 import type { Logger } from "../../runtime/log.ts";
@@ -32,7 +33,7 @@ export class Barriers implements Disposable {
     this.#asked[by] = asked;
     const requests = [...this.#asked.state, ...this.#asked.order];
     for (const [id, barrier] of this.#barriers) {
-      if (requests.some((request) => request.id === id)) continue;
+      if (entryWith(requests, "id", id) !== undefined) continue;
       barrier.stop.abort();
       this.#barriers.delete(id);
     }

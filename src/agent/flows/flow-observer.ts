@@ -26,6 +26,7 @@ import {
 import type { Applied } from "../../core/flow/reconciliation.ts";
 import type { EventBatch } from "../../core/flow/superseded.ts";
 import type { Lookup } from "../../core/flow/verdicts.ts";
+import { entryWith } from "../../core/node/entries.ts";
 import type { AgentState, BarrierRequest } from "../../core/node/state.ts";
 import type { BarrierReport } from "../../core/node/status.ts";
 import { publicAddressOf } from "../../host/connections/served-address.ts";
@@ -128,6 +129,7 @@ export class FlowObserver implements Disposable {
       state.addresses.map((address) => [address.private, publicAddressOf(address, this.#parts.marks)]),
     );
     this.#flowScope = createFlowScope(owned, state.fabric, [{ address: state.probeSource, length: 32 }]);
+    this.#follows = state;
     this.#watching = true;
     this.#firstState.resolve();
     this.#parts.connections?.watch(state);
@@ -151,7 +153,6 @@ export class FlowObserver implements Disposable {
     for (const [own, { address }] of before)
       if (this.#privateOf(address) === undefined)
         this.#background(address, this.#listings.endAll(address, state.discards?.includes(own) ? "cut" : "unknown"));
-    this.#follows = state;
     this.#publishForwards();
   }
 
@@ -456,8 +457,7 @@ export class FlowObserver implements Disposable {
   }
 
   #privateOf(address: IpAddress): IpAddress | undefined {
-    for (const [own, entry] of this.#flowScope.owned) if (entry.address === address) return own;
-    return undefined;
+    return entryWith(this.#follows.addresses, "address", address)?.private;
   }
 
   #shardsOf(address: IpAddress): readonly number[] {

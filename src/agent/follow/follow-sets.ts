@@ -81,10 +81,11 @@ export class FollowSets implements Disposable {
    */
   sync(addresses: readonly AgentAddress[], links: readonly Link[] = []): void {
     const wanted = addresses.flatMap((address) => address.follows.map((follow) => ({ address, follow })));
+    const follows = new Map(wanted.map(({ follow }) => [follow.link, follow]));
     // A link of a relay outlives a remap, and its sets keep their flows.
     const filled = new Set(this.#watched.keys());
     for (const [link, watched] of this.#watched) {
-      const { loadId, clientAffinityMs } = wanted.find(({ follow }) => follow.link === link)?.follow ?? {};
+      const { loadId, clientAffinityMs } = follows.get(link) ?? {};
       if (loadId === watched.follow.loadId && clientAffinityMs === watched.follow.clientAffinityMs) continue;
       watched.stop.abort();
       this.#watched.delete(link);

@@ -14,7 +14,7 @@ import {
   type EvacuationQuery,
   isOpen,
   movesMax,
-  parallelOfDrain,
+  parallelMax,
   termsOf,
   type UndoOrder,
 } from "../../core/api/evacuation.ts";
@@ -112,7 +112,7 @@ export class Evacuations {
     });
     for (const record of stored) this.#keep(record);
     for (const record of this.#open()) {
-      const reason = reasonNotToResume(observe(record, this.#facts), stored, options.clock.nowMs(), this.#facts);
+      const reason = reasonNotToResume(observe(record, this.#facts), stored, options.clock.nowMs());
       if (reason !== undefined) void this.#turns.take(() => this.#stop(record, reason, "coordinator"));
       else if (mayLackCordon(record)) void this.#turns.take(() => this.#changeCordon(record.id));
     }
@@ -184,7 +184,7 @@ export class Evacuations {
         return undo;
       }
       const { query, plan } = undo.value;
-      const inverse = { ...query, parallel: parallelOfDrain, confirmed: [], idempotencyKey, requestedBy: by };
+      const inverse = { ...query, parallel: parallelMax, confirmed: [], idempotencyKey, requestedBy: by };
       const begun = await this.#add(inverse, plan, async () => this.#undos.fieldsOf(undo.value, records.value));
       return begun.ok ? this.#undoOf({ ...begun.value, ...undo.value }) : begun;
     });
@@ -234,9 +234,10 @@ export class Evacuations {
     this.#advanceLater(this.#open());
   }
 
-  /** Lets the next remap start as soon as one has passed its switch. */
+  /** Lets the next remaps start as soon as others have passed their switch. Those that are stored together count together. */
   noteRemap({ source, target, phase }: Remap): void {
     if (phase !== "draining" && phase !== "completed" && phase !== "aborted") return;
+    if (this.#options.reconciler.isStoringRemaps) return;
     this.#advanceLater(this.#open().filter((one) => one.source === source || (one.inverseOf && one.source === target)));
   }
 

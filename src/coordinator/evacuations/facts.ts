@@ -6,12 +6,12 @@ import type { Remap } from "../../core/api/remap.ts";
 import { usesOf } from "../../core/api/use.ts";
 import type { PlanFacts } from "../../core/evacuation/plan.ts";
 import type { ProgressFacts } from "../../core/evacuation/progress.ts";
-import { isThrottled, throttleWarning } from "../../core/evacuation/throttle.ts";
 import { type IpAddress, sortedIpAddresses } from "../../core/flow/address.ts";
 import { type PortRange, portsOutside } from "../../core/flow/port-range.ts";
 import { choosePrivate } from "../../core/inventory/inventory.ts";
 import { reachShortfall } from "../../core/reach/moves.ts";
 import { holderOf } from "../../core/remap/address-remaps.ts";
+import { freeLinks } from "../../core/remap/channel.ts";
 import { withOwnChecks } from "../../core/remap/checks.ts";
 import { hasEnded } from "../../core/remap/phase.ts";
 import type { RemapState } from "../../core/remap/record.ts";
@@ -87,6 +87,10 @@ export function progressFacts({ cluster, inventory }: FactSources): ProgressFact
   const viewOf = (state: RemapState | undefined): Remap | undefined => state && remapOf(state);
   return {
     remap: (id) => viewOf(cluster.remaps.get(id)),
+    phaseOf: (id) => cluster.remaps.get(id)?.record.phase.kind,
+    hasRulesPerAddress: (instance) =>
+      cluster.world.agents.get(instance)?.hello?.features?.includes("elements") !== true,
+    freeLinkCount: () => freeLinks(Number.POSITIVE_INFINITY, cluster.usedLinks, []).length,
     remapByKey: (key) => viewOf(cluster.remapByKey(key)),
     address: (address) => inventory.address(address),
     usesOf: (instance) =>
@@ -107,12 +111,10 @@ export function progressFacts({ cluster, inventory }: FactSources): ProgressFact
 
 const warningsMax = 20;
 
-export function warningsOf(evacuation: Evacuation, sources: FactSources): Pick<Evacuation, "warnings"> {
-  const { cluster } = sources;
-  const ofRemaps = evacuation.moves.flatMap(({ remap }) => {
+export function warningsOf(evacuation: Evacuation, { cluster }: FactSources): Pick<Evacuation, "warnings"> {
+  const all = evacuation.moves.flatMap(({ remap }) => {
     const state = remap === undefined ? undefined : cluster.remaps.get(remap);
     return state?.live.warnings ?? state?.record.warnings ?? [];
   });
-  const all = isThrottled(evacuation, progressFacts(sources)) ? [throttleWarning, ...ofRemaps] : ofRemaps;
   return all.length === 0 ? {} : { warnings: [...new Set(all)].slice(0, warningsMax) };
 }

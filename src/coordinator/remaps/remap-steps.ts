@@ -75,6 +75,11 @@ export class RemapSteps {
       if (record.phase.kind === "preparing") this.#admission.enqueue(record);
   }
 
+  /** Whether a record of any remap is being written. */
+  get isWriting(): boolean {
+    return this.#writes.isWritingAny || this.#cluster.hasUnstored;
+  }
+
   /** Takes up a new remap whose record is stored. */
   begin(state: RemapState): void {
     this.#cluster.putRemap(state);
@@ -134,7 +139,7 @@ export class RemapSteps {
     const delayed = ownersAfterSource(state);
     const named = [...agents, later.holder, ...related, ...others];
     const due = named.filter((name) => !delayed.includes(name));
-    const isOneOfMany = this.#cluster.openRemapsAt(record.target).length >= manyRemaps;
+    const isOneOfMany = this.#cluster.movingAt(record.target).size >= manyRemaps;
     if (isOneOfMany) {
       this.#gathered.add(state, due, this.#dependencies.clock.monotonicMs());
       this.#evaluateLater();
@@ -149,7 +154,7 @@ export class RemapSteps {
     if (this.#leadership.isOver()) return;
     const remapsAt = (target: string) => this.#cluster.openRemapsAt(target);
     const nowMs = this.#dependencies.clock.monotonicMs();
-    this.#cluster.project(this.#gathered.take(isAtRest && !this.#writes.isWritingAny, remapsAt, nowMs), false);
+    this.#cluster.project(this.#gathered.take(isAtRest && !this.isWriting, remapsAt, nowMs), false);
   }
 
   #publish(state: RemapState): void {

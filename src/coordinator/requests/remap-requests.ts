@@ -7,6 +7,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import type { DetailedError } from "../../core/api/error.ts";
+import { parallelMax } from "../../core/api/evacuation.ts";
 import { type OptionName, policyFrom, type RemapPolicy } from "../../core/api/policy.ts";
 import type { Remap } from "../../core/api/remap.ts";
 import type { Page, RemapQuery } from "../../core/api/requests.ts";
@@ -63,7 +64,7 @@ export class RemapRequests {
       address,
       ...companionsOf(inventory, address),
     ]);
-    return this.#turns.takeFor(subjects, async () => {
+    const create = async (): Promise<Result<readonly Remap[]>> => {
       const remaps: Remap[] = [];
       const fresh: NewRemap[] = [];
       // Each plan sees the reservations of those before it.
@@ -87,7 +88,9 @@ export class RemapRequests {
       } finally {
         for (const reservation of reserved) reservation[Symbol.dispose]();
       }
-    });
+    };
+    // The store flushes each write, so the records of a whole batch are written concurrently.
+    return this.#turns.takeFor(subjects, create, parallelMax);
   }
 
   /** The requests for the other addresses of these requests' groups. */

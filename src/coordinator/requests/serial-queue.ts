@@ -3,13 +3,14 @@ import { type Result, reject } from "../../core/api/result.ts";
 
 /** Maximum number of waiting requests. Each one takes a write to the store, so the last one is answered within seconds. */
 const waitingMax = 2_000;
-/** Maximum number of requests that overlap. */
-const overlappingMax = 16;
+/** Maximum number of requests that overlap, unless a request allows more. */
+const overlappingDefault = 16;
 
 type Work<T> = () => Promise<Result<T>>;
 
 interface Turn {
   readonly subjects: readonly string[] | "all";
+  readonly overlappingMax: number;
   readonly start: () => void;
 }
 
@@ -23,11 +24,15 @@ export class SerialQueue {
   }
 
   /** Runs the work while no other runs that has one of these subjects. */
-  async takeFor<T>(subjects: Turn["subjects"], work: Work<T>): Promise<Result<T>> {
+  async takeFor<T>(
+    subjects: Turn["subjects"],
+    work: Work<T>,
+    overlappingMax: number = overlappingDefault,
+  ): Promise<Result<T>> {
     if (this.#waiting.length >= waitingMax)
       return reject({ code: "LIMIT_EXCEEDED", message: `${waitingMax} requests are already waiting: retry later` });
     const { promise: started, resolve: start } = Promise.withResolvers<void>();
-    const turn = { subjects, start };
+    const turn = { subjects, overlappingMax, start };
     this.#waiting.push(turn);
     this.#advance();
     await started;
@@ -40,9 +45,10 @@ export class SerialQueue {
   }
 
   #advance(): void {
-    while (this.#running.size < overlappingMax) {
+    for (;;) {
       const [next] = this.#waiting;
-      if (next === undefined || [...this.#running].some((other) => conflict(next, other))) return;
+      if (next === undefined || this.#running.size >= next.overlappingMax) return;
+      if (this.#running.values().some((other) => conflict(next, other))) return;
       this.#waiting.shift();
       this.#running.add(next);
       next.start();

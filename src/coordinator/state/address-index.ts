@@ -2,6 +2,7 @@
  * The public addresses with their remaps, found by address, by instance and by link. Each change costs time in the number
  * of remaps of that address alone.
  */
+
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { Reservation } from "../../core/inventory/inventory.ts";
 import type { LinkId } from "../../core/node/state.ts";
@@ -13,6 +14,7 @@ import {
   reservationsOf,
   stayingAt,
 } from "../../core/remap/address-remaps.ts";
+import { hasEnded } from "../../core/remap/phase.ts";
 import type { RemapState } from "../../core/remap/record.ts";
 
 interface Entry {
@@ -25,11 +27,13 @@ interface Entry {
 export class AddressIndex {
   readonly #entries = new Map<IpAddress, Entry>();
   readonly #byInstance = new Map<string, Set<IpAddress>>();
+  /** Of these, the addresses with an open remap. */
+  readonly #movingByInstance = new Map<string, Set<IpAddress>>();
   /** Number of addresses that use each link. */
   readonly #links = new Map<LinkId, number>();
 
-  get usedLinks(): ReadonlySet<LinkId> {
-    return new Set(this.#links.keys());
+  usesLink(link: LinkId): boolean {
+    return this.#links.has(link);
   }
 
   get(address: IpAddress): AddressRemaps | undefined {
@@ -45,11 +49,9 @@ export class AddressIndex {
     const instances = new Set([...instancesOf(addressRemaps), ...reserved.map(({ instance }) => instance)]);
     const links = linksInUse(addressRemaps, own);
     this.#entries.set(address, { addressRemaps, reserved, instances, links });
-    for (const instance of instances) {
-      const addresses = this.#byInstance.get(instance);
-      if (addresses === undefined) this.#byInstance.set(instance, new Set([address]));
-      else addresses.add(address);
-    }
+    const isMoving = own.some(({ record }) => !hasEnded(record));
+    for (const index of isMoving ? [this.#byInstance, this.#movingByInstance] : [this.#byInstance])
+      for (const instance of instances) index.set(instance, (index.get(instance) ?? new Set<IpAddress>()).add(address));
     for (const link of links) this.#links.set(link, (this.#links.get(link) ?? 0) + 1);
   }
 
@@ -68,11 +70,12 @@ export class AddressIndex {
   #release(address: IpAddress): void {
     const entry = this.#entries.get(address);
     if (entry === undefined) return;
-    for (const instance of entry.instances) {
-      const addresses = this.#byInstance.get(instance);
-      addresses?.delete(address);
-      if (addresses?.size === 0) this.#byInstance.delete(instance);
-    }
+    for (const index of [this.#byInstance, this.#movingByInstance])
+      for (const instance of entry.instances) {
+        const addresses = index.get(instance);
+        addresses?.delete(address);
+        if (addresses?.size === 0) index.delete(instance);
+      }
     for (const link of entry.links) {
       const count = (this.#links.get(link) ?? 0) - 1;
       if (count > 0) this.#links.set(link, count);
@@ -89,6 +92,11 @@ export class AddressIndex {
   addressesAt(instance: string): readonly AddressRemaps[] {
     const addresses = Array.from(this.#byInstance.get(instance) ?? [], (address) => this.get(address));
     return addresses.filter((addressRemaps) => addressRemaps !== undefined);
+  }
+
+  /** Those of {@link addressesAt} that have an open remap. */
+  movingAt(instance: string): ReadonlySet<IpAddress> {
+    return this.#movingByInstance.get(instance) ?? new Set();
   }
 
   /** Addresses that are mapped to the instance, wholly or with some ports. */

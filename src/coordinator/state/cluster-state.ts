@@ -164,9 +164,14 @@ export class ClusterState implements Holdings {
     return this.#recentLinks;
   }
 
-  get usedLinks(): ReadonlySet<LinkId> {
-    const planned = [...this.#unstored].flatMap(({ owners }) => owners.map(({ link }) => link));
-    return new Set([...this.#addresses.usedLinks, ...planned]);
+  get usedLinks(): Holdings["usedLinks"] {
+    const planned = new Set([...this.#unstored].flatMap(({ owners }) => owners.map(({ link }) => link)));
+    return { has: (link) => planned.has(link) || this.#addresses.usesLink(link) };
+  }
+
+  /** Whether the first record of a remap is being written. */
+  get hasUnstored(): boolean {
+    return this.#unstored.size > 0;
   }
 
   get nodes(): ReadonlyMap<string, FencedNode> {
@@ -286,9 +291,15 @@ export class ClusterState implements Holdings {
 
   /** Open remaps of the addresses in which the instance has or had a part. */
   openRemapsAt(instance: string): readonly RemapState[] {
-    if (this.#remaps.open.size === 0) return [];
-    const own = this.#addresses.addressesAt(instance).flatMap(({ base }) => this.rememberedOf(base.address));
-    return own.filter(({ record }) => this.#remaps.open.has(record.id));
+    const open: RemapState[] = [];
+    for (const address of this.movingAt(instance))
+      for (const state of this.rememberedOf(address)) if (!hasEnded(state.record)) open.push(state);
+    return open;
+  }
+
+  /** The addresses of {@link openRemapsAt}. */
+  movingAt(instance: string): ReadonlySet<IpAddress> {
+    return this.#addresses.movingAt(instance);
   }
 
   /** Layouts of the addresses that have or had more than one bucket. */

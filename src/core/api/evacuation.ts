@@ -9,8 +9,6 @@ import { policyToJson, type RemapPolicy } from "./policy.ts";
 import type { Remap } from "./remap.ts";
 
 export const parallelDefault = 10;
-/** An agent writes the rules of so many addresses in about a second, and does nothing else meanwhile. */
-export const parallelOfDrain = 50;
 export const parallelMax = 200;
 /** Maximum number of moves of one evacuation. An agent has at most 256 private addresses. */
 export const movesMax = 1_000;

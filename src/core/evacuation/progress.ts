@@ -25,7 +25,6 @@ import type { IpAddress } from "../flow/address.ts";
 import type { Port } from "../flow/port.ts";
 import type { PortRange } from "../flow/port-range.ts";
 import { isBeforeFlip, isLeaving, obstacleAt } from "./plan.ts";
-import { isThrottled } from "./throttle.ts";
 
 export interface EvacuationRecord extends Omit<Evacuation, "warnings" | "inUseCause"> {
   /** Version of this record, from 1. It is part of the key in the store. */
@@ -58,14 +57,21 @@ export interface EvacuationRecord extends Omit<Evacuation, "warnings" | "inUseCa
 export interface ProgressFacts {
   /** Undefined if the remap has ended so long ago that it is forgotten. */
   remap(id: string): Remap | undefined;
+  /** Faster than {@link remap}. */
+  phaseOf(id: string): RemapPhase | undefined;
   remapByKey(idempotencyKey: string): Remap | undefined;
   address(address: IpAddress): AddressView | undefined;
   openRemapsOf(address: IpAddress): readonly Remap[];
   usesOf(instance: string): readonly Use[];
+  freeLinkCount(): number;
+  /** Whether the instance's agent writes rules for each address, as those of version 0.7.0 and older do. */
+  hasRulesPerAddress(instance: string): boolean;
 }
 
 /** Keeps a record with the maximum number of failed moves below the size of a value in the store. */
 const errorCharactersMax = 500;
+/** An agent with rules for each address writes so many in about a second, and does nothing else meanwhile. */
+const parallelOfOlderAgents = 50;
 /** An evacuation that could have started a remap for this long, and did not, is not resumed. */
 export const idleMaxMs = 3_600_000;
 
@@ -95,14 +101,21 @@ export function beginEvacuation(
   return { id, step: 0, source, phase: phaseOf(moves), requestedBy, idempotencyKey, parallel, policy, moves, ...more };
 }
 
-/** A provider limits the calls of its driver, so a drain starts fewer of those moves at once. */
+/** A drain starts fewer moves at once if a provider limits the calls of its driver, or if they would block an older agent. */
 export function parallelOf(
-  { drain, parallel }: EvacuationOrder,
+  { source, drain, parallel }: EvacuationOrder,
   { moves }: EvacuationPlan,
   facts: ProgressFacts,
 ): number {
-  const isDriven = moves.some(({ address }) => hasDriver(facts.address(address)?.edge));
-  return drain !== undefined && isDriven ? Math.min(parallel, parallelDefault) : parallel;
+  if (drain === undefined) return parallel;
+  if (moves.some(({ address }) => hasDriver(facts.address(address)?.edge))) return Math.min(parallel, parallelDefault);
+  const instances = [
+    source,
+    ...moves.flatMap(({ address, target }) => [facts.address(address)?.instance ?? source, target]),
+  ];
+  return instances.some((name) => facts.hasRulesPerAddress(name))
+    ? Math.min(parallel, parallelOfOlderAgents)
+    : parallel;
 }
 
 export function evacuationOf(record: EvacuationRecord): Evacuation {
@@ -169,8 +182,10 @@ export function observe(record: EvacuationRecord, facts: ProgressFacts): Evacuat
 
 function observeMove(record: EvacuationRecord, move: EvacuationMove, facts: ProgressFacts): EvacuationMove {
   if (move.state === "completed" || move.state === "failed") return move;
+  const phase = move.remap === undefined ? undefined : facts.phaseOf(move.remap);
+  if (phase !== undefined && stateInPhase[phase] === move.state) return move;
   const remap = move.remap === undefined ? facts.remapByKey(keyOfMove(record, move)) : facts.remap(move.remap);
-  if (remap !== undefined) return stateInPhase[remap.phase] === move.state ? move : { ...move, ...moveOf(remap) };
+  if (remap !== undefined) return { ...move, ...moveOf(remap) };
   if (move.remap === undefined) return move;
   const holder = facts.address(move.address)?.instance;
   const hasMoved = move.state === "draining" || (holder === record.source) === (record.undo === true);
@@ -205,11 +220,33 @@ export function concluded(record: EvacuationRecord, facts: ProgressFacts): Evacu
 
 /** The waiting moves whose turn has come. They begin in batches, so that they take their steps together (SPEC V40). */
 export function dueMoves(record: EvacuationRecord, facts: ProgressFacts): readonly EvacuationMove[] {
-  if (record.phase !== "moving" || isThrottled(record, facts)) return [];
+  if (record.phase !== "moving") return [];
   // The remaps that an inverse takes back must first abort, or finish their switch.
   const waiting = movesIn("waiting", record).filter(({ address }) => !record.inverseOf || !isUnderWay(address, facts));
   const free = Math.max(0, record.parallel - movesIn("switching", record).length);
-  return free >= Math.min(waiting.length, record.parallel / 2) ? waiting.slice(0, free) : [];
+  return free >= Math.min(waiting.length, record.parallel / 2)
+    ? withinLinks(record, waiting.slice(0, free), facts)
+    : [];
+}
+
+/**
+ * An address that returns needs a new link before the remap that took it away releases the old one. So if links are short, moves wait
+ * for those that the moves before them release. If none will, the moves begin and are refused.
+ */
+function withinLinks(
+  record: EvacuationRecord,
+  due: readonly EvacuationMove[],
+  facts: ProgressFacts,
+): readonly EvacuationMove[] {
+  let left = facts.freeLinkCount();
+  const fitting = due.filter(({ address, target }) => {
+    left -= 1 + facts.openRemapsOf(address).filter(({ source }) => source !== target).length;
+    return left >= 0;
+  });
+  if (fitting.length > 0 || due.length === 0) return fitting;
+  const mayRelease = ({ address, target, state }: EvacuationMove): boolean =>
+    state !== "waiting" && state !== "failed" && facts.openRemapsOf(address).some(({ source }) => source === target);
+  return record.moves.some(mayRelease) ? [] : due;
 }
 
 /** Whether a remap of the address has begun, and neither drains nor has ended. */
@@ -268,13 +305,12 @@ export function reasonNotToResume(
   record: EvacuationRecord,
   all: readonly EvacuationRecord[],
   nowMs: number,
-  facts: ProgressFacts,
 ): string | undefined {
   if (!hasWaitingMoves(record)) return undefined;
   const next = all.find(({ replaces }) => replaces === record.id);
   if (next !== undefined) return replacedBy(next);
   const isIdle = movesIn("switching", record).length === 0 && nowMs - record.storedAtMs > idleMaxMs;
-  return isIdle && !isThrottled(record, facts) ? "no coordinator has worked on it for more than an hour" : undefined;
+  return isIdle ? "no coordinator has worked on it for more than an hour" : undefined;
 }
 
 export function phaseOf(moves: readonly EvacuationMove[]): EvacuationPhase {

@@ -60,8 +60,8 @@ export type Ordered =
 
 /** Maximum number of waiting barriers per shard, and of waiting `places` messages. */
 const barriersMax = 256;
-/** Maximum number of waiting snapshots per shard. */
-export const snapshotsMax = 4;
+/** Maximum number of waiting snapshots per shard. A drain asks for one of each address in a batch, and all may be in one shard. */
+export const snapshotsMax = 256;
 /**
  * Maximum number of rows read for a page, as a multiple of the page's size. It limits the time for a page to
  * milliseconds even if most rows belong to other shards.

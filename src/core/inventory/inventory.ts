@@ -244,9 +244,9 @@ export function choosePrivate(
   }
   const earlier = here.find((reservation) => reservation.address === address);
   if (earlier !== undefined) return { ok: true, value: earlier.private };
+  const taken = new Set(here.map((reservation) => reservation.private));
   const free = instance.privateAddresses.find(
-    (candidate) =>
-      familyOf(candidate) === familyOf(address) && !here.some((reservation) => reservation.private === candidate),
+    (candidate) => familyOf(candidate) === familyOf(address) && !taken.has(candidate),
   );
   if (free !== undefined) return { ok: true, value: free };
   if (!instance.privateAddresses.some((candidate) => familyOf(candidate) === familyOf(address)))

@@ -36,6 +36,7 @@ export const nodeFeatures = [
   "failover",
   "claims",
   "tries",
+  "elements",
 ] as const;
 export type NodeFeature = (typeof nodeFeatures)[number];
 

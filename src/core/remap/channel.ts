@@ -191,7 +191,11 @@ function tunnelEnds(kind: ChannelKind, owner: NodeHello, target: NodeHello): Par
 }
 
 /** Returns free link ids. Those in `recent` are reused only if no others are left, the oldest first. */
-export function freeLinks(count: number, used: ReadonlySet<LinkId>, recent: readonly LinkId[]): readonly LinkId[] {
+export function freeLinks(
+  count: number,
+  used: Pick<ReadonlySet<LinkId>, "has">,
+  recent: readonly LinkId[],
+): readonly LinkId[] {
   const aged = new Set(recent);
   const fresh: LinkId[] = [];
   for (let link = 1; link <= linkIdMax && fresh.length < count; link++) {

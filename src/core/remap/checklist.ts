@@ -7,6 +7,7 @@
  */
 
 import type { BatonError } from "../api/error.ts";
+import { entriesWith, entryWith } from "../node/entries.ts";
 import { type AgentState, hasSwitched, type ShardPosition } from "../node/state.ts";
 import { activeOwners, drainingOwners, relayOf, remapsInForce, stayingAt } from "./address-remaps.ts";
 import type { EdgeStep } from "./edge.ts";
@@ -48,9 +49,8 @@ export function linkWaits(state: RemapState, view: View): Wait[] {
   ]);
   return ends.flatMap(({ name, owner }) =>
     agentWait(view, name, `to set up channel ${owner.link} (${owner.kind})`, (agent) =>
-      agent.applied?.links.some(
-        (link) =>
-          link.id === owner.link && link.kind === owner.kind && link.peerPrivate === otherEnd(state, owner, name),
+      entriesWith(agent.applied?.links, "id", owner.link).some(
+        (link) => link.kind === owner.kind && link.peerPrivate === otherEnd(state, owner, name),
       ),
     ),
   );
@@ -88,8 +88,11 @@ export function armingWaits(state: RemapState, view: View): Wait[] {
     }),
   );
   const loads = awaitedOwners(state, view).flatMap(({ owner }) =>
-    agentWait(view, follower, `to load the connections of ${owner} from the trackers`, ({ status }) =>
-      status.loads.some(({ id }) => id === loadId(record.id, owner)),
+    agentWait(
+      view,
+      follower,
+      `to load the connections of ${owner} from the trackers`,
+      ({ status }) => entryWith(status.loads, "id", loadId(record.id, owner)) !== undefined,
     ),
   );
   const source = awaitedOwners(state, view)
@@ -148,7 +151,9 @@ function resetWaits(state: RemapState, view: View): Wait[] {
     return [];
   return agentWait(view, record.source, "to reset its connections", ({ applied, status }) => {
     if (addressOf(applied, record)?.cut !== true) return false;
-    return status.drains.some((drain) => drain.address === record.address && drain.open === (drain.unresettable ?? 0));
+    return entriesWith(status.drains, "address", record.address).some(
+      (drain) => drain.open === (drain.unresettable ?? 0),
+    );
   });
 }
 
@@ -197,7 +202,9 @@ export function removalWaits(state: RemapState, view: View, nodes: "all" | "conn
     const present = view.world.agents.get(name)?.connected === true;
     if (!present && (nodes === "connected" || (name === record.source && isSourceLost(record)))) return [];
     return agentWait(view, name, `to remove what it has set up for ${record.address}`, ({ applied }) =>
-      applied === undefined ? false : !all.some(({ link }) => mentions(applied, link)) && !serves(name, applied),
+      applied === undefined
+        ? false
+        : !all.some(({ link }) => entryWith(applied.links, "id", link)) && !serves(name, applied),
     );
   });
 }
@@ -210,7 +217,7 @@ export function markPositions(
 ): ReadonlyMap<string, readonly ShardPosition[]> {
   const positions = new Map<string, readonly ShardPosition[]>();
   for (const { owner } of drainingOwners(view.remaps, state)) {
-    const barrier = view.world.agents.get(owner)?.status.barriers.find((report) => report.id === id);
+    const barrier = entryWith(view.world.agents.get(owner)?.status.barriers, "id", id);
     if (barrier !== undefined) positions.set(owner, barrier.positions);
   }
   return positions;
@@ -244,8 +251,8 @@ function proofWaits(state: RemapState, view: View): Wait[] {
 
 /** Checks the reports of all senders, because a proof may come back to another node than its sender. */
 function proofOf(senders: readonly NodeFacts<unknown>[], id: string, sender: string): number {
-  const reports = senders.flatMap(({ status }) => status.proofs);
-  return Math.max(0, ...reports.filter((proof) => proof.id === id && proof.sender === sender).map(({ mtu }) => mtu));
+  const reports = senders.flatMap(({ status }) => entriesWith(status.proofs, "id", id));
+  return Math.max(0, ...reports.filter((proof) => proof.sender === sender).map(({ mtu }) => mtu));
 }
 
 /**
@@ -269,7 +276,7 @@ export function faultOf({ record }: RemapState, { world }: View): BatonError | u
 
 function publishedWaits(state: RemapState, view: View, id: string, what: string): Wait[] {
   return awaitedOwners(state, view).flatMap(({ owner }) =>
-    agentWait(view, owner, what, ({ status }) => status.barriers.some((barrier) => barrier.id === id)),
+    agentWait(view, owner, what, ({ status }) => entryWith(status.barriers, "id", id) !== undefined),
   );
 }
 
@@ -281,11 +288,6 @@ function trackerWait(what: string, state: RemapState, view: View, id: string): W
   const where = `${shards.length === 1 ? "shard" : "shards"} ${shards.join(", ")}`;
   const trouble = barrierTrouble === undefined ? "" : `: ${barrierTrouble}`;
   return { node: trackerNode, what: `to apply ${what} in ${where}${trouble}`, kind: "tracker" };
-}
-
-function mentions(applied: AgentState, link: number): boolean {
-  const followed = applied.addresses.some(({ follows }) => follows.some((follow) => follow.link === link));
-  return followed || applied.links.some(({ id }) => id === link);
 }
 
 function otherEnd({ record }: RemapState, owner: OwnerLink, name: string): string {

@@ -18,6 +18,7 @@ import type { RemapPolicy } from "../api/policy.ts";
 import type { IpAddress } from "../flow/address.ts";
 import type { Port } from "../flow/port.ts";
 import type { Inventory } from "../inventory/inventory.ts";
+import { entriesWith } from "../node/entries.ts";
 import type { CheckRequest } from "../node/state.ts";
 import type { AddressRemaps } from "./address-remaps.ts";
 import { hasEnded, isPending } from "./phase.ts";
@@ -41,7 +42,7 @@ export function checkRequests(name: string, { pending, flipped: [newest] }: Addr
 /** An agent that is not connected has none. */
 function findingAt(agent: AgentFacts | undefined, address: IpAddress, check: Check): Finding | undefined {
   const reports = (agent?.connected === true && agent.status.checks) || [];
-  return reports.find((one) => one.address === address && one.check === check);
+  return entriesWith(reports, "address", address).find((one) => one.check === check);
 }
 
 function resultOf(check: Check, { passing, message, deferred, overdue }: Finding): CheckResult {

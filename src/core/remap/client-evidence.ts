@@ -13,6 +13,7 @@ import {
   pendingMaxMs,
 } from "../clients/judgement.ts";
 import type { BaselineReport, ClientReport } from "../node/clients.ts";
+import { reportAbout } from "../node/entries.ts";
 import type { RemapRecord, RemapState, Wait } from "./record.ts";
 import type { Context } from "./transition.ts";
 import type { World } from "./world.ts";
@@ -78,19 +79,12 @@ export function clientWaits(state: RemapState, { view, now }: Context): Wait[] {
 /** Undefined if the target's agent is not connected, does not watch yet, or is too old to do so. */
 export function clientReportOf(record: RemapRecord, { agents }: World): ClientReport | undefined {
   const agent = agents.get(record.target);
-  return agent?.connected === true ? reportAbout(record, agent.status.clients) : undefined;
+  return agent?.connected === true ? reportAbout(agent.status.clients, record.address, record.generation) : undefined;
 }
 
 function baselineOf(record: RemapRecord, { agents }: World): BaselineReport | undefined {
   const agent = agents.get(record.source);
-  return agent?.connected === true ? reportAbout(record, agent.status.baselines) : undefined;
-}
-
-function reportAbout<Report extends ClientReport | BaselineReport>(
-  { address, generation }: RemapRecord,
-  reports: readonly Report[] = [],
-): Report | undefined {
-  return reports.find((report) => report.address === address && report.generation === generation);
+  return agent?.connected === true ? reportAbout(agent.status.baselines, record.address, record.generation) : undefined;
 }
 
 /** Undefined unless both agents count. Those of version 0.7.0 don't. */

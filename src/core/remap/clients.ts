@@ -3,6 +3,7 @@
 import type { RemapClients } from "../api/remap.ts";
 import { listenersMax, type Port, sortedPorts } from "../flow/port.ts";
 import type { ClientWatch } from "../node/clients.ts";
+import { entryWith } from "../node/entries.ts";
 import type { AddressRemaps } from "./address-remaps.ts";
 import { clientReportOf, isAnnounced, isJudged, unservedPorts } from "./client-evidence.ts";
 import { stillHolds } from "./phase.ts";
@@ -54,8 +55,7 @@ export function watchOf(record: RemapRecord, { flipped }: AddressRemaps): Client
 export function clientsReached({ record, live }: RemapState, { world }: View): boolean | undefined {
   const links = world.agents.get(record.target)?.status.links ?? [];
   const follows = record.owners.some(
-    ({ link, owner }) =>
-      owner !== record.target && links.some(({ id, followedPackets }) => id === link && followedPackets > 0n),
+    ({ link, owner }) => owner !== record.target && (entryWith(links, "id", link)?.followedPackets ?? 0n) > 0n,
   );
   return live.reached === true || follows || clientReportOf(record, world)?.reached;
 }
@@ -86,7 +86,7 @@ export function noteClients<S extends RemapState>(before: S, { view, now }: Cont
 /** Remembers the ports at which the source has had open connections. */
 export function noteClientPorts<S extends RemapState>(state: S, { world }: View): S {
   const { record, live } = state;
-  const census = world.agents.get(record.source)?.status.censuses?.find(({ address }) => address === record.address);
+  const census = entryWith(world.agents.get(record.source)?.status.censuses, "address", record.address);
   const isNew = (port: Port): boolean =>
     !live.clientPorts?.includes(port) && census?.ports.some(({ name }) => name === port) === true;
   const added = record.servedPorts?.filter(isNew) ?? [];

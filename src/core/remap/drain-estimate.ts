@@ -1,6 +1,7 @@
 /** The progress of a drain: who keeps the source busy, how the number of its flows has fallen, and when it may reach zero. */
 
 import { type DrainEstimate, type DrainSample, samplesMax } from "../api/drain.ts";
+import { entryWith } from "../node/entries.ts";
 import { areFlowsUnknown } from "./figures.ts";
 import type { RemapState } from "./record.ts";
 import { amend, type Context } from "./transition.ts";
@@ -22,7 +23,7 @@ export function noteDrainProgress<S extends RemapState>(state: S, { view, now }:
   const first = { atMs: record.phaseAtMs.draining ?? now.wallMs, remaining: atSwitch, newAtTarget: 0 };
   const samples = withSample(live.samples ?? [first], { atMs: now.wallMs, remaining, newAtTarget });
   const source = view.world.agents.get(record.source);
-  const summary = source?.status.censuses?.find(({ address }) => address === record.address);
+  const summary = entryWith(source?.status.censuses, "address", record.address);
   const busy =
     remaining > 0 && summary ? { ports: summary.ports, networks: summary.networks, ages: summary.ages } : undefined;
   const next = remaining > 0 && source?.connected === true ? estimateEnd(samples, now.wallMs) : undefined;

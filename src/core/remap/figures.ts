@@ -5,6 +5,7 @@
 
 import { endCountsOf, sumOfEnds } from "../api/end-counts.ts";
 import type { RemapFlows } from "../api/remap.ts";
+import { entryWith, reportAbout } from "../node/entries.ts";
 import type { LinkId } from "../node/state.ts";
 import type { DrainReport, LinkReport } from "../node/status.ts";
 import { onlyEndsRelay } from "./entry.ts";
@@ -21,7 +22,7 @@ export function drainReportOf(state: RemapState, { view }: Pick<Context, "view">
   const { source, address, sourceGeneration } = state.record;
   const agent = view.world.agents.get(source);
   if (agent?.connected !== true) return undefined;
-  return agent.status.drains.find((drain) => drain.address === address && drain.generation === sourceGeneration);
+  return reportAbout(agent.status.drains, address, sourceGeneration);
 }
 
 /** Its reports then say nothing about the connections of this remap. */
@@ -122,9 +123,7 @@ function countsOf(
   { world }: Context["view"],
 ): readonly RunCounts[] {
   const target = world.agents.get(record.target);
-  const opened = target?.status.drains.find(
-    ({ address, generation }) => address === record.address && generation === record.generation,
-  );
+  const opened = reportAbout(target?.status.drains, record.address, record.generation);
   // A source that follows an earlier holder reports before it has counted its own connections.
   const isCounting =
     drain?.atSwitch !== undefined || (isFlipped(record) && record.phase.kind !== "switching") || !record.policy.follow;
@@ -178,7 +177,7 @@ export function ownerReportOf(state: RemapState, view: Context["view"]): LinkRep
 
 function linkReportAt(node: string, state: RemapState, view: Context["view"]): LinkReport | undefined {
   const link = followingLink(state, view);
-  return view.world.agents.get(node)?.status.links.find(({ id }) => id === link);
+  return entryWith(view.world.agents.get(node)?.status.links, "id", link);
 }
 
 /** Link that carries the source's flows; undefined if they are not followed. */

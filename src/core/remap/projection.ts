@@ -9,6 +9,7 @@
 import type { ReturnPath } from "../api/policy.ts";
 import type { IpAddress, Prefix } from "../flow/address.ts";
 import type { ClientWatch } from "../node/clients.ts";
+import { entryWith } from "../node/entries.ts";
 import { compareText } from "../node/gateway-change.ts";
 import type { SegmentRequest } from "../node/segment.ts";
 import type {
@@ -71,8 +72,8 @@ interface AgentPart extends AgentOrders {
   readonly segments: readonly SegmentRequest[];
 }
 
-/** The part that was computed last for each address. Its remaps are immutable, and most concern one agent. */
-const agentParts = new WeakMap<AddressRemaps, AgentPart>();
+/** The parts that were computed for each address. Its remaps are immutable, and concern few agents. */
+const agentParts = new WeakMap<AddressRemaps, readonly AgentPart[]>();
 /** Shared by the many addresses that have neither remaps nor buckets. */
 const noOrders = {
   links: [],
@@ -121,7 +122,7 @@ export function projectAgent(name: string, known: readonly AddressRemaps[], conf
   barriers.sort((a, b) => compareText(a.id, b.id));
   const { fabric, probeSource } = config;
   const [offline] = offlines.sort(compareText);
-  const discards = left.filter((own) => !addresses.some((entry) => entry.private === own)).sort(compareText);
+  const discards = left.filter((own) => !entryWith(addresses, "private", own)).sort(compareText);
   const departure = { ...(offline !== undefined && { offline }), ...(vacates && { vacate: true as const }) };
   proofs.sort((a, b) => compareText(a.id, b.id));
   const orders = {
@@ -140,17 +141,18 @@ export function projectAgent(name: string, known: readonly AddressRemaps[], conf
 
 /** `offered`: the instance's private addresses, if somebody else may map a public address to one of them. */
 export function withSpares(state: AgentState, offered: readonly IpAddress[] = []): AgentState {
-  const spares = offered.filter((own) => !state.addresses.some((entry) => entry.private === own));
+  const spares = offered.filter((own) => !entryWith(state.addresses, "private", own));
   return spares.length === 0 ? state : { ...state, spares };
 }
 
 function agentPart(name: string, remaps: AddressRemaps): AgentPart {
-  const known = agentParts.get(remaps);
-  if (known?.name === name) return known;
+  const others = agentParts.get(remaps) ?? [];
+  const known = others.find((part) => part.name === name);
+  if (known !== undefined) return known;
   const isQuiet = remaps.flipped.length === 0 && remaps.pending === undefined && remaps.layout === undefined;
   const plain = { name, address: agentAddress(name, remaps), ...(isQuiet ? noOrders : ordersOf(name, remaps)) };
   const part = { ...plain, ...edgeOfAddress(remaps).atAgent(name, remaps, plain) };
-  agentParts.set(remaps, part);
+  agentParts.set(remaps, [...others, part]);
   return part;
 }
 

@@ -23,7 +23,7 @@ export interface Holdings {
   takesOffline(instance: string): RemapState | undefined;
   /** What the driver of that edge has last said about private addresses. */
   surveyAt(edge: string | undefined): Survey;
-  readonly usedLinks: ReadonlySet<LinkId>;
+  readonly usedLinks: Pick<ReadonlySet<LinkId>, "has">;
 }
 
 export interface Proposal {

@@ -8,6 +8,7 @@
 import type { BatonError } from "../api/error.ts";
 import type { IpAddress } from "../flow/address.ts";
 import { devicesInNetworkOf } from "../node/devices.ts";
+import { entriesWith, entryWith } from "../node/entries.ts";
 import { type SegmentReport, type SegmentRequest, segmentNeighboursMax } from "../node/segment.ts";
 import type { AddressRemaps } from "./address-remaps.ts";
 import type { RemapRecord, RemapState, Wait } from "./record.ts";
@@ -131,7 +132,7 @@ function hearsRouter({ router, answers }: SegmentReport): boolean {
 /** Nothing is known about a source without an agent. One that has given the address up answers nobody. */
 function canAnswer({ source, address }: RemapRecord, { world }: View): boolean {
   const agent = world.agents.get(source);
-  return agent?.connected === true && !agent.status.claims?.some((claim) => claim.address === address && !claim.holds);
+  return agent?.connected === true && !entriesWith(agent.status.claims, "address", address).some(({ holds }) => !holds);
 }
 
 /**
@@ -162,8 +163,8 @@ function reportAt(
   const { id } = state.record;
   const agent = world.agents.get(name);
   const [wanted] = segmentRequests(name, { ...remaps, pending: state });
-  const applied = agent?.applied?.segments?.find((request) => request.id === id);
+  const applied = entryWith(agent?.applied?.segments, "id", id);
   // The list of neighbours only grows.
   if (!wanted || !applied || applied.neighbours?.length !== wanted.neighbours?.length) return undefined;
-  return { report: agent?.status.segments?.find((report) => report.id === id) };
+  return { report: entryWith(agent?.status.segments, "id", id) };
 }

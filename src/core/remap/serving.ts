@@ -5,6 +5,7 @@ import type { BatonError } from "../api/error.ts";
 import { type Port, partsOfPort } from "../flow/port.ts";
 import { portsOutside } from "../flow/port-range.ts";
 import type { InstanceAddress } from "../inventory/inventory.ts";
+import { entryWith } from "../node/entries.ts";
 import { type Destination, destinationOf, type Fitness, judge, servedPorts, verdictAt } from "../serving/judge.ts";
 import { firstEphemeralPort } from "../serving/server-ports.ts";
 import { type AddressRemaps, holderOf, placementOf } from "./address-remaps.ts";
@@ -79,7 +80,7 @@ export function lateRemarks(route: Route, world: World): string[] {
 /** A port with clients stays in the warnings after the last one has left, because the next one will find no server. */
 export function noteServing<S extends RemapState>(state: S, { view: { world, later }, now }: Context): S {
   const { record, live } = state;
-  const summary = world.agents.get(record.source)?.status.censuses?.find(({ address }) => address === record.address);
+  const summary = entryWith(world.agents.get(record.source)?.status.censuses, "address", record.address);
   const known = live.unserved ?? [];
   const withClients = [
     ...known.flatMap(({ port, hasClients }) => (hasClients ? port : [])),

@@ -2,7 +2,9 @@
  * The target's share of new flows, and the ramp that changes it step by step. The policy has the present share, and each
  * step is stored, so a new leader continues from there.
  */
+
 import { policyRefusals, type RemapPolicy } from "../api/policy.ts";
+import { entryWith } from "../node/entries.ts";
 import type { AgentAddress } from "../node/state.ts";
 import type { AddressRemaps } from "./address-remaps.ts";
 import { checkWaits } from "./checks.ts";
@@ -88,7 +90,7 @@ export function noteSides<S extends RemapState>(state: S, { world, later }: View
   const { record, live } = state;
   if (record.policy.sharePercent === undefined || later.exists) return state;
   const countsOf = (side: "source" | "target") => {
-    const report = world.agents.get(record[side])?.status.sides?.find(({ address }) => address === record.address);
+    const report = entryWith(world.agents.get(record[side])?.status.sides, "address", record.address);
     const { accepted = 0, refused: refusals = 0, resets = 0 } = report ?? live.sides?.[side] ?? {};
     return { accepted, refused: refusals, resets };
   };

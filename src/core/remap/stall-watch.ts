@@ -1,5 +1,7 @@
 /** Takes the readings for stall.ts from the reports of a drain's source and holder, and puts its verdict into words. */
+
 import type { RemapStall } from "../api/remap.ts";
+import { reportAbout } from "../node/entries.ts";
 import type { LinkReport } from "../node/status.ts";
 import { linkReportOf, ownerReportOf } from "./figures.ts";
 import type { RemapState, Wait } from "./record.ts";
@@ -53,9 +55,7 @@ export function stallRemarks({ live: { lastStall } }: RemapState): string[] {
 function read(state: RemapState, { view, now }: Context) {
   const { source, address, sourceGeneration } = state.record;
   const agent = view.world.agents.get(source);
-  const progress = agent?.status.progress?.find(
-    (one) => one.address === address && one.generation === sourceGeneration,
-  );
+  const progress = reportAbout(agent?.status.progress, address, sourceGeneration);
   if (agent?.connected !== true || progress === undefined) return undefined;
   const { atSwitch, remaining: open } = state.live.flows;
   const reading = { atMs: now.monotonicMs, atSwitch, open, progress, answersDirectly: answersDirectly(state.record) };

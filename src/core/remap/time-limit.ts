@@ -17,7 +17,7 @@ export function noteTransfers(state: RemapState, { view, now }: Context): RemapS
   return amend(state, { transfers: { ...transfers, counts, ...(hasAdvanced && { advancedMs: now.monotonicMs }) } });
 }
 
-/** An agent needs this much longer for a phase with each channel that it has. */
+/** An agent of version 0.7.0 or older needs this much longer for a phase with each channel that it has. */
 const channelMs = 100;
 
 /** The limit for hosts with many open remaps. Whole seconds, because the error names the limit. */

@@ -1,5 +1,7 @@
 /** What checklists and edges share: the facts from which they compute, and the wait for one node. */
+
 import type { Check } from "../api/check.ts";
+import { entryWith } from "../node/entries.ts";
 import type { AgentAddress, AgentState } from "../node/state.ts";
 import type { AddressRemaps, Later } from "./address-remaps.ts";
 import type { RemapRecord, RemapState, Wait } from "./record.ts";
@@ -30,5 +32,5 @@ export function nodeWait<State>(node: NodeFacts<State>, what: string, done: Test
 }
 
 export function addressOf(applied: AgentState | undefined, { address }: RemapRecord): AgentAddress | undefined {
-  return applied?.addresses.find((entry) => entry.address === address);
+  return entryWith(applied?.addresses, "address", address);
 }

@@ -53,6 +53,7 @@ const featureTexts: Readonly<Record<NodeFeature, string>> = {
   failover: "failover",
   tries: "test connections",
   claims: "takeovers without a leader",
+  elements: "rules that addresses share",
 };
 
 /** A refusal for each of the nodes whose version lacks the feature. */

@@ -3,7 +3,7 @@
  * watches a connection. If the kernel refuses the table, the ends stay unknown.
  */
 
-import { closerOfState, endCountsOf } from "../../core/api/end-counts.ts";
+import { closerOfState, endCountsOf, sumOfEnds } from "../../core/api/end-counts.ts";
 import { type EndCounts, type EndKind, endKinds } from "../../core/api/remap.ts";
 import { type AddressFamily, familyOf, type IpAddress } from "../../core/flow/address.ts";
 import type { FlowKey } from "../../core/flow/flow.ts";
@@ -49,6 +49,8 @@ interface Watched {
   readonly keys: FlowKey[];
   /** What to add to the kernel's counters: the sockets that were closing already, less the counts of an earlier drain. */
   readonly offsets: Record<EndKind, number>;
+  /** The number of those sockets. */
+  closing: number;
 }
 
 interface Reading {
@@ -59,6 +61,9 @@ interface Reading {
   /** The addresses that it has served. */
   readonly served: Set<IpAddress>;
 }
+
+/** Addresses that are added within this time share one reading. */
+const sharedReadingMs = 100;
 
 const portName = (address: IpAddress | undefined, port: number): string => `${address} ${port}`;
 
@@ -90,13 +95,18 @@ export class EndWatch implements Disposable {
   add(address: IpAddress, { sockets, translated = [] }: Listed): void {
     if ((sockets?.length ?? 0) + translated.length === 0) return;
     const room = [...this.#watched.values()].reduce((left, { keys }) => left - keys.length, watchedMax);
-    const reading = this.#reading(address, true);
+    // The counters of an address change only while it is watched.
+    const ageMs = this.#parts.clock.monotonicMs() - (this.#readings.get(familyOf(address))?.servers.nowMs ?? 0);
+    const reading = this.#reading(address, this.#watched.has(address) || ageMs > sharedReadingMs);
     const watched = this.#watched.get(address) ?? this.#begin(address, countsIn(reading, address));
     const flows: FlowKey[] = [];
     for (const { state, remote: peer, remotePort: peerPort, localPort: port } of sockets?.slice(0, room) ?? []) {
       const closer = closerOfState[state];
       if (closer === undefined) flows.push({ address, protocol: "tcp", peer, peerPort, port });
-      else watched.offsets[closer]++;
+      else {
+        watched.offsets[closer]++;
+        watched.closing++;
+      }
     }
     // A half-closed entry does not say who has closed, and with direct routing the server's packets bypass this host.
     const isDirect = directRouting();
@@ -118,20 +128,27 @@ export class EndWatch implements Disposable {
   read(address: IpAddress, mustBeFresh = true): SeenEnds | undefined {
     const watched = this.#watched.get(address);
     if (watched === undefined) return undefined;
-    const { offsets, stops } = watched;
-    const reading = this.#reading(address, mustBeFresh);
+    const { offsets, stops, keys, closing } = watched;
+    const countsBy = (reading: Reading): EndCounts => {
+      const counted = countsIn(reading, address);
+      return endCountsOf((kind) => counted[kind] + offsets[kind]);
+    };
+    const last = this.#readings.get(familyOf(address));
+    const hasAllEnds = last !== undefined && sumOfEnds(countsBy(last)) >= keys.length + closing;
+    const reading = this.#reading(address, mustBeFresh && !hasAllEnds);
     stops.note(reading.servers, closesIn(reading, address));
-    const counted = countsIn(reading, address);
-    const counts = endCountsOf((kind) => counted[kind] + offsets[kind]);
-    return { counts, stopped: stops.count, isUndecided: stops.isUndecided };
+    return { counts: countsBy(reading), stopped: stops.count, isUndecided: stops.isUndecided };
   }
 
   forget(...addresses: readonly IpAddress[]): void {
     const keys = addresses.flatMap((address) => this.#watched.get(address)?.keys ?? []);
     const known = addresses.filter((address) => this.#watched.delete(address));
+    for (const address of known) this.#readings.get(familyOf(address))?.served.add(address);
     if (known.length === 0 || !this.#hasTable) return;
-    if (this.#watched.size === 0) this.#hasTable = !this.#succeeded(this.#tables?.replace(""));
-    else
+    if (this.#watched.size === 0) {
+      this.#hasTable = !this.#succeeded(this.#tables?.replace(""));
+      this.#readings.clear();
+    } else
       for (const [family, flows] of Map.groupBy(keys, ({ address }) => familyOf(address)))
         this.#change("remove", family, flows);
   }
@@ -143,7 +160,7 @@ export class EndWatch implements Disposable {
 
   #begin(address: IpAddress, counts: EndCounts): Watched {
     const offsets = { ...endCountsOf((kind) => 0 - counts[kind]) };
-    const watched = { stops: new ServerStops(address), keys: [], offsets };
+    const watched = { stops: new ServerStops(address), keys: [], offsets, closing: 0 };
     this.#watched.set(address, watched);
     return watched;
   }

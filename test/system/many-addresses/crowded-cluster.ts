@@ -21,21 +21,25 @@ export interface CrowdedCluster extends AsyncDisposable {
   readonly addresses: readonly string[];
 }
 
+/** `tunnel`: a LAN whose addresses need tunnels as their channels. */
 export async function startCrowdedCluster(
-  edge: "lan" | "gateways",
+  way: "lan" | "tunnel" | "gateways",
   count: number,
   environment = {},
 ): Promise<CrowdedCluster> {
+  const edge = way === "gateways" ? way : "lan";
   await using resources = new AsyncDisposableStack();
   const lab = resources.use(await OperatedLab.start("manyaddr", { edge }, environment));
-  const indexes = Array.from({ length: edge === "lan" ? count - 1 : count }, (_, index) => index);
+  const indexes = Array.from({ length: way === "lan" ? count - 1 : count }, (_, index) => index);
   const added =
     edge === "lan" ? indexes.map((index) => numbered(index)) : indexes.map((index) => `203.0.113.${20 + index}`);
   if (edge === "lan") await widenLan(lab, count);
   else await replacePrivateAddresses(lab, indexes);
-  const add = (address: string) => lab.calls.addAddress(address, "vm-a", undefined, edge === "lan" ? { edge } : {});
+  if (way === "tunnel") await lab.calls.removeAddress(lab.address);
+  const options = edge === "lan" ? { edge, tunnel: way === "tunnel" } : {};
+  const add = (address: string) => lab.calls.addAddress(address, "vm-a", undefined, options);
   for (let at = 0; at < added.length; at += addedAtOnce) await Promise.all(added.slice(at, at + addedAtOnce).map(add));
-  const addresses = edge === "lan" ? [lab.address, ...added] : added;
+  const addresses = way === "lan" ? [lab.address, ...added] : added;
   await untilServedBy("vm-a", lab.fixture.client(), addresses.slice(-1));
   const owned = resources.move();
   return { lab, addresses, [Symbol.asyncDispose]: () => owned.disposeAsync() };
@@ -80,18 +84,22 @@ export async function untilServedBy(server: string, client: Client, addresses: r
     });
 }
 
-/** Opens one connection to each address. Returns a function that lists the addresses whose connection this server has lost. */
-export async function holdConnections(
-  client: Client,
-  addresses: readonly string[],
-): Promise<(server: string) => Promise<string[]>> {
+export interface HeldConnections {
+  /** Lists the addresses whose connection this server has lost. */
+  (server: string): Promise<string[]>;
+  close(): Promise<unknown>;
+}
+
+/** Opens one connection to each address. */
+export async function holdConnections(client: Client, addresses: readonly string[]): Promise<HeldConnections> {
   const name = `held ${++groups}`;
   for (const to of addresses)
     await client.open({ group: `${name} ${to}`, kind: "echo", to, count: 1, intervalMs: 2_000 });
-  return async (server) => {
+  const lost = async (server: string): Promise<string[]> => {
     const summaries = await Promise.all(addresses.map((to) => client.ping(`${name} ${to}`)));
     return addresses.filter(
       (_, at) => summaries[at]?.[0]?.states.open !== 1 || summaries[at]?.[0]?.servers[server] !== 1,
     );
   };
+  return Object.assign(lost, { close: () => Promise.all(addresses.map((to) => client.close(`${name} ${to}`))) });
 }

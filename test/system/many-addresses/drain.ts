@@ -4,7 +4,6 @@ import { setTimeout as delay } from "node:timers/promises";
 import { expect } from "vitest";
 import { ports } from "../../../services/lab/traffic/protocol.ts";
 import { type Evacuation, movesIn } from "../../../src/core/api/evacuation.ts";
-import { throttleWarning } from "../../../src/core/evacuation/throttle.ts";
 import type { PortRange } from "../../../src/core/flow/port-range.ts";
 import { defaultPort } from "../../bench/cost/loads.ts";
 import { until } from "../../support/until.ts";
@@ -112,11 +111,10 @@ async function expectAnswersAsAsked({ fixture }: OperatedLab, addresses: readonl
   expect(await client.call("ask", asked)).toEqual(asked);
 }
 
-/** No remap fails, and the evacuation never pauses. */
+/** No remap fails, and all drain at the same time. */
 export async function untilMoved({ calls }: OperatedLab, { id }: Evacuation, count: number): Promise<void> {
   for await (const evacuation of calls.watchEvacuation(id, { signal: AbortSignal.timeout(withinMs + 1_500 * count) })) {
     expect(movesIn("failed", evacuation)).toEqual([]);
-    expect(evacuation.warnings ?? []).not.toContain(throttleWarning);
     if (movesIn("draining", evacuation).length === count) return;
   }
   throw new Error(`the evacuation ${id} has ended although its connections are open`);

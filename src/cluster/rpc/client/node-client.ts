@@ -82,7 +82,7 @@ interface SessionEnd {
 
 type Stream = ClientDuplexStream<NodeReport, NodeDirective>;
 
-/** The leader evaluates all remaps of a node for each status. So a node with many links pauses between two. */
+/** The leader evaluates all remaps of a node for each status. So a node with many links pauses between two, unless it has applied a state. */
 const pauseMsPerLink = 1;
 const pauseMinMs = 8;
 const pauseMaxMs = 250;
@@ -97,6 +97,7 @@ export class NodeClient<K extends NodeKind> implements AsyncDisposable {
   /** The stream has no room. The newest status is sent when it has room again. */
   #congested = false;
   #flushing = false;
+  #flushTimer: NodeJS.Timeout | undefined;
   #flushedMs = Number.NEGATIVE_INFINITY;
   /** Receipts that the coordinator has asked for, and for which the stream had no room yet. */
   #showing: Iterator<Receipts> | undefined;
@@ -122,8 +123,9 @@ export class NodeClient<K extends NodeKind> implements AsyncDisposable {
    * reconnect.
    */
   report(status: NodeStatus): void {
+    const hasApplied = status.applied?.generation !== this.#status?.applied?.generation;
     this.#status = status;
-    this.#scheduleFlush();
+    this.#scheduleFlush(hasApplied);
   }
 
   /**
@@ -312,17 +314,20 @@ export class NodeClient<K extends NodeKind> implements AsyncDisposable {
     this.#scheduleFlush();
   }
 
-  #scheduleFlush(): void {
-    if (this.#flushing) return;
+  #scheduleFlush(isUrgent = false): void {
+    if (this.#flushing && !(isUrgent && this.#flushTimer !== undefined)) return;
     this.#flushing = true;
+    clearTimeout(this.#flushTimer);
+    this.#flushTimer = undefined;
     const flush = (): void => {
       this.#flushing = false;
+      this.#flushTimer = undefined;
       this.#flushedMs = performance.now();
       this.#flush();
     };
     const waitMs = this.#flushedMs + (this.#status?.links.length ?? 0) * pauseMsPerLink - performance.now();
-    if (waitMs < pauseMinMs) queueMicrotask(flush);
-    else setTimeout(flush, Math.min(waitMs, pauseMaxMs)).unref();
+    if (isUrgent || waitMs < pauseMinMs) queueMicrotask(flush);
+    else this.#flushTimer = setTimeout(flush, Math.min(waitMs, pauseMaxMs)).unref();
   }
 
   #flush(): void {

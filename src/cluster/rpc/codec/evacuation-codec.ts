@@ -18,7 +18,6 @@ import {
   type PlannedMove,
   parallelDefault,
   parallelMax,
-  parallelOfDrain,
   resumePolicyOptions,
 } from "../../../core/api/evacuation.ts";
 import { defaultPolicy } from "../../../core/api/policy.ts";
@@ -136,7 +135,7 @@ function expectOwnChecks({ undo, policy: { checks = [], skipChecks } }: Evacuati
 export function readDrainOrder(request: proto.DrainRequest, isOwn: boolean): EvacuationOrder {
   return {
     ...readDrainQuery(request, isOwn),
-    parallel: parallelOfDrain,
+    parallel: parallelMax,
     confirmed: [],
     idempotencyKey: (isOwn ? ownKeyPrefix(request.source) : "") + readIdempotencyKey(request.idempotencyKey),
     requestedBy: readText("requested_by", request.requestedBy),

@@ -1,5 +1,7 @@
 /** What the gateways must acknowledge in each step of a remap. Gateways that an operator has removed are not waited for. */
+
 import type { IpAddress } from "../../flow/address.ts";
+import { entriesWith } from "../../node/entries.ts";
 import { mappingIn } from "../../node/gateway-change.ts";
 import type { Edge, Flip } from "../edge.ts";
 import { entryOf } from "../entry.ts";
@@ -21,7 +23,7 @@ export const gatewayWaits: Edge["waits"] = {
     return everyGateway(view, `to translate replies from ${own} to ${address}`, ({ applied }) => {
       if (applied === undefined) return false;
       if (mappingIn(applied, address)?.private === own) return true;
-      return applied.accepts.some((entry) => entry.address === address && entry.private === own);
+      return entriesWith(applied.accepts, "private", own).some((entry) => entry.address === address);
     });
   },
 
@@ -64,7 +66,7 @@ function untranslated(address: IpAddress, own: IpAddress, view: View): Wait[] {
   return everyGateway(view, `to stop translating ${own} to ${address}`, ({ applied, status }) => {
     if (applied === undefined) return false;
     if (mappingIn(applied, address)?.private === own) return true;
-    const accept = applied.accepts.find((entry) => entry.private === own && entry.address === address);
+    const accept = entriesWith(applied.accepts, "private", own).find((entry) => entry.address === address);
     return accept === undefined || accept.ports !== undefined || (accept.retiring && status.retired.includes(own));
   });
 }

@@ -2,9 +2,11 @@
  * Finds the addresses of a state that this host can't serve. The agent applies the rest, and reports each fault for its
  * address alone.
  */
+
 import type { BatonError } from "../../../core/api/error.ts";
 import type { ChannelKind } from "../../../core/api/policy.ts";
 import { familyOf, type IpAddress, prefixesOf } from "../../../core/flow/address.ts";
+import { entryWith } from "../../../core/node/entries.ts";
 import { type AgentState, hostAddressOf, type Link, localEndOf } from "../../../core/node/state.ts";
 import type { NodeFault } from "../../../core/node/status.ts";
 
@@ -26,7 +28,7 @@ export function addressFaults(state: AgentState, abilities: AgentAbilities): Nod
     const ofPrivate = privateFault(localEndOf(link), state, abilities);
     const fault = ofPrivate ?? linkFault(link, abilities);
     if (fault === undefined) return [];
-    const address = state.addresses.find((each) => each.private === link.localPrivate)?.address;
+    const address = entryWith(state.addresses, "private", link.localPrivate)?.address;
     if (address === undefined) return { ...fault, link: link.id };
     return ofPrivate === undefined ? { ...fault, address } : [];
   });

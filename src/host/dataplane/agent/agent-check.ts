@@ -2,6 +2,7 @@
 
 import type { BatonError } from "../../../core/api/error.ts";
 import { type IpAddress, prefixContains } from "../../../core/flow/address.ts";
+import { entryWith } from "../../../core/node/entries.ts";
 import type { AgentAddress, AgentState, Link } from "../../../core/node/state.ts";
 
 /** Returns the first error, or undefined if the state is valid. */
@@ -48,9 +49,7 @@ function checkAddresses(state: AgentState): BatonError | undefined {
     used.add(address.private);
     const fault = checkEgress(address, state.links);
     if (fault !== undefined) return fault;
-    const stray = address.follows.find(
-      (follow) => !state.links.some((link) => link.id === follow.link && !link.ownerEnd),
-    );
+    const stray = address.follows.find((follow) => entryWith(state.links, "id", follow.link)?.ownerEnd !== false);
     if (stray !== undefined)
       return invalid(
         `flows of ${stray.owner} are to be followed through link ${stray.link}, which is missing in the state`,
@@ -61,8 +60,8 @@ function checkAddresses(state: AgentState): BatonError | undefined {
 
 function checkEgress({ address, egress }: AgentAddress, links: readonly Link[]): BatonError | undefined {
   if (egress.kind === "normal") return undefined;
-  const link = links.find(({ id, ownerEnd }) => id === egress.link && ownerEnd === (egress.kind !== "relay"));
-  if (link === undefined)
+  const link = entryWith(links, "id", egress.link);
+  if (link?.ownerEnd !== (egress.kind !== "relay"))
     return invalid(`packets from ${address} are to use link ${egress.link}, which is missing in the state`);
   const path = egress.kind === "direct" ? "direct" : "channel";
   if (egress.kind === "armed" || path === link.returnPath) return undefined;

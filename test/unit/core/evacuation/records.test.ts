@@ -49,6 +49,9 @@ const undo = { undo: true } as const;
 function heldBy(holder: string | undefined, ...open: Remap[]): ProgressFacts {
   return {
     remap: () => open[0],
+    phaseOf: () => open[0]?.phase,
+    freeLinkCount: () => 1_023,
+    hasRulesPerAddress: () => false,
     remapByKey: () => undefined,
     address: () => (holder ? { address, ...placeOf(holder) } : undefined),
     openRemapsOf: () => open,
@@ -136,12 +139,7 @@ it.each<[RegExp, Partial<EvacuationRecord>, number]>([
   [/^$/, { id: "e8", moves: [moveIn("switching")] }, 0],
 ])("a new leader's reason not to resume matches %s, case %#", (expected, more, lateMs) => {
   expect(
-    reasonNotToResume(
-      recordWith(more),
-      [recordWith({ id: "e9", replaces: "e8" })],
-      1_000 + idleMaxMs + lateMs,
-      heldBy("a"),
-    ) ?? "",
+    reasonNotToResume(recordWith(more), [recordWith({ id: "e9", replaces: "e8" })], 1_000 + idleMaxMs + lateMs) ?? "",
   ).toMatch(expected);
 });
 
