@@ -1,7 +1,7 @@
 /** Drains of many addresses whose connections stay open, at a real coordinator in simulated time. */
 import { expect, onTestFinished, test } from "vitest";
 import { drainToProto, readDrainOrder } from "../../../../src/cluster/rpc/codec/evacuation-codec.ts";
-import { movesIn, movesMax } from "../../../../src/core/api/evacuation.ts";
+import { movesIn } from "../../../../src/core/api/evacuation.ts";
 import { ip } from "../../../support/fake-cluster.ts";
 import { SimulatedCluster } from "../../../support/simulated-cluster.ts";
 
@@ -33,9 +33,11 @@ async function move(cluster: SimulatedCluster, resume: boolean) {
   return evacuation;
 }
 
-test("the most addresses drain, and resume although only 23 links are left (V11)", { timeout: 120_000 }, async () => {
-  const cluster = await crowded(movesMax);
-  for (const resume of [false, true]) expect(movesIn("draining", await move(cluster, resume))).toHaveLength(movesMax);
+test("850 addresses drain, and resume although too few links are left for a batch (V11)", {
+  timeout: 120_000,
+}, async () => {
+  const cluster = await crowded(850);
+  for (const resume of [false, true]) expect(movesIn("draining", await move(cluster, resume))).toHaveLength(850);
 });
 
 test.each([
