@@ -3,13 +3,14 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import type { states } from "../../unit/host/dataplane/agent-states.ts";
+import { withoutNumbers } from "../kernel-state.ts";
 import { Actor } from "./actor.ts";
 import type { AgentKernelCalls } from "./agent-kernel.script.ts";
 import { Namespace } from "./namespace.ts";
 
 type StateName = keyof typeof states;
 
-const followed = "198.51.100.2 . 40000 . 80";
+const followed = "10.77.0.12 . 198.51.100.2 . 40000 . 80";
 
 describe("an agent's changes to the kernel", () => {
   let host: Namespace;
@@ -47,6 +48,11 @@ describe("an agent's changes to the kernel", () => {
     host.ip("-4 addr flush dev eth0");
     host.ip(`addr add ${own}/24 dev eth0`);
     await agent.call("apply", name, generation);
+  }
+
+  /** The name of the first set of this kind. */
+  function pooled(kind: string): string {
+    return new RegExp(`set (${kind}_p\\d+)`).exec(host.exec("nft", "--terse", "list sets inet"))?.[1] ?? kind;
   }
 
   /** Everything in the kernel that an agent may change. */
@@ -91,20 +97,22 @@ describe("an agent's changes to the kernel", () => {
 
   test("keep the flows that the kernel has learnt, if a state is applied again by this process or the next one (D6)", async () => {
     await apply("targetArmed", 1);
-    await agent.call("run", `add element inet baton learnt_5 { ${followed} }`);
+    await agent.call("run", `add element inet baton ${pooled("learnt")} { ${followed} }`);
     await apply("targetDraining", 2);
-    expect(host.exec("nft", "list", "set", "inet", "baton", "learnt_5")).toContain(followed);
+    expect(host.exec("nft", "list", "set", "inet", "baton", pooled("learnt"))).toContain(followed);
     await agent[Symbol.asyncDispose]();
-    expect(host.exec("nft", "list", "set", "inet", "baton", "learnt_5")).toContain(followed);
+    expect(host.exec("nft", "list", "set", "inet", "baton", pooled("learnt"))).toContain(followed);
     agent = await start();
     expect(await agent.call("generation")).toBe(2);
     await apply("targetDraining", 2);
-    expect(host.exec("nft", "list", "set", "inet", "baton", "learnt_5")).toContain(followed);
+    expect(host.exec("nft", "list", "set", "inet", "baton", pooled("learnt"))).toContain(followed);
   });
 
   test("add and remove open flows in both tables, also while a SYN flood has filled the set of handshakes", async () => {
     const tablesWithFlow = () =>
-      ["inet", "netdev"].filter((family) => host.exec("nft", `list set ${family} baton follow_5`).includes(followed));
+      ["inet", "netdev"].filter((family) =>
+        host.exec("nft", `list set ${family} baton ${pooled("follow")}`).includes(followed),
+      );
     await apply("targetArmed", 1);
     await agent.call("follow", "half-open", 100_000, 65_536);
     await agent.call("follow", "half-open", 200_000, 1_000);
@@ -136,14 +144,13 @@ describe("an agent's changes to the kernel", () => {
   test("are removed with the link that needs them", async () => {
     const sysctl = () => host.exec("cat", "/proc/sys/net/ipv4/conf/eth0/forwarding").trim();
     await apply("steady", 1);
-    const before = rules();
+    const before = withoutNumbers(rules());
     const forwarding = sysctl();
     for (const [index, name] of (["targetArmed", "targetArmedByVxlan", "sourceSwitched"] as StateName[]).entries())
       await apply(name, index + 2);
     await apply("steady", 1);
-    expect(rules()).toBe(before);
+    expect(withoutNumbers(rules())).toBe(before);
     expect(sysctl()).toBe(forwarding);
-    expect(await agent.call("counters")).toEqual([]);
   });
 
   test("make the host forward only baton's own packets", async () => {

@@ -1,7 +1,6 @@
 /** Names of everything that baton creates in the kernel. baton finds and removes its objects by these names. */
 import type { IpAddress } from "../../../core/flow/address.ts";
 import type { Protocol } from "../../../core/flow/flow.ts";
-import { portsPerAddressMax } from "../../../core/flow/port.ts";
 import type { Link, LinkId } from "../../../core/node/state.ts";
 import type { FamilyWords } from "./rule-family.ts";
 
@@ -19,6 +18,13 @@ export const logGroups = {
   cut: 7709,
   proofAtHolder: 7710,
 } as const;
+
+/**
+ * The size of a set with one element for each link. It has room for the links before and after a change. With a size, the kernel
+ * chooses a hash table whose look-ups are much faster.
+ */
+export const linkEntriesMax = 3_072;
+export const ofLinksSize = `size ${linkEntriesMax}`;
 
 /** Maximum sizes of the sets, elements. */
 export const followEntriesMax = 1_048_576;
@@ -52,16 +58,23 @@ const repeatedSynSeconds = 8;
 const cutSeconds = 5;
 
 /** Fields of a set's key. `address` has the type of the set's family. */
-type KeyField = "address" | "inet_service" | "inet_proto" | "nf_proto";
+type KeyField = "address" | "inet_service" | "inet_proto" | "nf_proto" | "mark";
 
 interface SetKind {
+  readonly name: string;
+  /** The fields after the host's own address, with which every key begins. A set without any has counters or limits. */
   readonly key: readonly KeyField[];
   readonly options?: string;
 }
 
 const tuple = ["address", "inet_service", "inet_service"] as const;
 
-export function definitionOf({ key, options }: SetKind, { addressType }: FamilyWords): string {
+export function definitionOf(kind: SetKind, words: FamilyWords): string {
+  return hostWideDefinitionOf({ ...kind, key: ["address", ...kind.key] }, words);
+}
+
+/** For a set that all addresses share, and whose keys lack the own address. */
+export function hostWideDefinitionOf({ key, options }: SetKind, { addressType }: FamilyWords): string {
   const type = `type ${key.map((field) => (field === "address" ? addressType : field)).join(" . ")}`;
   return options === undefined ? type : `${type}; ${options}`;
 }
@@ -117,6 +130,20 @@ export const followSets = [
   { name: "udp_settling", key: ["inet_proto"], options: "flags timeout" },
 ] as const;
 
+/** The holder's limits. Each element has its own rate, so a flood at one address harms no other. */
+export const rateSets = [
+  /** Unknown packets above this rate are dropped. Real connections retransmit theirs, and those of scans don't matter. */
+  { name: "unknown_rate", key: [], options: "limit rate over 20000/second burst 5000 packets" },
+  /** Unknown packets about which the agent asks the trackers. */
+  { name: "lookup_rate", key: [], options: "limit rate 2000/second burst 2000 packets" },
+  /** New connections to ports without a listener, most of them of scans. Those above this rate are refused here. */
+  { name: "unserved_rate", key: [], options: "limit rate over 1000/second burst 1000 packets" },
+  /** Datagrams for ports without a socket. Those of scans would otherwise all be forwarded. */
+  { name: "unheard_rate", key: [], options: "limit rate 20000/second burst 5000 packets" },
+  /** Refusals of offers that the agent gets. */
+  { name: "report_rate", key: [], options: "limit rate 500/second burst 500 packets" },
+] as const;
+
 /** Sets of one link at the owner's end. */
 export const ownerSets = [
   /** Flows whose client has recently sent a new SYN with the same ports. */
@@ -136,7 +163,11 @@ export const ownerSets = [
 ] as const;
 
 /** At the owner's end of a link whose edge flips at an unknown moment. It has an element from that moment. */
-export const flippedSet = { name: "flipped", key: ["nf_proto"], options: "size 2; flags dynamic" } as const;
+export const flippedSet = {
+  name: "flipped",
+  key: ["nf_proto"],
+  options: `size ${portEntriesMax}; flags dynamic`,
+} as const;
 
 /** Holder: has an element once a dead owner has sent a packet. The agent notices its return only later. */
 export const revivedSet = { ...flippedSet, name: "revived" } as const;
@@ -171,7 +202,7 @@ export const addressSets = [
   {
     name: "untracked",
     key: ["inet_proto", "inet_service"],
-    options: `size ${portsPerAddressMax}; flags dynamic,timeout; timeout ${untrackedSeconds}s`,
+    options: `size ${portEntriesMax}; flags dynamic,timeout; timeout ${untrackedSeconds}s`,
   },
 ] as const;
 
@@ -182,11 +213,26 @@ export const clashingSet = {
   options: `size ${handshakeEntriesMax}; flags dynamic,timeout; timeout ${ownSynSeconds}s`,
 } as const;
 
+/** Host-wide: containers, each with a destination, whose first packet is on its way from routing to the host's NAT. */
+export const divertedSet = {
+  name: "diverted",
+  key: ["address", "address"],
+  options: expiring(clientEntriesMax, askedSeconds),
+} as const;
+
+/** Host-wide, one for each bit of a link's id: see agent/recalled-links.ts. */
+export const recalledBitSet = {
+  name: "recalled_bit",
+  key: ["address", "address"],
+  options: expiring(clientEntriesMax, learntSeconds),
+} as const;
+
 /** Further sets of an address from which another instance sends, too. */
 export const sharedAddressSets = [
   /** Connections that the holder has opened. */
   { name: "own_open", key: tuple, options: `size ${followEntriesMax}; flags dynamic,timeout` },
-  clashingSet,
+  // nft knows keys of at most five fields, so the own address takes the place of the protocol.
+  { ...clashingSet, key: ["address", "inet_service", "address", "inet_service"] },
 ] as const;
 
 /** Clients that have flows at this host, if they stay here. */
@@ -198,14 +244,12 @@ const ownClients = {
 
 /** Further sets of an address with a share of clients. */
 export const clientShareSets = [
-  ownClients,
   /** Clients that the share has lately given to the target. Their flows may be too short for the trackers. */
   { name: "shared_clients", key: ["address"], options: `size ${clientEntriesMax}; flags dynamic,timeout` },
 ] as const;
 
 /** Further sets of an address at a relay that still serves connections of its own. */
 export const drainingRelaySets = [
-  ownClients,
   /** Connections that the holder has refused. They stay at the relay, although the trackers report them as the holder's. */
   {
     name: "taken",
@@ -240,6 +284,7 @@ function expiring(entries: number, seconds: number): string {
 }
 
 export type OfferSet = (typeof offerSets)[number]["name"];
+export type RateSet = (typeof rateSets)[number]["name"];
 export type FollowSet = (typeof followSets)[number]["name"];
 export type OwnerSet =
   | (typeof ownerSets | typeof answeringOwnerSets | typeof cuttingOwnerSets)[number]["name"]
@@ -251,41 +296,26 @@ export type AddressSet = (
   | typeof drainingRelaySets
   | typeof affinityAddressSets
   | typeof clientShareSets
+  | [typeof ownClients]
 )[number]["name"];
 
+/** Such a name stands for the elements of one link or address. pools.ts finds their set. */
 export const setName = {
-  ofLink: (kind: FollowSet | OwnerSet | AffinitySet | OfferSet, link: LinkId): string => `${kind}_${link}`,
+  ofLink: (kind: RateSet | FollowSet | OwnerSet | AffinitySet | OfferSet, link: LinkId): string => `${kind}_${link}`,
   ofAddress: (kind: AddressSet | OfferSet, address: IpAddress): string => `${kind}_${addressKey(address)}`,
 };
 
-export const chainFor = {
-  follow: (link: LinkId): string => `follow_link_${link}`,
-  opening: (link: LinkId): string => `opening_link_${link}`,
-  handOver: (link: LinkId): string => `hand_over_link_${link}`,
-  returned: (link: LinkId): string => `return_link_${link}`,
-  arrival: (link: LinkId): string => `arrival_link_${link}`,
-  clash: (link: LinkId): string => `clash_link_${link}`,
-  decide: (address: IpAddress): string => `decide_${addressKey(address)}`,
-  syn: (address: IpAddress): string => `syn_${addressKey(address)}`,
-  newConnection: (address: IpAddress): string => `new_${addressKey(address)}`,
-  offer: (protocol: Protocol, to: LinkId | IpAddress): string =>
-    `offer_${protocol}_${typeof to === "number" ? to : addressKey(to)}`,
-  translatedOffer: (protocol: Protocol, link: LinkId): string => `offer_translated_${protocol}_${link}`,
-  resets: (address: IpAddress): string => `resets_${addressKey(address)}`,
-  unreachable: (address: IpAddress): string => `unreachable_${addressKey(address)}`,
-  refused: (address: IpAddress): string => `refusal_${addressKey(address)}`,
-  otherProtocols: (address: IpAddress): string => `other_${addressKey(address)}`,
-  unknown: (address: IpAddress): string => `unknown_${addressKey(address)}`,
-  errors: (address: IpAddress): string => `errors_${addressKey(address)}`,
-  egress: (address: IpAddress): string => `egress_${addressKey(address)}`,
-  untracked: (address: IpAddress): string => `without_tracking_${addressKey(address)}`,
-  resend: (address: IpAddress): string => `resend_${addressKey(address)}`,
-  sent: (address: IpAddress): string => `sent_${addressKey(address)}`,
-  staying: (address: IpAddress): string => `staying_${addressKey(address)}`,
-  datagram: (address: IpAddress): string => `udp_${addressKey(address)}`,
-  unknownDatagram: (address: IpAddress): string => `udp_unknown_${addressKey(address)}`,
-  ownerDatagram: (address: IpAddress): string => `udp_egress_${addressKey(address)}`,
-};
+/** The chains that a group has for each of its links, and for its addresses. */
+export type LinkChain =
+  | `${"follow" | "opening" | "unserved" | "probe" | "learn" | "hand_over" | "return" | "arrival" | "clash" | "remember"}_link`
+  | `${"offer" | "offer_translated"}_${Protocol}`
+  | ("error_link" | "own_client_link");
+export type AddressChain =
+  | ("decide" | "syn" | "new" | "unknown" | "errors" | "other" | "without_tracking")
+  | ("resets" | "unreachable" | "refusal" | `offer_${Protocol}`)
+  | `egress${"" | "_reply" | "_masqueraded" | "_diverted"}`
+  | ("own_clash" | "resend" | "sent" | "staying")
+  | ("udp" | "udp_unknown");
 
 /**
  * Counters, one of each kind per link.
@@ -319,9 +349,54 @@ export function counterName(kind: CounterKind, link: LinkId): string {
   return `${kind}_packets_${link}`;
 }
 
+/** Owner: packets from a channel that have passed IPVS. They no longer show their address, so they count as `passed_on` of every link. */
+export const balancedCounter = "passed_balanced_packets";
+
 /** Source behind a driver, until the flip: the packets of clients. */
 export function oldPathCounter(link: LinkId): string {
   return `old_path_packets_${link}`;
+}
+
+/** How a side of a share answers its clients. */
+export const answerKinds = ["accepted", "refused", "resets"] as const;
+
+function counterSets(kinds: readonly string[]): SetKind[] {
+  return kinds.map((kind) => ({ name: `${kind}_packets`, key: [], options: `${ofLinksSize}; counter` }));
+}
+
+/** The sets that a link or an address gets and loses together. `answers`: those of an address in one remap. */
+const pooledSets = {
+  address: { of: "address", sets: addressSets },
+  shared: { of: "address", sets: sharedAddressSets },
+  own_clients: { of: "address", sets: [ownClients] },
+  draining_relay: { of: "address", sets: drainingRelaySets },
+  client_share: { of: "address", sets: clientShareSets },
+  other_protocols: { of: "address", sets: affinityAddressSets },
+  relay_offers: { of: "address", sets: offerSets },
+  answers: { of: "answers", sets: counterSets(answerKinds) },
+  link: { of: "link", sets: counterSets(counterKinds) },
+  follow: { of: "link", sets: [...followSets, ...rateSets] },
+  affinity: { of: "link", sets: affinitySets },
+  offers: { of: "link", sets: offerSets },
+  flip: { of: "link", sets: [flippedSet] },
+  old_path: { of: "link", sets: counterSets(["old_path"]) },
+  dead_owner: { of: "link", sets: [revivedSet] },
+  owner: { of: "link", sets: ownerSets },
+  cutting_owner: { of: "link", sets: cuttingOwnerSets },
+  answering_owner: { of: "link", sets: answeringOwnerSets },
+} as const;
+export type PoolKind = keyof typeof pooledSets;
+export const poolKinds: Readonly<
+  Record<PoolKind, { readonly of: "address" | "link" | "answers"; readonly sets: readonly SetKind[] }>
+> = pooledSets;
+
+/** Each pool has one, with the id of each member. */
+export const membersSet: SetKind = { name: "members", key: ["mark"] };
+
+/** The end of the names that stand for a member's sets and counters. */
+export function suffixOf(kind: PoolKind, own: IpAddress, id: number): string {
+  const { of } = poolKinds[kind];
+  return of === "link" ? `${id}` : of === "address" ? addressKey(own) : `${addressKey(own)}_${id}`;
 }
 
 /** The name under which the fast path's share of a counter is read. */

@@ -17,11 +17,16 @@ export interface FamilyWords {
   /** Key of the sets of TCP flows, in packets from the client (`inbound`) and to the client (`outbound`). */
   readonly inbound: string;
   readonly outbound: string;
-  /** The same for UDP. */
+  /** The same after the host's own address, as in the sets of a pool. */
+  readonly flowIn: string;
+  readonly flowOut: string;
+  readonly datagramIn: string;
+  readonly datagramOut: string;
+  /** {@link inbound} and {@link outbound} for UDP. */
   readonly inboundDatagram: string;
   readonly outboundDatagram: string;
-  /** Translates the source to this address, and to a range of ports if one is given. */
-  readonly snatTo: (address: IpAddress, ports?: string) => string;
+  /** Makes the packet's present source the result of the NAT, with a port from this range if one is given. */
+  readonly keepSource: (ports?: string) => string;
   /** Name of a chain or set of which each family has one. */
   readonly named: (name: string) => string;
 }
@@ -31,8 +36,13 @@ function headerWords(ip: string) {
     ip,
     saddr: `${ip} saddr`,
     daddr: `${ip} daddr`,
+    keepSource: (ports?: string) => `snat ${ip} to ${ip} saddr${ports === undefined ? "" : ` : ${ports}`}`,
     inbound: `${ip} saddr . tcp sport . tcp dport`,
     outbound: `${ip} daddr . tcp dport . tcp sport`,
+    flowIn: `${ip} daddr . ${ip} saddr . tcp sport . tcp dport`,
+    flowOut: `${ip} saddr . ${ip} daddr . tcp dport . tcp sport`,
+    datagramIn: `${ip} daddr . ${ip} saddr . udp sport . udp dport`,
+    datagramOut: `${ip} saddr . ${ip} daddr . udp dport . udp sport`,
     inboundDatagram: `${ip} saddr . udp sport . udp dport`,
     outboundDatagram: `${ip} daddr . udp dport . udp sport`,
   };
@@ -47,7 +57,6 @@ export const familyWords: Readonly<Record<AddressFamily, FamilyWords>> = {
     isFamily: "meta nfproto ipv4",
     addressType: "ipv4_addr",
     loopback: "127.0.0.1",
-    snatTo: (address, ports) => `snat ip to ${ports === undefined ? address : `${address}:${ports}`}`,
     named: (name) => name,
   },
   6: {
@@ -58,7 +67,6 @@ export const familyWords: Readonly<Record<AddressFamily, FamilyWords>> = {
     isFamily: "meta nfproto ipv6",
     addressType: "ipv6_addr",
     loopback: "::1",
-    snatTo: (address, ports) => `snat ip6 to ${ports === undefined ? address : `[${address}]:${ports}`}`,
     named: (name) => `${name}_ipv6`,
   },
 };
