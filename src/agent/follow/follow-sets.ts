@@ -82,7 +82,6 @@ export class FollowSets implements Disposable {
    */
   sync(addresses: readonly AgentAddress[], links: readonly Link[] = []): void {
     const wanted = addresses.flatMap((address) => address.follows.map((follow) => ({ address, follow })));
-    const follows = new Map(wanted.map(({ follow }) => [follow.link, follow]));
     // A link of a relay outlives a remap, and its sets keep their flows.
     const filled = new Set(this.#watched.keys());
     const follows = new Map(wanted.map(({ follow }) => [follow.link, follow]));
