@@ -49,7 +49,11 @@ export class GatheredOrders {
     const remaps = [...this.#targets].flatMap(remapsAt);
     // Two hosts announce an address until its source has the orders of this stage.
     const isUrgent = this.#steps.has(steps.indexOf("return"));
-    const isBehind = (state: RemapState): boolean => this.#steps.has((stepOf(state) ?? Number.NaN) + 1);
+    // A remap can't catch up while the orders for its own step wait too.
+    const isBehind = (state: RemapState): boolean => {
+      const step = stepOf(state);
+      return step !== undefined && this.#steps.has(step + 1) && !this.#steps.has(step);
+    };
     const isComplete = isAtRest && (isUrgent || !remaps.some(isBehind));
     if (!isComplete && nowMs - this.#sinceMs < Math.min(waitMaxMs, waitMsEach * remaps.length)) return [];
     const agents = [...this.#agents];

@@ -139,7 +139,7 @@ export class RemapSteps {
     const delayed = ownersAfterSource(state);
     const named = [...agents, later.holder, ...related, ...others];
     const due = named.filter((name) => !delayed.includes(name));
-    const isOneOfMany = this.#cluster.movingAt(record.target).size >= manyRemaps;
+    const isOneOfMany = this.#cluster.countMovingAt(record.target) >= manyRemaps;
     if (isOneOfMany) {
       this.#gathered.add(state, due, this.#dependencies.clock.monotonicMs());
       this.#evaluateLater();

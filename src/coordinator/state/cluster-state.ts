@@ -292,14 +292,16 @@ export class ClusterState implements Holdings {
   /** Open remaps of the addresses in which the instance has or had a part. */
   openRemapsAt(instance: string): readonly RemapState[] {
     const open: RemapState[] = [];
-    for (const address of this.movingAt(instance))
+    for (const address of this.#addresses.movingAt(instance))
       for (const state of this.rememberedOf(address)) if (!hasEnded(state.record)) open.push(state);
     return open;
   }
 
-  /** The addresses of {@link openRemapsAt}. */
-  movingAt(instance: string): ReadonlySet<IpAddress> {
-    return this.#addresses.movingAt(instance);
+  /** The number of the addresses of {@link openRemapsAt}, and of the new remaps to the instance that are being stored. */
+  countMovingAt(instance: string): number {
+    let count = this.#addresses.movingAt(instance).size;
+    for (const { id, target } of this.#unstored) if (target === instance && !this.#remaps.all.has(id)) count++;
+    return count;
   }
 
   /** Layouts of the addresses that have or had more than one bucket. */

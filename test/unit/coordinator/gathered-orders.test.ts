@@ -30,3 +30,10 @@ test("orders leave as soon as all remaps have taken the step, and are stored", (
 test("a source's orders after the flip wait for no other flip", () => {
   expect(due(at("switching", "return"), at("switching", "flip"), 0)).toEqual(["vm-a", "vm-b"]);
 });
+
+test("orders don't wait for remaps whose own orders wait", () => {
+  const orders = new GatheredOrders();
+  const remaps = [at("arming"), at("preparing")];
+  for (const state of remaps) orders.add(state, ["vm-a"], 0);
+  expect(orders.take(true, () => remaps, 0)).toEqual(["vm-a"]);
+});
