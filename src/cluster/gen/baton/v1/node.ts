@@ -1131,6 +1131,7 @@ export interface LinkReport {
   /**
    * At the target's end: echo requests that this run of the agent has sent to the source's kernel through the
    * channel, and replies that came back since the link was set up. They don't depend on the source's agent.
+   * After its first reply, a direct link also counts those of the other direct links to the same peer.
    */
   probesSent: bigint;
   probesAnswered: bigint;
