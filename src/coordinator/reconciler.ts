@@ -64,8 +64,9 @@ export class Reconciler {
     return this.#leadership.stopped;
   }
 
-  get isStoringRemaps(): boolean {
-    return this.#steps.isWriting;
+  /** Whether a record of this remap is being written. */
+  isStoring(id: string): boolean {
+    return this.#steps.isStoring(id);
   }
 
   /** Time since this leadership began. */

@@ -234,10 +234,9 @@ export class Evacuations {
     this.#advanceLater(this.#open());
   }
 
-  /** Lets the next remaps start as soon as others have passed their switch. Those that are stored together count together. */
+  /** Lets the next remap start as soon as one has passed its switch. */
   noteRemap({ source, target, phase }: Remap): void {
     if (phase !== "draining" && phase !== "completed" && phase !== "aborted") return;
-    if (this.#options.reconciler.isStoringRemaps) return;
     this.#advanceLater(this.#open().filter((one) => one.source === source || (one.inverseOf && one.source === target)));
   }
 
@@ -369,7 +368,11 @@ export class Evacuations {
 
   /** A move waits for nodes that may be about to connect, instead of being refused (SPEC R18). */
   #startable(record: EvacuationRecord): readonly EvacuationMove[] {
-    const { policy } = record;
+    const { policy, moves } = record;
+    // Remaps that pass their switch together are stored one after the other. The first ones alone would make room for a small batch.
+    const isStoring = ({ state, remap }: EvacuationMove): boolean =>
+      state === "switching" && this.#options.reconciler.isStoring(remap ?? "");
+    if (moves.some(isStoring)) return [];
     return dueMoves(record, this.#facts).filter(
       (move) => reasonToWait(nodesOfRemap({ ...move, policy }), this.#options) === undefined,
     );

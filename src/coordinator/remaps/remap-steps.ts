@@ -75,9 +75,8 @@ export class RemapSteps {
       if (record.phase.kind === "preparing") this.#admission.enqueue(record);
   }
 
-  /** Whether a record of any remap is being written. */
-  get isWriting(): boolean {
-    return this.#writes.isWritingAny || this.#cluster.hasUnstored;
+  isStoring(id: string): boolean {
+    return this.#writes.isWriting(id);
   }
 
   /** Takes up a new remap whose record is stored. */
@@ -154,7 +153,8 @@ export class RemapSteps {
     if (this.#leadership.isOver()) return;
     const remapsAt = (target: string) => this.#cluster.openRemapsAt(target);
     const nowMs = this.#dependencies.clock.monotonicMs();
-    this.#cluster.project(this.#gathered.take(isAtRest && !this.isWriting, remapsAt, nowMs), false);
+    const isWriting = this.#writes.isWritingAny || this.#cluster.hasUnstored;
+    this.#cluster.project(this.#gathered.take(isAtRest && !isWriting, remapsAt, nowMs), false);
   }
 
   #publish(state: RemapState): void {
