@@ -91,6 +91,13 @@ test("an element that another program removes from a map comes back, and the flo
   nft(`delete element inet baton ${map} { ${second} }`);
   await expect.poll(() => agent.call("restore", draining), { timeout: 10_000 }).toBe("damaged");
   expect(found(map).text).toContain(second);
+  // An agent that can't read its counters ends, unless its next comparison finds the damage.
+  nft(`flush set inet baton ${pooled("followed_packets").name}`);
+  await expect(agent.call("packets", "followed_packets_1")).rejects.toThrow("counters of baton are missing");
+  expect([await agent.call("restore", draining), await agent.call("packets", "followed_packets_1")]).toEqual([
+    "damaged",
+    0,
+  ]);
   expect(await agent.call("entries", [1])).toEqual([[1_000]]);
 });
 
@@ -120,4 +127,15 @@ test("the sets and counters of version 0.7.0 move into the shared ones, with the
   expect(pooled("bound").text).toContain(`${first} . 443`);
   expect([await agent.call("packets", "followed_packets_2"), await agent.call("hasInherited", 1)]).toEqual([35, true]);
   expect(nft("list ruleset")).not.toMatch(/(follow|learnt|own_syn|packets|link)_\d+ \{/);
+});
+
+test("what the old rules and the new ones change during that move is kept", () => {
+  const listing = host.exec(process.execPath, join(import.meta.dirname, "earlier-sets.script.ts"));
+  const elements = listing.matchAll(/fd00::12 \. 2001:db8::2 \. (\d) \. 80 timeout 5m expires (\d+m(?!s))?/g);
+  // The old rules have removed flow 2, renewed 3 and added 5. The new ones have removed 4.
+  expect(Object.fromEntries(Array.from(elements, ([, port, minutes]) => [port, minutes !== undefined]))).toEqual({
+    1: false,
+    3: true,
+    5: true,
+  });
 });

@@ -33,8 +33,10 @@ export class ElementWatch {
     this.#isDamaged = false;
   }
 
-  hasChanged(): boolean {
-    if (this.#isDamaged || !this.#isInDoubt || performance.now() < this.#dueMs) return this.#isDamaged;
+  /** `atOnce` ends the pause. */
+  hasChanged(atOnce: boolean): boolean {
+    const isDue = this.#isInDoubt && (atOnce || performance.now() >= this.#dueMs);
+    if (this.#isDamaged || !isDue) return this.#isDamaged;
     const beforeMs = processorMs();
     this.#isDamaged = [...this.#tables()].some(([table, { elements = new Map() }]) =>
       [...elements].some(([set, { size }]) => this.#count(table, set) < size),
@@ -46,7 +48,7 @@ export class ElementWatch {
 
   #count(table: string, set: string): number {
     try {
-      return streamSetKeys(this.#netlink, table, set).reduce((count) => count + 1, 0);
+      return [...streamSetKeys(this.#netlink, table, set)].length;
     } catch (error) {
       if (error instanceof KernelError && error.errno === "ENOENT") return 0;
       throw error;
