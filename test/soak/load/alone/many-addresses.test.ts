@@ -2,9 +2,10 @@
  * A drain and a resume of many addresses, with real agents. Each address has a connection from before the drain and one from before
  * the resume, and all stay open. DRAIN_ADDRESSES sets another number of addresses.
  */
+
 import { expect, test } from "vitest";
-import { runBaton } from "../../../../services/lab/demo/baton.ts";
 import { movesMax } from "../../../../src/core/api/evacuation.ts";
+import { until } from "../../../support/until.ts";
 import { serveFromContainers } from "../../../system/many-addresses/containers.ts";
 import { holdConnections, startCrowdedCluster, untilServedBy } from "../../../system/many-addresses/crowded-cluster.ts";
 import { untilMoved } from "../../../system/many-addresses/drain.ts";
@@ -36,13 +37,17 @@ test.each([
     expect(await lostAtSource(serverAt("vm-a"))).toEqual([]);
 
     const lostAtTarget = await holdConnections(client, addresses);
-    await untilMoved(lab, await calls.drain({ source: "vm-a", resume: true }), count);
+    const resume = await calls.drain({ source: "vm-a", resume: true });
+    await untilMoved(lab, resume, count);
     await untilServedBy(serverAt("vm-a"), client, addresses);
     expect([await lostAtSource(serverAt("vm-a")), await lostAtTarget(serverAt("vm-b"))]).toEqual([[], []]);
 
     await lostAtTarget.close();
-    const ended = await runBaton(fixture.lab, ["drain", "vm-b"], { signal: AbortSignal.timeout(5 * withinMs) });
-    expect(ended.json.at(-1), ended.stderr).toMatchObject({ free: true });
+    await until(
+      "the resume to complete",
+      5 * withinMs,
+      async () => (await calls.getEvacuation(resume.id)).phase === "completed",
+    );
     expect(await lostAtSource(serverAt("vm-a"))).toEqual([]);
   },
 );
