@@ -30,7 +30,9 @@ test.each([
     const client = fixture.client();
 
     const lostAtSource = await holdConnections(client, addresses);
-    await untilMoved(lab, await calls.drain({ source: "vm-a", to: ["vm-b"] }), count);
+    const drain = { source: "vm-a", to: ["vm-b"] };
+    await until("vm-b to report its servers", withinMs, () => calls.planDrain(drain).then(Boolean, () => false));
+    await untilMoved(lab, await calls.drain(drain), count);
     const tunnels = (await calls.listRemaps({ openOnly: true })).filter(({ channel }) => channel?.kind !== "direct");
     expect(tunnels).toHaveLength(edge === "tunnel" ? count : 0);
     await untilServedBy(serverAt("vm-b"), client, addresses);
