@@ -64,6 +64,11 @@ export class Reconciler {
     return this.#leadership.stopped;
   }
 
+  /** Whether a record of this remap is being written. */
+  isStoring(id: string): boolean {
+    return this.#steps.isStoring(id);
+  }
+
   /** Time since this leadership began. */
   get ledMs(): number {
     return this.#leadership.ledMs;

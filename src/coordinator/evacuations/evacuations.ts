@@ -14,7 +14,7 @@ import {
   type EvacuationQuery,
   isOpen,
   movesMax,
-  parallelOfDrain,
+  parallelMax,
   termsOf,
   type UndoOrder,
 } from "../../core/api/evacuation.ts";
@@ -112,7 +112,7 @@ export class Evacuations {
     });
     for (const record of stored) this.#keep(record);
     for (const record of this.#open()) {
-      const reason = reasonNotToResume(observe(record, this.#facts), stored, options.clock.nowMs(), this.#facts);
+      const reason = reasonNotToResume(observe(record, this.#facts), stored, options.clock.nowMs());
       if (reason !== undefined) void this.#turns.take(() => this.#stop(record, reason, "coordinator"));
       else if (mayLackCordon(record)) void this.#turns.take(() => this.#changeCordon(record.id));
     }
@@ -184,7 +184,7 @@ export class Evacuations {
         return undo;
       }
       const { query, plan } = undo.value;
-      const inverse = { ...query, parallel: parallelOfDrain, confirmed: [], idempotencyKey, requestedBy: by };
+      const inverse = { ...query, parallel: parallelMax, confirmed: [], idempotencyKey, requestedBy: by };
       const begun = await this.#add(inverse, plan, async () => this.#undos.fieldsOf(undo.value, records.value));
       return begun.ok ? this.#undoOf({ ...begun.value, ...undo.value }) : begun;
     });
@@ -368,7 +368,11 @@ export class Evacuations {
 
   /** A move waits for nodes that may be about to connect, instead of being refused (SPEC R18). */
   #startable(record: EvacuationRecord): readonly EvacuationMove[] {
-    const { policy } = record;
+    const { policy, moves } = record;
+    // Remaps that pass their switch together are stored one after the other. The first ones alone would make room for a small batch.
+    const isStoring = ({ state, remap }: EvacuationMove): boolean =>
+      state === "switching" && this.#options.reconciler.isStoring(remap ?? "");
+    if (moves.some(isStoring)) return [];
     return dueMoves(record, this.#facts).filter(
       (move) => reasonToWait(nodesOfRemap({ ...move, policy }), this.#options) === undefined,
     );

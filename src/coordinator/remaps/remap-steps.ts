@@ -75,6 +75,10 @@ export class RemapSteps {
       if (record.phase.kind === "preparing") this.#admission.enqueue(record);
   }
 
+  isStoring(id: string): boolean {
+    return this.#writes.isWriting(id);
+  }
+
   /** Takes up a new remap whose record is stored. */
   begin(state: RemapState): void {
     this.#cluster.putRemap(state);
@@ -134,7 +138,7 @@ export class RemapSteps {
     const delayed = ownersAfterSource(state);
     const named = [...agents, later.holder, ...related, ...others];
     const due = named.filter((name) => !delayed.includes(name));
-    const isOneOfMany = this.#cluster.openRemapsAt(record.target).length >= manyRemaps;
+    const isOneOfMany = this.#cluster.countMovingAt(record.target) >= manyRemaps;
     if (isOneOfMany) {
       this.#gathered.add(state, due, this.#dependencies.clock.monotonicMs());
       this.#evaluateLater();
@@ -149,7 +153,8 @@ export class RemapSteps {
     if (this.#leadership.isOver()) return;
     const remapsAt = (target: string) => this.#cluster.openRemapsAt(target);
     const nowMs = this.#dependencies.clock.monotonicMs();
-    this.#cluster.project(this.#gathered.take(isAtRest && !this.#writes.isWritingAny, remapsAt, nowMs), false);
+    const isWriting = this.#writes.isWritingAny || this.#cluster.hasUnstored;
+    this.#cluster.project(this.#gathered.take(isAtRest && !isWriting, remapsAt, nowMs), false);
   }
 
   #publish(state: RemapState): void {
