@@ -12,11 +12,18 @@ import type { Rule } from "../nft/hook-chains.ts";
 import { connectionMark, formatMark, hasRole, packetMark } from "../nft/mark.ts";
 import { counterName, divertedSet, logGroups, setName } from "../nft/names.ts";
 import { markEgress } from "./carriers.ts";
-import type { EgressEntry } from "./owner-rules.ts";
 import { mayTranslate } from "./passing-host.ts";
 import { changeNotedPorts } from "./port-clashes.ts";
 import { borrowSource, pairOf, recallLink, rememberChain, restoreSource } from "./recalled-links.ts";
 import { type Chain, isLasting, keepOpen, openSeconds, pureSyn, questionPorts, type RuleScope } from "./rule-scope.ts";
+
+/** How a packet has reached an egress chain. */
+export interface EgressEntry {
+  /** The field that has the own address. */
+  readonly own: string;
+  /** Ends a rule that accepts the packet. */
+  readonly accept: string;
+}
 
 export const opens = `${pureSyn} ct state new`;
 

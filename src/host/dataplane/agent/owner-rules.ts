@@ -10,18 +10,10 @@ import { portSet, stayingEgress } from "../nft/port-rules.ts";
 import { markEgress } from "./carriers.ts";
 import { afterFlip } from "./edge-rules.ts";
 import { synRefusal } from "./offer-rules.ts";
-import { divertedLink, opens, ownOpens } from "./own-opens.ts";
+import { divertedLink, type EgressEntry, opens, ownOpens } from "./own-opens.ts";
 import { acceptAttached, mayTranslate } from "./passing-host.ts";
 import { restoreSource } from "./recalled-links.ts";
 import { type Chain, openingTtl, pureSyn, type RuleScope, synAck } from "./rule-scope.ts";
-
-/** How a packet has reached an egress chain. */
-export interface EgressEntry {
-  /** The field that has the own address. */
-  readonly own: string;
-  /** Ends a rule that accepts the packet. */
-  readonly accept: string;
-}
 
 /**
  * Lets a SYN from a channel reach only an existing connection, never a listener, unless the holder has decided that it
