@@ -37,6 +37,7 @@ import { SavedSysctls } from "../../src/host/kernel/sysctl.ts";
 import { HostWatch } from "../../src/host/proof/host-watch.ts";
 import { Prover } from "../../src/host/proof/prover.ts";
 import { serveAdmin } from "../../src/runtime/admin.ts";
+import { removeBootFile } from "../../src/runtime/boot-file.ts";
 import { systemClock } from "../../src/runtime/clock.ts";
 import { loadConfig, printConfig } from "../../src/runtime/config.ts";
 import { besideIdentity, FileMirror } from "../../src/runtime/file-mirror.ts";
@@ -303,7 +304,7 @@ async function cleanUp(config: GatewayConfig, log: Logger): Promise<number> {
   }
   await stateDisk(config).remove();
   await rm(receiptFileIn(config.stateDirectory), { force: true });
-  await rm(sysctlFile(config), { force: true });
+  removeBootFile(sysctlFile(config));
   log.info("removed all rules and files of the gateway from this host, and restored its sysctls");
   return 0;
 }

@@ -204,7 +204,7 @@ export function removalWaits(state: RemapState, view: View, nodes: "all" | "conn
     return agentWait(view, name, `to remove what it has set up for ${record.address}`, ({ applied }) =>
       applied === undefined
         ? false
-        : !all.some(({ link }) => entryWith(applied.links, "id", link)) && !serves(name, applied),
+        : !all.some(({ link }) => mentions(applied, record, link)) && !serves(name, applied),
     );
   });
 }
@@ -288,6 +288,11 @@ function trackerWait(what: string, state: RemapState, view: View, id: string): W
   const where = `${shards.length === 1 ? "shard" : "shards"} ${shards.join(", ")}`;
   const trouble = barrierTrouble === undefined ? "" : `: ${barrierTrouble}`;
   return { node: trackerNode, what: `to apply ${what} in ${where}${trouble}`, kind: "tracker" };
+}
+
+function mentions(applied: AgentState, record: RemapState["record"], link: number): boolean {
+  const isFollowed = addressOf(applied, record)?.follows.some((follow) => follow.link === link) === true;
+  return isFollowed || entryWith(applied.links, "id", link) !== undefined;
 }
 
 function otherEnd({ record }: RemapState, owner: OwnerLink, name: string): string {

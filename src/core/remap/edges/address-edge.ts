@@ -46,7 +46,8 @@ export function planEdge(
 export function networkWarnings({ address, instance, edge }: AddressRecord, { agents }: World): string[] {
   const devices = agents.get(instance)?.hello?.devices;
   if (edge?.name !== "lan" || devices === undefined || devicesInNetworkOf(address, devices).length > 0) return [];
-  const named = networksOf(devices).slice(0, networksNamedMax).join(", ") || "it has none";
+  const ofFamily = networksOf(devices).filter((network) => network.includes(":") === (familyOf(address) === 6));
+  const named = ofFamily.slice(0, networksNamedMax).join(", ") || "it has none";
   return [
     `${address} belongs to no network of ${instance} (${named}), so clients reach it only by a route of their own. If it is a typing error:  baton addresses rm ${address}`,
   ];

@@ -1,11 +1,10 @@
 /** Rules for edges that baton does not control: the guard around a flip, quiet spare addresses, and the segment size. */
 
+import type { IpAddress } from "../../../core/flow/address.ts";
 import type { AgentAddress, LinkId } from "../../../core/node/state.ts";
-import type { HookChain } from "../nft/hook-chains.ts";
+import type { HookChain, Rule } from "../nft/hook-chains.ts";
 import { arrivedMark, formatMark } from "../nft/mark.ts";
-import { when } from "../nft/matches.ts";
 import { oldPathCounter, setName } from "../nft/names.ts";
-import { oneOf } from "../nft/one-of.ts";
 import { tcpPacketHeaderBytes } from "../packets/packet.ts";
 import { markEgress } from "./carriers.ts";
 import type { RuleScope } from "./rule-scope.ts";
@@ -15,8 +14,8 @@ const isReset = "tcp flags & rst == rst";
 export function edgeChains(scope: RuleScope): HookChain[] {
   const { saddr, daddr } = scope.words;
   const { addresses } = scope.state;
-  const arriving = (some: readonly AgentAddress[]): string => `${daddr} ${listOf(some)} ${scope.outsideFabric(saddr)}`;
-  const leaving = (some: readonly AgentAddress[]): string => `${saddr} ${listOf(some)} ${scope.outsideFabric(daddr)}`;
+  const arriving = (set: string): string => `${daddr} ${set} ${scope.outsideFabric(saddr)}`;
+  const leaving = (set: string): string => `${saddr} ${set} ${scope.outsideFabric(daddr)}`;
   const guarded = addresses.filter((address) => address.guarded);
   const muted = addresses.filter((address) => address.muted);
   return [
@@ -27,7 +26,7 @@ export function edgeChains(scope: RuleScope): HookChain[] {
         ...lowerSegments(scope, arriving),
         // A reply that leaves with a wrong public address is answered with a reset that has the exact sequence number.
         // That reset comes through the channel if the reply has left from the target.
-        ...when(guarded.length > 0, `${isReset} ${arriving(guarded)} drop`),
+        ...scope.listed("guarded", ownOf(guarded), (set) => [`${isReset} ${arriving(set)} drop`]),
         ...scope.byAddress("old_path", daddr, guarded, (address) => countOldPath(scope, address)),
       ],
     },
@@ -42,16 +41,16 @@ export function edgeChains(scope: RuleScope): HookChain[] {
       rules: [
         ...lowerSegments(scope, leaving),
         // A part of the edge may still bring packets of the target's connections.
-        ...when(guarded.length > 0, `${isReset} ${leaving(guarded)} drop`),
-        ...when(muted.length > 0, `${leaving(muted)} oifname != "lo" meta l4proto tcp drop`),
+        ...scope.listed("guarded", ownOf(guarded), (set) => [`${isReset} ${leaving(set)} drop`]),
+        ...scope.listed("muted", ownOf(muted), (set) => [`${leaving(set)} oifname != "lo" meta l4proto tcp drop`]),
         ...quietSpares(scope),
       ],
     },
   ];
 }
 
-function listOf(addresses: readonly AgentAddress[]): string {
-  return oneOf([...new Set(addresses.map((address) => address.private))]);
+function ownOf(addresses: readonly AgentAddress[]): IpAddress[] {
+  return addresses.map((address) => address.private);
 }
 
 /** The link that replies begin or cease to use when the kernel notices the flip. Undefined if it awaits no flip. */
@@ -105,13 +104,13 @@ function quietSpares({ words: { saddr, daddr }, state, outsideFabric }: RuleScop
 }
 
 /** The kernel never raises the size. */
-function lowerSegments(
-  { family, state }: RuleScope,
-  matchOf: (addresses: readonly AgentAddress[]) => string,
-): string[] {
-  return [...Map.groupBy(state.addresses, ({ packetSize }) => packetSize)].flatMap(([size, same]) =>
+function lowerSegments(scope: RuleScope, matchOf: (set: string) => string): Rule[] {
+  const headerBytes = tcpPacketHeaderBytes(scope.family);
+  return [...Map.groupBy(scope.state.addresses, ({ packetSize }) => packetSize)].flatMap(([size, same]) =>
     size === undefined
       ? []
-      : `tcp flags & syn == syn ${matchOf(same)} tcp option maxseg size set ${size - tcpPacketHeaderBytes(family)}`,
+      : scope.listed(`segments_${size}`, ownOf(same), (set) => [
+          `tcp flags & syn == syn ${matchOf(set)} tcp option maxseg size set ${size - headerBytes}`,
+        ]),
   );
 }

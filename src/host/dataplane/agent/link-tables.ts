@@ -34,7 +34,11 @@ const linkTables = {
     definition: addressMap,
     element: (link) => (link.ownerEnd ? undefined : [link.peerPrivate, link.localPrivate]),
   },
-  own_of_served: { definition: addressMap, element: (link) => [servedAtPeer(link), link.localPrivate] },
+  /** Holder. An owner's link of the same pool may have the same address in its channel. */
+  own_of_served: {
+    definition: addressMap,
+    element: (link) => (link.ownerEnd ? undefined : [servedAtPeer(link), link.localPrivate]),
+  },
   /** The port of a proof is the link's id. */
   own_proofs: { definition: withPort, element: (link) => [`${link.localPrivate} . ${link.id}`] },
   served_proofs: { definition: withPort, element: (link) => [`${servedAtPeer(link)} . ${link.id}`] },

@@ -121,7 +121,7 @@ export function refusalsToOwners(scope: RuleScope): Rule[] {
   const { daddr, ttl } = scope.words;
   const isReset = "tcp flags & rst == rst";
   const send = ({ id }: Link, own: string): string =>
-    `fib saddr type != local ${ttl} set ${refusalTtl} ${daddr} set ${own} goto ${scope.chain("follow_link", id)}`;
+    `ct state invalid,untracked fib saddr type != local ${ttl} set ${refusalTtl} ${daddr} set ${own} goto ${scope.chain("follow_link", id)}`;
   const shared = sharedPeers(scope.state.links);
   // If several links have one peer's address, the reset has the mark of the refused packet (`fwmark_reflect`).
   const marked = scope.followedLinks.filter(({ peerPrivate }) => shared.has(peerPrivate));

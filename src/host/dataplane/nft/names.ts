@@ -190,7 +190,7 @@ export const cuttingOwnerSets = [
 /** Further sets at the holder for owners whose clients' new flows go to the owner, too. */
 export const affinitySets = [
   /** Clients that have flows at the owner. */
-  { name: "clients", key: ["address"], options: `size ${clientEntriesMax}; flags timeout` },
+  { name: "clients", key: ["address"], options: `size ${followEntriesMax}; flags timeout` },
 ] as const;
 
 export const addressSets = [
@@ -239,7 +239,7 @@ export const sharedAddressSets = [
 const ownClients = {
   name: "own_clients",
   key: ["address"],
-  options: `size ${clientEntriesMax}; flags timeout`,
+  options: `size ${followEntriesMax}; flags timeout`,
 } as const;
 
 /** Further sets of an address with a share of clients. */

@@ -65,7 +65,7 @@ describe.each(["ipv4", ...inFull("ipv6")] as const)("programs that use UDP over 
   const received = (name: string): string => readFileSync(join(directory, client, name, "who"), "utf8");
   /** The source also gets a client that has an old flow's port (U1), or whose server at the target has exited (U4). */
   const expectAtTarget = async (name: string): Promise<void> => {
-    const state = await fixture.exec("vm-b", "sh", "-c", "ss -lnu; nft list counters; nft list sets");
+    const state = await fixture.exec("vm-b", "sh", "-c", "ss -lnu; nft list sets");
     expect(received(name), `${state}\n${fixture.logs()}`).toBe("vm-b\n");
   };
   /** From the first packet of the request's stream to the last one, by the client's log. */

@@ -141,7 +141,7 @@ describe("commands that change the cluster", () => {
     expect(waited.out).toBe(`${address} has one bucket from epoch 3 on\n`);
     expect(setup.cluster.asked.map(({ method }) => method)).toEqual([
       "addAddress",
-      "listFlows",
+      "listInstances",
       "listInstances",
       "removeAddress",
       "removeInstance",
