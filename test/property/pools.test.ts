@@ -2,9 +2,10 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { AgentState } from "../../src/core/node/state.ts";
+import type { AgentHost } from "../../src/host/dataplane/agent/agent-host.ts";
 import { agentTable } from "../../src/host/dataplane/agent/agent-ruleset.ts";
 import { groupingOf, noGrouping } from "../../src/host/dataplane/agent/groups.ts";
-import { type AgentHost, type Grouping, RuleScope } from "../../src/host/dataplane/agent/rule-scope.ts";
+import { type Grouping, RuleScope } from "../../src/host/dataplane/agent/rule-scope.ts";
 import { type Member, Pools } from "../../src/host/dataplane/nft/pools.ts";
 import { drainState, forms, ownOf, sourcePhases, targetPhases } from "../support/drain-states.ts";
 import { ip, host as plainHost } from "../unit/host/dataplane/agent-states.ts";

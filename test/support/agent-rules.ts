@@ -1,9 +1,10 @@
 /** Renders an agent's rules for a kernel that has none, and reads what one link or address has in the sets that nft lists. */
 import { familyOf, type IpAddress } from "../../src/core/flow/address.ts";
 import type { AgentState } from "../../src/core/node/state.ts";
+import type { AgentHost } from "../../src/host/dataplane/agent/agent-host.ts";
 import { agentTable } from "../../src/host/dataplane/agent/agent-ruleset.ts";
 import { groupingOf } from "../../src/host/dataplane/agent/groups.ts";
-import { type AgentHost, RuleScope } from "../../src/host/dataplane/agent/rule-scope.ts";
+import { RuleScope } from "../../src/host/dataplane/agent/rule-scope.ts";
 import { membersSet, type PoolKind, tableName } from "../../src/host/dataplane/nft/names.ts";
 import { type Place, Pools } from "../../src/host/dataplane/nft/pools.ts";
 import { noObjects, renderUpdate } from "../../src/host/dataplane/nft/table-update.ts";

@@ -2,10 +2,11 @@
 import fc from "fast-check";
 import type { IpAddress } from "../../src/core/flow/address.ts";
 import type { AgentAddress, AgentState, Link } from "../../src/core/node/state.ts";
+import type { AgentHost } from "../../src/host/dataplane/agent/agent-host.ts";
 import { agentTable } from "../../src/host/dataplane/agent/agent-ruleset.ts";
 import { copyTable, copyTableName } from "../../src/host/dataplane/agent/copy-table.ts";
 import { fastPathTable } from "../../src/host/dataplane/agent/fast-path.ts";
-import type { AgentHost, RuleScope } from "../../src/host/dataplane/agent/rule-scope.ts";
+import type { RuleScope } from "../../src/host/dataplane/agent/rule-scope.ts";
 import { tableName } from "../../src/host/dataplane/nft/names.ts";
 import type { TableContent } from "../../src/host/dataplane/nft/table-update.ts";
 import { host, ip, states } from "../unit/host/dataplane/agent-states.ts";

@@ -9,7 +9,7 @@ import { z } from "zod";
 import { type GossipSection, gossipSection, seedsMax } from "../../cluster/membership/config.ts";
 import { type IpAddress, parseIpAddress } from "../../core/flow/address.ts";
 import type { HostingReadiness } from "../../core/placement/candidate.ts";
-import type { HostedPort } from "../../host/dataplane/agent/rule-scope.ts";
+import type { HostedPort } from "../../host/dataplane/agent/agent-host.ts";
 import { endpointField, listenField } from "../../runtime/config-fields.ts";
 import { parseEndpoint } from "../../runtime/endpoint.ts";
 import type { LogLevel } from "../../runtime/log.ts";

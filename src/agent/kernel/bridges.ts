@@ -1,7 +1,7 @@
 /** Finds the bridges of this host that pass their frames to the hooks of IP. */
 
 import { type AddressFamily, addressFamilies } from "../../core/flow/address.ts";
-import type { FilteringBridge } from "../../host/dataplane/agent/rule-scope.ts";
+import type { FilteringBridge } from "../../host/dataplane/agent/agent-host.ts";
 import { type Device, inspectDevice } from "../../host/kernel/devices/device.ts";
 import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";
 import { readSysctl } from "../../host/kernel/sysctl.ts";

@@ -5,9 +5,9 @@
 
 import { type IpAddress, isLinkScoped } from "../../core/flow/address.ts";
 import { isFloatingDevice } from "../../floating/routing.ts";
+import type { FilteringBridge } from "../../host/dataplane/agent/agent-host.ts";
 import { checksDevice, copiesDevice, proofDevice, routedDevice } from "../../host/dataplane/agent/on-host-routing.ts";
 import type { HostRule } from "../../host/dataplane/agent/routing.ts";
-import type { FilteringBridge } from "../../host/dataplane/agent/rule-scope.ts";
 import { isFloatingTable } from "../../host/dataplane/floating/layout.ts";
 import { isChannelDevice } from "../../host/dataplane/nft/names.ts";
 import { listDevices, type NetworkDevice } from "../../host/kernel/devices/device.ts";

@@ -3,7 +3,7 @@
 import type { IpAddress } from "../../core/flow/address.ts";
 import type { Port } from "../../core/flow/port.ts";
 import { type AgentState, isAtRest } from "../../core/node/state.ts";
-import type { AgentHost } from "../../host/dataplane/agent/rule-scope.ts";
+import type { AgentHost } from "../../host/dataplane/agent/agent-host.ts";
 import { planTracking, type TrackingKind, type TrackingPlan } from "../../host/dataplane/agent/tracking-plan.ts";
 import { conntrackUsage, loadConntrack } from "../../host/kernel/conntrack/conntrack.ts";
 import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";

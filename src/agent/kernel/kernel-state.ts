@@ -15,23 +15,18 @@ import type { Fence } from "../../core/node/fence.ts";
 import { type AgentState, hostAddressOf, isAtRest, type Link, type LinkId, localEndOf } from "../../core/node/state.ts";
 import { CheckRoutes } from "../../host/checks/check-routes.ts";
 import { removeLeftKeepAlives } from "../../host/connections/keep-alives.ts";
+import { type AgentHost, absentDevice, type HostedPort } from "../../host/dataplane/agent/agent-host.ts";
 import { agentTable } from "../../host/dataplane/agent/agent-ruleset.ts";
 import { filteredTunnels } from "../../host/dataplane/agent/channel-filter.ts";
 import { fastTableName } from "../../host/dataplane/agent/fast-path.ts";
 import { groupingOf, noGrouping } from "../../host/dataplane/agent/groups.ts";
 import type { Routing } from "../../host/dataplane/agent/routing.ts";
-import {
-  type AgentHost,
-  absentDevice,
-  type Grouping,
-  type HostedPort,
-  RuleScope,
-} from "../../host/dataplane/agent/rule-scope.ts";
+import { type Grouping, RuleScope } from "../../host/dataplane/agent/rule-scope.ts";
 import { firewallText } from "../../host/dataplane/diagnosis/host-conflicts.ts";
 import { gateTableName, removeGate } from "../../host/dataplane/nft/boot-gate.ts";
 import { removeFence, renderFence } from "../../host/dataplane/nft/fence-table.ts";
 import { agentGuard } from "../../host/dataplane/nft/guard-table.ts";
-import { connectionMark, type MarkLayout } from "../../host/dataplane/nft/mark.ts";
+import type { MarkLayout } from "../../host/dataplane/nft/mark.ts";
 import { isChannelDevice, setName, tableName } from "../../host/dataplane/nft/names.ts";
 import { type Pool, Pools } from "../../host/dataplane/nft/pools.ts";
 import {
@@ -41,7 +36,7 @@ import {
   type TableUpdate,
   updateOf,
 } from "../../host/dataplane/nft/table-update.ts";
-import { openConntrack, setConntrackMark } from "../../host/kernel/conntrack/conntrack.ts";
+import { openConntrack } from "../../host/kernel/conntrack/conntrack.ts";
 import type { NetworkDevice } from "../../host/kernel/devices/device.ts";
 import { keepTunnelFilter } from "../../host/kernel/devices/tunnel-filter.ts";
 import { Wireguard, type WireguardKeys } from "../../host/kernel/devices/wireguard.ts";
@@ -55,7 +50,6 @@ import { RulesetMemo } from "../../host/kernel/nftables/ruleset-memo.ts";
 import { TableWatch } from "../../host/kernel/nftables/table-watch.ts";
 import { openRouteSocket } from "../../host/kernel/routing/rtnetlink.ts";
 import { separateLocalTable } from "../../host/kernel/routing/rule.ts";
-import { SharedListings } from "../../host/kernel/shared-listings.ts";
 import { SavedSysctls } from "../../host/kernel/sysctl.ts";
 import { filteringBridges } from "./bridges.ts";
 import { CopyTables, copyTableNames } from "./copy-tables.ts";
@@ -63,6 +57,7 @@ import { EarlierSets } from "./earlier-sets.ts";
 import { canForwardAtIngress, FastPathKernel } from "./fast-path-kernel.ts";
 import { HostNetwork, hasRecreatedDevice, type NetworkListing } from "./host-network.ts";
 import { HostTracking, type TrackingOptions } from "./host-tracking.ts";
+import { markOpening } from "./opening-marks.ts";
 import { PassingFacts } from "./passing-facts.ts";
 import { PeerNeighbours } from "./peer-neighbours.ts";
 import { PooledSets, readPools } from "./pooled-sets.ts";
@@ -438,7 +433,7 @@ export class KernelState implements Disposable {
     });
     this.#filterTunnels(state.links);
     this.#guardFollowed(state);
-    this.#markOpening(state);
+    markOpening(this.#netfilter, state, this.#options.marks);
   }
 
   /** Runs a transaction on baton's tables. @throws Error with nft's message */
@@ -580,28 +575,6 @@ export class KernelState implements Disposable {
       lastingWatches: this.#lastingWatches,
       verdictMaps: this.#options.verdictMaps,
     };
-  }
-
-  /**
-   * Marks the connections that this host is opening when the switch is armed as old, even if their SYN is retransmitted
-   * later.
-   */
-  #markOpening(state: AgentState): void {
-    const { marks } = this.#options;
-    const armed = state.addresses.filter(({ egress }) => egress.kind === "armed");
-    const listings = new SharedListings();
-    using _ = listings.share(armed.map((address) => address.private));
-    for (const address of armed) {
-      const mark = connectionMark(marks, "old", address.generation);
-      const steps = [
-        ...listings.entries(this.#netfilter, { protocol: "tcp", localAddress: address.private, mayOmitAssured: true }),
-      ];
-      for (const record of steps.flatMap((rows) => [...rows])) {
-        const opening = record.tcpState === "SYN_SENT" || record.tcpState === "SYN_SENT2";
-        if (opening && record.reply.destination === address.private)
-          setConntrackMark(this.#netfilter, record, mark, marks.mask);
-      }
-    }
   }
 
   /** Undefined if there is no such table. */

@@ -2,8 +2,8 @@
 
 import { type IpAddress, prefixContains } from "../../core/flow/address.ts";
 import { type AgentState, hostAddressOf } from "../../core/node/state.ts";
+import type { NearbyNetworks, PassingHost } from "../../host/dataplane/agent/agent-host.ts";
 import { segmentDevice } from "../../host/dataplane/agent/client-devices.ts";
-import type { NearbyNetworks, PassingHost } from "../../host/dataplane/agent/rule-scope.ts";
 import { type IpvsService, mayServe, routesDirectly } from "../../host/dataplane/nft/virtual-services.ts";
 import { listIpvsServices } from "../../host/kernel/ipvs.ts";
 import type { NetlinkSocket } from "../../host/kernel/netlink/netlink.ts";

@@ -29,8 +29,9 @@ import { oneOf } from "../nft/one-of.ts";
 import { forStayingPorts } from "../nft/port-rules.ts";
 import { type FamilyWords, wordsOf } from "../nft/rule-family.ts";
 import type { Chain, Elements, TableContent } from "../nft/table-update.ts";
+import { absentDevice } from "./agent-host.ts";
 import { followedPorts } from "./followed-ports.ts";
-import { absentDevice, type RuleScope } from "./rule-scope.ts";
+import type { RuleScope } from "./rule-scope.ts";
 
 export const fastTableName = "netdev baton";
 /** More exceptions would cost each packet more than the fast path saves. */

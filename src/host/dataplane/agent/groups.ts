@@ -5,9 +5,10 @@
 import type { IpAddress } from "../../../core/flow/address.ts";
 import { type AgentAddress, type AgentState, hostAddressOf, type Link, localEndOf } from "../../../core/node/state.ts";
 import { Pools } from "../nft/pools.ts";
+import type { AgentHost } from "./agent-host.ts";
 import { carriersOf } from "./carriers.ts";
 import { membersOf } from "./pool-members.ts";
-import type { AgentHost, Group, Grouping } from "./rule-scope.ts";
+import type { Group, Grouping } from "./rule-scope.ts";
 
 export const noGrouping: Grouping = { pools: new Pools(), groups: [], groupOf: new Map(), carriers: new Map() };
 

@@ -6,9 +6,9 @@ import { type AddressFamily, addressFamilies, familyOf, type IpAddress } from ".
 import { type AgentState, linkIdMax, localEndOf } from "../../../core/node/state.ts";
 import { arrivedMark, keptMark, packetMark, roleMaskOf } from "../nft/mark.ts";
 import { probeSourceOf } from "../packets/probe-source.ts";
+import type { AgentHost } from "./agent-host.ts";
 import { type AddressedDevice, segmentDevice } from "./client-devices.ts";
 import type { Preferences, Route, Rule } from "./routes.ts";
-import type { AgentHost } from "./rule-scope.ts";
 
 /** A routing daemon announces the addresses of this device. */
 export const routedDevice = "baton-routed";

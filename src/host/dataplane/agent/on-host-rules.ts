@@ -10,7 +10,8 @@ import { type AgentAddress, type AgentState, hasSwitched, hostAddressOf, type Li
 import { type HookChain, type Listed, listed, type Rule } from "../nft/hook-chains.ts";
 import { hasRole, keptMark } from "../nft/mark.ts";
 import { addressKey, setName } from "../nft/names.ts";
-import type { AgentHost, Chain, RuleScope } from "./rule-scope.ts";
+import type { AgentHost } from "./agent-host.ts";
+import type { Chain, RuleScope } from "./rule-scope.ts";
 
 const loopbacks = ["127.0.0.0/8", "::1/128"].flatMap((text) => parsePrefix(text) ?? []);
 

@@ -3,7 +3,8 @@
 import { formatPrefix, type IpAddress, type Prefix, prefixesOf } from "../../../core/flow/address.ts";
 import type { Protocol } from "../../../core/flow/flow.ts";
 import { serviceMatches } from "../nft/virtual-services.ts";
-import type { PassingHost, RuleScope } from "./rule-scope.ts";
+import type { PassingHost } from "./agent-host.ts";
+import type { RuleScope } from "./rule-scope.ts";
 
 const passesNothing: PassingHost = { attached: [], routed: [], virtualServices: [] };
 

@@ -6,8 +6,9 @@ import type { HookChain } from "../nft/hook-chains.ts";
 import type { ForwardingHost, Sysctl } from "../nft/ipv6-forwarding.ts";
 import { arrivedMark, formatMark, packetMark } from "../nft/mark.ts";
 import { oneOf } from "../nft/one-of.ts";
+import type { LoosenedDevice } from "./agent-host.ts";
 import { type AddressedDevice, clientDevices } from "./client-devices.ts";
-import type { LoosenedDevice, RuleScope } from "./rule-scope.ts";
+import type { RuleScope } from "./rule-scope.ts";
 
 interface Host extends ForwardingHost {
   readonly devices?: readonly AddressedDevice[];

@@ -26,6 +26,7 @@ import { sharedPeers } from "../nft/icmp-errors.ts";
 import { type ForwardingHost, type GuardedDevices, ipv6Forwarding, type Sysctl } from "../nft/ipv6-forwarding.ts";
 import { type MarkLayout, packetMark, type packetRoles, roleMaskOf } from "../nft/mark.ts";
 import { channelDeviceName } from "../nft/names.ts";
+import type { LoosenedDevice } from "./agent-host.ts";
 import { carriersOf } from "./carriers.ts";
 import { vxlanPort, wireguardPort } from "./channel-ports.ts";
 import { type AddressedDevice, clientDevices } from "./client-devices.ts";
@@ -33,7 +34,6 @@ import { blackholeTable, forwardingLimits } from "./forwarding-limits.ts";
 import { type HostedAddress, localTable, onHostRouting } from "./on-host-routing.ts";
 import { devicesToLoosen, looseFilter } from "./reverse-paths.ts";
 import type { Preferences, Route, Rule } from "./routes.ts";
-import type { LoosenedDevice } from "./rule-scope.ts";
 
 const tableBase = 7_000;
 /**

@@ -1,9 +1,10 @@
 import { describe, expect, test } from "vitest";
 import type { UnknownPolicy } from "../../../../src/core/api/policy.ts";
 import type { AgentAddress, AgentState, Link } from "../../../../src/core/node/state.ts";
+import { type AgentHost, absentDevice } from "../../../../src/host/dataplane/agent/agent-host.ts";
 import { agentTable } from "../../../../src/host/dataplane/agent/agent-ruleset.ts";
 import { groupingOf } from "../../../../src/host/dataplane/agent/groups.ts";
-import { type AgentHost, absentDevice, RuleScope } from "../../../../src/host/dataplane/agent/rule-scope.ts";
+import { RuleScope } from "../../../../src/host/dataplane/agent/rule-scope.ts";
 import { tableName } from "../../../../src/host/dataplane/nft/names.ts";
 import { objectsOf, renderUpdate } from "../../../../src/host/dataplane/nft/table-update.ts";
 import { agentRuleset, scopeOf } from "../../../support/agent-rules.ts";

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { CopyTables } from "../../../../src/agent/kernel/copy-tables.ts";
 import type { AgentState } from "../../../../src/core/node/state.ts";
-import type { AgentHost } from "../../../../src/host/dataplane/agent/rule-scope.ts";
+import type { AgentHost } from "../../../../src/host/dataplane/agent/agent-host.ts";
 import { noObjects } from "../../../../src/host/dataplane/nft/table-update.ts";
 import { agentRuleset, scopeOf } from "../../../support/agent-rules.ts";
 import { host, states } from "./agent-states.ts";

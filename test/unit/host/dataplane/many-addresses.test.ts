@@ -1,9 +1,10 @@
 /** The rules of a host with many addresses. */
 import { describe, expect, test } from "vitest";
 import type { AgentState } from "../../../../src/core/node/state.ts";
+import type { AgentHost } from "../../../../src/host/dataplane/agent/agent-host.ts";
 import { agentTable } from "../../../../src/host/dataplane/agent/agent-ruleset.ts";
 import { groupingOf } from "../../../../src/host/dataplane/agent/groups.ts";
-import { type AgentHost, RuleScope } from "../../../../src/host/dataplane/agent/rule-scope.ts";
+import { RuleScope } from "../../../../src/host/dataplane/agent/rule-scope.ts";
 import { objectsOf, renderUpdate, type TableContent } from "../../../../src/host/dataplane/nft/table-update.ts";
 import { scopeOf } from "../../../support/agent-rules.ts";
 import { tablesOf } from "../../../support/busy-hosts.ts";

@@ -1,7 +1,7 @@
 /** Multiplies the states of the other fixtures, as on a host with many addresses. */
 import type { IpAddress } from "../../../../src/core/flow/address.ts";
 import type { AgentState } from "../../../../src/core/node/state.ts";
-import type { AgentHost } from "../../../../src/host/dataplane/agent/rule-scope.ts";
+import type { AgentHost } from "../../../../src/host/dataplane/agent/agent-host.ts";
 import { host, ip } from "./agent-states.ts";
 import { prefix } from "./gateway-states.ts";
 
