@@ -42,7 +42,7 @@ export function withoutNumbers(ruleset: string): string {
 }
 
 /** nft lists the chains and sets of a table in the order of their creation, which has no effect on packets. */
-function inNameOrder(ruleset: string): string {
+export function inNameOrder(ruleset: string): string {
   return ruleset.replaceAll(/^\t(?:chain|set|map|counter) .*?(?=\n\})/gms, (objects) =>
     objects.split("\n\n").sort().join("\n\n"),
   );

@@ -83,10 +83,6 @@ export class EarlierSets {
     this.#onLost = onLost;
   }
 
-  get exist(): boolean {
-    return this.#sets.length + this.#counters.length > 0;
-  }
-
   /** Copies what has changed since the last call. The pools' sets must exist. */
   copy(): void {
     for (const move of this.#sets) {

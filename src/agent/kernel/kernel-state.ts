@@ -546,7 +546,6 @@ export class KernelState implements Disposable {
     const prepared = run(start + preparation);
     if (!prepared.ok) return prepared;
     const earlier = new EarlierSets(this.#netfilter, updates, grouping.pools, this.#options.onLimited);
-    if (!earlier.exist) return run(change + removal + ending);
     earlier.copy();
     const changed = run(change + ending);
     if (!changed.ok) return changed;

@@ -17,6 +17,7 @@ import { untilWithin } from "../../support/until.ts";
 import { states } from "../../unit/host/dataplane/agent-states.ts";
 import { runToEnd, Service } from "../bad-service.ts";
 import { Hosts } from "../gateway/hosts.ts";
+import { inNameOrder, withoutNumbers } from "../kernel-state.ts";
 
 const waitMs = 15_000;
 const generation = 7n;
@@ -65,14 +66,18 @@ function fenceOf(state: AgentState, change: Partial<Fence> = {}): Fence {
 /** Everything that an agent writes to the kernel. */
 function kernel(): string {
   const commands = [
-    "nft -s list ruleset",
     "ip rule",
     // The kernel adds routes of link-local addresses a second or two after a device is up.
     "ip route show table all | grep -v fe80:",
     "ip -o link",
     "grep -rs . /proc/sys/net/ipv4/conf /proc/sys/net/netfilter | grep -v nf_conntrack_count | sort",
   ];
-  return commands.map((command) => hosts.exec("a", "sh", "-c", command)).join("\n");
+  return [ruleset(), ...commands.map((command) => hosts.exec("a", "sh", "-c", command))].join("\n");
+}
+
+/** A restarted agent gives its groups other numbers. */
+function ruleset(): string {
+  return inNameOrder(withoutNumbers(hosts.exec("a", "nft", "-s", "list", "ruleset")));
 }
 
 function isFence(left: Fence | undefined, right: Fence): boolean {
@@ -105,7 +110,7 @@ const forged: readonly [string, Partial<Fence>, RegExp][] = [
 describe("an agent that has applied a state", () => {
   test("has written it to the kernel when it reports it", async () => {
     await give(states.sourceSwitched);
-    expect(kernel()).toMatch(/chain egress_g\d/);
+    expect(kernel()).toContain("chain egress_g {");
   });
 
   test.each(forged)("answers %s with a fault, and leaves the kernel unchanged", async (_, change, reason) => {
@@ -139,14 +144,14 @@ describe("an agent that has applied a state", () => {
 
 describe("an agent whose host has lost all kernel state", () => {
   test("applies the saved state and its fence before it contacts a coordinator", async () => {
-    const standing = hosts.exec("a", "nft", "-s", "list", "ruleset");
+    const standing = ruleset();
     await agent.end("SIGKILL");
     hosts.exec("a", "nft", "flush ruleset");
     const hellos = coordinator.hellos.length;
     await startAgent();
     await until("a hello", () => coordinator.hellos.length > hellos && coordinator.connected);
     expect(coordinator.hellos[hellos]?.held).toEqual(fenceOf(states.sourceSwitched));
-    expect(hosts.exec("a", "nft", "-s", "list", "ruleset")).toBe(standing);
+    expect(ruleset()).toBe(standing);
     const fence = fenceOf(states.steady, { leader: "c4" });
     coordinator.send({ kind: "agent", state: states.steady, fence });
     expect(await refusalOf(fence)).toMatch(/belongs to c1, not to c4/);

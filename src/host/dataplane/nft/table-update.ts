@@ -34,7 +34,7 @@ export interface TableContent {
 
 /**
  * The commands in three steps, each of which may be empty. A packet that has entered a hook before a commit meets the new elements,
- * but finds the new chains empty. So the preparation needs a transaction of its own if packets pass the table.
+ * but finds new chains and deleted maps empty. So each step needs a transaction of its own if packets pass the table.
  */
 export interface TableUpdate {
   readonly table: string;
