@@ -6,6 +6,7 @@ import type { IpAddress } from "../flow/address.ts";
 import { comparePorts, listenersMax, type Port, partsOfPort } from "../flow/port.ts";
 import type { AttemptCounter } from "./attempt-counter.ts";
 import { type PortCounts, type Sender, type SenderCount, sumOf, topSenders } from "./attempts.ts";
+import { chanceOfAtLeast } from "./binomial.ts";
 
 /** Connections that the host's kernel still knows, and that the host has served. */
 export interface PastConnections extends Sender, SenderCount {
@@ -56,6 +57,8 @@ const openFlowsMs = 750;
 /** Connections that ended earlier say little about the present rate. */
 const historyMs = 20_000;
 const historyMinMs = 2_000;
+/** The history is out of date if the watch's answers are so unlikely at its rate. */
+const risenChance = 0.0001;
 /** The ports of an address share this number of served senders. */
 export const servedSendersMax = 256;
 const servedSendersMin = 16;
@@ -94,7 +97,8 @@ export class BaselineWatch {
     const ports = all.map((port): PortBaseline => {
       const { countedMs = watchedMs, answered = 0, failed = 0, waiting = 0, failing = [] } = counted.get(port) ?? {};
       const own = pastAt.get(port) ?? [];
-      const rates = [this.#watchedRate(port, { answered, countedMs }, atMs), ...ratesOf(own)];
+      const watchedRate = this.#watchedRate(port, { answered, countedMs }, atMs);
+      const rates = [watchedRate, ...ratesOf(own).filter((earlier) => !hasRisen(earlier, watchedRate))];
       // A drop counts later than an answer. Where attempts fail, those that still wait will fail too.
       const withWaiting = (count: number): number => Math.round(count * (1 + waiting / Math.max(failed, 1)));
       return {
@@ -151,6 +155,11 @@ function ratesOf(past: readonly PastConnections[]): PortBaseline["rate"][] {
     const newer = ends.filter(({ agoMs }) => 2 * agoMs < countedMs).length;
     return { answered: Math.min(ends.length - 1, 3 * newer, 3 * (ends.length - newer)), countedMs };
   });
+}
+
+function hasRisen(earlier: PortBaseline["rate"], watched: PortBaseline["rate"]): boolean {
+  const timeShare = watched.countedMs / (watched.countedMs + earlier.countedMs);
+  return chanceOfAtLeast(watched.answered, watched.answered + earlier.answered, timeShare) <= risenChance;
 }
 
 /** Both times count from the move. */

@@ -395,6 +395,20 @@ it("UDP flows that were open before the watch don't count for the baseline's rat
   expect(watch.report(new Map(), 2_000).ports[0]?.rate).toEqual({ answered: 1, countedMs: 1_250 });
 });
 
+it.each([
+  { traffic: "is steady", watchedEveryMs: 250, rate: { answered: 79, countedMs: 19_750 } },
+  { traffic: "has risen", watchedEveryMs: 40, rate: { answered: 48, countedMs: 2_000 } },
+])("the baseline has the present rate if the traffic $traffic", ({ watchedEveryMs, rate }) => {
+  const watch = new BaselineWatch(counterAfter([[client, every(watchedEveryMs, 100, 2_000), "answered"]], 2_000));
+  const past = every(250, 0, 20_000).map((agoMs) => ({
+    ...client,
+    count: 1,
+    ended: { agoMs, table: "sockets" as const },
+  }));
+  watch.noteMove(past, 2_000);
+  expect(watch.report(new Map(), 2_000).ports[0]?.rate).toEqual(rate);
+});
+
 it("a server's start ends the failures of its port (R31)", () => {
   const { counts } = counterAfter([[client, [100], "rejected"]], 2_000, (nowMs) => (nowMs < 1_000 ? [] : listening));
   expect(judgeWithoutBaseline(counts, [])).toEqual([]);
