@@ -69,7 +69,7 @@ export async function drainMany(
       await untilMoved(lab, await calls.drain({ source: "vm-a", ignorePorts }), count);
       await untilServedBy("vm-b", client, addresses);
       expect(await lostAtSource("vm-a")).toEqual([]);
-      await untilTargetTakesUdp(lab, count);
+      await untilTargetTakesUdp(lab);
     },
   );
   await openAt("vm-b");
@@ -131,10 +131,13 @@ function untilPortsAreKnown({ fixture }: OperatedLab, address: string): Promise<
   });
 }
 
-function untilTargetTakesUdp({ fixture }: OperatedLab, count: number): Promise<void> {
+/** Every group of addresses has the rule of a settled switch, and no address is still settling. */
+function untilTargetTakesUdp({ fixture }: OperatedLab): Promise<void> {
   return until("the target to take new UDP flows", withinMs, async () => {
     // The whole table is larger than the buffer of a command's output.
-    const lines = await fixture.exec("vm-b", "sh", "-c", "nft list table inet baton | grep -A 4 udp_settling");
-    return new Set(lines.match(/@udp_settling\S*/g)).size === count && !/set udp_settling[^}]*elements/.test(lines);
+    const listing = "nft list table inet baton | grep -A 4 -e udp_settling -e 'chain udp_unknown'";
+    const lines = await fixture.exec("vm-b", "sh", "-c", listing);
+    const [groups, settled] = [/chain udp_unknown/g, /@udp_settling/g].map((name) => lines.match(name)?.length ?? 0);
+    return groups !== 0 && settled === groups && !/set udp_settling[^}]*elements/.test(lines);
   });
 }

@@ -69,7 +69,10 @@ describe.skipIf(!(newNatsServer && hasLoopDevices && faketimeLibrary))("running 
         .toMatch(/vm-a: [^"]*the disk does not answer[^"]*vm-b has troubles too/);
 
       holderServer[Symbol.dispose]();
-      await expect.poll(() => site.holders(), often).toContain("vm-a");
+      // The target has the address before the network sends the clients there.
+      await expect
+        .poll(() => cluster.done("c1", ["remaps"]), often)
+        .toContainEqual(expect.objectContaining({ source: "vm-b", target: "vm-a", phase: "draining" }));
       await cluster.connect("failed over", address);
       await cluster.expectAlive("failed over", "vm-a");
       await cluster.expectAlive("moved", "vm-b");
