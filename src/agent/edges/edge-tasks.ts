@@ -134,6 +134,8 @@ export class EdgeTasks implements AsyncDisposable {
     const subscription = await NflogSubscription.open({
       groups: [logGroups.proofAtHolder],
       snapBytes: proofSnapBytes,
+      // A remap waits for its proofs, and the kernel would hold a single one for 10 to 20 ms.
+      gatherPackets: 1,
       handle: (packets) => {
         if (packets.filter(({ payload }) => this.#provers.some((prover) => prover.receive(payload))).length > 0)
           onProven();
