@@ -153,14 +153,21 @@ export class Nftables implements Disposable {
   }
 }
 
+let lingering: { readonly nftables: Nftables; readonly closing: NodeJS.Timeout } | undefined;
+
 /**
- * Runs `use` with a new context, and closes that a second later. Closing it at once would block for about 10 ms, until the kernel
- * has freed the objects that the last transaction deleted. That would delay the switch of a remap.
+ * Runs `use` with a context that stays open until a second after its last use. Closing it at once would block for about 10 ms, until
+ * the kernel has freed the objects that the last transaction deleted. That would delay the switch of a remap, and so would a new context.
  */
 export function withNftables<T>(use: (nftables: Nftables) => T): T {
-  const nftables = new Nftables();
-  setTimeout(() => nftables[Symbol.dispose](), closingDelayMs).unref();
-  return use(nftables);
+  lingering ??= { nftables: new Nftables(), closing: setTimeout(closeLingering, closingDelayMs).unref() };
+  lingering.closing.refresh();
+  return use(lingering.nftables);
+}
+
+function closeLingering(): void {
+  lingering?.nftables[Symbol.dispose]();
+  lingering = undefined;
 }
 
 function refusal(errors: string): string {
