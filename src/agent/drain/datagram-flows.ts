@@ -21,6 +21,7 @@ import { clientPortMin } from "../../host/dataplane/agent/rule-scope.ts";
 import type { MarkLayout } from "../../host/dataplane/nft/mark.ts";
 import { mayTake } from "../../host/dataplane/nft/virtual-services.ts";
 import { parseRefusal } from "../../host/dataplane/packets/port-unreachable.ts";
+import { BackgroundListings } from "../../host/kernel/conntrack/background-listings.ts";
 import { deleteConntrack, openConntrack } from "../../host/kernel/conntrack/conntrack.ts";
 import type { ConntrackRows } from "../../host/kernel/conntrack/conntrack-row.ts";
 import { listIpvsServices } from "../../host/kernel/ipvs.ts";
@@ -73,6 +74,7 @@ export class DatagramFlows implements Disposable {
   readonly #listings: SharedListings;
   readonly #resources = new DisposableStack();
   readonly #listing = this.#resources.use(openConntrack());
+  readonly #background = this.#resources.use(new BackgroundListings());
   readonly #changes = this.#resources.use(openConntrack());
   readonly #sockets = this.#resources.use(openSockDiag());
   readonly #diverts = new RulesetMemo<boolean>();
@@ -194,7 +196,9 @@ export class DatagramFlows implements Disposable {
         if (key !== undefined) flows.set(idOf(key), { key, record });
       }
     };
-    const tracked = this.#listings.entries(this.#listing, { protocol: "udp", localAddress: address.private });
+    const filter = { protocol: "udp", localAddress: address.private } as const;
+    const tracked = await this.#listings.fetchEntries(this.#background, this.#listing, filter);
+    this.#closed.signal.throwIfAborted();
     await eachInSlices(tracked, takeTracked, { ...this.#slices, itemsPerLook: 1 });
     return flows;
   }

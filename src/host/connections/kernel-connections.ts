@@ -11,6 +11,7 @@ import {
 } from "../../core/flow/observe.ts";
 import { eachInSlices } from "../../runtime/slices.ts";
 import type { MarkLayout } from "../dataplane/nft/mark.ts";
+import { BackgroundListings } from "../kernel/conntrack/background-listings.ts";
 import { openConntrack } from "../kernel/conntrack/conntrack.ts";
 import type { ConntrackFilter } from "../kernel/conntrack/conntrack-request.ts";
 import { SharedListings } from "../kernel/shared-listings.ts";
@@ -35,6 +36,7 @@ interface Judged {
 export class KernelConnections implements OpenConnections, Disposable {
   readonly #resources = new DisposableStack();
   readonly #conntrack = this.#resources.use(openConntrack());
+  readonly #background = this.#resources.use(new BackgroundListings());
   readonly #closed = new AbortController();
   readonly #marks: MarkLayout;
   readonly #listings: SharedListings;
@@ -134,11 +136,12 @@ export class KernelConnections implements OpenConnections, Disposable {
     filter: ConntrackFilter,
     visit: (record: ConntrackRecord) => void,
   ): Promise<void> {
-    const steps = this.#listings.entries(this.#conntrack, {
+    const steps = await this.#listings.fetchEntries(this.#background, this.#conntrack, {
       ...filter,
       protocol: "tcp",
       localAddress: address.private,
     });
+    this.#closed.signal.throwIfAborted();
     const take = (records: Iterable<ConntrackRecord>): void => {
       for (const record of records) visit(record);
     };

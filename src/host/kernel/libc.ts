@@ -4,6 +4,7 @@
  * Each {@link KernelSocket} owns one file descriptor. Only {@link KernelSocket.receive} blocks, on a socket with a
  * timeout. Supports Linux on x64 and arm64, which are little-endian and have 64 bits.
  */
+import { promisify } from "node:util";
 import koffi from "koffi";
 import type { DatagramSlots } from "./datagram-slots.ts";
 import { type ErrnoName, errnoName, KernelError } from "./kernel-error.ts";
@@ -90,6 +91,26 @@ export class KernelSocket implements Disposable {
   /** Waits up to the receive timeout of the socket, or not at all with {@link messageFlag.dontWait}. */
   receive(buffer: Uint8Array, flags: number): Received {
     return this.#received(() => cReceive(this.#fd, buffer, buffer.length, flags | messageFlag.truncate));
+  }
+
+  /** Like {@link send}, but a thread of libuv's pool does the kernel's work. Returns false after a failure, whose errno stays in that thread. */
+  async sendInBackground(bytes: Uint8Array, address: Uint8Array): Promise<boolean> {
+    const sent = await promisify(cSendTo.async)(
+      this.#fd,
+      bytes,
+      bytes.length,
+      messageFlag.dontWait,
+      address,
+      address.length,
+    );
+    return sent === bytes.length;
+  }
+
+  /** Likewise for {@link receive}. It does not wait for a datagram, and returns undefined after a failure. */
+  async receiveInBackground(buffer: Uint8Array): Promise<number | undefined> {
+    const flags = messageFlag.dontWait | messageFlag.truncate;
+    const received = Number(await promisify(cReceive.async)(this.#fd, buffer, buffer.length, flags));
+    return received < 0 ? undefined : received;
   }
 
   /** Does not wait. Returns the number of datagrams. An overflow after the first of them is the next call's result. */

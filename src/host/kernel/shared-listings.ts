@@ -6,6 +6,7 @@
  * shared listing may be as old as that call.
  */
 import { type IpAddress, ipAddressFromBytes, mappedBytes } from "../../core/flow/address.ts";
+import type { BackgroundListings } from "./conntrack/background-listings.ts";
 import { conntrackUsage, streamConntrack } from "./conntrack/conntrack.ts";
 import { type ConntrackFilter, rowFilter } from "./conntrack/conntrack-request.ts";
 import { ConntrackRows, conntrackRowBytes, rowField, tupleField } from "./conntrack/conntrack-row.ts";
@@ -68,6 +69,16 @@ export class SharedListings {
       if (states.some((state) => state === row.moveTo(viewOf(bytes), 0, bytes.length).state)) visit(row);
       if (index % rowsPerStep === rowsPerStep - 1) yield;
     }
+  }
+
+  /** Like {@link entries}, but uses `background` if the address shares no listing and the table is small. */
+  async fetchEntries(
+    background: BackgroundListings,
+    netlink: NetlinkSocket,
+    filter: ConntrackFilter & { readonly localAddress: IpAddress },
+  ): Promise<Iterable<ConntrackRows>> {
+    const isShared = this.#round?.addresses.has(filter.localAddress) === true;
+    return !isShared && background.areSuitable ? await background.list(filter) : this.entries(netlink, filter);
   }
 
   /** Like {@link streamConntrack}. */

@@ -10,6 +10,7 @@ import {
   type ObservedChange,
   observeConntrack,
 } from "../../../src/core/flow/observe.ts";
+import { BackgroundListings } from "../../../src/host/kernel/conntrack/background-listings.ts";
 import {
   conntrackUsage,
   deleteConntrack,
@@ -76,6 +77,15 @@ const conntrackCalls = {
   usage: conntrackUsage,
   listedPorts: (filter: ConntrackFilter): number[] =>
     [...dumpConntrack(netlink, filter)].map(({ original }) => original.sourcePort),
+  /** Asks for all listings at once, and disposes of their socket before they end. */
+  portsInBackground: async (filters: readonly ConntrackFilter[]): Promise<number[][]> => {
+    const background = new BackgroundListings();
+    const listings = filters.map((filter) => background.list(filter));
+    background[Symbol.dispose]();
+    return (await Promise.all(listings)).map((parts) =>
+      parts.flatMap((rows) => Array.from(rows, ({ original }) => original.sourcePort)),
+    );
+  },
   listedUdp: (): number => dumpConntrack(netlink, { protocol: "udp", localAddress: privateAddress }).count,
   mark: (port: number): number | undefined => entryOf(port)?.mark,
   setMark: (port: number, mark: number, mask: number): string => {

@@ -125,4 +125,15 @@ describe("conntrack", () => {
     expect((await host.call("counts")).udpEvents).toBeLessThan(20_000);
     expect(await host.call("listedUdp")).toBe(40_000);
   });
+
+  it("completes listings in the background that overlap and take several datagrams", async () => {
+    const port = await client.call("connect", hostAddress, serverPort);
+    await host.call("sendDatagramsMeanwhile", clientNamespace.name, 2_000, 600);
+    const filters = (["udp", "tcp"] as const).map((protocol) => ({ protocol, localAddress: hostAddress }));
+    const [udp = [], tcp] = await host.call("portsInBackground", filters);
+    expect(udp.length).toBeGreaterThanOrEqual(600);
+    expect(udp).toHaveLength(await host.call("listedUdp"));
+    expect(tcp).toContain(port);
+    await client.call("reset", port);
+  });
 });

@@ -4,7 +4,7 @@ import type { IpAddress } from "../../../core/flow/address.ts";
 import { PackedSockets } from "../sockets/socket-list.ts";
 import { scanTcpSockets } from "../sockets/socket-scan.ts";
 import { openConntrack, streamConntrack } from "./conntrack.ts";
-import type { MaskedMark } from "./conntrack-request.ts";
+import type { ConntrackFilter, MaskedMark } from "./conntrack-request.ts";
 import type { PackedConntrackRows } from "./conntrack-row.ts";
 
 export type ListingChunk =
@@ -18,11 +18,16 @@ export type ListingChunk =
  */
 export function* listingChunks(local?: IpAddress, notableMark?: MaskedMark): Generator<ListingChunk> {
   using conntrack = openConntrack();
-  for (const rows of streamConntrack(
-    conntrack,
-    local === undefined ? {} : { localAddress: local, notable: "beyond-sockets", notableMark },
-  ))
+  for (const rows of streamConntrack(conntrack, entryFilter(local, notableMark)))
     yield { kind: "connections", rows: rows.packed };
+  yield* socketChunks(local);
+}
+
+export function entryFilter(local?: IpAddress, notableMark?: MaskedMark): ConntrackFilter {
+  return local === undefined ? {} : { localAddress: local, notable: "beyond-sockets", notableMark };
+}
+
+export function* socketChunks(local?: IpAddress): Generator<ListingChunk> {
   let sockets = new PackedSockets();
   const takeChunks = (): ListingChunk[] => {
     const { pages } = sockets;

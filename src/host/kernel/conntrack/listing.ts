@@ -1,7 +1,8 @@
 /**
  * Lists the kernel's connections of a local address, without holding up the event loop.
  *
- * One call of the kernel may scan a whole table before it returns anything. So a large table is listed by a thread.
+ * One call of the kernel may scan a whole table before it returns anything. So a large table is listed by a thread of its own,
+ * and the entries of a small one by libuv's pool.
  */
 
 import { setImmediate as nextTurn } from "node:timers/promises";
@@ -9,10 +10,11 @@ import type { IpAddress } from "../../../core/flow/address.ts";
 import type { TcpSocket } from "../sockets/sock-diag-codec.ts";
 import { countTcpSockets } from "../sockets/socket-count.ts";
 import { PackedSockets } from "../sockets/socket-list.ts";
+import { BackgroundListings } from "./background-listings.ts";
 import { conntrackUsage } from "./conntrack.ts";
 import type { MaskedMark } from "./conntrack-request.ts";
 import { ConntrackRows } from "./conntrack-row.ts";
-import { listingChunks } from "./listing-chunks.ts";
+import { entryFilter, type ListingChunk, socketChunks } from "./listing-chunks.ts";
 import { chunksOfThread } from "./listing-thread.ts";
 
 export interface ListingVisitor {
@@ -30,6 +32,7 @@ const threadFromDefault = 10_000;
 export class KernelListing implements Disposable {
   readonly #threadFrom: number;
   readonly #closed = new AbortController();
+  readonly #background = new BackgroundListings();
   #last: Promise<void> = Promise.resolve();
 
   constructor(threadFrom = threadFromDefault) {
@@ -48,6 +51,14 @@ export class KernelListing implements Disposable {
 
   [Symbol.dispose](): void {
     this.#closed.abort(new Error("the connection listing was closed"));
+    this.#background[Symbol.dispose]();
+  }
+
+  async *#chunksOfSmallTable(local?: IpAddress, notableMark?: MaskedMark): AsyncGenerator<ListingChunk> {
+    const entries = await this.#background.list(entryFilter(local, notableMark));
+    this.#closed.signal.throwIfAborted();
+    for (const { packed } of entries) yield { kind: "connections", rows: packed };
+    yield* socketChunks(local);
   }
 
   async #walk(local: IpAddress | undefined, visitor: ListingVisitor): Promise<void> {
@@ -56,7 +67,7 @@ export class KernelListing implements Disposable {
     const isLarge = (conntrackUsage()?.count ?? 0) + (countTcpSockets() ?? 0) >= this.#threadFrom;
     const chunks = isLarge
       ? chunksOfThread(local, signal, visitor.notableMark)
-      : listingChunks(local, visitor.notableMark);
+      : this.#chunksOfSmallTable(local, visitor.notableMark);
     let endMs = performance.now() + sliceMs;
     for await (const chunk of chunks) {
       if (chunk.kind === "connections") visitor.connections(new ConntrackRows(chunk.rows));

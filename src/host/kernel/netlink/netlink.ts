@@ -181,6 +181,35 @@ export class NetlinkSocket implements Disposable {
   }
 
   /**
+   * Like {@link stream}, but the kernel works in libuv's thread pool. `visit` gets the messages of each datagram. The socket
+   * must not be used otherwise or closed until the promise settles.
+   */
+  async dumpInBackground(
+    type: number,
+    payload: Uint8Array,
+    operation: string,
+    visit: (messages: readonly NetlinkMessage[]) => void,
+  ): Promise<void> {
+    const request = this.#encode([{ type, flags: messageFlags.dump, payload }]);
+    const sequence = this.#sequence;
+    if (!(await this.#socket.sendInBackground(request, kernelAddress)))
+      throw new KernelError(operation, "EIO", "could not send the request");
+    let end: NetlinkMessage | undefined;
+    try {
+      while (end === undefined) {
+        const received = await this.#socket.receiveInBackground(this.#buffer);
+        if (received === undefined) throw new KernelError(operation, "EIO", "could not receive the answer");
+        const messages = this.#answers(sequence, operation, received);
+        end = messages.find(endsDump);
+        visit(messages.filter((message) => !endsDump(message)));
+      }
+    } finally {
+      if (end === undefined) this.#drain(sequence);
+    }
+    if (end.payload.length >= 4) throwIfRefused(end, operation);
+  }
+
+  /**
    * Like {@link stream}, but copies nothing and creates no object for a message. Each step reads one datagram. A caller
    * that leaves early must close the socket, which ends the dump.
    */
@@ -283,22 +312,27 @@ export class NetlinkSocket implements Disposable {
   }
 
   #send(requests: readonly NetlinkRequest[], operation: string): number {
+    const errno = this.#socket.send(this.#encode(requests), kernelAddress);
+    if (errno !== undefined) throw new KernelError(operation, errno);
+    return this.#sequence;
+  }
+
+  /** Gives the requests the next sequence number. */
+  #encode(requests: readonly NetlinkRequest[]): Uint8Array {
     this.#sequence = (this.#sequence + 1) >>> 0;
     const messages = requests.map(({ type, flags, payload }) =>
       encodeMessage({ type, flags: flags | messageFlags.request, sequence: this.#sequence }, payload),
     );
     const [first, second] = messages;
-    const errno = this.#socket.send(first && !second ? first : concatBytes(messages), kernelAddress);
-    if (errno !== undefined) throw new KernelError(operation, errno);
-    return this.#sequence;
+    return first && !second ? first : concatBytes(messages);
   }
 
   /**
    * Receives a datagram, and returns its messages for this request. Others belong to earlier requests that were
    * abandoned.
+   * @param received the length of a datagram that is in the buffer already
    */
-  #answers(sequence: number, operation: string): readonly NetlinkMessage[] {
-    const received = this.#receiveAnswers(operation);
+  #answers(sequence: number, operation: string, received = this.#receiveAnswers(operation)): readonly NetlinkMessage[] {
     const messages = decodeMessages(this.#buffer.slice(0, received));
     if (messages === undefined) throw new KernelError(operation, "EBADMSG", "malformed netlink datagram");
     return messages.filter((message) => message.sequence === sequence && message.type !== messageType.noop);
