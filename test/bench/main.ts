@@ -18,6 +18,12 @@ import { Installation } from "./floating/installation.ts";
 import { benchFloating, floatingDefaults, floatingTable } from "./floating.ts";
 import { benchFlush, flushDefaults, flushParts, flushTable } from "./flush.ts";
 import { benchFollow, followDefaults, followParts, followTable } from "./follow.ts";
+import {
+  benchFollowedPackets,
+  followedPacketsDefaults,
+  followedPacketsTable,
+  followedSetUps,
+} from "./followed-packets.ts";
 import { benchFootprint, footprintDefaults, footprintTable } from "./footprint.ts";
 import { benchGateway, gatewayBenchTable, gatewayDefaults } from "./gateway.ts";
 import { benchHistory, historyDefaults, historyTable } from "./history.ts";
@@ -87,6 +93,8 @@ const usage = `usage: npm run bench -- NAME [--json] [OPTIONS]
              --rounds ${commandsDefaults.rounds}
   switch   switch time and longest delay of a remap with 1,000 connections, half of them busy
              --rounds ${switchDefaults.rounds}
+  followed-packets  processor time of followed packets, beside another checkout
+             --rounds ${followedPacketsDefaults.rounds}  --only ${followedSetUps.join("|")}  --peer FOLDER
   lan-remap  time of a remap between healthy hosts on a LAN, beside another checkout
              --rounds ${lanRemapDefaults.rounds}  --peer FOLDER
   flush    cost of NATS's flushes: a remap on a simulated slow disk, and many short connections
@@ -349,6 +357,18 @@ const measurements: Readonly<
       return async (surroundings) => {
         const result = await benchReactions({ rounds, peer, ...surroundings });
         return { result, table: reactionsTable(result) };
+      };
+    },
+  },
+  "followed-packets": {
+    options: ["rounds", "only", "peer"],
+    of: ({ peer, only, ...values }) => {
+      const rounds = Math.trunc(within(values["rounds"] ?? followedPacketsDefaults.rounds, 1, 1_000));
+      const setUps = followedSetUps.filter((name) => (only ?? name) === name);
+      if (setUps.length === 0) throw new RangeError(`there is no set-up ${only}`);
+      return async (surroundings) => {
+        const result = await benchFollowedPackets({ rounds, setUps, peer, ...surroundings });
+        return { result, table: followedPacketsTable(result) };
       };
     },
   },
