@@ -10,7 +10,7 @@ import type { FlowKey } from "../../core/flow/flow.ts";
 import type { ConntrackRecord } from "../../core/flow/observe.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { Logger } from "../../runtime/log.ts";
-import { endSet, endTable, watchedMax } from "../dataplane/nft/end-table.ts";
+import { endSet, endTable, translatedEndHooks, watchedMax } from "../dataplane/nft/end-table.ts";
 import { directRouting } from "../kernel/ipvs.ts";
 import type { NetlinkSocket } from "../kernel/netlink/netlink.ts";
 import { flowKeys } from "../kernel/nftables/flow-keys.ts";
@@ -83,6 +83,7 @@ export class EndWatch implements Disposable {
   #tables: OwnedTables | undefined;
   #diag: NetlinkSocket | undefined;
   #hasTable = false;
+  #seesTranslated = false;
   #hasWarned = false;
 
   /** @param table its family and name, which no other watch of this host has */
@@ -116,7 +117,12 @@ export class EndWatch implements Disposable {
       const { source: peer, sourcePort: peerPort, destinationPort: port } = inbound;
       flows.push({ address, protocol: "tcp", peer, peerPort, port });
     }
-    if (flows.length === 0 || !this.#ensureTable() || !this.#change("add", familyOf(address), flows)) return;
+    if (
+      flows.length === 0 ||
+      !this.#ensureTable(translated.length > 0) ||
+      !this.#change("add", familyOf(address), flows)
+    )
+      return;
     watched.keys.push(...flows);
     watched.stops.add(flows, reading.servers, closesIn(reading, address));
   }
@@ -165,10 +171,13 @@ export class EndWatch implements Disposable {
     return watched;
   }
 
-  #ensureTable(): boolean {
+  #ensureTable(forTranslated: boolean): boolean {
     this.#tables ??= new OwnedTables();
+    this.#seesTranslated &&= this.#hasTable;
     this.#hasTable ||= this.#succeeded(this.#tables.replace(endTable(this.#table)));
-    return this.#hasTable;
+    if (!this.#hasTable || !forTranslated) return this.#hasTable;
+    this.#seesTranslated ||= this.#succeeded(this.#tables.extend(translatedEndHooks(this.#table)));
+    return this.#seesTranslated;
   }
 
   #change(action: "add" | "remove", family: AddressFamily, flows: readonly FlowKey[]): boolean {

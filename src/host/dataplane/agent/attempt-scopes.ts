@@ -1,11 +1,12 @@
 /** Says whose new connections the rules of a cluster's agent note (nft/attempt-rules.ts). */
 
-import { familyOf, formatPrefix } from "../../../core/flow/address.ts";
+import { familyOf, formatPrefix, type IpAddress } from "../../../core/flow/address.ts";
 import type { ClientWatch } from "../../../core/node/clients.ts";
-import type { AgentAddress, AgentState, Link } from "../../../core/node/state.ts";
+import { type AgentAddress, type AgentState, hasSwitched, type Link } from "../../../core/node/state.ts";
 import type { AttemptScope } from "../nft/attempt-rules.ts";
+import type { Rule } from "../nft/hook-chains.ts";
 import { hasRole } from "../nft/mark.ts";
-import { channelDeviceName } from "../nft/names.ts";
+import { channelDeviceName, setName } from "../nft/names.ts";
 import { oneOf } from "../nft/one-of.ts";
 import { familyWords } from "../nft/rule-family.ts";
 import type { RuleScope } from "./rule-scope.ts";
@@ -27,25 +28,45 @@ function watchedIn({ state, host }: RuleScope): WatchedAddress[] {
   return watchedAddresses(state, [...clientWatches, ...baselineWatches, ...(host.lastingWatches ?? [])]);
 }
 
+/** The addresses that have moved away, and are not on their way back. */
+function departedIn({ state, host }: RuleScope): IpAddress[] {
+  const arriving = [...(state.clientWatches ?? []), ...(host.lastingWatches ?? [])];
+  const counted = new Set(watchedAddresses(state, arriving).map(({ address }) => address.private));
+  return watchedAddresses(state, state.baselineWatches ?? []).flatMap(({ address }) =>
+    hasSwitched(address.egress) && !counted.has(address.private) ? address.private : [],
+  );
+}
+
+/** The fast path hides these datagrams too. */
+function acceptFollowed(scope: RuleScope, index: number): Rule[] {
+  const { daddr, datagramIn } = scope.words;
+  const accept = ({ follows }: AgentAddress): string[] =>
+    follows.map(({ link }) => `${datagramIn} ${scope.set(setName.ofLink("udp", link))} accept`);
+  return scope.byAddress(`followed_${index}`, daddr, scope.state.addresses, accept, "meta l4proto udp");
+}
+
 /** One for each address family that has a watch. */
-export function attemptScopes(scopes: readonly RuleScope[]): AttemptScope[] {
+export function attemptScopes(scopes: readonly RuleScope[]): AttemptScope<Rule>[] {
   const all = scopes.flatMap((scope) => watchedIn(scope).map((watched) => ({ ...watched, scope })));
   return Array.from(
     Map.groupBy(all, ({ address }) => familyOf(address.private)),
     ([family, watched]) => {
       const addresses = new Set(watched.map(({ address }) => address.private));
       const own = [...new Set(watched.map(({ scope }) => scope))];
+      const departed = new Set(own.flatMap(departedIn));
       const indirect = own.flatMap((scope) => [
-        `${scope.words.saddr} ${scope.state.probeSource}`,
-        ...fromFabric(scope),
         ...fromPeers(
           scope,
           scope.state.links.filter(({ localPrivate }) => addresses.has(localPrivate)),
         ),
+        `${scope.words.saddr} ${scope.state.probeSource}`,
+        ...fromFabric(scope),
       ]);
       return {
         words: familyWords[family],
-        addresses: [...addresses],
+        addresses: [...addresses].filter((address) => !departed.has(address)),
+        departed: [...departed],
+        followed: own.flatMap(acceptFollowed),
         ports: watched.flatMap(({ watch }) => watch.ports),
         indirect,
         relayed: own.slice(0, 1).map(({ host }) => hasRole(host.marks, "returned")),

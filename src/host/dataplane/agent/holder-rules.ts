@@ -7,7 +7,7 @@
 
 import type { AgentAddress, Link, LinkId } from "../../../core/node/state.ts";
 import type { Rule } from "../nft/hook-chains.ts";
-import { copyClass, formatMark, hasRole } from "../nft/mark.ts";
+import { formatMark, hasRole, isFollowedOriginal } from "../nft/mark.ts";
 import { when } from "../nft/matches.ts";
 import { counterName, type FollowSet, halfSeconds, logGroups, ownSynSeconds, setName } from "../nft/names.ts";
 import { newFlowRules } from "./new-flow-rules.ts";
@@ -255,26 +255,23 @@ function decideUnknown(scope: RuleScope, address: AgentAddress): string[] {
 
 /**
  * Rewrites the source addresses after routing, and counts the packets towards the owners that have come this far. Before
- * routing, the kernel would drop packets with the host's own source address as martians.
+ * routing, the kernel would drop packets with the host's own source address as martians. on-host-rules.ts counts the packets of an
+ * address that the host has itself.
  */
 export function returnSources(scope: RuleScope): Rule[] {
   const { saddr, daddr } = scope.words;
   const returned = hasRole(scope.host.marks, "returned");
-  const followed = `${hasRole(scope.host.marks, "followed")} meta priority != ${copyClass(scope.host.marks)}`;
-  return scope.byLink("sources", scope.idKey, scope.heldLinks, (link) => {
-    const { id, hostAddress, peerPrivate } = link;
-    // The holder's own errors may have the mark too, but not the owner's address.
-    const asOwn = (field: string): string =>
-      hostAddress === undefined
-        ? `${field} set ${field} map ${scope.table("own_of_served", id)}`
-        : `${field} ${peerPrivate} ${field} set ${scope.ownOfMark(id)}`;
+  return scope.byLink("sources", scope.idKey, scope.heldLinks, ({ id, hostAddress, localPrivate, peerPrivate }) => {
     const left = (field: string): string => scope.count(counterName("left", id), field);
-    const isRelayed = scope.addressesAt(link.localPrivate).some((address) => holderBehind(address)?.link === id);
+    const isRelayed = scope.addressesAt(localPrivate).some((address) => holderBehind(address)?.link === id);
+    const countAnswer = when(isRelayed, `${returned} ${synAck} ${left(saddr)}`);
+    // The holder's own errors may have the mark too, but not the owner's address.
+    if (hostAddress !== undefined)
+      return [`${returned} ${saddr} ${peerPrivate} ${saddr} set ${scope.ownOfMark(id)}`, ...countAnswer];
     return [
-      `${returned} ${asOwn(saddr)}`,
-      // The counter's key is the own address.
-      `${followed} ${asOwn(daddr)} ${left(daddr)} ${daddr} set ${scope.peerOf(link)}`,
-      ...when(isRelayed, `${returned} ${synAck} ${left(saddr)}`),
+      ...countAnswer,
+      `${returned} ${saddr} set ${saddr} map ${scope.table("own_of_served", id)} accept`,
+      `${isFollowedOriginal(scope.host.marks)} ${left(daddr)}`,
     ];
   });
 }

@@ -8,8 +8,8 @@
 import { familyOf, type IpAddress, parsePrefix } from "../../../core/flow/address.ts";
 import { type AgentAddress, type AgentState, hasSwitched, hostAddressOf, type Link } from "../../../core/node/state.ts";
 import { type HookChain, type Listed, listed, type Rule } from "../nft/hook-chains.ts";
-import { hasRole, keptMark } from "../nft/mark.ts";
-import { addressKey, setName } from "../nft/names.ts";
+import { hasRole, isFollowedOriginal, keptMark } from "../nft/mark.ts";
+import { addressKey, counterName, setName } from "../nft/names.ts";
 import type { AgentHost } from "./agent-host.ts";
 import type { Chain, RuleScope } from "./rule-scope.ts";
 
@@ -137,7 +137,9 @@ function restoreSource(scope: RuleScope, { id, peerPrivate }: Link): string {
 
 function restoreDestination(scope: RuleScope, { id, peerPrivate }: Link): string[] {
   const { daddr } = scope.words;
-  return (["followed", "probe"] as const).map(
-    (role) => `${hasRole(scope.host.marks, role)} ${daddr} ${peerPrivate} ${daddr} set ${scope.ownOfMark(id)}`,
-  );
+  const restore = `${daddr} ${peerPrivate} ${daddr} set ${scope.ownOfMark(id)}`;
+  return [
+    `${isFollowedOriginal(scope.host.marks)} ${restore} ${scope.count(counterName("left", id), daddr)} accept`,
+    ...(["followed", "probe"] as const).map((role) => `${hasRole(scope.host.marks, role)} ${restore}`),
+  ];
 }

@@ -91,16 +91,9 @@ function counting(scope: RuleScope, links: readonly Link[], { name, key, conditi
   return scope.byLink(name, key, links, rulesOf, condition);
 }
 
-/** Behind gateways the packet has the owner's address by now. It gets the own one for as long as the counter needs it. */
 function forwarded(scope: RuleScope): Counting {
   const { saddr, daddr } = scope.words;
-  const rulesOf = (link: Link): string[] =>
-    link.hostAddress === undefined
-      ? [
-          `${daddr} set ${daddr} map ${scope.table("own_of_served", link.id)} ${count(scope, "on", link, daddr)}`,
-          `${daddr} set ${scope.peerOf(link, daddr)}`,
-        ]
-      : [count(scope, "on", link, daddr)];
+  const rulesOf = (link: Link): string[] => [count(scope, "on", link, daddr)];
   return { name: "on", key: scope.servedKey(daddr), condition: isClient(scope, saddr), rulesOf };
 }
 

@@ -1,5 +1,12 @@
 /** Says which sets each address and link of a state needs, and defines the sets of the pools (nft/pools.ts). */
-import { type AgentAddress, type AgentState, hasSwitched, type Link, type LinkId } from "../../../core/node/state.ts";
+import {
+  type AgentAddress,
+  type AgentState,
+  hasSwitched,
+  type Link,
+  type LinkId,
+  servedAtPeer,
+} from "../../../core/node/state.ts";
 import { definitionOf, membersSet, type PoolKind, poolKinds } from "../nft/names.ts";
 import { type Member, type Pools, pooledName } from "../nft/pools.ts";
 import { familyWords } from "../nft/rule-family.ts";
@@ -55,6 +62,10 @@ export function membersOf({ addresses, links }: AgentState): Member[] {
   };
   add(ofAddresses, addresses, (address) => address.private);
   add(ofLinks, links, (link) => link.localPrivate);
+  for (const link of links) {
+    const key = link.ownerEnd ? link.localPrivate : servedAtPeer(link);
+    members.push({ kind: "onward", own: link.localPrivate, key, id: link.id, peer: link.peer });
+  }
   return members;
 }
 

@@ -17,14 +17,18 @@ import { oneOf } from "./one-of.ts";
 import type { FamilyWords } from "./rule-family.ts";
 import type { Chain } from "./table-update.ts";
 
-export interface AttemptScope {
+export interface AttemptScope<R = never> {
   readonly words: FamilyWords;
   /** As the clients' packets have them at this host. */
   readonly addresses: readonly IpAddress[];
+  /** Addresses that have moved away. Only the set `arrived` matters for them, and nearly all their packets come from a peer. */
+  readonly departed?: readonly IpAddress[];
   /** Only attempts at these ports can fail. */
   readonly ports: readonly Port[];
   /** Matches of arriving packets that peers and baton's tests bring. */
   readonly indirect: readonly string[];
+  /** Rules that accept the datagrams of flows that this host follows. */
+  readonly followed?: readonly R[];
   /** Matches of leaving packets that another host has sent through this one. */
   readonly relayed: readonly string[];
   /** Matches of SYNs that leave for a peer: tests and returned ones, and those for which this host has no listener. */
@@ -59,7 +63,8 @@ export const attemptSetName = (words: FamilyWords, set: AttemptSet): string => w
 
 const flags = "tcp flags & (fin | syn | rst | ack)";
 
-export function attemptSetDefinitions({ words, addresses }: AttemptScope): [name: string, definition: string][] {
+export function attemptSetDefinitions(scope: AttemptScope<unknown>): [name: string, definition: string][] {
+  const { words, addresses, departed = [] } = scope;
   const address = words.addressType;
   const port = `${address} . inet_proto . inet_service`;
   const types: Readonly<Record<KeyKind, string>> = {
@@ -69,7 +74,7 @@ export function attemptSetDefinitions({ words, addresses }: AttemptScope): [name
     sender: `${port} . ${address}`,
     attempt: `${port} . ${address} . inet_service`,
   };
-  return Object.entries(addresses.length === 0 ? {} : attemptSets).map(([set, { key, size }]) => [
+  return Object.entries(addresses.length + departed.length === 0 ? {} : attemptSets).map(([set, { key, size }]) => [
     attemptSetName(words, set as AttemptSet),
     `type ${types[key]}; size ${size}; flags dynamic,timeout`,
   ]);
@@ -106,55 +111,90 @@ function statementsFor(words: FamilyWords, direction: "inbound" | "outbound") {
   };
 }
 
-export function attemptChains(scope: AttemptScope): Chain[] {
-  const { words, addresses } = scope;
-  if (addresses.length === 0) return [];
+export function attemptChains<R>(scope: AttemptScope<R>): Chain<string | R>[] {
+  const { words, addresses, departed = [], followed = [], handed } = scope;
   const { saddr, daddr } = words;
   const name = (chain: string): string => words.named(`attempts_${chain}`);
-  const hooked = (chain: string, hook: string, rules: readonly string[]): Chain => ({
-    name: name(chain),
-    hook: `type filter hook ${hook}`,
-    rules,
-  });
-  const { has, note, forget } = statementsFor(words, "inbound");
-  const { handed } = scope;
+  const hooked = (chain: string, hook: string, rules: readonly (string | R)[]): Chain<string | R>[] =>
+    rules.length === 0 ? [] : [{ name: name(chain), hook: `type filter hook ${hook}`, rules }];
+  const branch = (field: string, own: readonly IpAddress[], chain: string): string[] =>
+    own.length === 0 ? [] : [`${field} ${oneOf(own)} goto ${name(chain)}`];
+  const { has, note } = statementsFor(words, "inbound");
+  const isCounting = addresses.length > 0;
   return [
-    hooked("prerouting", "prerouting priority raw - 6", [`${daddr} ${oneOf(addresses)} goto ${name("arriving")}`]),
-    { name: name("arriving"), rules: arriving(scope) },
+    ...hooked("prerouting", "prerouting priority raw - 6", [
+      ...followed,
+      ...branch(daddr, addresses, "arriving"),
+      ...branch(daddr, departed, "arriving_late"),
+    ]),
     // Only here is it certain that a datagram is not for an earlier holder. The host's firewall comes later.
-    ...when(
-      portsOf(scope, "udp", "dport").length > 0,
-      hooked("input", "input priority mangle + 10", [
+    ...hooked(
+      "input",
+      "input priority mangle + 10",
+      when(
+        isCounting && portsOf(scope, "udp", "dport").length > 0,
         `meta l4proto udp ${has("replied")} ${note("replied")} accept`,
         `meta l4proto udp ${has("begun")} ${note("waiting")}`,
-      ]),
+      ),
     ),
     // After the rules that drop the refusals of offers, and those that give copies for peers their code.
-    hooked("postrouting", `postrouting priority srcnat + ${handed ? 22 : 17}`, [
-      `${saddr} ${oneOf(addresses)} goto ${name("leaving")}`,
-      `${flags} == syn ${has("waiting")} goto ${name("passed")}`,
+    ...hooked("postrouting", `postrouting priority srcnat + ${handed ? 22 : 17}`, [
+      ...branch(saddr, addresses, "leaving"),
+      ...branch(saddr, departed, "leaving_late"),
+      ...when(isCounting, `${flags} == syn ${has("waiting")} goto ${name("passed")}`),
     ]),
-    { name: name("leaving"), rules: leaving(scope) },
-    {
-      name: name("passed"),
-      rules: [
-        ...(handed ? [`${handed.copied} accept`] : []),
-        // A peer or a real server of IPVS answers this SYN past this host.
-        `meta l4proto tcp ${forget("waiting")}`,
-        ...(handed ? [`${handed.offered} meta l4proto tcp ${note("rejected")} accept`] : []),
-        `meta l4proto tcp ${note("begun")}`,
-      ],
-    },
+    ...when(
+      isCounting,
+      { name: name("arriving"), rules: arriving(scope) },
+      { name: name("leaving"), rules: leaving(scope) },
+      { name: name("passed"), rules: passed(scope) },
+    ),
+    ...when(
+      departed.length > 0,
+      { name: name("arriving_late"), rules: arrivingLate(scope) },
+      { name: name("leaving_late"), rules: leavingLate(scope) },
+    ),
   ];
 }
 
-function arriving(scope: AttemptScope): string[] {
+function passed({ words, handed }: AttemptScope<unknown>): string[] {
+  const { note, forget } = statementsFor(words, "inbound");
+  return [
+    ...(handed ? [`${handed.copied} accept`] : []),
+    // A peer or a real server of IPVS answers this SYN past this host.
+    `meta l4proto tcp ${forget("waiting")}`,
+    ...(handed ? [`${handed.offered} meta l4proto tcp ${note("rejected")} accept`] : []),
+    `meta l4proto tcp ${note("begun")}`,
+  ];
+}
+
+function acceptIndirect({ indirect }: AttemptScope<unknown>): string[] {
+  return [...new Set(indirect), 'iifname "lo"'].map((match) => `${match} accept`);
+}
+
+function arrivingLate(scope: AttemptScope<unknown>): string[] {
+  const { has, note, take } = statementsFor(scope.words, "inbound");
+  return [
+    ...acceptIndirect(scope),
+    `${flags} == ack ${take("begun")} ${note("arrived")}`,
+    `${flags} == syn ${has("begun")} ${note("arrived")}`,
+    ...portsOf(scope, "udp", "dport").map((match) => `${match} ${note("arrived")}`),
+  ];
+}
+
+/** A datagram from before the move may get its reply only now. It must not look failed if the address returns at once. */
+function leavingLate({ words }: AttemptScope<unknown>): string[] {
+  const { note, forget } = statementsFor(words, "outbound");
+  return [`meta l4proto udp ${forget("waiting")} accept`, `${flags} == (syn | ack) ${note("begun")}`];
+}
+
+function arriving(scope: AttemptScope<unknown>): string[] {
   const { has, lacks, note, take } = statementsFor(scope.words, "inbound");
   return [
     // Nearly all packets are within a connection, and end here.
     `${flags} == ack ${lacks("begun")} accept`,
     `tcp flags & (fin | rst) != 0 ${take("open")} tcp flags & rst == 0 ${note("closing")} accept`,
-    ...['iifname "lo"', ...new Set(scope.indirect)].map((match) => `${match} accept`),
+    ...acceptIndirect(scope),
     `${flags} == ack ${take("begun")} ${note("arrived")} ${note("open")} accept`,
     `${flags} == syn ${note("reached")}`,
     // A repeated SYN may have crossed its answer, or the answer gets lost. Only a real client repeats it.
@@ -164,10 +204,11 @@ function arriving(scope: AttemptScope): string[] {
   ];
 }
 
-function leaving(scope: AttemptScope): string[] {
+function leaving(scope: AttemptScope<unknown>): string[] {
   const { has, lacks, note, take, forget, count } = statementsFor(scope.words, "outbound");
   const isUdp = "meta l4proto udp";
   return [
+    ...scope.relayed.map((match) => `${match} ${flags} == ack accept`),
     `${flags} == ack ${lacks("open")} ${lacks("closing")} accept`,
     `${flags} == (syn | ack) ${forget("waiting")}`,
     `${isUdp} ${forget("waiting")}`,
@@ -187,7 +228,7 @@ function leaving(scope: AttemptScope): string[] {
 }
 
 /** One match, or none if the scope has no port of the protocol. */
-function portsOf({ ports }: AttemptScope, protocol: Protocol, field: "sport" | "dport"): string[] {
+function portsOf({ ports }: AttemptScope<unknown>, protocol: Protocol, field: "sport" | "dport"): string[] {
   const numbers = sortedPorts(ports)
     .map(partsOfPort)
     .flatMap((port) => (port.protocol === protocol ? port.number : []));

@@ -30,33 +30,48 @@ export const endSet = (kind: EndKind | "open" | "closedAbruptly", family: Addres
   `${kind.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)}${family}`;
 
 /** A socket's packets have its ends at `input` and `output`. A translated connection has its own outside the host's NAT. */
-const hooks = [
-  ["prerouting", "dstnat - 5", "arriving"],
-  ["input", "filter + 20", "arriving"],
-  ["output", "mangle - 5", "leaving"],
-  ["postrouting", "srcnat + 5", "leaving"],
-] as const;
+const hooks = {
+  sockets: [
+    ["input", "filter + 20", "arriving"],
+    ["output", "mangle - 5", "leaving"],
+  ],
+  translated: [
+    ["prerouting", "dstnat - 5", "arriving"],
+    ["postrouting", "srcnat + 5", "leaving"],
+  ],
+} as const;
 
 /** PSH marks the end of what a program has written. */
 const flagsOfChain = { arriving: "fin | rst", leaving: "fin | rst | psh" } as const;
 
+/** It sees the packets of sockets. */
 export function endTable(table: string): string {
   const lines = [
-    `add table ${table} { flags owner; }`,
-    `add chain ${table} arriving`,
-    `add chain ${table} leaving`,
+    ...hookedChains(table, "sockets"),
     ...["acknowledged", "answered"].map(
       (set) => `add set ${table} ${set} { typeof tcp ackseq; ${flags}; size ${numbersMax}; }`,
     ),
     ...addressFamilies.flatMap((family) => [...setsOf(table, family), answerRule(table, family)]),
     `add rule ${table} leaving tcp flags & (fin | rst) == 0 accept`,
     ...addressFamilies.flatMap((family) => endRules(table, family)),
-    ...hooks.flatMap(([hook, priority, chain]) => [
+  ];
+  return `${lines.join("\n")}\n`;
+}
+
+/** Lets the table see translated connections too. Each hook costs every packet of the host some time. */
+export function translatedEndHooks(table: string): string {
+  return `${hookedChains(table, "translated").join("\n")}\n`;
+}
+
+function hookedChains(table: string, kind: keyof typeof hooks): string[] {
+  return [
+    `add table ${table} { flags owner; }`,
+    ...hooks[kind].flatMap(([hook, priority, chain]) => [
+      `add chain ${table} ${chain}`,
       `add chain ${table} ${hook} { type filter hook ${hook} priority ${priority}; }`,
       `add rule ${table} ${hook} tcp flags & (${flagsOfChain[chain]}) != 0 goto ${chain}`,
     ]),
   ];
-  return `${lines.join("\n")}\n`;
 }
 
 function setsOf(table: string, family: AddressFamily): string[] {
@@ -73,8 +88,8 @@ function setsOf(table: string, family: AddressFamily): string[] {
 function answerRule(table: string, family: AddressFamily): string {
   const { saddr, outbound } = familyWords[family];
   return (
-    `add rule ${table} leaving tcp flags & psh == psh ${saddr} . ${outbound} @${endSet("open", family)} ` +
-    `tcp ackseq != @acknowledged add @acknowledged { tcp ackseq timeout ${acknowledgedMs}ms } ` +
+    `add rule ${table} leaving tcp flags & psh == psh tcp ackseq != @acknowledged ` +
+    `${saddr} . ${outbound} @${endSet("open", family)} add @acknowledged { tcp ackseq timeout ${acknowledgedMs}ms } ` +
     `add @answered { tcp ackseq timeout ${answeredMs}ms }`
   );
 }

@@ -167,6 +167,11 @@ export function copyClass(layout: MarkLayout): string {
   return classOfMark(layout, packetMark(layout, "opening", 0));
 }
 
+/** Matches followed packets, except for those copies. */
+export function isFollowedOriginal(layout: MarkLayout): string {
+  return `${hasRole(layout, "followed")} meta priority != ${copyClass(layout)}`;
+}
+
 export function formatMark(mark: number): string {
   return `0x${(mark >>> 0).toString(16).padStart(8, "0")}`;
 }

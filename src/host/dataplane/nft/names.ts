@@ -360,6 +360,9 @@ export function oldPathCounter(link: LinkId): string {
 /** How a side of a share answers its clients. */
 export const answerKinds = ["accepted", "refused", "resets"] as const;
 
+/** A holder counts these after it has given the packet the address of the channel. Their keys have that address. */
+const onwardKinds: readonly CounterKind[] = ["left", "passed_on"];
+
 function counterSets(kinds: readonly string[]): SetKind[] {
   return kinds.map((kind) => ({ name: `${kind}_packets`, key: [], options: `${ofLinksSize}; counter` }));
 }
@@ -374,7 +377,8 @@ const pooledSets = {
   other_protocols: { of: "address", sets: affinityAddressSets },
   relay_offers: { of: "address", sets: offerSets },
   answers: { of: "answers", sets: counterSets(answerKinds) },
-  link: { of: "link", sets: counterSets(counterKinds) },
+  link: { of: "link", sets: counterSets(counterKinds.filter((kind) => !onwardKinds.includes(kind))) },
+  onward: { of: "link", sets: counterSets(onwardKinds) },
   follow: { of: "link", sets: [...followSets, ...rateSets] },
   affinity: { of: "link", sets: affinitySets },
   offers: { of: "link", sets: offerSets },

@@ -13,6 +13,8 @@ export interface Member {
   readonly kind: PoolKind;
   /** The address that the packets have at this host. */
   readonly own: IpAddress;
+  /** The first field of the member's keys, if it is not `own`. */
+  readonly key?: IpAddress;
   /** The link's id, or the generation whose answers are counted; 0 for the address itself. */
   readonly id: number;
   /** The host at the link's other end. Each has its own pools, so that a flood of its flows fills no set of another. */
@@ -49,6 +51,7 @@ const poolKindsOf: ReadonlyMap<string, readonly { readonly kind: PoolKind }[]> =
   ({ name }) => name,
 );
 
+const firstFieldOf = ({ key, own }: Member): IpAddress => key ?? own;
 const keyOf = ({ kind, own, id }: Member): string => `${kind} ${suffixOf(kind, own, id)}`;
 
 export class Pools {
@@ -65,7 +68,7 @@ export class Pools {
 
   poolOf(member: Member): Pool | undefined {
     const found = this.#byMember.get(keyOf(member));
-    return found?.own === member.own ? found.pool : undefined;
+    return found?.own === firstFieldOf(member) ? found.pool : undefined;
   }
 
   /** `name`: of names.ts, such as `follow_7`. It stands for the elements of one address or link. */
@@ -83,7 +86,8 @@ export class Pools {
     const drafts = new Map(this.all.map((pool) => [pool.number, draftOf(pool)]));
     let lastNumber = this.#lastNumber;
     for (const member of members) {
-      const { kind, own, id, peer } = member;
+      const { kind, id, peer } = member;
+      const own = firstFieldOf(member);
       let draft =
         drafts.get(this.poolOf(member)?.number ?? 0) ?? [...drafts.values()].find((one) => admits(one, member));
       if (draft === undefined) {
@@ -111,5 +115,5 @@ function draftOf({ open, ...pool }: Omit<Pool, "members">): Draft {
 
 function admits({ kind, family, open }: Pool, member: Member): boolean {
   if (kind !== member.kind || family !== familyOf(member.own) || open === undefined) return false;
-  return open.peer === member.peer && open.joined.size < joinedMax && !open.joined.has(member.own);
+  return open.peer === member.peer && open.joined.size < joinedMax && !open.joined.has(firstFieldOf(member));
 }

@@ -37,15 +37,12 @@ export class OwnedTables implements Disposable {
 
   /** Replaces all tables by those that the commands create, each with `add table … { flags owner; }`. */
   replace(commands: string): string | undefined {
-    const tables = [...new Set(commands.match(/(?<=^add table )\w+ \w+/gm))];
-    if (tables.length === 0) return this.#adopt([]);
-    const drafts = commands.replaceAll(new RegExp(`\\b(?:${tables.join("|")})\\b`, "g"), draftOf);
-    const outcome = TableWatch.own(() => this.#drafts.run(drafts));
-    if (!outcome.ok) return outcome.message;
-    const refusal = this.#adopt(tables);
-    const removals = tables.map(draftOf).map((draft) => `add table ${draft} { flags owner; }\ndelete table ${draft}\n`);
-    TableWatch.own(() => this.#drafts.apply(removals.join("")));
-    return refusal;
+    return this.#write(commands, this.#tables);
+  }
+
+  /** Adds what the commands create to the tables. The elements of their sets stay. */
+  extend(commands: string): string | undefined {
+    return this.#write(commands, []);
   }
 
   /** Changes maps of addresses, given by name. An element is a key and, unless it is deleted, a value. */
@@ -78,14 +75,24 @@ export class OwnedTables implements Disposable {
     this.#resources.dispose();
   }
 
-  #adopt(tables: readonly string[]): string | undefined {
+  #write(commands: string, replaced: readonly string[]): string | undefined {
+    const tables = [...new Set(commands.match(/(?<=^add table )\w+ \w+/gm))];
+    if (tables.length === 0) return this.#adopt([], replaced);
+    const drafts = commands.replaceAll(new RegExp(`\\b(?:${tables.join("|")})\\b`, "g"), draftOf);
+    const outcome = TableWatch.own(() => this.#drafts.run(drafts));
+    if (!outcome.ok) return outcome.message;
+    const refusal = this.#adopt(tables, replaced);
+    const removals = tables.map(draftOf).map((draft) => `add table ${draft} { flags owner; }\ndelete table ${draft}\n`);
+    TableWatch.own(() => this.#drafts.apply(removals.join("")));
+    return refusal;
+  }
+
+  #adopt(tables: readonly string[], replaced: readonly string[]): string | undefined {
     return refusalOf(() => {
       const copies = tables.map((table) => ownedCopy(this.#owner, draftOf(table), padded(table)));
-      this.#commit([
-        ...this.#tables.map((table) => requestAbout(padded(table), nftMessage.deleteTable)),
-        ...copies.flat(),
-      ]);
-      this.#tables = tables.filter((_, index) => copies[index]?.length !== 0);
+      this.#commit([...replaced.map((table) => requestAbout(padded(table), nftMessage.deleteTable)), ...copies.flat()]);
+      const kept = this.#tables.filter((table) => !replaced.includes(table));
+      this.#tables = [...new Set([...kept, ...tables.filter((_, index) => copies[index]?.length !== 0)])];
     });
   }
 

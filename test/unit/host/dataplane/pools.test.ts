@@ -26,12 +26,18 @@ describe("pools (D46)", () => {
     expect(numbers(new Pools().with([first, again]), first, again)).toEqual([1, 2]);
   });
 
+  test("begin the keys of a member with another address if it names one", () => {
+    const onward = followed(1, { kind: "onward", key: ip("10.77.0.11") });
+    const pools = new Pools().with([onward]).with([onward]);
+    expect(pools.placeOf(counterName("left", 1))).toEqual({ set: "left_packets_p1", own: "10.77.0.11" });
+  });
+
   test("find the set and the address for a name of a link or an address", () => {
     const address: Member = { kind: "shared", own: ip("fd77::5"), id: 0 };
     const pools = new Pools().with([first, followed(1, { kind: "link" }), address]);
     expect(pools.placeOf(setName.ofLink("udp", 1))).toEqual({ set: "udp_p1", own: first.own });
     expect(pools.placeOf(setName.ofLink("udp_learnt", 1))).toEqual({ set: "udp_learnt_p1", own: first.own });
-    expect(pools.placeOf(counterName("passed_on", 1))).toEqual({ set: "passed_on_packets_p2", own: first.own });
+    expect(pools.placeOf(counterName("passed_back", 1))).toEqual({ set: "passed_back_packets_p2", own: first.own });
     expect(pools.placeOf(setName.ofAddress("own_open", address.own))).toEqual({ set: "own_open_p3", own: address.own });
     expect(pools.placeOf(setName.ofLink("follow", 2))).toBeUndefined();
   });
