@@ -35,19 +35,12 @@ import { catchRefusals } from "./offer-rules.ts";
 import { acceptOwnClients, onHostChains, stateOfForm, withoutHostRules } from "./on-host-rules.ts";
 import { markOpeningAgain, routeOpeningCopies } from "./opening-rules.ts";
 import { noteHolderProtocols, toOtherProtocols } from "./other-protocols.ts";
-import { divertedLinks, translateKnown } from "./own-opens.ts";
+import { translateKnown } from "./own-opens.ts";
 import { catchProofs, countSuperseded, neverOpen } from "./owner-rules.ts";
 import { passedChains } from "./passed-rules.ts";
-import { acceptAttached } from "./passing-host.ts";
+import { acceptAttached, mayTranslate } from "./passing-host.ts";
 import { poolContent } from "./pool-members.ts";
-import {
-  changePorts,
-  clashingSets,
-  containersMayClash,
-  refusalsToOwners,
-  takeRefusals,
-  trackRefusals,
-} from "./port-clashes.ts";
+import { changePorts, clashingSets, refusalsToOwners, takeRefusals, trackRefusals } from "./port-clashes.ts";
 import { markProbes } from "./probe-marks.ts";
 import { catchAnswers, forwardAnswers, routeAnswers } from "./proof-rules.ts";
 import { recallContent } from "./recalled-links.ts";
@@ -87,7 +80,8 @@ export function agentTable(scope: RuleScope): TableContent {
     ...attempts.flatMap(attemptChains),
   ]);
   const pools = poolContent(grouping.pools);
-  const recall = recallContent(parts.filter((part) => divertedLinks(part).length > 0 || containersMayClash(part)));
+  // A source needs these only after its switch, which would have to wait for them.
+  const recall = recallContent(parts.filter((part) => mayTranslate(part) && part.state.links.length > 0));
   return {
     ...rules,
     chains: [...rules.chains, ...recall.chains],

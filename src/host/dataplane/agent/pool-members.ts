@@ -19,13 +19,14 @@ import { isShared } from "./port-clashes.ts";
 /** The ids of the members. See {@link Member.id}. */
 type Ids<T> = (item: T) => readonly LinkId[] | LinkId | false | undefined;
 
+/** An armed source gets its sets already, so that the switch does not wait for them. */
 const ownerLink = ({ egress }: AgentAddress): LinkId | undefined =>
-  hasSwitched(egress) || egress.kind === "relayed" ? egress.link : undefined;
+  hasSwitched(egress) || egress.kind === "relayed" || egress.kind === "armed" ? egress.link : undefined;
 const sharesClients = (address: AgentAddress): boolean => shareOf(address)?.graceMs !== undefined;
 
 const ofAddresses: Partial<Record<PoolKind, Ids<AgentAddress>>> = {
   address: () => 0,
-  shared: (address) => isShared(address) && 0,
+  shared: (address) => (isShared(address) || address.egress.kind === "armed") && 0,
   own_clients: (address) => (isDrainingRelay(address) || sharesClients(address)) && 0,
   draining_relay: (address) => isDrainingRelay(address) && 0,
   client_share: (address) => sharesClients(address) && 0,

@@ -193,7 +193,7 @@ function changePort({ words }: RuleScope, { follows }: AgentAddress): string {
 }
 
 /** Whether a container's connection can clash at this holder. own-opens.ts changes the ports of an owner's containers. */
-export function containersMayClash(scope: RuleScope): boolean {
+function containersMayClash(scope: RuleScope): boolean {
   return mayTranslate(scope) && scope.followedLinks.length > 0;
 }
 
