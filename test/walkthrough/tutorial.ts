@@ -25,7 +25,7 @@ const pair: readonly Step[] = [
   shown(pairPage, downloadGets(/^lb1, line \d+$/m)),
 
   run("kill $download; wait $drain"),
-  shown("README.md", shown(pairPage, run("cat $dir/drain", /^This host is free\.$/m)), { command: "baton drain" }),
+  shown(pairPage, run("cat $dir/drain", /^This host is free\.$/m)),
 
   run("baton lab exec lb1 -- baton resume", /^10\.0\.1\.100 is at this host\.$.*in service again/ms),
   shown(pairPage, retry(askPair, /^lb1$/), { nth: 2 }),
@@ -57,7 +57,7 @@ const cluster: readonly Step[] = [
   shown(clusterPage, downloadGets(/^version 1$/m)),
 
   run("kill $download; wait $drain"),
-  shown(clusterPage, run("cat $dir/drain", /^vm-a is free\.$/m)),
+  shown("README.md", shown(clusterPage, run("cat $dir/drain", /^vm-a is free\.$/m)), { command: "baton drain vm-a" }),
 
   run("baton resume vm-a", /in service again/),
   shown(clusterPage, retry(askCluster, /^version 1$/), { nth: 3 }),

@@ -115,7 +115,7 @@ export class DriftWatch {
     const where = `edge ${edge} has ${address} ${placeText(found)} instead of ${instance}`;
     const entry = { by: `edge ${edge}`, address, instance, found: placeText(found) };
     if (drift.kind === "outdated") {
-      const until = `${outdatedMs / 1_000} s after the flip of remap ${drift.remap}`;
+      const until = `${outdatedMs / 1_000} s after the switch of remap ${drift.remap}`;
       this.#report(address, `${where}. That answer may be outdated, so baton does not adopt it until ${until}`);
       return;
     }

@@ -85,7 +85,7 @@ export function firstClientText({ phase, target, clients, phaseAtMs, takenOverAt
     // Nobody has watched the clients between a takeover and its remap.
     if (takenOverAtMs !== undefined) return `served by ${target} at ${time} or earlier`;
     const sinceMs = Math.max(0, atMs - (phaseAtMs.switching ?? atMs));
-    return `served by ${target} ${formatDuration(sinceMs)} after the flip, at ${time}`;
+    return `served by ${target} ${formatDuration(sinceMs)} after the switch, at ${time}`;
   }
   if (phase !== "draining" && phase !== "finalizing" && phase !== "completed") return undefined;
   if (clients === undefined) return `unknown, because ${target} has not reported its clients`;

@@ -7,7 +7,7 @@ import { returnsIfOverdue } from "./returns.ts";
 import type { Route } from "./serving.ts";
 import type { World } from "./world.ts";
 
-const limit = `within ${deferralMs / 1_000} s after the flip`;
+const limit = `within ${deferralMs / 1_000} s after the switch`;
 
 /** For a preview, which runs no check. */
 export function expectedDeferrals(route: Route, { agents }: World): string[] {

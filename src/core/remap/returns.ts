@@ -37,7 +37,7 @@ export function returnsIfOverdue(record: RemapRecord): boolean {
 
 /** The failure that has started this remap back; undefined if none has. */
 export function failureBehind({ requestedBy, source }: RemapRecord): string | undefined {
-  if (requestedBy === stallRequester) return `the old connections stalled at the flip to ${source}`;
+  if (requestedBy === stallRequester) return `the old connections stalled at the switch to ${source}`;
   const check = checkIn(requestedBy);
   return check === undefined ? undefined : `the check ${check} failed at ${source}`;
 }

@@ -180,7 +180,7 @@ async function stalledAtFlip(site: ServedLab): Promise<void> {
   await using _filter = await site.drop("vm-b", "prerouting", `iifname eth1 tcp dport ${ports.push}`);
   const { id } = await site.move("vm-b", "draining", "--on-failure", "return");
   const { returned } = await site.lab.remapWhere(id, "ended", hasEnded);
-  expect([returned, await site.lab.holder()]).toEqual(["the old connections stalled at the flip to vm-b", "vm-a"]);
+  expect([returned, await site.lab.holder()]).toEqual(["the old connections stalled at the switch to vm-b", "vm-a"]);
   await expectProgress(client, "old");
   for (const kind of (await client.report({ group: "old" })).kinds) expectWhole(kind, "open", "vm-a");
 }

@@ -11,7 +11,7 @@ it.each(Object.entries(tutorials))("%s moves an address during a download", { ti
 
 if (hasVariants)
   it(
-    "the commands of docs/internals/lab.md start a lab, move an address and remove the lab",
+    "the commands of docs/reference/lab.md start a lab, move an address and remove the lab",
     { timeout: 240_000 },
     () => performInSandbox("checkout", firstSteps),
   );

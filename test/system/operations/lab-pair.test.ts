@@ -1,4 +1,4 @@
-/** The lab and the demo with keepalived. documented-commands.test.ts types the commands of docs/internals/lab.md. */
+/** The lab and the demo with keepalived. documented-commands.test.ts types the commands of docs/reference/lab.md. */
 import { type ChildProcess, execFile } from "node:child_process";
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";

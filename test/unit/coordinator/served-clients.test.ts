@@ -73,7 +73,7 @@ describe("the report of a remap (R30)", () => {
     cluster.node("vm-a").close(publicA);
     await cluster.until(() => cluster.remap(id).phase === "completed");
     cluster.lead();
-    expect(firstClientText(cluster.remap(id))).toMatch(/^served by vm-b 1\.50? s after the flip, at /);
+    expect(firstClientText(cluster.remap(id))).toMatch(/^served by vm-b 1\.50? s after the switch, at /);
   });
 
   it("says unknown about a target of version 0.5.0, until it forwards an old connection", async () => {
@@ -200,6 +200,6 @@ it.each([
     };
     const reason = reasonToReturn({ record, live: { ...live, stallWatch, stallsSinceFlip } });
     const behind = reason && failureBehind({ ...record, source: "vm-b", requestedBy: reason.by });
-    expect(behind).toBe(returns ? "the old connections stalled at the flip to vm-b" : undefined);
+    expect(behind).toBe(returns ? "the old connections stalled at the switch to vm-b" : undefined);
   },
 );

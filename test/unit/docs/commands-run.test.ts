@@ -92,11 +92,11 @@ const elsewhere: readonly (readonly [command: string, file: string, code: string
   ["baton nodes add-token web- --limit 20", autoscaling, "baton nodes add-token"],
   ["baton nodes tokens", autoscaling, "baton nodes tokens"],
   ["baton nodes revoke-token $id", autoscaling, "baton nodes revoke-token"],
+  ["baton drain vm-a", "test/soak/networks/firewall-ports.test.ts", 'run("baton drain vm-a"'],
   ["baton init --hosting", "test/system/tour/hosting.test.ts", '"--hosting"'],
   ["baton init --agent --agents vm-b", twoMachines, '"init", "--agent", "--agents", "vm-b"'],
   ["baton addresses add 10.0.1.100 --instance vm-a --edge lan", twoMachines, '"--instance", "vm-a", "--edge", "lan"'],
   ["baton remap 10.0.1.100 --to vm-b --wait completed", twoMachines, '"remap", address, "--to", "vm-b"'],
-  ["baton flows 10.0.1.100 --follow", twoMachines, '"flows", address, "--follow"'],
   [
     "baton init --hosting --agent --agents vm-b",
     "test/system/tour/hosting.test.ts",
@@ -113,6 +113,7 @@ const elsewhere: readonly (readonly [command: string, file: string, code: string
 
 /** Pages whose commands one test reads and runs. */
 const wholePages = {
+  "docs/requirements.md": "test/soak/networks/firewall-ports.test.ts",
   "docs/setup/kubernetes.md": "test/soak/kubernetes/nftables.test.ts",
   "docs/setup/aws.md": "test/soak/docs/aws-resize.test.ts",
   "docs/setup/autoscaling.md": autoscaling,

@@ -10,7 +10,7 @@ export interface Page {
 }
 
 export interface Block {
-  /** Location for messages, such as docs/internals/lab.md:12. */
+  /** Location for messages, such as docs/reference/lab.md:12. */
   readonly at: string;
   /** First word after the fence. */
   readonly language: string;

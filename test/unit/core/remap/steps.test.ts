@@ -788,6 +788,6 @@ it.each<[Phase, Fields, boolean, boolean]>([
   });
   expect(reasonToReturn(state) !== undefined).toBe(returns);
   expect(deferralWarnings(state)).toEqual(
-    overdue ? ["the check tcp:80 has not passed at b within 30 s after the flip: refused"] : [],
+    overdue ? ["the check tcp:80 has not passed at b within 30 s after the switch: refused"] : [],
   );
 });
