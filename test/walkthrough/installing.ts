@@ -174,7 +174,7 @@ const highlyAvailable: readonly Step[] = [
     ...joinAs("for-c3"),
     run("baton join $coordinator $token", /three copies/),
     run("baton nodes retry", /three copies/),
-    shown(controlPage, retry("baton status", /coordinators +3 of 3/)),
+    shown(controlPage, retry("baton status", /(^c\d +control +up .*){3}/ms)),
   ),
   ...on("coordinator1", run("ip link set eth0 down && systemctl stop baton-coordinator baton-tracker baton-nats")),
   ...on("coordinator2", { ...retry("baton nodes add vm-b --role agent"), savedAs: "for-b" }),

@@ -292,7 +292,7 @@ export const operating: Readonly<Record<string, readonly Step[]>> = {
   "move shards": [
     ...up("--instances 2"),
     run("baton cluster members", /tracker3.*alive/),
-    retry("baton status", /trackers +3 of 3/),
+    retry("baton status", /(^tracker\d +tracker +up .*){3}/ms),
     run("baton cluster move 7 --to tracker3 --wait"),
     run("baton cluster shards", /^ *7 +tracker3.*pinned/m),
     run("baton cluster move 7 --unpin"),

@@ -19,7 +19,10 @@ export function registerStatus(program: Command, host: Host): void {
       },
     ],
   })
-    .option("--redundant", "exit with 1 also if the cluster would not survive a single failure")
+    .option(
+      "--redundant",
+      "explain each single failure that the cluster would not survive, and exit with 1 if there is one",
+    )
     .action(
       action(host, async (options: StatusOptions) => {
         const { showStatus } = await import("../status/show.ts");

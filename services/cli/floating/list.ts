@@ -2,20 +2,19 @@
 
 import type { Json } from "../../../src/core/api/json.ts";
 import type { IpAddress } from "../../../src/core/flow/address.ts";
-import { isInService, mayBeSwitchedOff, remedyOf } from "../../../src/core/maintenance/verdict.ts";
-import { moverAdvice } from "../../../src/core/status/findings.ts";
+import type { Finding } from "../../../src/core/status/findings.ts";
+import type { HostRow } from "../../../src/core/status/hosts.ts";
+import { pairDrainNotes, pairHostsOf } from "../../../src/core/status/pair-hosts.ts";
 import { listed } from "../../../src/core/status/words.ts";
 import { CountReader } from "../../../src/floating/counting/count-reader.ts";
 import { findDatabaseWarnings } from "../../../src/floating/databases.ts";
 import { describeDrains, entryOf } from "../../../src/floating/draining.ts";
-import { readClients, thisHost } from "../../../src/floating/handover/client-facts.ts";
 import { HoldFile } from "../../../src/floating/handover/hold-file.ts";
-import { findStoppedMover, findStoppedPeersMover } from "../../../src/floating/handover/mover-facts.ts";
 import { HandoverFile } from "../../../src/floating/handover/record.ts";
+import { floatingFindings } from "../../../src/floating/health.ts";
 import { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
-import { recentLosses, recentStallWarnings } from "../../../src/floating/letting-go/loss-log.ts";
-import type { Trouble } from "../../../src/floating/peer-paths.ts";
-import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
+import { recentLosses } from "../../../src/floating/letting-go/loss-log.ts";
+import { surveyPeers } from "../../../src/floating/survey.ts";
 import { peersOf } from "../../../src/host/dataplane/floating/layout.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
@@ -28,11 +27,8 @@ import { addHint, type FloatingOptions, type HostConfig, readFloating } from "./
 export async function list({ terminal }: Shell, options: FloatingOptions): Promise<ExitCode> {
   const config = await readFloating(options);
   const ofDisk = await judgeDisks(config === undefined || options.json ? [] : [config.stateDirectory]);
-  const { views, lines, troubles } = describeHost(config);
-  const remedies = [
-    ...ofDisk.map(({ text, next }) => ({ found: text, next })),
-    ...Object.values(troubles).flat(),
-  ].flatMap(({ found, next }) => [[], [paint(found, "red")], [`next: ${next}`]]);
+  const { views, lines, findings } = describeHost(config);
+  const remedies = [...ofDisk, ...findings].flatMap(({ text, next }) => [[], [paint(text, "red")], [`next: ${next}`]]);
   if (options.json) terminal.json(views);
   else if (views.length === 0) terminal.lines([[`No floating addresses. Add one: ${addHint}`]]);
   else terminal.lines([...lines, ...remedies]);
@@ -42,10 +38,13 @@ export async function list({ terminal }: Shell, options: FloatingOptions): Promi
 export interface HostDescription {
   readonly views: readonly Json[];
   readonly lines: readonly Line[];
+  /** This host and its peers. */
+  readonly hosts: readonly HostRow[];
+  /** Says that this drained host must stay on. */
+  readonly drainNotes: readonly Finding[];
   /** The sentences below the table. */
   readonly remarks: readonly string[];
-  /** The troubles, grouped by the id that `baton status` gives them. */
-  readonly troubles: Readonly<Record<string, readonly Trouble[]>>;
+  readonly findings: readonly Finding[];
 }
 
 /** @param reader lets a caller that asks repeatedly reuse earlier counts */
@@ -103,49 +102,16 @@ export function describeHost(config: HostConfig | undefined, reader?: CountReade
       : []),
     ...leaving.map((peer) => `${peer} is drained. To undo the drain, run  baton resume  there.`),
     ...describeDrains(wanted, addresses),
-    ...resting.map(
-      (address) =>
-        `To move ${address} with its connections, run  baton drain  on its holder. A failover works as without baton.`,
-    ),
+    ...(resting.length === 0
+      ? []
+      : [
+          `To move ${listed(resting)} with ${resting.length === 1 ? "its" : "their"} connections, run  baton drain  on ${resting.length === 1 ? "its" : "the"} holder. A failover works as without baton.`,
+        ]),
   ];
   const lines = [
     ...table(["ADDRESS", "HOLDER", "CONNECTIONS HERE", "PEERS"], rows, ["CONNECTIONS HERE"]),
     ...remarks.map((remark) => [remark]),
   ];
-  const troubles = {
-    "floating-peer": troublesOf(surveyed),
-    "floating-unheld": unheld(
-      views.filter(({ holdsHere, holders, removed }) => !holdsHere && holders.length === 0 && !removed),
-      isDrained,
-    ),
-    ...(config && judgeHost(kernelReader, config)),
-    "floating-database": databases,
-    "floating-let-go": losses,
-    "floating-doubt": config === undefined ? [] : recentStallWarnings(config, addresses),
-  };
-  return { views, lines, remarks, troubles };
-}
-
-/** The faults that the verdicts find. A host that only serves or is drained has none. */
-function judgeHost(kernelReader: FloatingKernelReader, config: HostConfig): HostDescription["troubles"] {
-  const facts = {
-    host: thisHost,
-    mover: findStoppedMover(config),
-    peersMover: findStoppedPeersMover(kernelReader, config),
-    clients: readClients(kernelReader, config),
-  };
-  const reasons = [...isInService(facts).reasons, ...mayBeSwitchedOff(facts).reasons];
-  const faults = new Map(reasons.filter(({ action }) => action !== "wait").map((reason) => [reason.text, reason]));
-  return Object.fromEntries(
-    Array.from(
-      Map.groupBy(faults.values(), ({ cause }) => `floating-${cause}`),
-      ([id, some]) => [id, some.map((reason) => ({ found: reason.text, next: remedyOf(reason) }))],
-    ),
-  );
-}
-
-function unheld(views: readonly { readonly address: string }[], isDrained: boolean): Trouble[] {
-  if (views.length === 0) return [];
-  const found = `no host is known to hold ${listed(views.map(({ address }) => address))}`;
-  return [{ found, next: isDrained ? "if no peer can take over:  baton resume" : moverAdvice }];
+  const findings = config === undefined ? [] : floatingFindings(kernelReader, config, { surveyed, databases });
+  return { views, lines, hosts: pairHostsOf(views), drainNotes: pairDrainNotes(views), remarks, findings };
 }

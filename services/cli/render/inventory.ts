@@ -125,7 +125,7 @@ export function instanceJson(view: InstanceView): Json {
 export function instanceTable(views: readonly InstanceView[], nowMs: number): Line[] {
   if (views.length === 0) return [["No instances, because no agent has connected yet."]];
   const rows = views.map((view) => [
-    view.cordoned === true ? paint(`${view.name} (cordoned)`, "yellow") : view.name,
+    view.cordoned === true ? paint(`${view.name} (${view.drained ? "drained" : "cordoned"})`, "yellow") : view.name,
     connection(view, nowMs),
     view.privateAddresses.join(" "),
     view.addresses.join(" "),

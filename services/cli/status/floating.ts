@@ -10,19 +10,12 @@ import { version } from "../../../src/runtime/version.ts";
 import { type ExitCode, exitCodes } from "../exit-code.ts";
 import { agentFile, readFloating } from "../floating/host-config.ts";
 import { describeHost, type HostDescription } from "../floating/list.ts";
-import { findingLines } from "../render/status.ts";
+import { screen } from "../render/status.ts";
 import type { CommonOptions, Shell } from "../shell.ts";
 import { judgeDisks } from "../stalled-disk.ts";
 
-export async function judgeFloating(
-  env: NodeJS.ProcessEnv,
-  reader?: CountReader,
-): Promise<HostDescription & { readonly findings: readonly Finding[] }> {
-  const host = describeHost(await readFloating({ directory: env["BATON_DIRECTORY"] }), reader);
-  const findings = Object.entries(host.troubles).flatMap(([id, some]) =>
-    some.map(({ found, next }): Finding => ({ id, severity: "warning", text: found, next })),
-  );
-  return { ...host, findings };
+export async function judgeFloating(env: NodeJS.ProcessEnv, reader?: CountReader): Promise<HostDescription> {
+  return describeHost(await readFloating({ directory: env["BATON_DIRECTORY"] }), reader);
 }
 
 /** They take a look at all processes and sockets, and don't change the host's health. */
@@ -40,9 +33,9 @@ export async function findPortNotes(env: NodeJS.ProcessEnv): Promise<Finding[]> 
 
 export async function showFloating({ terminal, env }: Shell, options: CommonOptions): Promise<ExitCode> {
   const ofDisks = await judgeDisks(writtenDirectories(hostSettings(env["BATON_DIRECTORY"])));
-  const { views: addresses, lines, findings: ofAddresses } = await judgeFloating(env);
+  const { views: addresses, hosts, drainNotes, remarks, findings: ofAddresses } = await judgeFloating(env);
   const faults = [...ofDisks, ...ofAddresses];
-  const findings = [...faults, ...(await findPortNotes(env))];
+  const findings = [...faults, ...drainNotes, ...(await findPortNotes(env))];
   const health = faults.length === 0 ? "healthy" : "degraded";
   if (options.json)
     terminal.json({
@@ -50,15 +43,12 @@ export async function showFloating({ terminal, env }: Shell, options: CommonOpti
       findings: findings.map((one) => ({ ...one })),
       floatingAddresses: addresses.length,
       floating: addresses,
+      hosts: hosts.map((host) => ({ ...host })),
     });
-  else
-    terminal.lines([
-      [
-        `This host is ${health}. It has ${count(addresses.length, "floating address", "floating addresses")}, baton ${version} and no cluster.`,
-      ],
-      ...findings.flatMap((finding) => findingLines(finding, terminal.style().width)),
-      [],
-      ...lines,
-    ]);
+  else {
+    const text = `This host is ${health}. It has ${count(addresses.length, "floating address", "floating addresses")}, baton ${version} and no cluster.`;
+    const footer = remarks.map((remark) => [remark]);
+    terminal.lines(screen({ findings, verdict: { text, health }, hosts, footer }, terminal.style().width));
+  }
   return faults.length === 0 ? exitCodes.done : exitCodes.failed;
 }

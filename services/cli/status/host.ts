@@ -69,8 +69,8 @@ export async function reportHost({ env, terminal, clock, signal }: Shell): Promi
       ...(floating && { floating: floating.views }),
     },
     lines: [
-      [`The cluster's health is unknown. This host has baton ${version}, with ${named}.`],
       ...findings.flatMap((finding) => findingLines(finding, terminal.style().width)),
+      [`The cluster's health is unknown. This host has baton ${version}, with ${named}.`],
       ...(addresses ? [[], ...addressLines(addresses)] : []),
       ...(floating ? [[], ...floating.lines] : []),
       [],

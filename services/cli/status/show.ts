@@ -49,7 +49,7 @@ export async function showStatus(shell: Shell, options: StatusOptions): Promise<
     });
     const judgement = judge(facts);
     if (options.json) terminal.json(statusJson(judgement, facts));
-    else terminal.lines(statusLines(judgement, facts, terminal.style().width));
+    else terminal.lines(statusLines(judgement, facts, terminal.style().width, options.redundant));
     if (judgement.leader === undefined) return exitCodes.unreachable;
     const isRedundant = judgement.isComplete && judgement.singleFailures.length === 0;
     if (judgement.health === "healthy" && options.redundant && !isRedundant) return exitCodes.failed;

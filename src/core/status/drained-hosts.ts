@@ -6,7 +6,7 @@ import { factsOfInstance } from "./instance-facts.ts";
 import type { Observation } from "./observation.ts";
 import { listed, subject } from "./words.ts";
 
-interface Drained {
+export interface Drained {
   readonly name: string;
   readonly reason: Reason | undefined;
 }
@@ -46,7 +46,8 @@ function observationOf(drained: Drained | undefined): Observation | undefined {
   };
 }
 
-function drainedIn({ nodes, control }: Facts): Drained[] {
+/** The connected instances that are drained, each with the first reason why its host must stay on. */
+export function drainedIn({ nodes, control }: Facts): Drained[] {
   if (nodes?.ofDrains === undefined) return [];
   const lists = { ...nodes, ...nodes.ofDrains, control };
   return nodes.instances

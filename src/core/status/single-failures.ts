@@ -1,5 +1,6 @@
 /** The hosts whose failure the cluster would not survive, given what runs now. Pure. */
 import type { Facts } from "./facts.ts";
+import { addressesAt, hostOf } from "./hosts.ts";
 import { controlHostOf, isRunning, type Layout } from "./layout.ts";
 import { count, listed } from "./words.ts";
 
@@ -14,6 +15,10 @@ export interface SingleFailure {
   readonly instances?: readonly string[];
   /** Their addresses that no standby would take over. */
   readonly lostAddresses?: readonly string[];
+  /** The public addresses that the host holds. Absent if it is no instance. */
+  readonly addresses?: readonly string[];
+  /** Those of `addresses` that a standby is ready to take over by itself. */
+  readonly coveredAddresses?: readonly string[];
 }
 
 interface Dependence {
@@ -36,14 +41,32 @@ export function singleFailuresOf(facts: Facts, layout: Layout): readonly SingleF
     has: own.map(({ has }) => has),
     next: [...new Set(own.flatMap(({ next }) => next))],
     ...(ofLeader.some((one) => one.host === host) && instancesOn(host, facts, layout)),
+    ...heldBy(host, facts, layout),
   }));
 }
 
 /** Ends the sentence "Without it …". */
-export function effectText({ stops, lostAddresses }: Pick<SingleFailure, "stops" | "lostAddresses">): string {
+export function effectText(failure: Omit<SingleFailure, "host" | "has" | "next">): string {
+  const { stops, lostAddresses, addresses, coveredAddresses = [] } = failure;
   if (stops === "packets") return "all packets stop";
-  if (lostAddresses === undefined) return "remaps stop, and packets still flow";
-  return `remaps stop, and clients lose ${listed(lostAddresses)}, which no standby is ready to take over by itself`;
+  if (lostAddresses !== undefined)
+    return `remaps stop, and clients lose ${listed(lostAddresses)}, which no standby is ready to take over by itself`;
+  if (addresses === undefined) return "remaps stop, and packets still flow";
+  // An instance without addresses may still relay some, or have old connections.
+  if (addresses.length === 0) return "remaps stop";
+  const covered = new Set(coveredAddresses);
+  const atRisk = addresses.filter((address) => !covered.has(address));
+  if (atRisk.length === 0) return `remaps stop, and a standby takes over ${listed(addresses)}`;
+  return `remaps stop, and clients lose ${listed(atRisk)} unless a standby takes over`;
+}
+
+function heldBy(host: string, { nodes }: Facts, layout: Layout): Pick<SingleFailure, "addresses" | "coveredAddresses"> {
+  const here = (nodes?.instances ?? []).filter((instance) => hostOf(instance, layout) === host);
+  if (nodes === undefined || here.length === 0) return {};
+  return {
+    addresses: here.flatMap((instance) => addressesAt(instance, nodes)),
+    coveredAddresses: here.flatMap(({ coveredAddresses = [] }) => coveredAddresses),
+  };
 }
 
 function instancesOn(

@@ -100,7 +100,7 @@ it("a killed standby that hosts shards is forgotten and revoked, and the status 
   await expect.poll(copies, patience).toBeGreaterThan(0);
   await cluster.kill("vm-b", "agent");
   await expect.poll(instances, patience).toEqual({ "web-a": true });
-  await expect.poll(status, patience).toMatch(/is degraded.*its last one was removed.*--no-standby/);
+  await expect.poll(status, patience).toMatch(/its last one was removed.*--no-standby.*is degraded/);
   await ask("addresses", "set", covered, "--no-standby");
   await expect.poll(status, patience).toContain("is healthy");
   const own = (await ask<Credential[]>("nodes")).filter(({ name }) => name === second);
@@ -137,7 +137,7 @@ it("an instance that drains at its shutdown leaves the cluster healthy (W20)", a
   await typed("vm-c", `baton drain-at-shutdown 30s --now --directory ${cluster.at("vm-c")}`);
   await cluster.stop("vm-c", "agent");
   await cluster.destroy("vm-c");
-  await expect.poll(status, patience).toMatch(/is healthy.*web-c has left after a drain/);
+  await expect.poll(status, patience).toMatch(/web-c has left after a drain.*is healthy/);
 });
 
 it("the address still fails over after every instance of its group was replaced (W18)", async () => {

@@ -89,7 +89,7 @@ describe("two machines on a LAN", { timeout: 300_000 }, () => {
       withoutStandby: [address],
     });
     expect(await cluster.done("vm-a", ["instances"])).toMatchObject([{ name: "vm-a" }]);
-    await expect.poll(() => pair.status(), patiently).toMatch(/is degraded.*its last one was removed.*--no-standby/);
+    await expect.poll(() => pair.status(), patiently).toMatch(/its last one was removed.*--no-standby.*is degraded/);
     await cluster.done("vm-a", ["addresses", "set", address, "--no-standby"]);
     await expect.poll(() => pair.status(), patiently).toContain("is healthy");
     expect(await cluster.run("vm-a", ["nodes", "remove", "vm-b"])).toMatchObject({

@@ -76,7 +76,7 @@ export class CoveringPair {
   /** The leader knows the holder, no remap is open, and the cluster would survive either machine. */
   async settled(holder: Machine): Promise<void> {
     await this.adopted(holder);
-    const promise = /is healthy.* 0 open remaps.*packets still flow/;
+    const promise = /is healthy.* 0 open remaps\.(?!.*clients lose).* Without vm-a, remaps stop/;
     await vi.waitFor(async () => expect(await this.status()).toMatch(promise), patiently);
     expect(await this.has(otherOf(holder))).toBe(false);
   }

@@ -21,13 +21,13 @@ describe.skipIf(process.getuid?.() !== 0 || !natsServerInstalled)("baton status"
   afterAll(() => cluster?.[Symbol.asyncDispose]());
 
   it("calls a new cluster healthy and its store empty", async () => {
-    await expect.poll(status, patiently).toMatchObject(printed(0, /is healthy.*The store is empty/s));
+    await expect.poll(status, patiently).toMatchObject(printed(0, /The store is empty.*is healthy/s));
     expect(await cluster.run("c1", ["addresses"])).toMatchObject(printed(0, /^The store is empty/));
   });
 
   it("names the hosts that the cluster depends on and the versions, also for the role view", async () => {
     await Promise.all([cluster.add("c1", "vm-a", "agent"), cluster.add("c1", "gw1", "gateway")]);
-    await expect.poll(status, patiently).toMatchObject(printed(0, /gateways +1 of 1.*agents +1 of 1/s));
+    await expect.poll(status, patiently).toMatchObject(printed(0, /gw1 +gateway +up .*vm-a +\S*agent +up /s));
     expect(await cluster.run("c1", ["addresses"])).toMatchObject(printed(0, /^No public addresses/));
     await cluster.eventually("c1", ["addresses", "add", "203.0.113.10", "--instance", "vm-a"]);
     const identity = cluster.at("ann.json");
@@ -49,8 +49,8 @@ describe.skipIf(process.getuid?.() !== 0 || !natsServerInstalled)("baton status"
         { part: "agents", versions: { [version]: ["vm-a"] } },
       ],
     });
-    expect(await cluster.run("c1", ["status", "--redundant"])).toMatchObject({ code: 1 });
-    expect(await atGateway()).toMatchObject(printed(0, /is healthy.*baton nodes add/s));
+    expect(await cluster.run("c1", ["status", "--redundant"])).toMatchObject(printed(1, /baton nodes add/));
+    expect(await atGateway()).toMatchObject(printed(0, /is healthy.*Without gw1, all packets stop/s));
   });
 
   it("a join keeps its token if the configuration is faulty, and accepts UTF-16 and CR", async () => {
@@ -69,7 +69,7 @@ describe.skipIf(process.getuid?.() !== 0 || !natsServerInstalled)("baton status"
     await cluster.kill("c1", "nats");
     await expect
       .poll(status, patiently)
-      .toMatchObject(printed(4, /is failing.*NATS servers +0 of 1.*no connection to NATS/s));
+      .toMatchObject(printed(4, /no connection to NATS.*is failing.*c1 +control +partly-down/s));
   });
 
   it("does not show a lost store as one without addresses", async () => {
@@ -94,7 +94,7 @@ describe.skipIf(process.getuid?.() !== 0 || !natsServerInstalled)("baton status"
     await cluster.done("client1", ["floating", "add", "198.51.100.100", "--peer", "198.51.100.77"], typing);
     const result = await cluster.run("client1", ["status"], typing);
     expect(result).toMatchObject(
-      printed(1, /is degraded. It has 1 floating address.*no host is known to hold.*next: /s),
+      printed(1, /no host is known to hold.*next: .*is degraded. It has 1 floating address/s),
     );
   });
 

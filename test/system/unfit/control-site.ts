@@ -87,17 +87,19 @@ export class ControlSite extends Site {
   }
 
   async untilBack(): Promise<void> {
-    await this.#untilShown(/NATS servers +3 of 3/);
+    await this.#untilNatsRuns(3);
   }
 
   /** Returns when the cluster has a leader without that server. */
   async stopNats(host: string): Promise<void> {
     await this.cluster.stop(host, "nats");
-    await this.#untilShown(/NATS servers +2 of 3/);
+    await this.#untilNatsRuns(2);
   }
 
-  async #untilShown(pattern: RegExp): Promise<void> {
-    await vi.waitFor(async () => expect((await this.status()).text).toMatch(pattern), patiently);
+  async #untilNatsRuns(running: number): Promise<void> {
+    const parts = async () => JSON.parse((await this.cluster.run(this.#desk, ["status", "--json"])).stdout).parts;
+    const nats = expect.objectContaining({ part: "nats", running, total: 3 });
+    await vi.waitFor(async () => expect(await parts()).toContainEqual(nats), patiently);
   }
 
   async reset(): Promise<void> {

@@ -87,5 +87,5 @@ async function judgeCell(site: Site, row: Row, way: Way, outcome: Outcome): Prom
   const isServedOrSaid = async (): Promise<string> => (await ask()) ?? (await site.status()).text;
   await expect
     .poll(isServedOrSaid, context)
-    .toMatch(/^vm-\w$|is failing.*clients of \S+\s+(are\s+refused|get\s+no\s+answer)/s);
+    .toMatch(/^vm-\w$|clients of \S+\s+(are\s+refused|get\s+no\s+answer).*is failing/s);
 }

@@ -57,10 +57,10 @@ describe("a command that knows no coordinator", () => {
     writeFileSync(join(directory, "state"), "damaged");
     expect(await baton(["status"], env)).toMatchObject({
       code: 4,
-      out: expect.stringMatching(/the agent vm-a.*state can't be read/s),
+      out: expect.stringMatching(/state can't be read.*the agent vm-a/s),
     });
     await using _cluster = await serveCluster(endpoint);
-    expect((await baton(["status"], env)).out).toMatch(/agents +1 of 1/);
+    expect((await baton(["status"], env)).out).toMatch(/^vm-a +agent +up /m);
   });
 
   it("says what the host knows, and what to do, if a coordinator refuses an agent as 0.3.0 does", async () => {

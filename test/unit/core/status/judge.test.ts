@@ -93,8 +93,13 @@ function withStalls(facts: Facts, stalled: readonly string[], silent: readonly s
   return { ...facts, control: { ...facts.control, services, natsServers } };
 }
 
-const screen = (facts: Facts, columns = 0): string[] =>
-  renderLines(statusLines(judge(facts), facts, columns), { colours: false, width: 0 });
+const screen = (facts: Facts, columns = 0, explainsRisks = false): string[] =>
+  renderLines(statusLines(judge(facts), facts, columns, explainsRisks), { colours: false, width: 0 });
+/** The lines below the header, with single spaces. */
+function tableOf(lines: readonly string[]): string[] {
+  const header = lines.findIndex((line) => line.startsWith("HOST"));
+  return lines.slice(header + 1, [...lines, ""].indexOf("", header)).map((line) => line.replace(/ +/g, " "));
+}
 const verdict = (facts: Facts): string[] => [judge(facts).health, ...judge(facts).findings.map(({ id }) => id)];
 const risks = (facts: Facts): string[] =>
   judge(facts).singleFailures.map(({ host, stops, has }) => `${host} ${stops}: ${has.join(", ")}`);
@@ -106,14 +111,14 @@ describe("single failures", () => {
     expect(risks(facts)).toEqual([
       "c1 packets: the only gateway, the only copy of the store, the only coordinator, the only copy of 16 shards",
     ]);
-    expect(screen(facts).join("\n")).toMatch(
+    expect(screen(facts, 0, true).join("\n")).toMatch(
       /--role gateway\n.*--role control {2}for two further hosts.*\n.*baton backup FILE/,
     );
   });
 
   it("of two control hosts are only that of the store's", () => {
     expect(risks(cluster({ hosts: 2 }))).toEqual(["c1 remaps: the only copy of the store"]);
-    expect(screen(cluster({ hosts: 2 })).join("\n")).toContain("for a third host");
+    expect(screen(cluster({ hosts: 2 }), 0, true).join("\n")).toContain("for a third host");
   });
 
   it("are none with three control hosts and two gateways", () => {
@@ -252,7 +257,7 @@ describe("the health", () => {
   });
 });
 
-it.each([80, 200])("a thousand instances with all kinds of trouble fit on a screen of %i columns", (columns) => {
+it.each([80, 200])("a thousand instances with all kinds of trouble stay readable in %i columns", (columns) => {
   const instances = Array.from({ length: 1_000 }, (_, index) =>
     instance(`web-${index}`, {
       connected: index % 3 > 0,
@@ -263,10 +268,107 @@ it.each([80, 200])("a thousand instances with all kinds of trouble fit on a scre
   );
   const certificates = instances.map(({ name }) => certificate("agent", name, 2));
   const gateways = [gateway("gw1"), gateway("gw2", { connected: false })];
-  const lines = screen(cluster({ dead: "c3", nodes: { instances, gateways }, certificates }), columns);
-  expect(lines.length).toBeLessThanOrEqual(24);
+  const facts = cluster({ dead: "c3", nodes: { instances, gateways }, certificates });
+  const lines = screen(facts, columns);
+  const text = lines.join(" ").replace(/\s+/g, " ");
+  for (const finding of judge(facts).findings) expect(text).toContain(finding.text.replace(/\s+/g, " "));
+  expect(tableOf(lines)).toHaveLength(7);
   expect(lines.filter((line) => line.length > columns)).toEqual([]);
-  expect(lines.join("\n")).toMatch(/666 of 1000.*On c3.*gw1 has the only gateway.*\d more: baton status --json$/s);
+  expect(text).toMatch(/On c3.* c3 control down .* 999 more hosts \(330 down, 666 trouble, 3 up\).*Without gw1, all/);
+});
+
+describe("the table of hosts", () => {
+  const address = ip("10.0.1.100");
+  const many = Array.from({ length: 1_000 }, (_, index) => ip(`10.1.${index >> 8}.${index & 255}`));
+  const serving = (...instances: InstanceView[]): Facts => cluster({ hosts: 1, nodes: { gateways: [], instances } });
+
+  it("makes a few lines of two healthy hosts", () => {
+    expect(screen(serving(instance("c1"), instance("vm-b", { addresses: [address] })), 80)).toEqual([
+      "The cluster is healthy. c1-coordinator leads. 1 public address, 0 open remaps.",
+      "HOST  ROLES          STATE  VERSION  ADDRESSES",
+      "c1    control,agent  up     0.3.0    -",
+      "vm-b  agent          up     0.3.0    10.0.1.100",
+      "",
+      "Without c1, remaps stop.",
+      "Reasons and remedies:  baton status --redundant",
+    ]);
+  });
+
+  it.each<[string, Partial<InstanceView>]>([
+    ["down", { connected: false }],
+    ["down,drained", { connected: false, cordoned: true, drained: true, leftInOrder: true }],
+    ["cordoned", { cordoned: true }],
+    ["held-back", { heldBack: "why" }],
+    ["trouble", { troubles: ["a firewall"] }],
+  ])("has the state %s, also in JSON", (states, more) => {
+    const facts = serving(instance("vm-b", more));
+    expect(tableOf(screen(facts))).toContain(`vm-b agent ${states} 0.3.0 -`);
+    expect(statusJson(judge(facts), facts)).toMatchObject({ hosts: [{}, { name: "vm-b", states: states.split(",") }] });
+  });
+
+  it("has one row for the services of one host, whatever their names", () => {
+    const facts = serving(instance("web", { privateAddresses: [ip("10.0.0.1")], connected: false, version: "0.2.0" }));
+    expect(tableOf(screen(facts))).toEqual(["c1 (web) control,agent partly-down 0.3.0,0.2.0 -"]);
+  });
+
+  it("fits a thousand healthy hosts on one screen, with the control host", () => {
+    const lines = screen(serving(...many.map((one, index) => instance(`a${index}`, { addresses: [one] }))), 80);
+    expect(lines).toHaveLength(23);
+    expect(tableOf(lines).slice(-2)).toEqual(["c1 control up 0.3.0 -", expect.stringMatching(/^98\d more hosts/)]);
+  });
+
+  it.each([
+    ["vm-b", many, /^vm-b .* 10\.1\.0\.0 (10\.1\.0\.\d )+\+99\d$/],
+    [`ip-10-0-0-7.${"long.".repeat(12)}internal`, many, /^ip-10-0-0-7.*….*internal .* 10\.1\.0\.0 \+999$/],
+    ["a-host-with-a-long-name", [ip("2001:db8:1111:2222:3333:4444:5555:6666")], / 1 address$/],
+  ])("fits %s in 80 columns, and cuts no address", (name, addresses, row) => {
+    const lines = screen(serving(instance(name, { addresses })), 80);
+    expect(tableOf(lines)).toContainEqual(expect.stringMatching(row));
+    expect(lines.filter((line) => line.length > 80)).toEqual([]);
+  });
+
+  it("follows what the operator must do, of which a drained host that must stay on comes first", () => {
+    const instances = [instance("vm-a", { cordoned: true, drained: true, addresses: [address] })];
+    const mapped = { address, instance: "vm-a", private: ip("10.0.0.9"), generation: 1n };
+    const ofDrains = { addresses: [mapped], remaps: [], members: [] };
+    const lines = screen(cluster({ control: { shards: [] }, nodes: { instances, ofDrains } }));
+    expect(lines[0]).toMatch(/^\w+: Don't switch the drained host vm-a off/);
+    expect(lines.join("\n")).toMatch(
+      /^failure: No tracker.*^The cluster is failing.*^vm-a +agent +(needed|draining) /ms,
+    );
+  });
+});
+
+describe("the effect of a single failure", () => {
+  const address = ip("10.0.1.100");
+  const holder = { instance: "vm-b", connected: true, holds: true, connectionsLeft: 0, ownAddresses: [] };
+
+  /** The tracker beside vm-b has the only copies, as after a drain of the control host. */
+  function effects(more: Partial<InstanceView>, floating: NodeFacts["floating"] = []): string[] {
+    const hosted: ServiceStatus = {
+      name: "vm-b",
+      role: "hosted-tracker",
+      address: "10.0.0.9",
+      state: "ready",
+      version,
+    };
+    const services = [...cluster({ hosts: 1 }).control.services, hosted];
+    const control = { services, shards: [{ shards: 16, assigned: ["vm-b"], serving: ["vm-b"] }] };
+    const nodes = { gateways: [], instances: [instance("vm-b", more)], floating };
+    return screen(cluster({ hosts: 1, control, nodes })).filter((line) => line.startsWith("Without"));
+  }
+
+  it.each<[string, Partial<InstanceView>, NodeFacts["floating"]]>([
+    [", and clients lose 10.0.1.100 unless a standby takes over", { addresses: [address] }, []],
+    [", and clients lose 10.0.1.100 unless a standby takes over", {}, [{ address, hosts: [holder] }]],
+    [", and a standby takes over 10.0.1.100", { addresses: [address], coveredAddresses: [address] }, []],
+    ["", {}, []],
+  ])("never is that packets still flow without an instance (case %#)", (effect, more, floating) => {
+    expect(effects(more, floating)).toEqual([
+      "Without c1, remaps stop, and packets still flow.",
+      `Without vm-b, remaps stop${effect}.`,
+    ]);
+  });
 });
 
 it.each([
