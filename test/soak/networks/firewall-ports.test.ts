@@ -46,7 +46,7 @@ const stepsOf = (firewall: (typeof firewalls)["ufw"]): Step[] => [
   ...on("vm-a", retry(`baton addresses add ${address} --instance vm-a --edge lan`), retry("baton status", /healthy/)),
   ...on("client1", run("systemctl stop firewalld"), retry(`exec 5<>/dev/tcp/${address}/7`)),
   ...echoes("open"),
-  ...on("vm-a", retry(`baton remap ${address} --to vm-b --channel vxlan --yes --wait draining`)),
+  ...on("vm-a", retry(`baton remap ${address} --to vm-b --yes --wait draining`)),
   ...echoes("followed"),
   ...on("client1", run("exec 5<&-")),
   ...on("vm-a", retry(`baton remap ${address} --to vm-a --yes --linger 1s --wait completed`)),
@@ -65,7 +65,6 @@ it.each(Object.entries(firewalls))(
       name: "baton-t-ports",
       edge: "lan",
       hosts: "real",
-      mtu: 1600,
     });
   },
 );
