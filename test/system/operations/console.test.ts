@@ -103,6 +103,17 @@ describe("the console", { timeout: 120_000 }, () => {
     await visit("Overview");
   });
 
+  it("keeps an address on one line beside a cell with a long text", async () => {
+    const lines = await rowOf("vm-a").evaluate((row) => {
+      const text = row.lastElementChild?.previousElementSibling?.appendChild(row.ownerDocument.createElement("span"));
+      text?.append("a long note ".repeat(100));
+      const { length } = row.querySelector("a.mono")?.getClientRects() ?? [];
+      text?.remove();
+      return length;
+    });
+    expect(lines).toBe(1);
+  });
+
   it("lists the connections of an address, and searches them by client", async () => {
     await page.getByRole("link", { name: publicAddress }).click();
     const rows = page.getByRole("row", { name: clientAddress });
@@ -138,7 +149,7 @@ describe("the console", { timeout: 120_000 }, () => {
     await visit("Overview");
     await button("Move an address of vm-a").click();
     await dialog().getByText("Options", { exact: true }).click();
-    await dialog().getByLabel("Check at the target").fill("tcp:7001");
+    await dialog().getByLabel("Check at the new host").fill("tcp:7001");
     await dialog().getByLabel("Further options").fill("--linger 200ms");
     await sees("vm-a keeps its 20 open connections", dialog());
     await sees(`baton remap ${publicAddress} --to vm-b --check tcp:7001 --linger 200ms`, dialog());

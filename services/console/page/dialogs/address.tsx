@@ -72,7 +72,7 @@ function AddDialog({ chosen }: { readonly chosen: string | undefined }): JSX.Ele
           {...field("instance")}
         />
       </div>
-      <Field label="Edge: lan, routed, gateways, or the name of a driver" hint="gateways" {...field("edge")} />
+      <Field label="Network: lan, routed, gateways, or the name of a driver" hint="gateways" {...field("edge")} />
       <details>
         <summary>Options</summary>
         <div class="fields">

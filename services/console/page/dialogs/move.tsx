@@ -65,7 +65,7 @@ export function MoveDialog({
         {addresses.length > 1 && (
           <Field label="Address" value={address} choices={addresses.map((one) => [one, one])} onChange={setAddress} />
         )}
-        <Field label="Target" value={target} choices={targets} onChange={setTarget} />
+        <Field label="New host" value={target} choices={targets} onChange={setTarget} />
       </div>
       {policyFields}
       <section aria-label="Preview" aria-live="polite">
@@ -122,7 +122,7 @@ export function EvacuateDialog({ source }: { readonly source: string }): JSX.Ele
   return (
     <PlanDialog source={source} to={target === "" ? [] : [target]} undo={false}>
       <Field
-        label="Target"
+        label="New host"
         value={target}
         choices={[["", "spread over the other instances"], ...targets]}
         onChange={setTarget}

@@ -10,7 +10,7 @@ import { Field } from "./dialog.tsx";
 const fields = {
   "--share": { label: "Share of new connections", hint: "all, or such as 10%" },
   "--ramp": { label: "Raise the share to 100 % over", hint: "such as 10m" },
-  "--check": { label: "Check at the target", hint: "such as tcp:5432" },
+  "--check": { label: "Check at the new host", hint: "such as tcp:5432" },
   "--on-failure": {
     label: "If the check fails later",
     choices: [

@@ -1,4 +1,4 @@
-/** Edge, target and source as boxes, with lines as wide as the number of connections that take them. */
+/** The clients, the new host and the old host as boxes, with lines as wide as the number of connections that take them. */
 
 import type { JSX } from "preact";
 import { counted, formatBytes, formatCount } from "../../../../src/core/api/units.ts";
@@ -23,7 +23,7 @@ export function Diagram({
   const isCounted = hasFlipped(remap) ? !remap.flowsUnknown : owners !== undefined || traffic.old > 0;
   const carried = remap.followed.bytes > 0 ? `, ${formatBytes(remap.followed.bytes)} so far` : "";
   const texts = {
-    edge,
+    edge: `network: ${edge}`,
     target: `${counted(traffic.fresh, "new connection")} so far`,
     channel: remap.channel && `${remap.channel.kind} channel${carried}`,
     source: isCounted ? `${counted(traffic.old, "old connection")} open` : "old connections unknown",
@@ -47,7 +47,7 @@ export function MoveDiagram({ move }: { readonly move: MoveRow }): JSX.Element {
   const channel = instances.get(target ?? "")?.peer?.channel;
   const load = { old: move.remaining, fresh: 0 };
   const texts = {
-    edge: "floating",
+    edge: "floating address",
     target: target === undefined ? "no peer has reported" : "gets the new connections",
     channel: channel && `${channel} channel`,
     source: `${counted(move.remaining, "old connection")} open`,
@@ -94,23 +94,23 @@ function Picture({ of, traffic, atSwitch, texts, isSteered }: PictureProps): JSX
   return (
     <div class={`diagram ${isSteered ? "steered" : ""}`}>
       <div class="box edge">
-        <small>Edge</small>
-        <span class="name">{texts.edge}</span>
-        <span class="mono dim">{of.address}</span>
+        <small>Clients</small>
+        <span class="mono">{of.address}</span>
+        <span>{texts.edge}</span>
       </div>
-      {line("to-target", "From the edge to the target", toTarget)}
+      {line("to-target", "From the clients to the new host", toTarget)}
       <div class="box target">
-        <small>Target</small>
+        <small>New host</small>
         <InstanceLink name={of.target} />
         <span>{texts.target}</span>
       </div>
       {line("channel", "Through the channel", channel, texts.channel)}
       <div class="box source">
-        <small>Source</small>
+        <small>Old host</small>
         <InstanceLink name={of.source} />
         <span>{texts.source}</span>
       </div>
-      {toSource && line("to-source", "From the edge to the source", toSource)}
+      {toSource && line("to-source", "From the clients to the old host", toSource)}
     </div>
   );
 }

@@ -34,7 +34,7 @@ export function Verdict({ remap }: Props): JSX.Element {
   return (
     <Notice tone={tone}>
       <strong>{text}</strong>{" "}
-      {later && <a href={`/remaps/${later.id}`}>A later remap has the target {later.target}.</a>}
+      {later && <a href={`/remaps/${later.id}`}>A later remap has the new host {later.target}.</a>}
       {details.map((detail) => (
         <p key={detail}>
           <Advice text={sentence(detail)} />
@@ -101,7 +101,7 @@ export function Figures({ remap }: Props): JSX.Element {
     Switch: switchMs !== undefined && formatDuration(switchMs),
     "Longest silence": longestSilenceMs !== undefined && formatDuration(longestSilenceMs),
     Channel: channel && `${channel.kind}, up to ${formatCount(channel.mtu)} bytes`,
-    "Source taken offline": offline && `${offline.outcome}: ${offline.message}`,
+    "Old host taken offline": offline && `${offline.outcome}: ${offline.message}`,
     Group: remap.companions?.map((id, index) => (
       <p key={id}>
         <a href={`/remaps/${id}`}>{remaps.get(id)?.address ?? `other remap ${index + 1}`}</a>

@@ -35,7 +35,7 @@ export function AddressView({ name: address }: { readonly name: string }): JSX.E
   const owners = Object.entries(tables.connections.get(address) ?? {});
   const facts = {
     Holder: <InstanceLinks names={holders} none="not known" />,
-    Edge: row === undefined ? "floating: other software moves it" : edge,
+    Network: row === undefined ? "floating: other software moves it" : edge,
     "Private address": row && <span class="mono">{row.private}</span>,
     Group: row?.group && <a href={`/addresses?q=${encodeURIComponent(row.group)}`}>{row.group}</a>,
     "On failover": row?.onFailover,

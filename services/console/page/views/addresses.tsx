@@ -27,7 +27,7 @@ export function AddressesView(): JSX.Element {
       ),
     },
     { name: "Holder", cell: ({ holders }) => <InstanceLinks names={holders} none="not known" /> },
-    { name: "Edge", cell: ({ edge }) => edge },
+    { name: "Network", cell: ({ edge }) => edge },
     { name: wording.standbys, cell: ({ standbys }) => <InstanceLinks names={standbys} none="none" /> },
     tables.addresses.size > 0 && { name: "Checks", cell: checks },
     { name: wording.connections, kind: "number", cell: (row) => <Connections row={row} /> },

@@ -188,14 +188,14 @@ export function Connections({
 
 /** When the instance will be free. */
 export function FreeWhen({
-  instance: { row, states, leaving, holdings, troubles, verdict },
+  instance: { row, states, leaving, holdings, troubles },
 }: {
   readonly instance: FleetInstance;
 }): ComponentChildren {
   const moves = useMoves((move) => move.state === "draining" && move.source === row.name && move.remaining > 0);
   if (troubles.length > 0) return <span class="dim">not known</span>;
-  if (states.includes("free")) return verdict.notices.length === 0 ? "now" : `now. ${verdict.notices.join(" ")}`;
-  if (states.includes("needed")) return `not yet: ${verdict.reasons[0]?.text}`;
+  if (states.includes("free")) return "now";
+  if (states.includes("needed")) return "not yet";
   if (!states.includes("serving")) {
     if (row.peer) return <span class="dim">not known here</span>;
     // Each holding is a floating address that has left. Only one with an open move has an estimate.
@@ -213,9 +213,9 @@ export function FreeWhen({
   );
 }
 
-/** What is wrong with the instance, or else the command that frees a host of a pair. */
+/** What is wrong with the instance, or what to know before it goes off, or else the command that frees a host of a pair. */
 export function noteOf(
-  { row, states, troubles, risks }: FleetInstance,
+  { row, states, troubles, risks, verdict }: FleetInstance,
   source: Session["source"],
 ): JSX.Element | undefined {
   if (troubles[0] !== undefined)
@@ -224,7 +224,13 @@ export function noteOf(
         <Advice text={sentence(troubles[0])} />
       </span>
     );
-  if (risks[0] !== undefined) return <Advice text={sentence(risks[0])} />;
+  const reason = states.includes("needed") ? verdict.reasons[0]?.text : undefined;
+  const remarks = [
+    ...(reason === undefined ? [] : [`Don't switch it off: ${reason}.`]),
+    ...(states.includes("free") ? verdict.notices : []),
+    ...risks.slice(0, 1).map(sentence),
+  ];
+  if (remarks.length > 0) return <Advice text={remarks.join(" ")} />;
   if (source === "pair" && states.includes("serving"))
     return (
       <span class="dim">
