@@ -1,5 +1,6 @@
 # Prometheus alerting rules for baton. In prometheus.yml:  rule_files: [/etc/prometheus/baton-alerts.yaml]
 # They expect the job name "baton" for all services: see docs/operations/logs.md.
+# increase() sees nothing in a series that begins above 0. So "X > 0 unless X offset 10m" finds a fault before the first scrape.
 groups:
   - name: baton
     rules:
@@ -10,6 +11,20 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer"
           description: "Connections continue, but this service changes nothing. Read its log with `journalctl -u 'baton-*'`, and start it again."
+      - alert: BatonUnhealthy
+        expr: baton_health > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "baton is not healthy, as {{ $labels.instance }} reports"
+          description: "Run `baton status` there, which says what to do."
+      - alert: BatonFailing
+        expr: baton_health == 2
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "baton is failing, as {{ $labels.instance }} reports"
+          description: "Addresses can't be moved, or clients are not served. Run `baton status` there, which says what to do."
       - alert: BatonFloatingPeerDown
         expr: baton_floating_peer_up == 0
         for: 5m
@@ -25,7 +40,9 @@ groups:
           summary: "Clients of {{ $labels.server }} at port {{ $labels.port }} of {{ $labels.address }} would stay at the old primary"
           description: "After the next move their writes fail or are lost. Run baton floating on {{ $labels.instance }}, which prints the remedy."
       - alert: BatonFloatingLetGo
-        expr: increase(baton_floating_let_go_total[10m]) > 0
+        expr: >-
+          increase(baton_floating_let_go_total[10m]) > 0
+          or (baton_floating_let_go_total > 0 unless baton_floating_let_go_total offset 10m)
         labels: { severity: warning }
         annotations:
           summary: "baton gave up connections of {{ $labels.address }}: {{ $labels.cause }}"
@@ -79,7 +96,11 @@ groups:
           summary: "Old connections of {{ $labels.address }} don't work: packets are lost at {{ $labels.place }}"
           description: "Begin at {{ $labels.node }}. See \"Old connections stall\" in the runbook. They time out unless you repair it or move the address back to {{ $labels.source }}."
       - alert: BatonRulesRemoved
-        expr: increase(baton_agent_rules_rewritten[10m]) > 0 or increase(baton_gateway_rules_rewritten[10m]) > 0
+        expr: >-
+          increase(baton_agent_rules_rewritten[10m]) > 0
+          or (baton_agent_rules_rewritten > 0 unless baton_agent_rules_rewritten offset 10m)
+          or increase(baton_gateway_rules_rewritten[10m]) > 0
+          or (baton_gateway_rules_rewritten > 0 unless baton_gateway_rules_rewritten offset 10m)
         labels: { severity: warning }
         annotations:
           summary: "Other software removes baton's rules on {{ $labels.instance }}"
@@ -106,30 +127,38 @@ groups:
           summary: "The tracker {{ $labels.instance }} falls behind in shard {{ $labels.shard }}"
           description: "Add a tracker, or give this one more processors."
       - alert: BatonTrackerStoreFault
-        expr: increase(baton_tracker_store_faults_total[10m]) > 0
+        expr: >-
+          increase(baton_tracker_store_faults_total[10m]) > 0
+          or (baton_tracker_store_faults_total > 0 unless baton_tracker_store_faults_total offset 10m)
         labels: { severity: critical }
         annotations:
           summary: "The database of the tracker {{ $labels.instance }} fails: {{ $labels.kind }}"
           description: "Check the disk below its `dataDirectory`."
       - alert: BatonHostedTrackerCrashes
-        expr: increase(baton_agent_hosting_tracker_deaths[15m]) > 0
+        expr: >-
+          increase(baton_agent_hosting_tracker_deaths[15m]) > 0
+          or (baton_agent_hosting_tracker_deaths > 0 unless baton_agent_hosting_tracker_deaths offset 15m)
         labels: { severity: warning }
         annotations:
           summary: "The tracker beside the agent {{ $labels.instance }} crashed"
           description: "The agent restarts it. On its host, `journalctl -u baton-agent` shows the reason."
       - alert: BatonEventsDropped
-        expr: increase(baton_events_dropped_total[10m]) > 0
+        expr: >-
+          increase(baton_events_dropped_total[10m]) > 0
+          or (baton_events_dropped_total > 0 unless baton_events_dropped_total offset 10m)
         labels: { severity: warning }
         annotations:
           summary: "Messages about remaps or for the audit were dropped by {{ $labels.instance }}"
           description: "NATS was unreachable for too long. The store still has the remaps and their states."
       - alert: BatonGossipRefused
-        expr: increase(baton_gossip_refused_total[10m]) > 0
-        for: 10m
+        expr: >-
+          increase(baton_gossip_refused_total[10m]) > 0
+          or (baton_gossip_refused_total > 0 unless baton_gossip_refused_total offset 10m)
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} refuses gossip: {{ $labels.fault }}"
           description: "Another cluster, or a member with a wrong key, sends to it."
+      # Any network loses a single UDP packet. While UDP is blocked, this counter rises steadily.
       - alert: BatonGossipWithoutUdp
         expr: increase(baton_gossip_probes_rescued_total[10m]) > 0
         for: 10m
@@ -138,7 +167,9 @@ groups:
           summary: "{{ $labels.instance }} reaches members over TCP but not over UDP"
           description: "Allow UDP at the gossip port between all members."
       - alert: BatonMemberNameTaken
-        expr: increase(baton_gossip_conflicts_total[10m]) > 0
+        expr: >-
+          increase(baton_gossip_conflicts_total[10m]) > 0
+          or (baton_gossip_conflicts_total > 0 unless baton_gossip_conflicts_total offset 10m)
         labels: { severity: critical }
         annotations:
           summary: "Two members use one name"

@@ -58,7 +58,8 @@ async function serve(
 ): Promise<number> {
   using agent = new FloatingAgent(openAgentParts(config, { configFile, sysctls, log, clock: systemClock }));
   await using _admin =
-    config.admin && (await (await import("./floating-metrics.ts")).serveFloatingAdmin(config.admin.listen, agent, log));
+    config.admin &&
+    (await (await import("./floating-metrics.ts")).serveFloatingAdmin(config.admin.listen, agent, config, log));
   log.info({ floating: config.floating.map(({ address }) => address) }, "agent started");
   using hook = new DrainHook(config, log);
   await using _mirror = await FileMirror.open(agentFolders(config.stateDirectory), log);

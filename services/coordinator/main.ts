@@ -46,10 +46,12 @@ import { serveAdmin } from "../../src/runtime/admin.ts";
 import { type Clock, systemClock } from "../../src/runtime/clock.ts";
 import { loadConfig, printConfig } from "../../src/runtime/config.ts";
 import { FileMirror } from "../../src/runtime/file-mirror.ts";
+import { healthGauge } from "../../src/runtime/health-gauge.ts";
 import { createLog, type Logger } from "../../src/runtime/log.ts";
 import { version } from "../../src/runtime/version.ts";
 import { type Audit, coordinatorFolders, openAuthority } from "./authority.ts";
 import { type Disks, watchDisks } from "./disks.ts";
+import { clusterHealth } from "./health.ts";
 import { type CoordinatorMetrics, coordinatorMetrics } from "./metrics.ts";
 import { watchCoordinatorReach } from "./reach.ts";
 import { Store } from "./store.ts";
@@ -95,8 +97,7 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
   using peers = new TrackerPeers();
   const epochs = epochLog(config, bus, log);
   const processId = randomBytes(processIdBytes).toString("hex");
-  const epoch = (): bigint | undefined => epochs.current?.epoch;
-  const metrics: CoordinatorMetrics = coordinatorMetrics({ leader: () => coordinator.leader, epoch });
+  const metrics = coordinatorMetrics({ leader: () => coordinator.leader, epoch: () => epochs.current?.epoch });
   const layout = (address: IpAddress): Layout => layoutOf(coordinator.leader?.cluster.layouts, address);
   const store = new Store(config, bus, log);
   const publishing = new Publishing({ config, bus, layout, processId, store, metrics, clock, random, log });
@@ -142,6 +143,7 @@ async function serve(config: CoordinatorConfig, log: Logger, signal: AbortSignal
     ready: () => ready().length === 0,
   });
   membership.join();
+  healthGauge(metrics.registry, clusterHealth(sources, signal));
   await using _admin = config.admin && (await serveAdmin({ ...config.admin, ready, registry: metrics.registry }));
   log.info({ version, endpoint }, "started");
   const term = (): bigint | undefined => coordinator.leader?.term;

@@ -45,6 +45,11 @@ export class AddressList {
     this.#numbers = numberPeers(peers, new Map(saved?.numbers ?? numbersOfTunnels(peers, kernelReader.devices())));
   }
 
+  /** The configured addresses, without the removed ones that still drain. */
+  get wanted(): Addresses {
+    return this.#wanted;
+  }
+
   get served(): Addresses {
     return this.#changed;
   }

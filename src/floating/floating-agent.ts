@@ -53,6 +53,11 @@ export class FloatingAgent implements Disposable {
     return this.#parts.list.served;
   }
 
+  /** {@link addresses}, without the removed ones. */
+  get wanted(): readonly FloatingAddress[] {
+    return this.#parts.list.wanted;
+  }
+
   /** Whether all addresses have `keep: planned` and no drain is planned. No rule applies to any client then. */
   get isResting(): boolean {
     return this.#parts.plans.resting.length === this.addresses.length;

@@ -2,6 +2,7 @@
 import type { IpAddress } from "../core/flow/address.ts";
 import { isInService, mayBeSwitchedOff, remedyOf } from "../core/maintenance/verdict.ts";
 import { type Finding, moverAdvice } from "../core/status/findings.ts";
+import type { Health } from "../core/status/judge.ts";
 import { listed } from "../core/status/words.ts";
 import type { FloatingAddress } from "../host/dataplane/floating/layout.ts";
 import type { DatabaseWarning } from "./databases.ts";
@@ -27,6 +28,11 @@ export interface HealthReadings {
 }
 
 type TroublesById = Readonly<Record<string, readonly Trouble[]>>;
+
+/** A host without a cluster is never failing. `hasStalledDisk`: the caller tests the disk in its own way. */
+export function pairHealth(findings: readonly Finding[], hasStalledDisk = false): Health {
+  return hasStalledDisk || findings.length > 0 ? "degraded" : "healthy";
+}
 
 /** All are warnings. */
 export function floatingFindings(

@@ -1,6 +1,7 @@
 /** Connects the console to this host's floating addresses. */
 import type { Finding } from "../../../src/core/status/findings.ts";
 import { CountReader } from "../../../src/floating/counting/count-reader.ts";
+import { pairHealth } from "../../../src/floating/health.ts";
 import type { Board } from "../../console/board.ts";
 import { type PairHost, PairSource } from "../../console/pair/source.ts";
 import type { Source } from "../../console/source.ts";
@@ -24,7 +25,7 @@ export async function openPair({ env, clock }: Shell, board: Board): Promise<Sou
       ...config,
       counts,
       findings: [...findings, ...notes],
-      health: findings.length === 0 ? "healthy" : "degraded",
+      health: pairHealth(findings),
     };
   };
   await readHost();

@@ -3,6 +3,7 @@
 import type { Finding } from "../../../src/core/status/findings.ts";
 import { count } from "../../../src/core/status/words.ts";
 import type { CountReader } from "../../../src/floating/counting/count-reader.ts";
+import { pairHealth } from "../../../src/floating/health.ts";
 import { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
 import { findPortRisks } from "../../../src/floating/ports/undecided.ts";
 import { hostSettings, writtenDirectories } from "../../../src/runtime/host-settings.ts";
@@ -34,9 +35,8 @@ export async function findPortNotes(env: NodeJS.ProcessEnv): Promise<Finding[]> 
 export async function showFloating({ terminal, env }: Shell, options: CommonOptions): Promise<ExitCode> {
   const ofDisks = await judgeDisks(writtenDirectories(hostSettings(env["BATON_DIRECTORY"])));
   const { views: addresses, hosts, drainNotes, remarks, findings: ofAddresses } = await judgeFloating(env);
-  const faults = [...ofDisks, ...ofAddresses];
-  const findings = [...faults, ...drainNotes, ...(await findPortNotes(env))];
-  const health = faults.length === 0 ? "healthy" : "degraded";
+  const findings = [...ofDisks, ...ofAddresses, ...drainNotes, ...(await findPortNotes(env))];
+  const health = pairHealth(ofAddresses, ofDisks.length > 0);
   if (options.json)
     terminal.json({
       health,
@@ -50,5 +50,5 @@ export async function showFloating({ terminal, env }: Shell, options: CommonOpti
     const footer = remarks.map((remark) => [remark]);
     terminal.lines(screen({ findings, verdict: { text, health }, hosts, footer }, terminal.style().width));
   }
-  return faults.length === 0 ? exitCodes.done : exitCodes.failed;
+  return health === "healthy" ? exitCodes.done : exitCodes.failed;
 }

@@ -3,11 +3,12 @@
 import { natsUpgradeAdvice } from "../../../src/cluster/bus/nats-program.ts";
 import { AuthorityClient } from "../../../src/cluster/rpc/client/authority-client.ts";
 import { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
-import { CallFailed, hasCause } from "../../../src/cluster/rpc/client/failover.ts";
+import { CallFailed } from "../../../src/cluster/rpc/client/failover.ts";
+import { nodesOf } from "../../../src/cluster/rpc/client/node-facts.ts";
 import { askStatus } from "../../../src/cluster/rpc/client/status-client.ts";
 import { type ControlStatus, groupShards, type ServiceStatus, serviceRoleOf } from "../../../src/core/api/status.ts";
 import type { MemberView } from "../../../src/core/api/views.ts";
-import type { AccessFacts, Facts, NodeFacts } from "../../../src/core/status/facts.ts";
+import type { AccessFacts, Facts } from "../../../src/core/status/facts.ts";
 import { parseEndpoint } from "../../../src/runtime/endpoint.ts";
 import type { Shell } from "../shell.ts";
 
@@ -67,21 +68,6 @@ export async function unlessSilent<T>(call: Promise<T>, signal: AbortSignal): Pr
     // A leader with a wrong clock refuses everybody. The status of another coordinator then names that clock.
     if (error instanceof CallFailed && (error.code !== "ACCESS_DENIED" || error.received.cause === "clock"))
       return undefined;
-    throw error;
-  }
-}
-
-async function nodesOf(leader: BatonClient): Promise<NodeFacts> {
-  const lists = [leader.listInstances(), leader.listGateways(), leader.listRemaps({ openOnly: true })] as const;
-  const [instances, gateways, openRemaps, floating] = await Promise.all([...lists, leader.listFloatingAddresses()]);
-  const nodes = { instances, gateways, openRemaps, floating };
-  if (!instances.some(({ drained }) => drained)) return nodes;
-  try {
-    const [addresses, members] = await Promise.all([leader.listAddresses(), leader.listMembers()]);
-    return { ...nodes, ofDrains: { addresses, members, remaps: openRemaps } };
-  } catch (error) {
-    // Gateways and trackers may not read these lists.
-    if (hasCause(error, "role")) return nodes;
     throw error;
   }
 }

@@ -18,6 +18,7 @@ import { ClusterMembership } from "../../../src/cluster/membership/membership.ts
 import type { FloatingAgent } from "../../../src/floating/floating-agent.ts";
 import { gatewayCounters } from "../../../src/host/dataplane/gateway/gateway-ruleset.ts";
 import type { NodeAgent } from "../../../src/kubernetes/node-agent.ts";
+import { healthGauge } from "../../../src/runtime/health-gauge.ts";
 import { createLog } from "../../../src/runtime/log.ts";
 import { type Blocks, code, header, row, sentence } from "../generated-blocks.ts";
 
@@ -59,6 +60,7 @@ export async function metricBlocks(): Promise<Blocks> {
   agentMetrics(registries.agent, { agent: unread as Agent } as AgentMetricsParts);
   flowEventMetrics(registries.agent, unread as FlowEvents);
   hostingMetrics(registries["hosting agent"], { registerGossip: (_registry: Registry): void => undefined } as Hosting);
+  healthGauge(registries.coordinator, undefined);
   membership.register(registries.gossip);
   const tables = Object.entries(registries).map(([name, registry]) => [name, () => metricTable(registry)]);
   return { ...Object.fromEntries(tables), alerts: alertTable, fates: fateTable };

@@ -14,6 +14,10 @@ let traffic: Traffic;
 
 const run = (host: string, line: string) =>
   lan.run(host, "env", `BATON_DIRECTORY=${lan.directory(host)}`, baton, ...line.split(" "));
+const healthGauge = async (host: string): Promise<string | undefined> =>
+  /^baton_health (\d)$/m.exec(
+    (await lan.run(host, "curl", "-sf", "--noproxy", "*", "127.0.0.1:9400/metrics")).stdout,
+  )?.[1];
 const statusFile = (host: string): string => `${lan.directory(host)}.status`;
 const answerWith = (host: string, status: number): void => writeFileSync(statusFile(host), `${status}`);
 
@@ -113,6 +117,7 @@ it("a resume waits for keepalived, for the end of its fault, and for a stored ch
   await lan.kill("keepalived-lb1", "SIGTERM");
   expect(await run("lb1", "resume --dry-run")).toMatchObject(failure(3, /keepalived does not run.*--ignore mover/s));
   expect(await run("lb1", "status")).toMatchObject({ code: 1, stdout: expect.stringContaining("keepalived does not") });
+  await expect.poll(() => healthGauge("lb1"), patiently).toBe("1");
   writeFileSync(lan.sickFile("lb1"), "");
   answerWith("lb1", 503);
   expect(await store("lb1", "lb2", "--check http:80/")).toMatchObject({ code: 0 });

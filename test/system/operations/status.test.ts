@@ -1,6 +1,7 @@
 /** `baton status` and the listings, in a cluster that loses its NATS server and then its store. */
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { runCommand } from "../../../services/lab/command.ts";
 import { version } from "../../../src/runtime/version.ts";
 import { natsServerInstalled } from "../../support/nats-server.ts";
 import { TypedCluster, waitMs } from "../secure/typed-cluster.ts";
@@ -11,6 +12,11 @@ describe.skipIf(process.getuid?.() !== 0 || !natsServerInstalled)("baton status"
   let cluster: TypedCluster;
   const status = () => cluster.run("c1", ["status"]);
   const atGateway = () => cluster.run("gw1", ["status"], { env: { BATON_DIRECTORY: cluster.at("gw1") } });
+  const healthGauge = async (): Promise<string | undefined> => {
+    const [program, ...args] = cluster.inside("c1");
+    const metrics = await runCommand(program, [...args, "curl", "-sf", "--noproxy", "*", "127.0.0.1:9464/metrics"]);
+    return /^baton_health (\d)$/m.exec(metrics)?.[1];
+  };
   const printed = (code: number, text: RegExp) => ({ code, stdout: expect.stringMatching(text) });
 
   beforeAll(async () => {
@@ -51,6 +57,7 @@ describe.skipIf(process.getuid?.() !== 0 || !natsServerInstalled)("baton status"
     });
     expect(await cluster.run("c1", ["status", "--redundant"])).toMatchObject(printed(1, /baton nodes add/));
     expect(await atGateway()).toMatchObject(printed(0, /is healthy.*Without gw1, all packets stop/s));
+    await expect.poll(healthGauge, patiently).toBe("0");
   });
 
   it("a join keeps its token if the configuration is faulty, and accepts UTF-16 and CR", async () => {
@@ -70,6 +77,7 @@ describe.skipIf(process.getuid?.() !== 0 || !natsServerInstalled)("baton status"
     await expect
       .poll(status, patiently)
       .toMatchObject(printed(4, /no connection to NATS.*is failing.*c1 +control +partly-down/s));
+    await expect.poll(healthGauge, patiently).toBe("2");
   });
 
   it("does not show a lost store as one without addresses", async () => {
@@ -84,6 +92,7 @@ describe.skipIf(process.getuid?.() !== 0 || !natsServerInstalled)("baton status"
     await expect
       .poll(status, patiently)
       .toMatchObject(printed(1, /The store is empty, although \S+ and \S+ have joined/));
+    await expect.poll(healthGauge, patiently).toBe("1");
     for (const listing of ["addresses", "remaps", "instances"])
       expect(await cluster.run("c1", [listing])).toMatchObject(printed(0, /^The store is empty/));
     expect(await cluster.run("c1", ["addresses", "--json"])).toMatchObject({ code: 0, stdout: "[]\n" });

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { parse } from "yaml";
 import { repositoryRoot } from "../../check/files.ts";
+import { alertCases, alertFiles } from "../../support/alert-cases.ts";
 import { documentedMetrics, measuredServices } from "../../support/metrics-page.ts";
 import { codeIn, pageAt, rowsBelow } from "../docs/pages.ts";
 
@@ -46,6 +47,22 @@ describe("the alerting rules", () => {
       expect(rule.annotations).toMatchObject({ summary: expect.any(String), description: expect.any(String) });
     },
   );
+
+  const packaged = alertFiles.flatMap((file) =>
+    (parse(readFileSync(file, "utf8")) as AlertRules).groups.flatMap((group) => group.rules),
+  );
+
+  it.each(packaged)("$alert has a case for promtool in which it fires, and one in which it does not", ({ alert }) => {
+    const outcomes = alertCases.filter(([name]) => name === alert).map(([, , firing]) => firing > 0);
+    expect(new Set(outcomes)).toEqual(new Set([true, false]));
+  });
+
+  it("have a case for each counter whose series begins above 0", () => {
+    const counters = packaged.flatMap(({ expr }) => expr.match(/(?<=increase\()\w+/g) ?? []);
+    const isTested = (counter: string): boolean =>
+      alertCases.some(([, series, firing]) => firing > 0 && /^_x\d+ [1-9]/.test(series[counter] ?? ""));
+    expect(counters.filter((counter) => !isTested(counter))).toEqual([]);
+  });
 
   it("are all in docs/reference/metrics.md", () => {
     const documented = rowsBelow(pageAt("docs/reference/metrics.md"), "Alerts").map(([name]) => codeIn(name));

@@ -107,7 +107,7 @@ export function localCalls({ api, status }: MaintenanceParts, requestedBy: strin
 }
 
 /** A coordinator that does not lead ends the call at once, so that the caller asks the leader. */
-async function answerOf<T>(call: Promise<Result<T>>): Promise<T> {
+export async function answerOf<T>(call: Promise<Result<T>>): Promise<T> {
   const result = await call;
   if (result.ok) return result.value;
   throw result.error.code === "NOT_LEADER" ? new Refusal(result.error) : callFailed(result.error);
