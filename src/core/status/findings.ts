@@ -245,7 +245,7 @@ function servicesDown({ access, control }: Facts, layout: Layout): Observation |
   const own = [...coordinators, ...trackers].filter(({ host }) => host === first);
   const isOnly = coordinators.every(({ host }) => host === first);
   if (isOnly || own.some(isRunning) || own[0] === undefined) return { text, next: start };
-  const removal = own.length > 1 ? `baton nodes remove ${first}` : `baton nodes revoke ${own[0].name}`;
+  const removal = `baton nodes remove ${own.length > 1 ? `${first} --dead` : own[0].name}`;
   return { text, next: `${start}. If ${first} is gone for good:  ${removal}` };
 }
 
@@ -304,13 +304,14 @@ function natsTooOld({ natsUpgradeAdvice }: Facts, { natsServers }: Layout): Obse
   };
 }
 
-function gatewaysDown({ nodes }: Facts): Observation | undefined {
+function gatewaysDown({ nodes, access }: Facts): Observation | undefined {
   const gateways = nodes?.gateways ?? [];
   const down = gateways.filter(({ connected }) => !connected).map(({ name }) => name);
   if (down.length === 0 || down.length === gateways.length) return undefined;
+  const removal = access === undefined ? "" : `  If it is off for good:  baton nodes remove ${down[0]} --dead`;
   return {
     text: `The ${down.length === 1 ? "gateway" : "gateways"} ${subject(down, "is", "are")} not connected, and remaps need every gateway.`,
-    next: `start the service. If its host is off:  baton gateways rm ${down[0]}`,
+    next: `start the service. If its host is off:  baton gateways rm ${down[0]}${removal}`,
   };
 }
 
@@ -320,13 +321,14 @@ function agentsDown(facts: Facts): Observation | undefined {
   const addresses = down.reduce((sum, one) => sum + one.addresses.length, 0);
   const names = down.toSorted((a, b) => b.addresses.length - a.addresses.length).map(({ name }) => name);
   const held = addresses === 0 ? "" : `, with ${count(addresses, "public address", "public addresses")}`;
-  const gone =
+  const byHand =
     addresses === 0
-      ? `baton ${facts.access === undefined ? "instances rm" : "nodes remove"} ${names[0]}`
+      ? `baton instances rm ${names[0]}`
       : `baton addresses list --instance ${names[0]}  shows what to move`;
+  const gone = facts.access === undefined ? byHand : `baton nodes remove ${names[0]} --dead`;
   const text = `${subject(names, "is", "are")} not connected${held}.`;
   if (names.every((name) => hasDateFault(facts, name))) return { text };
-  return { text, next: `start the agent. If its host is gone:  ${gone}` };
+  return { text, next: `start the agent. If its host is off for good:  ${gone}` };
 }
 
 function floatingUnheld({ nodes }: Facts): Observation | undefined {

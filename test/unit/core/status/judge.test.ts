@@ -405,6 +405,16 @@ describe("a new cluster", () => {
   });
 });
 
+it.each<[string, Shape]>([
+  ["vm-a", { nodes: { instances: [instance("vm-a", { connected: false, addresses: [ip("10.0.1.100")] })] } }],
+  ["gw2", { nodes: { gateways: [gateway("gw1"), gateway("gw2", { connected: false })] } }],
+  ["c3", { dead: "c3" }],
+])("advises one command for the dead host %s", (name, shape) => {
+  expect(judge(cluster(shape)).findings[0]?.next).toMatch(
+    new RegExp(`for good: {2}baton nodes remove ${name} --dead$`),
+  );
+});
+
 it("advises the command that also revokes a lost host", () => {
   const facts = cluster({ nodes: { instances: [instance("vm-a", { connected: false })] } });
   expect(judge(facts).findings[0]?.next).toContain("baton nodes remove vm-a");
