@@ -94,7 +94,7 @@ function Picture({ of, traffic, atSwitch, texts, isSteered }: PictureProps): JSX
   return (
     <div class={`diagram ${isSteered ? "steered" : ""}`}>
       <div class="box edge">
-        <small>Clients</small>
+        <small>Clients of</small>
         <span class="mono">{of.address}</span>
         <span>{texts.edge}</span>
       </div>
