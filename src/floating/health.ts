@@ -8,7 +8,7 @@ import type { FloatingAddress } from "../host/dataplane/floating/layout.ts";
 import type { DatabaseWarning } from "./databases.ts";
 import { entryOf } from "./draining.ts";
 import { readClients, thisHost } from "./handover/client-facts.ts";
-import { findStoppedMover, findStoppedPeersMover } from "./handover/mover-facts.ts";
+import { findPeersWithoutMover, findStoppedMover, findStoppedPeersMover } from "./handover/mover-facts.ts";
 import { HandoverFile } from "./handover/record.ts";
 import type { HandoverSettings } from "./handover/settings.ts";
 import type { FloatingKernelReader } from "./kernel-reader.ts";
@@ -51,6 +51,11 @@ export function floatingFindings(
   return Object.entries(troubles).flatMap(([id, some]) =>
     some.map(({ found, next }): Finding => ({ id, severity: "warning", text: found, next })),
   );
+}
+
+/** This host and the peers whose keepalived has stopped. */
+export function hostsWithoutMover(kernelReader: FloatingKernelReader, settings: HealthSettings): string[] {
+  return [...(findStoppedMover(settings) ? [thisHost] : []), ...findPeersWithoutMover(kernelReader, settings)];
 }
 
 /** A host that only serves or is drained has none. */

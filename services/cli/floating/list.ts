@@ -11,7 +11,7 @@ import { findDatabaseWarnings } from "../../../src/floating/databases.ts";
 import { describeDrains, entryOf } from "../../../src/floating/draining.ts";
 import { HoldFile } from "../../../src/floating/handover/hold-file.ts";
 import { HandoverFile } from "../../../src/floating/handover/record.ts";
-import { floatingFindings } from "../../../src/floating/health.ts";
+import { floatingFindings, hostsWithoutMover } from "../../../src/floating/health.ts";
 import { FloatingKernelReader } from "../../../src/floating/kernel-reader.ts";
 import { recentLosses } from "../../../src/floating/letting-go/loss-log.ts";
 import { surveyPeers } from "../../../src/floating/survey.ts";
@@ -113,5 +113,6 @@ export function describeHost(config: HostConfig | undefined, reader?: CountReade
     ...remarks.map((remark) => [remark]),
   ];
   const findings = config === undefined ? [] : floatingFindings(kernelReader, config, { surveyed, databases });
-  return { views, lines, hosts: pairHostsOf(views), drainNotes: pairDrainNotes(views), remarks, findings };
+  const hosts = pairHostsOf(views, config === undefined ? [] : hostsWithoutMover(kernelReader, config));
+  return { views, lines, hosts, drainNotes: pairDrainNotes(views), remarks, findings };
 }

@@ -15,11 +15,13 @@ export interface PairAddress {
   readonly peers: readonly { readonly address: string; readonly healthy: boolean; readonly drained?: boolean }[];
 }
 
-/** This host first. A peer is known only by its address. */
-export function pairHostsOf(addresses: readonly PairAddress[]): HostRow[] {
+/** This host first. A peer is known only by its address. `withoutMover`: the names of the rows whose keepalived has stopped. */
+export function pairHostsOf(addresses: readonly PairAddress[], withoutMover: readonly string[]): HostRow[] {
   const row = (name: string, holds: (one: PairAddress) => boolean, found: readonly (HostState | false)[]): HostRow => {
     const held = addresses.filter(holds).map(({ address }) => address);
-    const states = found.filter((state) => state !== false);
+    const states = [withoutMover.includes(name) && ("partly-down" as const), ...found].filter(
+      (state) => state !== false,
+    );
     const roles = [held.length > 0 ? "holder" : "standby"];
     return { name, roles, states: states.length > 0 ? states : ["up"], versions: [], addresses: held };
   };

@@ -51,15 +51,21 @@ export async function findMoverFault(
   );
 }
 
+/** The peers at which keepalived should run, and does not. */
+export function findPeersWithoutMover(kernelReader: FloatingKernelReader, settings: HandoverSettings): IpAddress[] {
+  const isStopped = (peer: IpAddress): boolean =>
+    kernelReader.numbersOfPeer("answers", peer, answerAgeMaxMs).includes(stoppedMoverAnswer);
+  const stopped = [...new Set(settings.served.flatMap(({ peers }) => peers))].filter(isStopped);
+  return stopped.length > 0 && usesKeepalived(settings) ? stopped : [];
+}
+
 /** Finds an address whose peers are all drained or without keepalived. */
 export function findStoppedPeersMover(
   kernelReader: FloatingKernelReader,
   settings: HandoverSettings,
 ): Fault | undefined {
-  const isStopped = (peer: IpAddress): boolean =>
-    kernelReader.numbersOfPeer("answers", peer, answerAgeMaxMs).includes(stoppedMoverAnswer);
-  const stopped = new Set([...new Set(settings.served.flatMap(({ peers }) => peers))].filter(isStopped));
-  if (stopped.size === 0 || !usesKeepalived(settings)) return undefined;
+  const stopped = new Set(findPeersWithoutMover(kernelReader, settings));
+  if (stopped.size === 0) return undefined;
   for (const { address, peers } of settings.served) {
     const staying = peers.filter((peer) => !kernelReader.ofPeer("leaves", peer)?.size);
     if (staying.length > 0 && staying.every((peer) => stopped.has(peer)))

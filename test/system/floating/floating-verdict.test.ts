@@ -116,7 +116,10 @@ it("an earlier command cuts nothing after a newer one, and a closed pipe is no s
 it("a resume waits for keepalived, for the end of its fault, and for a stored check (Z25, Z26)", async () => {
   await lan.kill("keepalived-lb1", "SIGTERM");
   expect(await run("lb1", "resume --dry-run")).toMatchObject(failure(3, /keepalived does not run.*--ignore mover/s));
-  expect(await run("lb1", "status")).toMatchObject({ code: 1, stdout: expect.stringContaining("keepalived does not") });
+  expect(await run("lb1", "status")).toMatchObject({
+    code: 1,
+    stdout: expect.stringMatching(/keepalived does not.*this host +standby +partly-down/s),
+  });
   await expect.poll(() => healthGauge("lb1"), patiently).toBe("1");
   writeFileSync(lan.sickFile("lb1"), "");
   answerWith("lb1", 503);
