@@ -54,6 +54,8 @@ it("two machines on a LAN go from nothing to a remap under live connections (X1,
   await cluster.kill("vm-a", "coordinator");
   expect(await cluster.run("vm-b", ["status"], asRootOf("vm-b"))).toMatchObject({
     code: 4,
-    stdout: expect.stringMatching(/is unknown.*the agent vm-b\.\n\n.*10\.77\.0\.100 +this host holds it/s),
+    stdout: expect.stringMatching(
+      /^The cluster's health is unknown.*the agent vm-b\.\n\n.*10\.77\.0\.100 +this host holds it/s,
+    ),
   });
 });

@@ -32,7 +32,7 @@ describe("two machines on a LAN", { timeout: 300_000 }, () => {
 
   it("report a second holder, and an address that would die with the control host (X9)", async () => {
     await pair.exec("vm-b", "ip", "address", "add", `${address}/32`, "dev", "eth0");
-    await expect.poll(() => pair.status(), patiently).toMatch(/degraded.*has two holders.*clients lose 10.77.0.100/);
+    await expect.poll(() => pair.status(), patiently).toMatch(/has two holders.*is degraded.*clients lose 10.77.0.100/);
     await pair.exec("vm-b", "ip", "address", "del", `${address}/32`, "dev", "eth0");
   });
 
