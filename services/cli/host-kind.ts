@@ -1,8 +1,13 @@
 /** What this host is, for a command that knows no coordinator. */
-import { hostSettings } from "../../src/runtime/host-settings.ts";
+import { Identity } from "../../src/cluster/authority/identity.ts";
+import { serverNames } from "../../src/cluster/authority/server-names.ts";
+import { knownEndpoints } from "../../src/cluster/rpc/known-endpoints.ts";
+import { hostSettings, type ServiceSettings } from "../../src/runtime/host-settings.ts";
 
 export interface HostKind {
   readonly kind: "coordinator" | "member" | "floating" | "none";
+  /** Why the command can't run here, if the host knows where it can. */
+  readonly found?: string;
   /** How the user gets to a cluster from here. */
   readonly next: string;
 }
@@ -24,11 +29,14 @@ export function hostKind(env: NodeJS.ProcessEnv): HostKind {
   const isAlone = agent?.floating !== undefined && agent.coordinators === undefined;
   const member = (isAlone ? undefined : agent) ?? gateway ?? tracker;
   if (member !== undefined) {
-    const next =
-      member.identity === undefined
-        ? plain(member.coordinators)
-        : `use a control host, or ${asPerson}. Root can run  baton status  without that`;
-    return { kind: "member", next };
+    if (member.identity === undefined) return { kind: "member", next: plain(member.coordinators) };
+    const hosts = controlHostsOf(member);
+    const place = hosts.length === 1 ? `the control host ${hosts[0]}` : `a control host (${hosts.join(", ")})`;
+    return {
+      kind: "member",
+      found: `this command runs on ${hosts.length === 0 ? "a control host" : place}, or with a user's certificate`,
+      next: `run it there as root, or ${asPerson}. Root can run  baton status  here without that`,
+    };
   }
   if (isAlone)
     return { kind: "floating", next: "this host has floating addresses and no cluster:  baton floating  lists them" };
@@ -39,4 +47,13 @@ export function hostKind(env: NodeJS.ProcessEnv): HostKind {
       "Create a cluster with  baton init, get access to one with  baton users add  on its control host, " +
       'or set --endpoint or BATON_ENDPOINT; for the lab: eval "$(npm run -s lab -- env)"',
   };
+}
+
+/** Their addresses. The service learns of changes, but only root can read what it has learnt. */
+function controlHostsOf({ identity = "", coordinators = [] }: ServiceSettings): readonly string[] {
+  try {
+    return serverNames(knownEndpoints(Identity.read(identity)).all("coordinators"));
+  } catch {
+    return serverNames(coordinators);
+  }
 }

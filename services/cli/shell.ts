@@ -118,7 +118,8 @@ export async function usableEndpoints(shell: Shell, options: CommonOptions): Pro
     );
   if (endpoints.length === 0) {
     const { hostKind } = await import("./host-kind.ts");
-    throw new CommandFailed(exitCodes.wrongUsage, "no coordinator endpoint is set", hostKind(shell.env).next);
+    const { found = "no coordinator endpoint is set", next } = hostKind(shell.env);
+    throw new CommandFailed(exitCodes.wrongUsage, found, next);
   }
   return endpoints;
 }

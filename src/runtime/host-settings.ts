@@ -47,7 +47,7 @@ export function writtenDirectories(settings: HostSettings): string[] {
 }
 
 /** A file that this user can't read counts as that of a secure cluster. */
-function settingsOf(file: string): ServiceSettings {
+export function settingsOf(file: string): ServiceSettings {
   try {
     return settingsSchema.parse(readConfigDocument(file).toJS());
   } catch {

@@ -2,7 +2,7 @@
 import type { LabOptions } from "../../services/lab/options.ts";
 import { install } from "./installing.ts";
 import { blockWith } from "./quotes.ts";
-import { on, retry, run, type Step, shown, start, write } from "./step.ts";
+import { exits, on, retry, run, type Step, shown, start, write } from "./step.ts";
 
 export const servingPackages = "keepalived,haproxy,curl";
 
@@ -73,12 +73,23 @@ const pair: readonly Step[] = [
   ...answers("lb1"),
 ];
 
+const joinLine = "$(grep -o 'baton join .*' printed)";
+
+/** The operator has run `baton init` on the second host too, and pastes the commands of the refusal. */
+const joinAfterInit: readonly Step[] = [
+  run("baton init --agent"),
+  retry("baton instances", /vm-b +connected/),
+  exits(3, run(`${joinLine} 2>/run/refusal`)),
+  run("grep '^     ' /run/refusal | sh -ex", /systemctl disable/),
+  run(joinLine),
+];
+
 const lan: readonly Step[] = [
   ...on("vm-a", ...serve("vm-a"), install, {
     ...shown(lanPage, run("baton init --agent --agents vm-b")),
     savedAs: "printed",
   }),
-  ...on("vm-b", ...serve("vm-b"), install, run("$(grep -o 'baton join .*' printed)")),
+  ...on("vm-b", ...serve("vm-b"), install, ...joinAfterInit),
   ...on(
     "vm-a",
     shown(lanPage, retry("baton instances", /vm-a.*vm-b/s)),
@@ -118,7 +129,13 @@ const rehearsal: readonly Step[] = [
   ),
 ];
 
-const removal: readonly Step[] = on("vm-a", shown(lanPage, retry("baton addresses rm 10.0.1.100")));
+const removal: readonly Step[] = on(
+  "vm-a",
+  shown(lanPage, retry("baton addresses rm 10.0.1.100")),
+  retry("baton drain vm-b"),
+  run("baton nodes remove vm-b"),
+  retry("baton status", /is healthy/),
+);
 
 export const serving: Readonly<Record<string, { steps: readonly Step[]; network: Partial<LabOptions> }>> = {
   "upgrade two HAProxy hosts with keepalived": { steps: pair, network: { edge: "keepalived-alone" } },

@@ -26,6 +26,7 @@ import {
 import { publicDeviceOf } from "../setup/init.ts";
 import { lastingFacts } from "../setup/lasting-facts.ts";
 import { natsCommand } from "../setup/nats-server.ts";
+import { expectClusterOfBackup } from "../setup/one-cluster.ts";
 import { type Archive, readArchive, type SavedHost } from "./archive.ts";
 import { hostAnswers } from "./connect.ts";
 import { type Credentials, renewCredentials } from "./credentials.ts";
@@ -82,6 +83,8 @@ export async function restoreBackup(options: RestoreOptions): Promise<Restored> 
   const archive = await readArchive(options.file, signal);
   const { host, createdAtMs } = archive.manifest;
   const saved = { ...host, nats: host.nats ?? (hasNats ? { port: ports.nats } : undefined) };
+  const [member] = identitiesOf(saved);
+  if (member !== undefined) expectClusterOfBackup(files, member.cluster, ownNodes(files));
   const plan = await planOf(archive, saved, options);
   const { move, services, config, mark } = plan;
   const kept = checkHost(files, plan.saved, archive.id) === "empty" ? await write(plan, options) : [];

@@ -31,5 +31,5 @@ export function reasonToLeave(service: SavedService, { own, savedHost }: Success
   if (savedHost === "answers") return `The saved host still answers, so the ${role} ${name} stays there.`;
   // A gateway has no connections of its own, and the store knows no address of it.
   if (role === "gateway") return undefined;
-  return `The agent ${name} stays with the saved host. If that is gone, move its addresses and run  baton nodes revoke ${name}`;
+  return `The agent ${name} stays with the saved host. If that is gone, run  baton nodes remove ${name} --dead`;
 }

@@ -121,6 +121,8 @@ async function run(
   const code = await watchEvacuation(shell, coordinators, { ...watch, ...followed });
   if (code !== exitCodes.done || watch.goal !== "completed" || watch.undo) return code;
   if (shards !== undefined) await awaitShards(shell, options, source, shards);
+  const { expectNoneOverlooked } = await import("../drain/own-agent.ts");
+  await expectNoneOverlooked(coordinators, { host: source, directory: shell.env["BATON_DIRECTORY"] }, "after");
   // Programs may read the last line of standard output.
   if (!options.json) terminal.note(`${source} is free.`);
   return code;

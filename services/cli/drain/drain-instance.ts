@@ -12,16 +12,21 @@ import { warnOfAwaitedLogin } from "../remap-login.ts";
 import { moveSentences } from "../render/evacuation.ts";
 import { dryRunJson, expectNoRefusal, showFindings } from "./dry-run.ts";
 import { contextOf, explainOlderLeader, type Instance, requestOf, tellingOf } from "./instance.ts";
+import { expectNoneOverlooked } from "./own-agent.ts";
 
 /** The previews of more moves would delay the drain by seconds. */
 const previewedMax = 50;
 
 /** Shows the plan, and returns the steps that carry it out. Changes nothing. */
 export async function planDrain(instance: Instance): Promise<Alongside> {
-  const { shell, options, coordinators, name, isInPair } = instance;
+  const { shell, options, coordinators, name, isHere, isInPair } = instance;
   const news = new DrainNews(name, options);
   const { story, remaps } = tellingOf(instance);
   const drain = new HostDrain(contextOf(instance, { story, remaps, news }), requestOf(instance));
+  const expectNoneHere = async (moment: "before" | "after"): Promise<void> => {
+    if (isHere) await expectNoneOverlooked(coordinators, { host: name, directory: options.directory }, moment);
+  };
+  await expectNoneHere("before");
   const { plan, facts, verdict } = await drain.plan().catch(explainOlderLeader(name, "drain"));
   // The leader refuses a drain by itself, so only a dry run needs the previews. Others take the numbers of connections from them.
   const moves = options.dryRun || plan.moves.length <= previewedMax ? plan.moves : [];
@@ -50,6 +55,7 @@ To wait again: baton drain ${name}. To undo it: baton resume ${name}`;
     check: () => drain.steps.expectNoHarm({ signal: shell.signal }),
     async untilFree() {
       const { notices, clients = [] } = await drain.untilFree();
+      await expectNoneHere("after");
       story.say([...news.untold(notices).filter((notice) => !meanwhile.includes(notice)), ...remaps.report()]);
       return clients;
     },

@@ -1,8 +1,12 @@
 /** Takes an instance out of the cluster. Each step can be repeated, so a second command completes an interrupted one. */
 import type { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
+import { failureIn, isOpen, movesIn } from "../../../src/core/api/evacuation.ts";
+import type { Remap } from "../../../src/core/api/remap.ts";
 import { type Use, useText } from "../../../src/core/api/use.ts";
 import type { InstanceView } from "../../../src/core/api/views.ts";
 import { standbyChoices } from "../../../src/core/inventory/standbys.ts";
+import { firstExceptions } from "../../../src/core/maintenance/many-addresses.ts";
+import { obstaclesToRemoval } from "../../../src/core/maintenance/removal.ts";
 import { mayBeSwitchedOff } from "../../../src/core/maintenance/verdict.ts";
 import { listed } from "../../../src/core/status/words.ts";
 import { awaitShards, hostedShards } from "../evacuation/shards.ts";
@@ -15,31 +19,50 @@ import { warnOfOutdatedNats } from "./warnings.ts";
 
 /** The leader ends the connection of a revoked agent within this time. */
 const revocationMs = 60_000;
+/** The leader notices within this time that a host no longer answers. */
+const noticeMs = 30_000;
+const remapEndMs = 10_000;
 const pollMs = 250;
 
+export interface DecommissionOptions extends CommonOptions {
+  /** The operator says that the host is off, so it has no connections to keep. */
+  readonly dead?: true;
+}
+
 /** Empty if there is no such instance. */
-export function decommissionInstance(shell: Shell, options: CommonOptions, name: string): Promise<readonly Removal[]> {
+export function decommissionInstance(
+  shell: Shell,
+  options: DecommissionOptions,
+  name: string,
+): Promise<readonly Removal[]> {
   return withCoordinators(shell, options, async (coordinators) => {
     const instances = await coordinators.listInstances();
-    const instance = instances.find((one) => one.name === name);
-    if (instance === undefined) return [];
-    await refuseIfUsed(coordinators, instance);
-    warnOf(shell, objectionsTo(instance));
+    const found = instances.find((one) => one.name === name);
+    if (found === undefined) return [];
+    const instance = options.dead ? await untilDisconnected(shell, coordinators, found) : found;
+    const moves = options.dead ? await moveAddresses(shell, coordinators, instance) : [];
+    await refuseIfUsed(coordinators, instance, options);
+    if (!options.dead) warnOf(shell, objectionsTo(instance));
     const covered = (await coordinators.listAddresses()).filter(({ standbys }) => standbys?.includes(name));
     await withdraw(shell, options, coordinators, instance);
     await revoke(shell, options, name);
     await removeWhenDisconnected(shell, coordinators, name);
+    await untilRemapsEnd(shell, coordinators, name);
     const remaining = new Set(instances.flatMap((one) => (one.name === name ? [] : one.name)));
     const withoutStandby = covered
       .filter(({ instance: holder, standbys = [] }) => standbys.every((one) => one === holder || !remaining.has(one)))
       .map(({ address }) => address);
     const [first] = withoutStandby;
     const lines = [
+      ...firstExceptions(
+        moves.map(({ address, target }) => `${address} has moved to ${target}.`),
+        "baton addresses",
+      ),
       `The instance ${name} is revoked and removed.`,
       ...(first ? [`No standby is left for ${listed(withoutStandby)}. To decide, ${standbyChoices(first)}`] : []),
       `If ${name} still runs, stop its agent: systemctl disable --now baton-agent`,
     ];
-    return [{ json: { withoutStandby }, lines }];
+    return [{ json: { withoutStandby, ...(options.dead && { moves }) }, lines }];
   });
 }
 
@@ -60,24 +83,79 @@ export function objectionsTo({
   ];
 }
 
-async function refuseIfUsed(coordinators: BatonClient, instance: InstanceView): Promise<void> {
-  const [use] = await readUses(coordinators, instance.name);
+/** The leader needs some seconds to notice that a host has died. */
+async function untilDisconnected(shell: Shell, coordinators: BatonClient, first: InstanceView): Promise<InstanceView> {
+  const { clock, signal, terminal } = shell;
+  const { name } = first;
+  const endMs = clock.monotonicMs() + noticeMs;
+  if (first.connected) terminal.note(`Waiting until the agent of ${name} is no longer connected.`);
+  for (let instance = first; ; ) {
+    if (!instance.connected) return instance;
+    if (clock.monotonicMs() > endMs)
+      throw new CommandFailed(
+        exitCodes.refused,
+        `${name} is not dead: its agent is connected`,
+        `run  baton drain ${name}  and then this command without --dead`,
+      );
+    await clock.sleep(pollMs, signal);
+    instance = (await coordinators.listInstances()).find((one) => one.name === name) ?? instance;
+  }
+}
+
+/** Moves a dead host's addresses, without their connections. The leader refuses unless it has a target for each. */
+async function moveAddresses(
+  { clock, signal, idempotencyKey }: Shell,
+  coordinators: BatonClient,
+  { name, addresses }: InstanceView,
+): Promise<{ address: string; target: string }[]> {
+  if (addresses.length === 0) return [];
+  const { id } = await coordinators.evacuate({ source: name, policy: { follow: false }, idempotencyKey });
+  for (; ; await clock.sleep(pollMs, signal)) {
+    const evacuation = await coordinators.getEvacuation(id);
+    if (isOpen(evacuation) && movesIn("waiting", evacuation).length + movesIn("switching", evacuation).length > 0)
+      continue;
+    const failure = failureIn(evacuation);
+    if (failure === undefined) return evacuation.moves.map(({ address, target }) => ({ address, target }));
+    const next = "remove the cause, and repeat the command";
+    throw new CommandFailed(exitCodes.failed, `an address has not left ${name}: ${failure}`, next);
+  }
+}
+
+/** The leader ends the remaps that have waited for the instance. Those that wait for other hosts too may stay open. */
+async function untilRemapsEnd({ clock, signal }: Shell, coordinators: BatonClient, name: string): Promise<void> {
+  const endMs = clock.monotonicMs() + remapEndMs;
+  const isLeft = async (): Promise<boolean> => (await openRemaps(coordinators)).some(({ source }) => source === name);
+  while (clock.monotonicMs() < endMs && (await isLeft())) await clock.sleep(pollMs, signal);
+}
+
+function openRemaps(coordinators: BatonClient): Promise<readonly Remap[]> {
+  return coordinators.listRemaps({ openOnly: true, limit: Number.MAX_SAFE_INTEGER });
+}
+
+async function refuseIfUsed(
+  coordinators: BatonClient,
+  instance: InstanceView,
+  { dead }: DecommissionOptions,
+): Promise<void> {
+  const uses = await readUses(coordinators, instance.name);
+  const host = instance.connected ? "connected" : dead ? "dead" : "offline";
+  const [use] = obstaclesToRemoval(uses, await openRemaps(coordinators), host);
   if (use !== undefined) throw new CommandFailed(exitCodes.refused, useText(use), remedyFor(use, instance));
 }
 
-function remedyFor({ kind, address }: Use, { name, connected }: InstanceView): string {
-  if (kind.startsWith("floating")) return `run  baton drain  on ${name}`;
+function remedyFor({ kind, address, remap }: Use, { name, connected }: InstanceView): string {
+  const ifOff = `If ${name} is off for good, run  baton nodes remove ${name} --dead`;
+  if (kind.startsWith("floating")) return `run  baton drain  on ${name}${connected ? "" : `. ${ifOff}`}`;
   if (kind === "relays") return `end the relay: remap ${address} to its holder, without --steer source`;
   if (connected) return `baton drain ${name}`;
-  return kind === "leaving"
-    ? `start its agent. If its host is gone, run  baton instances rm ${name}  and  baton nodes revoke ${name}`
-    : `start its agent. If its host is gone, run  baton evacuate ${name} --no-follow`;
+  if (kind === "arriving") return `end that remap with  baton remaps abort ${remap}  and repeat the command`;
+  return `its host may still serve clients, so start its agent and drain it. ${ifOff}`;
 }
 
 /** A cordon ends the instance's turns as a standby, and an evacuation moves its shards. */
 async function withdraw(
   shell: Shell,
-  options: CommonOptions,
+  options: DecommissionOptions,
   coordinators: BatonClient,
   instance: InstanceView,
 ): Promise<void> {
@@ -92,18 +170,18 @@ async function withdraw(
   await coordinators.cordonInstance(name);
   try {
     // An address may have arrived before the cordon, and an operator can still move one there.
-    await refuseIfUsed(coordinators, instance);
+    await refuseIfUsed(coordinators, instance, options);
     if (shards === undefined) return;
     await coordinators.evacuate({ source: name, idempotencyKey: shell.idempotencyKey });
     await awaitShards(shell, options, name, shards);
-    await refuseIfUsed(coordinators, instance);
+    await refuseIfUsed(coordinators, instance, options);
   } catch (error) {
     shell.terminal.note(`${name} stays cordoned. To keep it, run  baton resume ${name}`);
     throw error;
   }
 }
 
-async function revoke(shell: Shell, options: CommonOptions, name: string): Promise<void> {
+export async function revoke(shell: Shell, options: CommonOptions, name: string): Promise<void> {
   await withAuthority(shell, options, async (authority) => {
     try {
       await authority.revoke(name, false);

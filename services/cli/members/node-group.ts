@@ -78,7 +78,7 @@ export function registerGroup<View extends { readonly name: string; readonly con
   addCommand(group, {
     usage: "rm",
     summary: `remove a dead ${noun}, so that remaps no longer wait for it`,
-    details: `The coordinator refuses this while ${refusal}.`,
+    details: `The coordinator refuses this while ${refusal}. The host keeps its certificate. To remove a host for good, use \`baton nodes remove\`.`,
     examples: [{ command: `baton ${name} rm ${example}`, what: `remove ${example}` }],
   })
     .aliases(removeAliases)

@@ -42,6 +42,7 @@ import {
 import { inheritHosting } from "./hosting.ts";
 import { lastingFacts } from "./lasting-facts.ts";
 import { natsCommand, natsConfFile, natsConfText } from "./nats-server.ts";
+import { expectNoCluster } from "./one-cluster.ts";
 
 export interface InitOptions {
   readonly files: HostFiles;
@@ -82,12 +83,7 @@ export interface InstanceAddresses {
 export async function initialize(request: InitOptions): Promise<Initialized> {
   const { files, invited, nowMs } = request;
   const authorityFile = authorityFileOf(files);
-  if (existsSync(authorityFile))
-    throw new CommandFailed(
-      exitCodes.refused,
-      `this host has a CA already: ${authorityFile}`,
-      "add hosts with  baton nodes add NAME --role ROLE",
-    );
+  expectNoCluster(files);
   prepareFiles(files);
   const plainAccepted = isConfigured(files, "coordinator");
   const plan = plainAccepted ? planExisting(files) : planNew(request);

@@ -54,6 +54,7 @@ import {
   writeAuthority,
 } from "./join.ts";
 import { natsCommand, natsConfFile, natsConfText } from "./nats-server.ts";
+import { expectClusterOfToken } from "./one-cluster.ts";
 
 const attemptsMax = 20;
 const pauseMaxMs = 4_000;
@@ -61,6 +62,7 @@ const pauseMaxMs = 4_000;
 export async function joinControlHost(options: JoinOptions, token: ControlToken): Promise<JoinedHost> {
   const { files, nowMs } = options;
   checkHostingOption(options, controlRole);
+  await expectClusterOfToken(options, token.coordinator, ["coordinator", "tracker"]);
   checkNatsProgram();
   for (const role of ["coordinator", "tracker"] as const)
     checkName(files, role, token[role].name, token.name, controlRole);
@@ -76,7 +78,7 @@ export async function joinControlHost(options: JoinOptions, token: ControlToken)
     ["tracker", tracker, {}],
   ] as const) {
     const { draft, settings } = configurationOf(role, admitted, options);
-    // A host that joins again has the endpoints of its earlier cluster.
+    // A host that joins again still has the endpoints from before its removal.
     writeService(files, role, { identity: admitted.identity, draft, settings, added: { ...settings, ...added } });
     if (admitted.settings.hosting) inheritHosting(files, role);
   }

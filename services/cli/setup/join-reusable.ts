@@ -16,6 +16,7 @@ import { CommandFailed } from "../failure.ts";
 import type { Shell } from "../shell.ts";
 import { checkConfigFile, configFile, configuredName, type HostFiles, prepareFiles } from "./host-files.ts";
 import { type Admitted, admit, type JoinedHost, type JoinOptions, JoinRefused, newKeys, setUp } from "./join.ts";
+import { expectClusterOfToken } from "./one-cluster.ts";
 
 export interface ReusableJoinOptions extends JoinOptions {
   /** Of the coordinators. */
@@ -39,6 +40,9 @@ const suffixBytes = 3;
 export async function joinWithReusable(options: ReusableJoinOptions, token: ReusableToken): Promise<JoinedHost> {
   const { files, hasNats } = options;
   if (hasNats) throw new CommandFailed(exitCodes.wrongUsage, "--nats is for coordinators, and the token is for agents");
+  await askPatiently(options, (endpoint) =>
+    expectClusterOfToken({ files, endpoint }, tokenFor(token, token.prefix), ["agent"]),
+  );
   const wanted = wantedName(options);
   prepareFiles(files);
   const earlier = readAttempt(files);
@@ -72,12 +76,19 @@ function wantedName({ files, name }: ReusableJoinOptions): string | undefined {
   );
 }
 
-/** Asks the coordinators in turn, until one admits the host or refuses it for good. */
-async function admitPatiently(
+function admitPatiently(
   options: ReusableJoinOptions,
   token: ReusableToken,
   { name, keys }: Attempt,
 ): Promise<{ readonly admitted: Admitted; readonly endpoint: string }> {
+  return askPatiently(options, async (endpoint) => {
+    const nowMs = options.shell.clock.nowMs();
+    return { admitted: await admit({ ...options, endpoint, nowMs }, tokenFor(token, name), keys), endpoint };
+  });
+}
+
+/** Asks the coordinators in turn, until one answers or refuses the host for good. */
+async function askPatiently<T>(options: ReusableJoinOptions, ask: (endpoint: string) => Promise<T>): Promise<T> {
   const { endpoints, signal } = options;
   const { clock, terminal } = options.shell;
   const endMs = clock.monotonicMs() + joinPatienceMs;
@@ -86,8 +97,7 @@ async function admitPatiently(
     let unknown: JoinRefused | undefined;
     for (const endpoint of endpoints) {
       try {
-        const admitted = await admit({ ...options, endpoint, nowMs: clock.nowMs() }, tokenFor(token, name), keys);
-        return { admitted, endpoint };
+        return await ask(endpoint);
       } catch (error) {
         if (mayPass(error)) passing = error;
         // Coordinators up to 0.6.0 know no reusable token.

@@ -46,6 +46,7 @@ import {
 import { inheritHosting, writeAgentHosting } from "./hosting.ts";
 import { publicDeviceOf } from "./init.ts";
 import { lastingFacts } from "./lasting-facts.ts";
+import { expectClusterOfToken } from "./one-cluster.ts";
 
 export interface JoinOptions {
   readonly files: HostFiles;
@@ -80,9 +81,11 @@ export interface Admitted {
 
 export async function joinHost(options: JoinOptions): Promise<JoinedHost> {
   const { files, hasNats } = options;
-  const token = checkedToken(options.token, files, hasNats);
+  const token = checkedToken(options.token, hasNats);
   const { role } = token;
   checkHostingOption(options, role);
+  await expectClusterOfToken(options, token, [role]);
+  checkName(files, role, token.name, token.name, role);
   prepareFiles(files);
   return await setUp(options, role, await admit(options, token));
 }
@@ -171,7 +174,7 @@ export async function admit(
 }
 
 /** Refuses a token that does not suit this host, before it is used up. */
-function checkedToken(text: string, files: HostFiles, hasNats: boolean): Token & { readonly role: NodeRole } {
+function checkedToken(text: string, hasNats: boolean): Token & { readonly role: NodeRole } {
   const token = parseToken(text);
   const role = nodeRoles.find((known) => known === token?.role);
   if (token === undefined || role === undefined)
@@ -185,7 +188,6 @@ function checkedToken(text: string, files: HostFiles, hasNats: boolean): Token &
       exitCodes.wrongUsage,
       `--nats is for coordinators, and the token is for the ${role} ${token.name}`,
     );
-  checkName(files, role, token.name, token.name, role);
   return { ...token, role };
 }
 

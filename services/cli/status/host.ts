@@ -86,7 +86,7 @@ async function stoppedNode({ agent, gateway }: HostSettings): Promise<Finding[]>
 }
 
 /** Undefined if no leader has sent this host a state. */
-async function savedAddresses({ agent, gateway }: HostSettings): Promise<readonly Row[] | undefined> {
+export async function savedAddresses({ agent, gateway }: HostSettings): Promise<readonly Row[] | undefined> {
   const { stateDirectory } = agent ?? gateway ?? {};
   if (stateDirectory === undefined) return undefined;
   if (agent === undefined) {

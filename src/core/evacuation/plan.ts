@@ -1,4 +1,5 @@
 /** Plans which instance receives each address of an instance that is evacuated. */
+
 import type { ErrorCode } from "../api/error.ts";
 import {
   type Evacuation,
@@ -175,6 +176,14 @@ function roomOf(
   return { name, load: new Set([...addresses, ...arriving]).size, placed, free: { 4: free(4), 6: free(6) } };
 }
 
+function noTargetText(source: string, { instances }: PlanFacts): string {
+  const idle = instances.filter(({ name, connected, cordoned }) => name !== source && connected && cordoned);
+  if (idle.length === 0) return "no target is connected";
+  const state = idle.every(({ drained }) => drained) ? "drained" : "cordoned";
+  const subject = idle.length === 1 ? `${idle[0]?.name} is` : `${idle.length} instances are`;
+  return `no target is in service: ${subject} ${state}`;
+}
+
 /** `leftOut`: instances that would be targets if they did not drain. */
 function spread(
   source: string,
@@ -188,7 +197,7 @@ function spread(
   for (const family of addressFamilies) {
     const room = candidates.reduce((sum, { free }) => sum + Math.max(0, free[family]), countOf([...returning], family));
     if (room >= countOf(held, family)) continue;
-    const none = leftOut.length === 0 ? "no target is connected and in service" : "every target drains";
+    const none = leftOut.length === 0 ? noTargetText(source, facts) : "every target drains";
     const lack = candidates.length === 0 ? none : `the targets have room for ${room}`;
     const count = countOf(held, family);
     const message = `${source} has ${count} IPv${family} ${count === 1 ? "address" : "addresses"}, but ${lack}`;

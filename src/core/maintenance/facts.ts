@@ -62,6 +62,8 @@ export interface HostFacts {
   readonly isOffline?: boolean | undefined;
   /** The addresses that its drain has moved to a host whose agent is not connected. */
   readonly atOfflineHosts?: readonly Pick<ClientEvidence, "address" | "target">[] | undefined;
+  /** Addresses that its agent serves, although the coordinator does not know that. Only the host itself can tell. */
+  readonly overlooked?: readonly string[] | undefined;
   /** A floating address of the host, if the drain does not run there. */
   readonly remoteFloating?: string | undefined;
   /** Addresses of which it is a standby, and which no standby is ready to take over. */

@@ -18,6 +18,20 @@ export function inUse({ uses = [] }: Pick<HostFacts, "uses">): Reason[] {
   });
 }
 
+export function servesOverlooked({ host, overlooked = [] }: HostFacts): Reason[] {
+  const [first, ...others] = overlooked;
+  if (first === undefined) return [];
+  const more = others.length === 0 ? "" : ` and ${others.length} more`;
+  return [
+    {
+      cause: "address-in-use",
+      action: "refuse",
+      text: `this host still serves ${first}${more}, but its agent does not follow the coordinator that this command has asked`,
+      next: `start the agent if it has stopped. If it belongs to another cluster, run  baton drain ${host}  on a control host of that cluster`,
+    },
+  ];
+}
+
 export function remoteFloating({ host, remoteFloating: address }: HostFacts): Reason[] {
   if (address === undefined) return [];
   const found = `${host} also has the floating address ${address}, which only the host itself can give up`;

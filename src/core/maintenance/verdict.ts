@@ -24,6 +24,7 @@ import {
   peersMover,
   pendingClients,
   remoteFloating,
+  servesOverlooked,
   stoppedControlServices,
   stoppedServers,
 } from "./reasons.ts";
@@ -45,6 +46,7 @@ const switchOff: Question = {
     failedChecks,
     offlineHolders,
     inUse,
+    servesOverlooked,
     pendingClients,
     returningClients,
     leavingShards,

@@ -33,3 +33,20 @@ function orderedState({ egress: { kind }, follows }: InstanceFacts["ordered"][nu
   if (kind === "relay") return "relayed";
   return kind === "armed" || follows.length > 0 ? "in-remap" : "mapped";
 }
+
+/**
+ * The addresses that this host serves, although the coordinator of a drain does not know that.
+ *
+ * `saved`: from the agent's files and the host's interfaces. `mapped`: the addresses that the coordinator knows. The files of a
+ * stopped agent may be outdated, so for those addresses only the interfaces count, and only after the moves.
+ */
+export function overlookedAddresses(
+  saved: readonly HostAddress[],
+  mapped: readonly IpAddress[],
+  moment: "before" | "after",
+): IpAddress[] {
+  const known = new Set(mapped);
+  const counts = ({ address, state }: HostAddress): boolean =>
+    known.has(address) ? state === "held" && moment === "after" : state !== "standby" && state !== "not-held";
+  return saved.filter(counts).map(({ address }) => address);
+}

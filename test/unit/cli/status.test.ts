@@ -89,7 +89,12 @@ describe("a command that knows no coordinator", () => {
 
   it.each([
     ["status", "none", "", /in no cluster.*baton init/],
-    ["addresses", "agent", "identity: a.json\ncoordinators: [c1:7400]", /^(?!.*lab).*baton users add/s],
+    [
+      "addresses",
+      "agent",
+      "identity: a.json\ncoordinators: [c1:7400]",
+      /^(?!.*lab).*the control host c1,.*baton users add/s,
+    ],
     ["remaps", "gateway", "coordinators: [c1:7400, c2:7400]", /BATON_ENDPOINT=c1:7400,c2:7400/],
     ["addresses", "agent", "floating: []", /no cluster: {2}baton floating/],
     ["addresses", "coordinator", "identity: c.json", /as root/],

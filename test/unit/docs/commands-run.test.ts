@@ -90,6 +90,7 @@ const elsewhere: readonly (readonly [command: string, file: string, code: string
   ["baton addresses take 10.0.1.100", "test/soak/floating/covering-pair.test.ts", 'take("vm-b", address)'],
   ["baton addresses take 10.0.1.100 --force", "test/soak/floating/covering-pair.test.ts", 'address, "--force"'],
   ["baton nodes add-token web- --limit 20", autoscaling, "baton nodes add-token"],
+  ["baton nodes remove vm-b --dead", "test/system/cluster/one-cluster.test.ts", '"remove", "vm-b", "--dead"'],
   ["baton nodes tokens", autoscaling, "baton nodes tokens"],
   ["baton nodes revoke-token $id", autoscaling, "baton nodes revoke-token"],
   ["baton drain vm-a", "test/soak/networks/firewall-ports.test.ts", 'run("baton drain vm-a"'],

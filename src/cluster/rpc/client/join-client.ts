@@ -55,7 +55,7 @@ export async function join(endpoint: string, token: Token, asked: JoinKeys, sign
 }
 
 /** Fetches the coordinator's certificates without trusting it, and compares the authority's with the token. */
-async function meetCoordinator(endpoint: string, token: Token): Promise<{ cluster: string; authority: string }> {
+export async function meetCoordinator(endpoint: string, token: Token): Promise<{ cluster: string; authority: string }> {
   const parsed = parseEndpoint(endpoint);
   if (parsed?.kind !== "tcp") throw new ServiceError(`${endpoint}: expected the host:port of a coordinator`);
   const { promise, resolve, reject } = Promise.withResolvers<DetailedPeerCertificate>();
