@@ -1,8 +1,9 @@
 /** Finds the masters of keepalived's instances by their advertisements. Backups send nothing, so nobody can find them. */
-import { familyOf, type IpAddress, isLinkScoped } from "../../core/flow/address.ts";
+import { type AddressFamily, familyOf, type IpAddress, isLinkScoped } from "../../core/flow/address.ts";
 import type { Advertisement } from "../../host/dataplane/packets/advertisement.ts";
 import type { NetworkDevice } from "../../host/kernel/devices/device.ts";
 import { VrrpSocket } from "../../host/kernel/sockets/vrrp-socket.ts";
+import type { VirtualAddress } from "./addresses.ts";
 import type { Instance } from "./instances.ts";
 import { findOwnAddress, type Search } from "./own-address.ts";
 
@@ -10,7 +11,9 @@ export interface Master {
   readonly instance: Instance;
   /** The sender of the advertisements. In IPv6 it is link-local. */
   readonly source: IpAddress;
-  /** The master's own address. Undefined if baton has not found it. */
+  /** With `virtual_ipaddress_excluded`, an instance can have addresses of both families. It then has one entry for each. */
+  readonly family: AddressFamily;
+  /** The master's own address of that family. Undefined if baton has not found it. */
   readonly address: IpAddress | undefined;
 }
 
@@ -30,6 +33,7 @@ export function isOfInstance({ routerId, addresses }: Advertisement, instance: I
 /** Leaves out the instances of which no other host has advertised. @throws KernelError */
 export async function findMasters(
   instances: readonly Instance[],
+  virtual: readonly VirtualAddress[],
   devices: readonly NetworkDevice[],
   search: Search,
 ): Promise<Master[]> {
@@ -45,10 +49,14 @@ export async function findMasters(
   }
   const masters: Master[] = [];
   for (const [instance, source] of sources) {
-    let address = isLinkScoped(source) ? masters.find((one) => one.source === source)?.address : source;
     const device = devices.find(({ name }) => name === instance.device);
-    if (device !== undefined && familyOf(source) === 6) address ??= await findOwnAddress(source, device, search);
-    masters.push({ instance, source, address });
+    const families = virtual.flatMap((one) => (one.instance === instance.name ? familyOf(one.address) : []));
+    for (const family of new Set([familyOf(source), ...families])) {
+      const isOwn = family === familyOf(source) && !isLinkScoped(source);
+      let address = isOwn ? source : masters.find((one) => one.source === source && one.family === family)?.address;
+      if (device !== undefined) address ??= await findOwnAddress(source, family, device, search);
+      masters.push({ instance, source, family, address });
+    }
   }
   return masters;
 }

@@ -15,6 +15,11 @@ const commands = "set mover.drain and mover.resume in the agent's configuration"
 const advertisementWaitMs = 5_000;
 const pollMs = 100;
 
+export const usesAuthenticationHeader: Trouble = {
+  found: "keepalived uses auth_type AH, so baton can't lower its priority, and refuses a drain",
+  next: `use auth_type PASS, or ${commands}`,
+};
+
 const signs = (who: string): Trouble => ({
   found: `${who} signs its advertisements (auth_hmac), so baton can't change their priority`,
   next: commands,
@@ -32,12 +37,7 @@ export function keepalivedObstacles({ instances, faults }: KeepalivedAddresses, 
     return [hasHmac ? signs(who) : [], priority === ownerPriority ? owns(who) : []].flat();
   });
   const obstacles: Obstacle[] = refusals.map((trouble) => ({ ...trouble, refuses: true }));
-  if (protocols.includes(authenticationHeader))
-    obstacles.push({
-      found: "keepalived uses auth_type AH, so baton can't lower its priority",
-      next: `use auth_type PASS, or ${commands}`,
-      refuses: holdsAny,
-    });
+  if (protocols.includes(authenticationHeader)) obstacles.push({ ...usesAuthenticationHeader, refuses: holdsAny });
   else if (!protocols.includes(vrrpProtocol))
     obstacles.push({
       found: "keepalived does not run on this host",

@@ -19,3 +19,32 @@ it.each([6, ...inSoak(4)] as const)(
     expect(await lan.floating("lb1", ...command.split(" "), "--yes")).toMatchObject({ code: 0 });
   },
 );
+
+it("a backup finds the master's IPv6 address for an IPv4 instance that has both families (Z31)", async () => {
+  await using lan = new Lan(4);
+  for (const [host, priority, own] of [
+    ["lb1", 150, "fd00::11"],
+    ["lb2", 100, "fd00::12"],
+  ] as const) {
+    lan.sh(host, `sysctl -qw net.ipv6.conf.eth0.disable_ipv6=0 && ip address add ${own}/64 dev eth0 nodad`);
+    lan.startKeepalived(host, priority, "virtual_ipaddress_excluded {\n fd00::100/64\n }");
+  }
+  await lan.untilHeldBy("lb1");
+  const { stdout, stderr } = await lan.floating("lb2", "init", "--yes");
+  expect(stdout, stderr).toMatch(/^fd00::100 +pair +fd00::11 /m);
+  const [, command = ""] = /Run this on .*: baton floating (.*)/.exec(stdout) ?? [];
+  expect(command.split(/[ ,]/).sort()).toEqual(["--peer", lan.own("lb2"), "fd00::12", "init"]);
+  expect(await lan.floating("lb1", ...command.split(" "), "--yes")).toMatchObject({ code: 0 });
+});
+
+it("with auth_type AH, both hosts say that baton finds no master and refuses a drain (Z31)", async () => {
+  await using lan = new Lan(4);
+  const signed = "authentication {\n auth_type AH\n auth_pass secret\n }";
+  lan.startKeepalived("lb1", 150, signed);
+  lan.startKeepalived("lb2", 100, signed);
+  await lan.untilHeldBy("lb1");
+  for (const host of lan.hosts)
+    expect(await lan.floating(host, "init", "--yes")).toMatchObject(
+      failure(2, /auth_type AH.*refuses a drain.*can't find the master.*auth_type PASS/s),
+    );
+});
