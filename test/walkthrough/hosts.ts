@@ -63,10 +63,23 @@ export async function debianWith(name: string, suite: string, further: string): 
   return root;
 }
 
-export async function boot(
+export async function boot(files: Files, host: Pick<Host, "name" | "namespace">): Promise<Terminal> {
+  return (await bootContainer(files, host)).terminal;
+}
+
+export interface Container {
+  /** Of the first boot. */
+  readonly terminal: Terminal;
+  logIn(): Promise<Terminal>;
+  /** A container stays off after a reboot, too. */
+  isOff(): boolean;
+  bootAgain(): Promise<void>;
+}
+
+export async function bootContainer(
   { root, share, checkout = "" }: Files,
   host: Pick<Host, "name" | "namespace">,
-): Promise<Terminal> {
+): Promise<Container> {
   const script = [join(import.meta.dirname, "boot.sh"), root, share, host.namespace, host.name, checkout];
   const container = spawn("unshare", ["--mount", "sh", ...script], { stdio: ["pipe", "pipe", "inherit"] });
   const ended = once(container, "exit");
@@ -74,13 +87,30 @@ export async function boot(
     container.stdin.end();
     await ended;
   });
-  const { done, value: pid } = await createInterface({ input: container.stdout })[Symbol.asyncIterator]().next();
-  if (done) throw new Error(`${host.name} does not boot`);
-  const environment = ["env", "-i", "HOME=/root", "PATH=/usr/sbin:/usr/bin"];
-  const terminal = new Terminal(["nsenter", "--all", "--target", pid, ...environment]);
-  onTestFinished(() => terminal[Symbol.asyncDispose]());
-  await terminal.perform(retry("systemctl is-active multi-user.target"));
+  const lines = createInterface({ input: container.stdout })[Symbol.asyncIterator]();
+  const nextPid = async (): Promise<string> => {
+    const { done, value } = await lines.next();
+    if (done) throw new Error(`${host.name} does not boot`);
+    return value;
+  };
+  let pid = await nextPid();
+  const logIn = async (): Promise<Terminal> => {
+    const environment = ["env", "-i", "HOME=/root", "PATH=/usr/sbin:/usr/bin"];
+    const terminal = new Terminal(["nsenter", "--all", "--target", pid, ...environment]);
+    onTestFinished(() => terminal[Symbol.asyncDispose]());
+    await terminal.perform(retry("systemctl is-active multi-user.target && cd /share"));
+    return terminal;
+  };
+  const terminal = await logIn();
   // The lab has loaded the rules of the gate units, which a fresh host does not have.
-  await terminal.perform(run("nft flush ruleset && cd /share"));
-  return terminal;
+  await terminal.perform(run("nft flush ruleset"));
+  return {
+    terminal,
+    logIn,
+    isOff: () => !existsSync(`/proc/${pid}`),
+    async bootAgain() {
+      container.stdin.write("\n");
+      pid = await nextPid();
+    },
+  };
 }

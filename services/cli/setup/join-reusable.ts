@@ -7,14 +7,24 @@ import { readFileSync, rmSync } from "node:fs";
 import { hostname } from "node:os";
 import { join } from "node:path";
 import { z } from "zod";
-import { writeSecretFile } from "../../../src/cluster/authority/identity.ts";
+import { Identity, writeSecretFile } from "../../../src/cluster/authority/identity.ts";
+import { useIdentity } from "../../../src/cluster/authority/own-identity.ts";
 import { defaultName, type ReusableToken, tokenFor } from "../../../src/cluster/authority/reusable-token.ts";
+import { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
 import { NoCoordinator } from "../../../src/cluster/rpc/client/join-client.ts";
 import { nameFault } from "../../../src/core/api/name.ts";
+import { settingsOf } from "../../../src/runtime/host-settings.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import type { Shell } from "../shell.ts";
-import { checkConfigFile, configFile, configuredName, type HostFiles, prepareFiles } from "./host-files.ts";
+import {
+  checkConfigFile,
+  configFile,
+  configuredName,
+  type HostFiles,
+  isConfigured,
+  prepareFiles,
+} from "./host-files.ts";
 import { type Admitted, admit, type JoinedHost, type JoinOptions, JoinRefused, newKeys, setUp } from "./join.ts";
 import { expectClusterOfToken } from "./one-cluster.ts";
 
@@ -34,6 +44,7 @@ type Attempt = z.infer<typeof attemptSchema>;
 
 /** How long the command tries while no coordinator can decide. */
 const joinPatienceMs = 300_000;
+const memberAnswerMs = 30_000;
 const retryMs = 2_000;
 const suffixBytes = 3;
 
@@ -43,6 +54,35 @@ export async function joinWithReusable(options: ReusableJoinOptions, token: Reus
   await askPatiently(options, (endpoint) =>
     expectClusterOfToken({ files, endpoint }, tokenFor(token, token.prefix), ["agent"]),
   );
+  try {
+    return await joinAnew(options, token);
+  } catch (error) {
+    // A script may run the command at every boot. With --hosting it asks for a change, so the refusal stays.
+    const isRefused = error instanceof CommandFailed && error.exitCode === exitCodes.refused;
+    const member = isRefused && options.hosting === undefined ? await findMember(options) : undefined;
+    if (member === undefined) throw error;
+    return member;
+  }
+}
+
+/** This host's agent, if the coordinators still accept its certificate. */
+async function findMember({ files, endpoints, signal }: ReusableJoinOptions): Promise<JoinedHost | undefined> {
+  const file = isConfigured(files, "agent") ? settingsOf(configFile(files, "agent")).identity : undefined;
+  if (file === undefined) return undefined;
+  try {
+    const identity = Identity.read(file);
+    const { name, cluster } = identity.content;
+    useIdentity(identity);
+    using coordinators = new BatonClient(endpoints, { signal, requestedBy: name });
+    await coordinators.listInstances({ timeoutMs: memberAnswerMs });
+    return { role: "agent", name, cluster, started: { units: [], commands: [] } };
+  } catch {
+    return undefined;
+  }
+}
+
+async function joinAnew(options: ReusableJoinOptions, token: ReusableToken): Promise<JoinedHost> {
+  const { files } = options;
   const wanted = wantedName(options);
   prepareFiles(files);
   const earlier = readAttempt(files);

@@ -1,6 +1,5 @@
 /** Instances join a secure cluster with one token and are forgotten, with the commands of docs/setup/autoscaling.md. */
-import { existsSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { existsSync } from "node:fs";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { parse } from "yaml";
 import { type CommandResult, tryCommand } from "../../../services/lab/command.ts";
@@ -79,15 +78,16 @@ it("two hosts join with one token, which refuses another prefix, an existing nam
   expect(await tryJoin("vm-b")).toMatchObject({ code: 1 });
   await expectRefused("its limit of 2 hosts");
   await typed("vm-b", `rm -r ${cluster.at("vm-b", "state/identity/agent.json")}`);
-  const { write_files: files, runcmd } = parse(blockWith(page, "#cloud-config"));
-  const file = join(cluster.directory, "token");
-  writeFileSync(file, token);
-  const line = `${runcmd[0].replace(files[0].path, file)} --hosting --directory ${cluster.at("vm-b")} --json`;
+  const script: string = parse(blockWith(page, "#cloud-config")).write_files[0].content;
+  const line = `token=${token}; ${/echo .* baton join .*/.exec(script)?.[0]} --hosting --directory ${cluster.at("vm-b")} --json`;
   const joined: Joined & { readonly name: string } = JSON.parse(await typed("vm-b", line));
   cluster.start("vm-b", joined);
   second = joined.name;
   expect(second).toMatch(/^web-vm-b-[0-9a-f]{6}$/);
   await expect.poll(instances, patience).toEqual({ "web-a": true, [second]: true });
+  // The script runs again at the next boot.
+  expect(JSON.parse(await typed("vm-b", line.replace(" --hosting", "")))).toMatchObject({ name: second, toStart: [] });
+  expect(await tryJoin("vm-b", "--no-hosting")).toMatchObject({ code: 3 });
 });
 
 it("a killed standby that hosts shards is forgotten and revoked, and the status asks for a decision (W14, W19)", async () => {

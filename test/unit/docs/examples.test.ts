@@ -77,7 +77,7 @@ describe("a configuration in the documents", () => {
   });
 
   // test/soak/packages/fleet.test.ts runs the play, and test/kubernetes/recipes.ts the pod templates.
-  // test/system/cluster/autoscaling.test.ts runs the command of cloud-init.
+  // test/soak/docs/cloud-init.test.ts runs the user data of cloud-init.
   const configurations = inLanguage("yaml").filter(
     ([, { info }]) => !["ansible", "kubernetes", "cloud-init"].includes(info[0] ?? ""),
   );
