@@ -385,6 +385,7 @@ function hostDrainOf(
     hook: resources.use(new DrainHook(config, log)),
     floatingSide: () => floating.agent.side,
     drains: () => drainWatch.reports(),
+    mayHaveUdpFlows: (address) => drainWatch.mayHaveUdpFlows(address),
     summaries: () => services.reports().censuses ?? [],
     clock: systemClock,
     log,

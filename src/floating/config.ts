@@ -68,7 +68,12 @@ export const floatingFields = {
     .optional(),
   /** Makes this host's servers let their clients go during a drain. BATON_INSTANCE is set in the command's environment. */
   drainHook: z
-    .strictObject({ command: commandField, timeoutMs: z.int().min(100).max(3_600_000).default(60_000) })
+    .strictObject({
+      command: commandField,
+      timeoutMs: z.int().min(100).max(3_600_000).default(60_000),
+      /** The command waits until the host's UDP flows have ended, because a reload breaks QUIC connections. */
+      afterUdpFlows: z.boolean().optional(),
+    })
     .optional(),
   /** Packets with which baton may announce addresses on each device. An IPv4 address takes two. Absent: no limit. */
   announcementsPerSecond: z.int().min(2).max(1_000).optional(),

@@ -75,6 +75,7 @@ export class FloatingAgent implements Disposable {
       order: this.#parts.plans.hookOrder,
       holdsAddress: addresses.some(({ address }) => roles.of(address) === "holder" && !roles.isBypassed(address)),
       hasConnections: addresses.some(({ address }) => roles.isDraining(address)),
+      mayHaveUdpFlows: addresses.some(({ address }) => roles.isDraining(address) && roles.tally(address)?.udp !== 0),
     };
   }
 

@@ -25,8 +25,9 @@ export const draining = {
   off: run("baton drain-at-shutdown off", /^This host does not drain at shutdown\.$/m),
 } as const satisfies Record<string, Step>;
 
-/** test/soak/drains/recipes.test.ts types these. */
+/** test/soak/drains/recipes.test.ts and test/soak/docs/nginx-pair.test.ts type these. */
 export const keepAlive = {
+  drainAtShutdown: shown("docs/operations/unattended-upgrades.md", run("baton drain-at-shutdown 5m")),
   drainInVain: shown("docs/operations/keep-alive.md", exits(1, run("baton drain --deadline 25s", /haproxy holds/))),
   restart: run("systemctl restart baton-agent"),
   drain: shown(

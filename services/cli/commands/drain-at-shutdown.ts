@@ -70,7 +70,7 @@ async function run(shell: Shell, limit: ShutdownLimit | undefined, options: Opti
     if (limit !== "off" && (await readFloating(options)) === undefined)
       throw new CommandFailed(exitCodes.refused, "this host has no agent", `run  ${addHint}  or  baton join`);
     setShutdownLimit(limit, powerOff);
-    if (limit !== "off") await (await import("../shutdown/obstacle.ts")).warnOfObstacle(shell);
+    if (limit !== "off") await (await import("../shutdown/obstacle.ts")).warnOfObstacles(shell);
   }
   const present = readShutdownLimit();
   if (options.json)

@@ -13,6 +13,7 @@ import { findScreeningWarnings } from "../../../src/floating/screening.ts";
 import { surveyPeers, troublesOf } from "../../../src/floating/survey.ts";
 import type { FloatingAddress } from "../../../src/host/dataplane/floating/layout.ts";
 import { loadConfig } from "../../../src/runtime/config.ts";
+import { hookTroubleAtShutdown } from "../shutdown/obstacle.ts";
 import { readShutdownLimit } from "../shutdown/units.ts";
 import type { CheckResult } from "./check.ts";
 import { checkKeepalived } from "./keepalived.ts";
@@ -24,7 +25,13 @@ export function checkFloating(file: string): CheckResult[] {
   return [
     { name: "agent configuration", state: "ok", found: file },
     ...checkPeers(loaded.value.floating, loaded.value, file),
+    ...checkShutdownHook(loaded.value),
   ];
+}
+
+export function checkShutdownHook(config: Pick<FloatingConfig, "drainHook">): CheckResult[] {
+  const troubles = readShutdownLimit() === "off" ? [] : hookTroubleAtShutdown(config);
+  return troubles.map((trouble) => ({ name: "drain at shutdown", state: "limited", ...trouble }));
 }
 
 export function checkPeers(

@@ -256,6 +256,7 @@ async function readServices(directory: string): Promise<HostChecks> {
   };
   if (ofAgent?.floating !== undefined)
     results.push(...(await import("./floating.ts")).checkPeers(ofAgent.floating, ofAgent, agentFile));
+  if (ofAgent?.drainHook !== undefined) results.push(...(await import("./floating.ts")).checkShutdownHook(ofAgent));
   const services = Object.fromEntries(Object.entries(found).filter(([, config]) => config !== undefined));
   return { services, results };
 }

@@ -1,18 +1,30 @@
-/** Tells in advance that the drain at shutdown would refuse. */
+/** Tells in advance that the drain at shutdown would refuse, or that its hook would fail. */
+import { failsAtShutdown } from "../../../src/core/maintenance/shutdown-hook.ts";
 import { moverOf } from "../../../src/floating/handover/host.ts";
-import { readFloating } from "../floating/host-config.ts";
+import type { Trouble } from "../../../src/floating/peer-paths.ts";
+import { type HostConfig, readFloating } from "../floating/host-config.ts";
 import type { Shell } from "../shell.ts";
 
-export async function warnOfObstacle({ terminal }: Shell): Promise<void> {
+export async function warnOfObstacles({ terminal }: Shell): Promise<void> {
   const config = await readFloating({});
-  const obstacle =
-    config !== undefined && config.served.length > 0
-      ? moverOf(config)
-          .obstacles(true)
-          .find(({ refuses }) => refuses)
-      : undefined;
-  if (obstacle !== undefined)
-    terminal.note(
-      `warning: a shutdown would not drain the floating addresses: ${obstacle.found}\nnext: ${obstacle.next}`,
-    );
+  if (config === undefined) return;
+  for (const { found, next } of [...refusalAtShutdown(config), ...hookTroubleAtShutdown(config)])
+    terminal.note(`warning: ${found}\nnext: ${next}`);
+}
+
+function refusalAtShutdown(config: HostConfig): Trouble[] {
+  const obstacles = config.served.length > 0 ? moverOf(config).obstacles(true) : [];
+  const refusal = obstacles.find(({ refuses }) => refuses);
+  if (refusal === undefined) return [];
+  return [{ found: `a shutdown would not drain the floating addresses: ${refusal.found}`, next: refusal.next }];
+}
+
+export function hookTroubleAtShutdown({ drainHook }: Pick<HostConfig, "drainHook">): Trouble[] {
+  if (drainHook === undefined || !failsAtShutdown(drainHook.command)) return [];
+  return [
+    {
+      found: "the drainHook would fail at a shutdown, because systemd then starts and reloads no unit",
+      next: "let the drainHook send a signal with  systemctl kill , as docs/operations/keep-alive.md shows",
+    },
+  ];
 }

@@ -22,7 +22,7 @@ export async function withShutdownLimit(
   const code = await add();
   if (code !== exitCodes.done || directory !== undefined) return code;
   setShutdownLimit(limit);
-  if (limit !== "off") await (await import("./obstacle.ts")).warnOfObstacle(shell);
+  if (limit !== "off") await (await import("./obstacle.ts")).warnOfObstacles(shell);
   if (!json) shell.terminal.lines([[describeShutdown(limit)]]);
   return code;
 }

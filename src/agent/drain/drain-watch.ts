@@ -156,6 +156,12 @@ export class DrainWatch {
     return this.#reports;
   }
 
+  /** Whether the last listing of an address had UDP flows, or its first listing has not ended. */
+  mayHaveUdpFlows(address: IpAddress): boolean {
+    const drain = this.#drains.get(address);
+    return drain?.isCounted !== true || drain.datagrams > 0;
+  }
+
   /** Whether the last listing of the address had translated connections. */
   translates(address: IpAddress): boolean {
     return (this.#drains.get(address)?.translated ?? 0) > 0;

@@ -1,6 +1,7 @@
 /** The agent's part in the drain of its whole host: it runs the hook, and reports who holds the connections that stay, and its other servers. */
 import { isDeepStrictEqual } from "node:util";
 import type { DrainStatus } from "../../core/api/drain.ts";
+import type { IpAddress } from "../../core/flow/address.ts";
 import type { Side } from "../../core/maintenance/drain-hook.ts";
 import type { AgentState } from "../../core/node/state.ts";
 import type { DrainReport, FlowSummaryReport, NodeStatus } from "../../core/node/status.ts";
@@ -16,6 +17,7 @@ interface Parts {
   readonly hook: Pick<DrainHook, "follow" | "reportOf">;
   floatingSide(): Side;
   drains(): readonly DrainReport[];
+  mayHaveUdpFlows(address: IpAddress): boolean;
   summaries(): readonly FlowSummaryReport[];
   readonly clock: Clock;
   readonly log: Logger;
@@ -84,6 +86,8 @@ export class HostDrainWatch implements AgentPart, Disposable {
       order,
       holdsAddress: order === undefined && state?.addresses.some(({ watchDrain }) => !watchDrain) === true,
       hasConnections: this.#parts.drains().some(({ open }) => open > 0),
+      mayHaveUdpFlows:
+        state !== undefined && drainingAddresses(state).some(({ address }) => this.#parts.mayHaveUdpFlows(address)),
     };
   }
 

@@ -23,10 +23,17 @@ export interface Side {
   readonly holdsAddress: boolean;
   /** Of addresses that have left the host. */
   readonly hasConnections: boolean;
+  /** Some of those are UDP flows, or the host has not counted them yet. */
+  readonly mayHaveUdpFlows: boolean;
 }
 
 /** Returns the orders for which the agent starts the command now, or none. `followed`: those of its last run. */
-export function ordersToFollow(sides: readonly Side[], followed: readonly string[]): string[] {
+export function ordersToFollow(
+  sides: readonly Side[],
+  followed: readonly string[],
+  afterUdpFlows: boolean = false,
+): string[] {
+  if (afterUdpFlows && sides.some(({ mayHaveUdpFlows }) => mayHaveUdpFlows)) return [];
   const orders = sides.flatMap(({ order }) => order ?? []);
   const isReady = sides.every((side) => !side.holdsAddress && (side.order !== undefined || !side.hasConnections));
   const isNeeded = sides.some(({ hasConnections }) => hasConnections);

@@ -25,7 +25,7 @@ export function vanishedNotice({ host, drainStatus }: HostFacts): string[] {
   const ports = drainStatus?.hook.vanishedPorts?.join(", ");
   if (ports === undefined) return [];
   return [
-    `After the drainHook, a server of ${host} has stopped listening at ${ports}. Its connections have probably broken. Let the hook signal the server itself, and check that the server handles the signal.`,
+    `After the drainHook, a server of ${host} has stopped listening at ${ports}. Its connections have probably broken. Let the hook send a signal that the server handles, and that ends no other process of its unit.`,
   ];
 }
 
@@ -48,7 +48,9 @@ export class DrainNews {
   linesOf(status: DrainStatus | undefined): string[] {
     if (status === undefined) return [];
     const { hook, held } = status;
-    const kinds = held.map((one) => `${one.program} ${activities.filter((activity) => one[activity] > 0)}`);
+    const kinds = held.map(
+      (one) => `${one.program} ${isTcp(one)} ${activities.filter((activity) => one[activity] > 0)}`,
+    );
     return [
       ...this.#once(hook.state, this.#hookLines(status)),
       ...vanishedNotice({ host: this.#host, drainStatus: status }).flatMap((line) => this.#once(line, [line])),
@@ -94,7 +96,7 @@ function adviceLines({ hook, held }: DrainStatus, { atShutdown, onDeadline, clos
   const tcp = held.filter(isTcp);
   const living = tcp.find(({ busy, idle }) => busy + idle > 0);
   return [
-    ...(living === undefined ? [] : [remedyOf(living.program, hook)]),
+    ...(living === undefined ? [] : [remedyOf(living.program, hook, held)]),
     ...(tcp.length < held.length
       ? ["A UDP flow ends when it has been silent for some time, by default two minutes."]
       : []),
@@ -114,7 +116,18 @@ function heldText(one: HeldConnections): string {
   return `${subject} ${counted(one.busy + one.idle + one.vanished, "connection")} at ${one.port}: ${parts.join(", ")}.`;
 }
 
-function remedyOf(program: string, { state }: DrainHookReport): string {
+/** Flows count as the program's if one of the two names is unknown. */
+function mayHoldUdpFlows(program: string, held: readonly HeldConnections[]): boolean {
+  return held.some((one) => !isTcp(one) && (one.program === program || one.program === "" || program === ""));
+}
+
+function remedyOf(program: string, { state }: DrainHookReport, held: readonly HeldConnections[]): string {
+  if (mayHoldUdpFlows(program, held) && state !== "running" && state !== "done") {
+    const warning = `Wait for downloads. Don't reload ${program || "the server"} while it holds UDP flows: a reload can break QUIC connections, such as those of HTTP/3.`;
+    return state === "waiting"
+      ? `${warning} The drainHook has not run. With afterUdpFlows, it waits until those flows have ended.`
+      : warning;
+  }
   const how = reloaded.includes(program)
     ? `: run  systemctl reload ${program}  on that host`
     : ", as in a graceful restart";

@@ -19,7 +19,7 @@ import { failedHook, type Hook, runHook } from "./run.ts";
 export interface DrainHookSettings {
   readonly name: string;
   readonly stateDirectory: string;
-  readonly drainHook?: Hook | undefined;
+  readonly drainHook?: (Hook & { readonly afterUdpFlows?: boolean | undefined }) | undefined;
 }
 
 const runSchema = z.object({
@@ -80,7 +80,7 @@ export class DrainHook implements Disposable {
     const { drainHook } = this.#settings;
     if (drainHook === undefined || this.#run?.state === "running" || this.#closed.signal.aborted) return;
     this.#lookAtListeners();
-    const orders = ordersToFollow(sides(), this.#run?.orders ?? []);
+    const orders = ordersToFollow(sides(), this.#run?.orders ?? [], drainHook.afterUdpFlows);
     if (orders.length > 0) void this.#execute(drainHook, orders);
   }
 

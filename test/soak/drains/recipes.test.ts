@@ -40,9 +40,11 @@ export const addServices = (server) => server.addService({ who: method }, { who:
 `;
 
 interface Recipe {
-  /** The unit, and the name of its process. */
   readonly unit: string;
+  /** The name that the agent finds for the server. It finds none among several programs of one unit and one user. */
   readonly program: string;
+  /** The unit's file, unless Debian has one. */
+  readonly unitFile?: string;
   /** A part of the recipe's block. */
   readonly hook: string;
   readonly clients: readonly ClientKind[];
@@ -59,8 +61,18 @@ const nginx: Recipe = {
   command: (directory) => ["nginx", "-g", "daemon off;", "-c", join(directory, "nginx.conf")],
 };
 const node: Recipe = {
-  ...{ unit: "app", program: "node", hook: "HUP, app", clients: ["pool", "webSocket", "grpc"] },
+  ...{ unit: "app", program: "node", hook: "URG, app", clients: ["pool", "webSocket", "grpc"] },
+  unitFile: "[Service]\nExecStart=/opt/baton/bin/node /share/lb1/server.mjs\n",
   command: (directory) => [process.execPath, join(directory, "server.mjs")],
+};
+const npm: Recipe = {
+  ...node,
+  program: "",
+  unitFile: `[Service]
+WorkingDirectory=/share/lb1
+Environment=npm_config_update_notifier=false
+ExecStart=/opt/baton/bin/node /share/npm/bin/npm-cli.js start
+`,
 };
 
 const smallRoot = `mkdir -p usr etc/systemd/system etc/haproxy etc/nginx etc/keepalived opt/baton var/lib/nginx var/log/nginx var/lib/haproxy
@@ -74,6 +86,7 @@ function writeServers(directory: string, name: string, checkout: string, pidFile
     "haproxy.cfg": `${haproxyConfiguration}global\n  user www-data\n`,
     "nginx.conf": nginxConfiguration(pidFile),
     "server.mjs": ["onRequest", "WebSocketServer", "ServerCredentials"].map((part) => blockWith(page, part)).join("\n"),
+    "package.json": JSON.stringify({ scripts: { start: `${checkout}/bin/node server.mjs` } }),
     "app.mjs": application(name),
   };
   for (const [file, text] of Object.entries(files)) writeFileSync(join(directory, file), text);
@@ -86,6 +99,7 @@ async function startPair(lan: Lan): Promise<(...steps: readonly Step[]) => Promi
   writeServers(join(share, "lb1"), "lb1", "/opt/baton", "/run/nginx.pid");
   writeServers(lan.directory("servers"), "lb2", repositoryRoot, lan.directory("nginx.pid"));
   mkdirSync(root);
+  execFileSync("sh", ["-ec", 'cp -r "$(dirname "$(realpath "$(command -v npm)")")/.." npm'], { cwd: share });
   execFileSync("sh", ["-ec", smallRoot], { cwd: root });
   const terminal = await boot(
     { root, share, checkout: repositoryRoot },
@@ -100,7 +114,6 @@ async function startPair(lan: Lan): Promise<(...steps: readonly Step[]) => Promi
   lan.startAgent("lb2");
   await perform(
     run("PATH=$PATH:/opt/baton/bin && cp lb1/haproxy.cfg /etc/haproxy && cp lb1/nginx.conf /etc/nginx"),
-    write("/etc/systemd/system/app.service", "[Service]\nExecStart=/opt/baton/bin/node /share/lb1/server.mjs\n"),
     write("/etc/keepalived/keepalived.conf", `${vrrpInstance({ priority: 150, addresses: [`${lan.address}/24`] })}\n`),
     run("systemctl daemon-reload && systemctl start keepalived"),
     run(`baton floating add ${lan.address} --peer ${lan.own("lb2")} --keep planned`, /^The agent runs\.$/m),
@@ -120,9 +133,10 @@ test("each recipe ends a drain under systemd without a failed request, also at s
     write(">/etc/baton/agent.yaml", blockWith(page, hook)),
     keepAlive.restart,
   ];
-  const serve = async ({ unit, command, clients }: Recipe): Promise<Clients> => {
+  const serve = async ({ unit, unitFile, command, clients }: Recipe): Promise<Clients> => {
     lan.start(unit, "lb2", ...command(lan.directory("servers")));
-    await perform(run(`systemctl start ${unit}`));
+    if (unitFile !== undefined) await perform(write(`/etc/systemd/system/${unit}.service`, unitFile));
+    await perform(run(`systemctl daemon-reload && systemctl start ${unit}`));
     const lastPort = clients.includes("grpc") ? ports.grpc : ports.http2;
     await until(unit, withinMs, () => lan.hosts.every((host) => lan.sh(host, `ss -Hltn sport = ${lastPort}`) !== ""));
     await lan.untilHeldBy("lb1");
@@ -132,7 +146,7 @@ test("each recipe ends a drain under systemd without a failed request, also at s
     return busy;
   };
 
-  for (const recipe of [haproxy, nginx, node]) {
+  for (const recipe of [haproxy, nginx, node, npm]) {
     const busy = await serve(recipe);
     const asAgent = "setpriv --bounding-set -all,+net_admin,+net_raw /opt/baton/bin/node";
     const script = "/opt/baton/test/soak/drains/program.script.ts";
@@ -150,7 +164,15 @@ test("each recipe ends a drain under systemd without a failed request, also at s
   }
 
   const busy = await serve(haproxy);
-  await perform(...configure("USR2, haproxy"), run("baton drain-at-shutdown 1m"), retry("baton floating", / ok$/m));
+  const warning = /the drainHook would fail at a shutdown/;
+  await perform(
+    ...configure(haproxy.hook),
+    run("baton drain-at-shutdown 1m", warning),
+    run("baton doctor || true", warning),
+    ...configure("USR2, haproxy"),
+    run("baton drain-at-shutdown 1m", /^This host drains at shutdown[^\n]*$/),
+    retry("baton floating", / ok$/m),
+  );
   const reload = "[Service]\nExecStop=-sh -c 'systemctl reload haproxy >/share/reload.txt 2>&1'\n";
   await perform(
     write("/etc/systemd/system/baton-shutdown.service.d/reload.conf", reload),

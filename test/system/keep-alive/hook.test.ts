@@ -1,9 +1,12 @@
 /** What a drain says about connections that stay, and when it runs its hook. */
 import { describe, expect, it } from "vitest";
+import { parse } from "yaml";
 import { hasVariants, inSoak } from "../../support/variants.ts";
+import { blockWith } from "../../walkthrough/quotes.ts";
 import { Scene } from "../unfit/scene.ts";
 import { http } from "../unfit/services.ts";
 import { ProxyHosts, type Way } from "./proxy-hosts.ts";
+import { page } from "./servers.ts";
 
 const vanishingPort = 30_000;
 
@@ -46,6 +49,24 @@ describe.each(["cluster", ...inSoak("pair")] as const)("a drain in a %s", { time
     expect(last.text.match(/drainHook of .* has failed/g), last.text).toHaveLength(1);
     expect(hosts.hookRuns(source)).toBe(1);
   });
+
+  if (hasVariants)
+    it("runs a hook with the settings of nginx's recipe only after the last UDP flow (V32)", async () => {
+      await using hosts = await startProxies(way);
+      const { source, target } = hosts.site;
+      await Promise.all([hosts.startUdpServer(source), hosts.startUdpServer(target)]);
+      await hosts.addHook(source, "true", parse(blockWith(page, "reload, nginx")).drainHook);
+      const [busy, session] = [hosts.clients("pool"), hosts.clients("session")];
+      await Promise.all([busy.untilServedBy(source, 40), session.untilServedBy(source)]);
+      const drain = hosts.begin("drain", source);
+      await drain.untilSaid(/holds 1 UDP flow/);
+      await session.untilServedBy(source);
+      expect(hosts.hookRuns(source)).toBe(0);
+      await session[Symbol.asyncDispose]();
+      expect(await drain.exitCode(), drain.text).toBe(0);
+      await busy.untilServedBy(target, 40);
+      expect([hosts.hookRuns(source), busy.failures]).toEqual([1, []]);
+    });
 
   if (hasVariants)
     it("runs no hook if new clients fail, is undone if the hook's clients fail, and runs it again next time (V32)", async () => {

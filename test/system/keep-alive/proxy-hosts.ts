@@ -75,11 +75,11 @@ export class ProxyHosts implements AsyncDisposable {
     return new ProxyHosts(await setups[way](theme));
   }
 
-  /** `then`: what the hook does after the reload. */
-  addHook(host: string, then = "true"): Promise<void> {
+  /** `then`: what the hook does after the reload. `settings`: further ones of the hook. */
+  addHook(host: string, then = "true", settings: object = {}): Promise<void> {
     const base = join(this.#directory, host);
     const command = ["sh", "-c", `echo "$BATON_INSTANCE" >>${base}.runs; kill -USR2 "$(cat ${base}.pid)"; ${then}`];
-    return this.#setup.configure(host, `drainHook: ${JSON.stringify({ command })}`);
+    return this.#setup.configure(host, `drainHook: ${JSON.stringify({ ...settings, command })}`);
   }
 
   restartAgent(host: string): Promise<void> {

@@ -9,7 +9,7 @@ import type { DrainReport, FlowSummaryReport } from "../../../src/core/node/stat
 import { HeldConnectionsWatch } from "../../../src/host/connections/held-connections.ts";
 import { systemClock } from "../../../src/runtime/clock.ts";
 
-const floating: Side = { order: "f1", holdsAddress: false, hasConnections: true };
+const floating: Side = { order: "f1", holdsAddress: false, hasConnections: true, mayHaveUdpFlows: false };
 const moved = (address: string): object => ({ address, watchDrain: true, egress: { kind: "channel" } });
 const held = { address: "203.0.113.99", watchDrain: false, egress: { kind: "local" } };
 const stateOf = (hostDrain: object | undefined, ...addresses: object[]): AgentState =>
@@ -28,6 +28,7 @@ function agent(...open: number[]) {
   const watch = new HostDrainWatch({
     ...{ hook, floatingSide: () => floating, clock: systemClock, log: pino({ level: "silent" }) },
     drains: () => open.map((count, index) => ({ address: `203.0.113.${index}`, open: count }) as DrainReport),
+    mayHaveUdpFlows: (address) => address === "203.0.113.0",
     summaries: () => [
       { address: "203.0.113.0", ports: [{ name: "udp/53", flows: 2 }] } as unknown as FlowSummaryReport,
     ],
@@ -36,22 +37,22 @@ function agent(...open: number[]) {
 }
 
 it.each([
-  ["no state", undefined, [], [undefined, false, false]],
-  ["an address of its own", stateOf(undefined, moved("203.0.113.0"), held), [0, 3], [undefined, true, true]],
+  ["no state", undefined, [], [undefined, false, false, false]],
+  ["an address of its own", stateOf(undefined, moved("203.0.113.0"), held), [0, 3], [undefined, true, true, true]],
   [
     "a hook that is not due",
     stateOf({ id: "d1", isHookDue: false }, moved("203.0.113.0")),
     [0],
-    [undefined, false, false],
+    [undefined, false, false, true],
   ],
-  ["a hook that is due", stateOf({ id: "d1", isHookDue: true }, held), [1], ["d1", false, true]],
+  ["a hook that is due", stateOf({ id: "d1", isHookDue: true }, held), [1], ["d1", false, true, false]],
 ])(
   "with %s, the hook learns the order, whether the host holds an address, and whether it has connections",
   (_name, state, open, side) => {
     const { watch, hook } = agent(...open);
     watch.tick({ state });
-    const [order, holdsAddress, hasConnections] = side;
-    expect(hook.sides).toEqual([floating, { order, holdsAddress, hasConnections }]);
+    const [order, holdsAddress, hasConnections, mayHaveUdpFlows] = side;
+    expect(hook.sides).toEqual([floating, { order, holdsAddress, hasConnections, mayHaveUdpFlows }]);
   },
 );
 

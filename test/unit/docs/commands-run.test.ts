@@ -35,6 +35,7 @@ const autoscaling = "test/system/cluster/autoscaling.test.ts";
 /** Commands outside the walkthroughs: the file that runs each, and the code that does so. */
 const elsewhere: readonly (readonly [command: string, file: string, code: string])[] = [
   ["npm test", ".ci/run", " npm test\n"],
+  ["npm start", "test/system/keep-alive/recipes.test.ts", '"exec npm start"'],
   ["npm run demo", ".ci/run", " npm run demo;"],
   ["npm run package", "test/soak/built-packages.ts", "npm run package --"],
   ["baton demo", "package.json", '"demo": "sh bin/setup lab && bin/baton demo"'],

@@ -24,7 +24,7 @@ function hostWith(script: string, timeoutMs = 30_000) {
 }
 
 const order = (hook: DrainHook, id: string): void =>
-  hook.follow(() => [{ order: id, holdsAddress: false, hasConnections: true }]);
+  hook.follow(() => [{ order: id, holdsAddress: false, hasConnections: true, mayHaveUdpFlows: false }]);
 const untilState = (hook: DrainHook, id: string, state: string): Promise<void> =>
   expect.poll(() => hook.reportOf(id).state, { timeout: 20_000 }).toBe(state);
 

@@ -105,7 +105,7 @@ describe("the hook of a drain (V32)", () => {
     return { settings, lines, world, start };
   }
   const order = (hook: DrainHook, id: string | undefined): void =>
-    hook.follow(() => [{ order: id, holdsAddress: false, hasConnections: true }]);
+    hook.follow(() => [{ order: id, holdsAddress: false, hasConnections: true, mayHaveUdpFlows: false }]);
 
   it.each([
     ["true", "done", "info: the drainHook has ended"],

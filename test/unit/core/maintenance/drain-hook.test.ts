@@ -4,6 +4,7 @@ import type { DrainStatus } from "../../../../src/core/api/drain.ts";
 import { activityOfEntry, SocketActivity } from "../../../../src/core/maintenance/activity.ts";
 import { isHookDue, ordersToFollow, type Side } from "../../../../src/core/maintenance/drain-hook.ts";
 import { DrainNews } from "../../../../src/core/maintenance/drain-news.ts";
+import { failsAtShutdown } from "../../../../src/core/maintenance/shutdown-hook.ts";
 import { mayBeSwitchedOff } from "../../../../src/core/maintenance/verdict.ts";
 
 describe("the hook of a drain (V32)", () => {
@@ -22,7 +23,7 @@ describe("the hook of a drain (V32)", () => {
     expect(isHookDue(clients, sinceMs)).toBe(isDue);
   });
 
-  const unused: Side = { order: undefined, holdsAddress: false, hasConnections: false };
+  const unused: Side = { order: undefined, holdsAddress: false, hasConnections: false, mayHaveUdpFlows: false };
   const ordered = (order: string): Side => ({ ...unused, order, hasConnections: true });
 
   it.each([
@@ -39,6 +40,28 @@ describe("the hook of a drain (V32)", () => {
     ["does not run without connections", [{ ...unused, order: "a" }], [], []],
   ] as const)("%s", (_name, sides, followed, expected) => {
     expect(ordersToFollow(sides, followed)).toEqual(expected);
+  });
+
+  it("waits for the UDP flows of both kinds of address, but only with afterUdpFlows", () => {
+    const sides = [ordered("a"), { ...ordered("b"), mayHaveUdpFlows: true }];
+    expect(ordersToFollow(sides, [], true)).toEqual([]);
+    expect(ordersToFollow(sides, [])).toEqual(["a", "b"]);
+    expect(ordersToFollow([ordered("a"), ordered("b")], [], true)).toEqual(["a", "b"]);
+  });
+
+  it.each([
+    [["systemctl", "reload", "nginx"], true],
+    [["/usr/bin/systemctl", "--no-block", "try-reload-or-restart", "nginx"], true],
+    [["systemctl", "start", "let-go.service"], true],
+    [["service", "haproxy", "reload"], true],
+    [["sh", "-c", "nginx -t && systemctl reload nginx"], true],
+    [["systemd-run", "--wait", "/usr/local/bin/let-go"], true],
+    [["systemctl", "kill", "--signal=HUP", "nginx"], false],
+    [["systemctl", "kill", "--signal=URG", "start-page"], false],
+    [["sh", "-c", "systemctl is-active nginx && nginx -s reload"], false],
+    [["docker", "exec", "web", "nginx", "-s", "reload"], false],
+  ])("with the command %j fails at a shutdown: %s", (command, fails) => {
+    expect(failsAtShutdown(command)).toBe(fails);
   });
 
   it("is no reason against the host if it fails", () => {
@@ -65,6 +88,30 @@ describe("connections that stay (V33)", () => {
     expect(news.linesOf(statusWith(6))).toEqual([]);
     expect(news.linesOf(statusWith(6, 1)).join("\n")).toMatch(/6 busy, 1 vanished.*reload nginx.*--close-idle/s);
     expect(news.linesOf(statusWith(0, 1)).join("\n")).not.toContain("reload");
+  });
+
+  const adviceWith = (program: string, state: DrainStatus["hook"]["state"]): string => {
+    const flows = { port: "udp/443", program, busy: 1, idle: 0, vanished: 0 } as const;
+    const status = { hook: { state, message: "" }, held: [...statusWith(7).held, flows], isSample: false };
+    return new DrainNews("vm-a").linesOf(status).join("\n");
+  };
+
+  it.each(["none", "waiting", "failed"] as const)(
+    "get no advice to reload a holder of UDP flows (hook: %s)",
+    (state) => {
+      for (const program of ["nginx", ""]) {
+        expect(adviceWith(program, state)).toContain("Don't reload nginx while it holds UDP flows");
+        expect(adviceWith(program, state)).not.toContain("systemctl reload");
+      }
+      expect(adviceWith("unbound", state)).toContain("systemctl reload nginx");
+    },
+  );
+
+  it("get the advice to reload when the UDP flows have ended", () => {
+    const news = new DrainNews("vm-a");
+    const tcp = statusWith(7);
+    news.linesOf({ ...tcp, held: [...tcp.held, { port: "udp/443", program: "nginx", busy: 1, idle: 0, vanished: 0 }] });
+    expect(news.linesOf(tcp).join("\n")).toContain("systemctl reload nginx");
   });
 
   it("get no advice to add an option that the drain has", () => {
