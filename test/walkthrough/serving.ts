@@ -133,7 +133,7 @@ const removal: readonly Step[] = on(
   "vm-a",
   shown(lanPage, retry("baton addresses rm 10.0.1.100")),
   retry("baton drain vm-b"),
-  run("baton nodes remove vm-b"),
+  shown(lanPage, run("baton nodes remove vm-b")),
   retry("baton status", /is healthy/),
 );
 

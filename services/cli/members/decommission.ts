@@ -21,6 +21,8 @@ import { warnOfOutdatedNats } from "./warnings.ts";
 const revocationMs = 60_000;
 /** The leader notices within this time that a host no longer answers. */
 const noticeMs = 30_000;
+/** A remap aborts within this time if one of its hosts has died before the switch. */
+const abortMs = 30_000;
 const remapEndMs = 10_000;
 const pollMs = 250;
 
@@ -40,14 +42,15 @@ export function decommissionInstance(
     const found = instances.find((one) => one.name === name);
     if (found === undefined) return [];
     const instance = options.dead ? await untilDisconnected(shell, coordinators, found) : found;
-    const moves = options.dead ? await moveAddresses(shell, coordinators, instance) : [];
+    const moves = options.dead ? await moveAddresses(shell, coordinators, name) : [];
     await refuseIfUsed(coordinators, instance, options);
     if (!options.dead) warnOf(shell, objectionsTo(instance));
     const covered = (await coordinators.listAddresses()).filter(({ standbys }) => standbys?.includes(name));
     await withdraw(shell, options, coordinators, instance);
     await revoke(shell, options, name);
     await removeWhenDisconnected(shell, coordinators, name);
-    await untilRemapsEnd(shell, coordinators, name);
+    // Remaps that wait for other hosts too may stay open.
+    await untilNoRemap(shell, coordinators, ({ source }) => source === name, remapEndMs);
     const remaining = new Set(instances.flatMap((one) => (one.name === name ? [] : one.name)));
     const withoutStandby = covered
       .filter(({ instance: holder, standbys = [] }) => standbys.every((one) => one === holder || !remaining.has(one)))
@@ -104,11 +107,17 @@ async function untilDisconnected(shell: Shell, coordinators: BatonClient, first:
 
 /** Moves a dead host's addresses, without their connections. The leader refuses unless it has a target for each. */
 async function moveAddresses(
-  { clock, signal, idempotencyKey }: Shell,
+  shell: Shell,
   coordinators: BatonClient,
-  { name, addresses }: InstanceView,
+  name: string,
 ): Promise<{ address: string; target: string }[]> {
-  if (addresses.length === 0) return [];
+  const { clock, signal, idempotencyKey } = shell;
+  // A remap that has not switched aborts without the host. Only then is it clear which addresses the host has.
+  const isUndecided = ({ source, target, phase }: Remap): boolean =>
+    [source, target].includes(name) && ["preparing", "arming", "switching"].includes(phase);
+  await untilNoRemap(shell, coordinators, isUndecided, abortMs);
+  const instance = (await coordinators.listInstances()).find((one) => one.name === name);
+  if (instance === undefined || instance.addresses.length === 0) return [];
   const { id } = await coordinators.evacuate({ source: name, policy: { follow: false }, idempotencyKey });
   for (; ; await clock.sleep(pollMs, signal)) {
     const evacuation = await coordinators.getEvacuation(id);
@@ -121,11 +130,16 @@ async function moveAddresses(
   }
 }
 
-/** The leader ends the remaps that have waited for the instance. Those that wait for other hosts too may stay open. */
-async function untilRemapsEnd({ clock, signal }: Shell, coordinators: BatonClient, name: string): Promise<void> {
-  const endMs = clock.monotonicMs() + remapEndMs;
-  const isLeft = async (): Promise<boolean> => (await openRemaps(coordinators)).some(({ source }) => source === name);
-  while (clock.monotonicMs() < endMs && (await isLeft())) await clock.sleep(pollMs, signal);
+/** Returns after `limitMs` at the latest. */
+async function untilNoRemap(
+  { clock, signal }: Shell,
+  coordinators: BatonClient,
+  isMeant: (remap: Remap) => boolean,
+  limitMs: number,
+): Promise<void> {
+  const endMs = clock.monotonicMs() + limitMs;
+  while (clock.monotonicMs() < endMs && (await openRemaps(coordinators)).some(isMeant))
+    await clock.sleep(pollMs, signal);
 }
 
 function openRemaps(coordinators: BatonClient): Promise<readonly Remap[]> {

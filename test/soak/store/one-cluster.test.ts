@@ -137,14 +137,14 @@ it("`baton nodes remove` finishes the removal of a dead host in every state (W14
 
   // The source of a remap dies.
   await cluster.client.open({ group: "at-d", kind: "echo", to: address, count: 1 });
-  await remap("vm-c");
+  await remap("vm-c", "--wait", "draining");
   await kill("vm-d");
   expect(await remove("vm-d")).toMatchObject(needsOption);
   await expectRemoved("vm-d", "--dead");
 
   // The target of a remap dies, after `baton nodes revoke`.
   await cluster.client.open({ group: "at-c", kind: "echo", to: address, count: 1 });
-  await remap("vm-b", "--linger", "1s");
+  await remap("vm-b", "--linger", "1s", "--wait", "draining");
   await kill("vm-b");
   await cluster.done("c1", ["nodes", "revoke", "vm-b"]);
   expect(await remove("vm-b", "--dead")).toMatchObject({ code: 0 });
@@ -169,14 +169,16 @@ it("`baton nodes remove` removes a dead gateway, a dead tracker, and a dead cont
   await cluster.add("c1", "vm-b", "control");
   await cluster.join("gw2", await lineOf(cluster, "c1", "add", "t1", "--role", "tracker"));
   const status = async () => (await cluster.run("c1", ["status"])).stdout;
-  await expect.poll(status, patience).toMatch(/trackers +3 of 3/);
+  await expect.poll(status, patience).toMatch(/t1 +tracker +up/);
   expect(await cluster.run("c1", ["nodes", "remove", "t1"])).toMatchObject({ code: 3 });
   await cluster.eventually("c1", ["addresses", "add", "203.0.113.10", "--instance", "vm-b"]);
   await untilHealthy(cluster, "c1");
   await cluster.powerOff("gw2");
-  await cluster.powerOff("vm-b");
   await cluster.eventually("c1", ["nodes", "remove", "gw2"]);
   await cluster.eventually("c1", ["nodes", "remove", "t1"]);
+  await cluster.powerOff("vm-b");
+  // The leader has not noticed the death yet, so this remap waits for the host.
+  await cluster.done("c1", ["remap", "203.0.113.10", "--to", "vm-a"]);
   expect(await cluster.done("c1", ["nodes", "remove", "vm-b", "--dead"])).toMatchObject({
     controlHosts: ["c1"],
     moves: [{ target: "vm-a" }],
