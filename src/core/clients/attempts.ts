@@ -62,6 +62,15 @@ export interface PortCounts {
 }
 
 export const failingSendersMax = 16;
+/** The ports of an address share this number of served senders. */
+export const servedSendersMax = 256;
+
+/**
+ * - `recent`: the network may still be learning of the move.
+ * - `lasting`: it has had enough time, and clients still arrive.
+ * - `ceased`: none arrives any more, perhaps only because none tries.
+ */
+export const arrivalStates = ["recent", "lasting", "ceased"] as const;
 
 /** A host's counts for one address, since its watch began. */
 export interface AttemptCounts {

@@ -5,7 +5,15 @@
 import type { IpAddress } from "../flow/address.ts";
 import { comparePorts, listenersMax, type Port, partsOfPort } from "../flow/port.ts";
 import type { AttemptCounter } from "./attempt-counter.ts";
-import { type PortCounts, type Sender, type SenderCount, sumOf, topSenders } from "./attempts.ts";
+import {
+  type arrivalStates,
+  type PortCounts,
+  type Sender,
+  type SenderCount,
+  servedSendersMax,
+  sumOf,
+  topSenders,
+} from "./attempts.ts";
 import { chanceOfAtLeast } from "./binomial.ts";
 
 /** Connections that the host's kernel still knows, and that the host has served. */
@@ -23,13 +31,6 @@ export interface PortBaseline {
   /** Only the watch knows the failures. */
   readonly watched: Pick<PortCounts, "countedMs" | "answered" | "failed" | "failing">;
 }
-
-/**
- * - `recent`: the network may still be learning of the move.
- * - `lasting`: it has had enough time, and clients still arrive.
- * - `ceased`: none arrives any more, perhaps only because none tries.
- */
-export const arrivalStates = ["recent", "lasting", "ceased"] as const;
 
 /** A port at which the network has delivered new clients to the old host after the move. */
 export interface Arrivals {
@@ -59,8 +60,6 @@ const historyMs = 20_000;
 const historyMinMs = 2_000;
 /** The history is out of date if the watch's answers are so unlikely at its rate. */
 const risenChance = 0.0001;
-/** The ports of an address share this number of served senders. */
-export const servedSendersMax = 256;
 const servedSendersMin = 16;
 
 /** Packets that were on their way at the move arrive within this time. */

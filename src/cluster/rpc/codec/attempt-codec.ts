@@ -1,7 +1,12 @@
 /** Converts the counts of new connections, and what follows from them, to and from protobuf messages. The readers throw a FieldFault. */
 import { type ClientEvidence, clientOutcomes } from "../../../core/api/maintenance.ts";
-import { type AttemptCounts, failingSendersMax, type SenderCount } from "../../../core/clients/attempts.ts";
-import { arrivalStates, servedSendersMax } from "../../../core/clients/baseline.ts";
+import {
+  type AttemptCounts,
+  arrivalStates,
+  failingSendersMax,
+  type SenderCount,
+  servedSendersMax,
+} from "../../../core/clients/attempts.ts";
 import { listenersMax } from "../../../core/flow/port.ts";
 import type { BaselineReport } from "../../../core/node/clients.ts";
 import type { MovedClients } from "../../gen/baton/v1/inventory.ts";
