@@ -13,7 +13,7 @@ export interface HostKind {
 }
 
 const asPerson =
-  "run  baton users add NAME --role view  on a control host (or --role operate), and the line that it prints here";
+  "run  baton users add NAME --role operate  on a control host (--role view can only read), and the line that it prints here";
 
 export function hostKind(env: NodeJS.ProcessEnv): HostKind {
   const { coordinator, agent, gateway, tracker } = hostSettings(env["BATON_DIRECTORY"]);
@@ -45,7 +45,7 @@ export function hostKind(env: NodeJS.ProcessEnv): HostKind {
     next:
       "this host is in no cluster. A keepalived pair needs none:  baton floating init. " +
       "Create a cluster with  baton init, get access to one with  baton users add  on its control host, " +
-      'or set --endpoint or BATON_ENDPOINT; for the lab: eval "$(npm run -s lab -- env)"',
+      'or set --endpoint or BATON_ENDPOINT; for the lab: eval "$(baton lab env)"',
   };
 }
 

@@ -37,6 +37,8 @@ export async function planResume(instance: Instance): Promise<() => Promise<void
 /** The operator may have meant another host. */
 async function hints({ shell: { signal }, coordinators }: Instance): Promise<string[]> {
   const drained = (await coordinators.listInstances({ signal })).filter((one) => one.drained);
-  const lines = drained.map(({ name }) => `${name} is drained. To resume it, run: baton resume ${name}`);
+  const lines = drained.map(
+    ({ name }) => `${name} is drained. To resume it, run there or on a control host: baton resume ${name}`,
+  );
   return firstExceptions(lines, "baton instances");
 }

@@ -100,7 +100,10 @@ export function describeHost(config: HostConfig | undefined, reader?: CountReade
           "A peer has failed the clients, so this host does not let it preempt. Repair the peer, and run  baton drain  here.",
         ]
       : []),
-    ...leaving.map((peer) => `${peer} is drained. To undo the drain, run  baton resume  there.`),
+    ...leaving.map(
+      (peer) =>
+        `${peer} is drained, or still drains. Only  baton drain  there says when you can switch it off. To undo the drain, run  baton resume  there.`,
+    ),
     ...describeDrains(wanted, addresses),
     ...(resting.length === 0
       ? []

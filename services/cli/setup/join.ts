@@ -201,7 +201,7 @@ export function checkName(files: HostFiles, role: NodeRole, name: string, node: 
     exitCodes.failed,
     `the ${role} of this host is called ${configured}, and the token is for ${name}`,
     configured.endsWith(suffix)
-      ? `run  baton nodes add ${configured.slice(0, configured.length - suffix.length)} --role ${nodeRole}  and join with that token`
+      ? `run this line on ${node} instead. To let this host join again, run  baton nodes add ${configured.slice(0, configured.length - suffix.length)} --role ${nodeRole}  and join with that token`
       : `revoke ${configured}, delete ${configFile(files, role)}, and run this command again`,
   );
 }

@@ -117,7 +117,10 @@ export function outcomeOf(
   });
   const isFound = (one: string): boolean => counting.some(({ outcome }) => outcome === one);
   const outcome = failingOutcomes.find(isFound) ?? (isFound("pending") ? "pending" : otherwise);
-  const named = counting.filter((finding) => finding.outcome === (isFailing(outcome) ? outcome : "tolerated"));
+  // Failures at an ignored port don't count against the move, but the operator learns of them.
+  const named = isFailing(outcome)
+    ? counting.filter((finding) => finding.outcome === outcome)
+    : findings.filter((finding) => finding.outcome === "tolerated" || isFailing(finding.outcome));
   const failures = named.flatMap(({ outcome: _, ...failure }) => (failure.failed > 0 ? failure : []));
   return {
     outcome,

@@ -58,9 +58,17 @@ export function drainRefusal(plan: EvacuationPlan, terms: DrainTerms, facts: Dra
     const outlook = facts.outlookOf(move);
     const lacking = portsOutside(terms.ignorePorts, outlook.lacking);
     if (lacking.length > 0) return withoutServer(lackText(move, lacking, outlook), move.target, lacking);
-    if (outlook.refusal !== undefined) return reject(outlook.refusal);
+    if (outlook.refusal === undefined) continue;
+    const isSourceDown = outlook.refusal.code === "INSTANCE_DOWN" && !facts.instance.connected;
+    return reject(isSourceDown ? { ...outlook.refusal, ...sourceDown(plan.source) } : outlook.refusal);
   }
   return standbyRefusal(plan, facts);
+}
+
+/** A remap's own advice names an option that a drain lacks. */
+function sourceDown(source: string): { message: string; details: { next: string } } {
+  const next = `start it. If its host is down, move the addresses without their connections:  baton evacuate ${source} --no-follow`;
+  return { message: `the agent of ${source} is not connected`, details: { next } };
 }
 
 function standbyRefusal({ source }: EvacuationPlan, { failedTests = [] }: DrainFacts): Failure | undefined {

@@ -101,7 +101,9 @@ function adviceLines({ hook, held }: DrainStatus, { atShutdown, onDeadline, clos
       ? ["A UDP flow ends when it has been silent for some time, by default two minutes."]
       : []),
     ...(closeIdle === undefined && tcp.some(({ idle, vanished }) => idle + vanished > 0)
-      ? ["To reset only idle and vanished clients, add --close-idle 10s."]
+      ? [
+          "To reset only idle and vanished clients, add --close-idle 1m. A download that pauses for so long counts as idle.",
+        ]
       : []),
     ...(onDeadline === "cut" ? [] : ["To reset them all, add --deadline 1m --on-deadline cut."]),
   ];

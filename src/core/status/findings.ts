@@ -54,6 +54,7 @@ const checks: readonly Check[] = [
   ["control-hosts-change", "warning", controlHostsChange],
   ["store-empty", "warning", storeEmpty],
   ["services-down", "warning", servicesDown],
+  ["agents-down", "warning", agentsDown],
   ["paths-broken", "warning", ({ control }) => brokenPaths(control, false)],
   ["coordinators-not-ready", "warning", coordinatorsNotReady],
   ["store-copies", "warning", storeCopies],
@@ -62,7 +63,6 @@ const checks: readonly Check[] = [
   ["nats-too-old", "warning", (facts, layout) => (hasCopies(facts) ? natsTooOld(facts, layout) : undefined)],
   ["clones", "warning", clones],
   ["gateways-down", "warning", gatewaysDown],
-  ["agents-down", "warning", agentsDown],
   ["floating-unheld", "warning", floatingUnheld],
   ["node-troubles", "warning", nodeTroubles],
   ["udp-blocked", "warning", ({ control }) => brokenPaths(control, true)],
@@ -321,14 +321,12 @@ function agentsDown(facts: Facts): Observation | undefined {
   const addresses = down.reduce((sum, one) => sum + one.addresses.length, 0);
   const names = down.toSorted((a, b) => b.addresses.length - a.addresses.length).map(({ name }) => name);
   const held = addresses === 0 ? "" : `, with ${count(addresses, "public address", "public addresses")}`;
-  const byHand =
-    addresses === 0
-      ? `baton instances rm ${names[0]}`
-      : `baton addresses list --instance ${names[0]}  shows what to move`;
-  const gone = facts.access === undefined ? byHand : `baton nodes remove ${names[0]} --dead`;
-  const text = `${subject(names, "is", "are")} not connected${held}.`;
+  const gone = facts.access === undefined ? `baton instances rm ${names[0]}` : `baton nodes remove ${names[0]} --dead`;
+  const effect = addresses === 0 ? "" : ` If ${names[0]} is down, its clients are not served.`;
+  const text = `${subject(names, "is", "are")} not connected${held}.${effect}`;
+  const move = addresses === 0 ? "" : ` To move its addresses away:  baton evacuate ${names[0]} --no-follow `;
   if (names.every((name) => hasDateFault(facts, name))) return { text };
-  return { text, next: `start the agent. If its host is off for good:  ${gone}` };
+  return { text, next: `start the agent.${move} If its host is off for good:  ${gone}` };
 }
 
 function floatingUnheld({ nodes }: Facts): Observation | undefined {

@@ -34,7 +34,8 @@ export function pairHostsOf(addresses: readonly PairAddress[], withoutMover: rea
     ...Array.from(peers, ([peer, views]) =>
       row(peer, ({ holders }) => holders.includes(peer), [
         views.some(({ healthy }) => !healthy) && "trouble",
-        views.some(({ drained }) => drained) && "drained",
+        views.some(({ drained }) => drained) &&
+          (addresses.some(({ holders }) => holders.includes(peer)) ? "draining" : "drained"),
       ]),
     ),
   ];

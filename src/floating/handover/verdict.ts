@@ -49,7 +49,7 @@ export function objectionTo(
     }
     const lacking = staying.find((peer) => peer.missing.length > 0 && lacksTooMuch(peer));
     if (lacking !== undefined) {
-      const next = `start the server there, or drain with  --ignore ${lacking.missing.map(portOf).join(",")}`;
+      const next = `start the server there. If no client needs these ports, drain with  --ignore ${lacking.missing.map(portOf).join(",")}`;
       return { found: lackText(lacking), next, patienceMs: 0 };
     }
     const differing = staying.find((peer) => peer.leftOut.length > 0 && lacksTooMuch(peer));

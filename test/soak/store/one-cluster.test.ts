@@ -97,7 +97,7 @@ it("a host that version 0.7.0 has left in two clusters is not called free, and c
   expect(await cluster.done("vm-a", ["addresses"])).toMatchObject([{ instance: "vm-a" }]);
   expect(await typeLine(cluster, "vm-a", "baton resume")).toMatchObject({
     code: 0,
-    stdout: expect.stringContaining("vm-b is drained. To resume it, run: baton resume vm-b"),
+    stdout: expect.stringContaining("vm-b is drained. To resume it, run there or on a control host: baton resume vm-b"),
   });
   expect((await typeLine(cluster, "vm-a", "baton drain")).stderr).toContain("no target is in service: vm-b is drained");
   const listing = await cluster.run("vm-b", ["addresses"], { env: { BATON_DIRECTORY: cluster.at("vm-b") } });

@@ -31,6 +31,9 @@ it("one command removes a dead host that has an address, and its certificate no 
   await cluster.connect("lost", address);
   await cluster.powerOff("vm-b");
   expect(await cluster.run("vm-a", ["nodes", "remove", "vm-b"])).toMatchObject({ code: 3 });
+  await untilConnected(cluster, "vm-a", { "vm-a": true, "vm-b": false });
+  for (const args of [["drain", "vm-b"], ["status"]])
+    expect(JSON.stringify(await cluster.run("vm-a", args))).toContain("baton evacuate vm-b --no-follow");
   expect(await cluster.done("vm-a", ["nodes", "remove", "vm-b", "--dead"])).toEqual({
     removed: "vm-b",
     withoutStandby: [],

@@ -414,6 +414,16 @@ it("a server's start ends the failures of its port (R31)", () => {
   expect(judgeWithoutBaseline(counts, [])).toEqual([]);
 });
 
+it("failures at an ignored port are named, but fail no move", () => {
+  const failure = { port: "tcp/80", answered: 0, failed: 9, senders: [ip(1)] } as const;
+  const judgement = { findings: [{ ...failure, outcome: "refused" }], otherwise: "unproven" } as const;
+  expect(outcomeOf(judgement, ["tcp/80" as PortRange])).toEqual({
+    outcome: "unproven",
+    ports: [],
+    failures: [failure],
+  });
+});
+
 it("an ignored port hides no failure at another one", () => {
   const failure = { answered: 1, failed: 9, senders: [ip(1)] };
   const findings = [

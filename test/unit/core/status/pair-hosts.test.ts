@@ -14,6 +14,10 @@ it("a pair has one row for each host, however many addresses it has", () => {
   );
 });
 
+it("a drained peer that still holds an address is draining", () => {
+  expect(rows({ ...there, peers: [{ ...peer, drained: true }] })[1]).toBe("10.0.1.12: holder draining 10.0.1.101");
+});
+
 it("a host whose keepalived has stopped is not up", () => {
   expect(pairHostsOf([here], [peer.address]).map(({ states }) => states)).toEqual([["up"], ["partly-down"]]);
 });
