@@ -51,7 +51,7 @@ export interface DrainWatchParts {
   mute(link: LinkId, sockets: readonly TcpSocket[]): void;
   /** Resets a connection. False if it no longer existed. */
   destroy(socket: TcpSocket): boolean;
-  readonly translatedResets: Pick<TranslatedResets, "cut" | "keepOnly">;
+  readonly translatedResets: Pick<TranslatedResets, "cut" | "keepOnly" | "resetCount">;
   /** Whether this kernel can reset sockets. */
   readonly resets: boolean;
   /** Called when a listing is complete. */
@@ -281,7 +281,7 @@ export class DrainWatch {
     drain.flows = this.#parts.flows(address.address);
     drain.cutsPart = false;
     const beginsCut = address.cut && !drain.cutting;
-    if (beginsCut) drain.ends.count(ownResetsOf(drain), "cut");
+    if (beginsCut) drain.ends.count(this.#ownResets(address), "cut");
     const isCutting = beginsCut || drain.partial.isBusy(address);
     const sockets = await this.#listSockets(address, state, isCutting);
     drain.cutting = address.cut;
@@ -308,10 +308,17 @@ export class DrainWatch {
     if (address.cut) drain.datagrams = 0;
     const open = sockets.length + drain.translated + drain.datagrams;
     if (hasSwitched(address.egress)) drain.atSwitch ??= open;
-    drain.ends.count(ownResetsOf(drain), open === drain.datagrams ? "none" : "some");
+    drain.ends.count(this.#ownResets(address), open === drain.datagrams ? "none" : "some");
     if (open > 0) return;
     if (hasSwitched(address.egress)) drain.hasSynCookies = this.#parts.synCookies.areValid(synCookiesAgeMs);
     this.#parts.onEmpty(address.address);
+  }
+
+  /** Includes resets that were sent after the last listing, because the kernel's counters have those too. */
+  #ownResets(address: AgentAddress): number {
+    const { cut, translatedCut, superseded, timeouts } = this.#drainOf(address);
+    const translated = Math.max(translatedCut, this.#parts.translatedResets.resetCount(address.private));
+    return cut + translated + superseded + timeouts.count;
   }
 
   async #listSockets(address: AgentAddress, state: AgentState, isCutting: boolean): Promise<SocketList> {
@@ -430,10 +437,6 @@ export class DrainWatch {
     await eachInSlices(sockets, reset, { ...resetSlices, clock: this.#parts.clock });
     return ended;
   }
-}
-
-function ownResetsOf({ cut, translatedCut, superseded, timeouts }: Drain): number {
-  return cut + translatedCut + superseded + timeouts.count;
 }
 
 /** A new cut is due at once. */

@@ -94,6 +94,11 @@ export class TranslatedResets implements Disposable {
     return { reset: cut.reset, open: open.length, unanswered: open.filter(({ probes }) => probes > probesMin).length };
   }
 
+  /** How many connections of the address have got their resets. Those follow the ends' answers, so the number grows after {@link cut}. */
+  resetCount(own: IpAddress): number {
+    return this.#cuts.get(own)?.reset ?? 0;
+  }
+
   /** Ends the cuts of all other private addresses. Their unanswered connections must not count in a later drain. */
   keepOnly(addresses: readonly IpAddress[]): void {
     for (const [own, { connections }] of this.#cuts) {

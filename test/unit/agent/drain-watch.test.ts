@@ -6,6 +6,7 @@ import { beforeEach, describe, expect, test, vi } from "vitest";
 import { DrainWatch } from "../../../src/agent/drain/drain-watch.ts";
 import { servedAddress } from "../../../src/agent/drain/served-addresses.ts";
 import { SupersededSockets } from "../../../src/agent/drain/superseded-sockets.ts";
+import { noEnds } from "../../../src/core/api/end-counts.ts";
 import type { FlowAnswer } from "../../../src/core/flow/answer.ts";
 import type { FlowKey } from "../../../src/core/flow/flow.ts";
 import type { TcpSocketState } from "../../../src/core/flow/observe.ts";
@@ -49,6 +50,8 @@ class Rig {
   readonly surviving = new Set<number>();
   readonly empty: string[] = [];
   readonly muted: string[] = [];
+  /** Resets of translated connections that the kernel has counted, but no listing. */
+  lateResets = 0;
   nowMs = 0;
   readonly clock = { ...systemClock, nowMs: () => this.nowMs, monotonicMs: () => this.nowMs };
   readonly log = pino({ level: "silent" });
@@ -89,6 +92,7 @@ class Rig {
       translatedResets: {
         cut: async (_own, { length }) => ({ reset: length - this.silent, open: this.silent, unanswered: this.silent }),
         keepOnly: () => undefined,
+        resetCount: () => this.lateResets,
       },
       superseded: new SupersededSockets({ ...this, instance: "vm-a" }),
       datagrams: {
@@ -100,7 +104,14 @@ class Rig {
       },
       silence: { watch: () => undefined, longestMs: () => undefined },
       timeouts: { eachEntry: async () => undefined, entryTimeouts: () => ({ established: 600, unacknowledged: 300 }) },
-      ends: { add: () => undefined, read: () => undefined, forget: () => undefined },
+      ends: {
+        add: () => undefined,
+        read: () =>
+          this.lateResets === 0
+            ? undefined
+            : { counts: { ...noEnds, resetByServer: this.lateResets }, stopped: 0, isUndecided: false },
+        forget: () => undefined,
+      },
       synCookies: { areValid: () => this.hasSynCookies },
       opened: () => 0,
       flows: () => this.sockets.length,
@@ -155,6 +166,12 @@ describe("the drain watch", () => {
     const live = ["ESTABLISHED", "CLOSE_WAIT", "FIN_WAIT1", "FIN_WAIT2", "LAST_ACK", "SYN_RECV"] as const;
     expect(live.filter((state) => !open(state))).toEqual([]);
     expect([open("TIME_WAIT"), open("SYN_SENT"), open("ESTABLISHED", "10.77.0.12")]).toEqual([false, false, false]);
+  });
+
+  test("does not take its own reset for the server's if it was sent after the listing (R34)", async () => {
+    rig.sockets = [socket(1)];
+    rig.lateResets = 1;
+    expect(await rig.look()).toMatchObject({ ended: noEnds, interrupted: 0 });
   });
 
   test("reports SYN cookies once no connection is left, and again when that changes", async () => {
