@@ -144,6 +144,9 @@ it("the address still fails over after every instance of its group was replaced 
   const expectFailover = async (host: string, to: string, server: string): Promise<void> => {
     using client = new BatonClient([`unix:${cluster.at("c1", "run/coordinator.sock")}`]);
     // Only the standby `to` is alive. It takes over only from a holder that it has heard.
+    // A destroyed standby counts as ready until the leader has lost its connection.
+    const connected = async () => (await client.listInstances()).filter((one) => one.connected);
+    await expect.poll(connected, patience).toHaveLength(2);
     const guarded = async () => (await client.listInstances()).flatMap(({ coveredAddresses = [] }) => coveredAddresses);
     await expect.poll(guarded, patience).toEqual([covered]);
     await cluster.destroy(host);
