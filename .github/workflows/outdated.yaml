@@ -13,3 +13,10 @@ jobs:
       - uses: actions/checkout@v5
         with: { persist-credentials: false }
       - run: .ci/in-debian .ci/outdated
+  audit:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@v5
+        with: { persist-credentials: false }
+      - run: npm audit --package-lock-only
