@@ -19,7 +19,7 @@ export const releases = {
   "0.7.0": "0ab166eb",
 } as const;
 export type Release = keyof typeof releases;
-export const lastRelease = "0.6.0" satisfies Release;
+export const lastRelease = "0.7.0" satisfies Release;
 
 export interface Checkout extends Disposable {
   readonly root: string;

@@ -23,7 +23,7 @@ it.each([
   (row) => upgradePairAndBack(released[row.version](), row),
 );
 
-it.each(["0.4.0", "0.5.0"] as const)(
+it.each(["0.4.0", "0.5.0", "0.6.0"] as const)(
   "continues a drain of version %s with its history, and drains to a peer of that version (Z1, Z5)",
   (version) => upgradeDrainingHost(released[version]()),
 );

@@ -4,12 +4,12 @@ import { startDrain } from "./draining.ts";
 import { Lan } from "./lan.ts";
 import { current, startPairOf, upgradeDrainingHost, useRelease } from "./versions.ts";
 
-const lastRelease = useRelease("0.6.0");
+const lastRelease = useRelease("0.7.0");
 
-it("continues a drain of version 0.6.0 with its history, and drains to a peer of that version (Z1, Z5)", () =>
+it("continues a drain of version 0.7.0 with its history, and drains to a peer of that version (Z1, Z5)", () =>
   upgradeDrainingHost(lastRelease()));
 
-it("a pair with version 0.6.0 on one host drains in both directions (Z1)", async () => {
+it("a pair with version 0.7.0 on one host drains in both directions (Z1)", async () => {
   await using lan = new Lan(4);
   // With preemption, the resume would move the address back before the second drain.
   const traffic = await startPairOf(lan, current, lastRelease(), "nopreempt");
@@ -27,7 +27,7 @@ it("a pair with version 0.6.0 on one host drains in both directions (Z1)", async
   await back.prints(/has taken \S+ over/);
   await traffic.open("new", "lb1");
   await traffic.close("at the released host");
-  await back.prints(/connections kept.*This host is free\./s);
+  await back.prints(/connections survived.*You can switch it off now/s);
   await traffic.close("new");
   await traffic.endVisits();
 });
