@@ -3,7 +3,7 @@ import { blockWith } from "./quotes.ts";
 import { empty, exits, on, retry, run, type Step, shown, start, write } from "./step.ts";
 
 const page = "docs/setup/by-hand.md";
-export const install: Step = run("apt-get install ./baton_0.7.0_amd64.deb");
+export const install: Step = run("apt-get install ./baton_0.8.0_amd64.deb");
 const instances = ["vm-a", "vm-b"];
 const reachable = on("client1", retry("ping -c 1 -W 1 203.0.113.10"));
 const noTables = run("nft list tables", /^(?!.*baton)/s);

@@ -143,7 +143,7 @@ const notRun = [
   // The walkthroughs' hosts have no ufw.
   "ufw enable",
   // They have no dnf either. test/soak/packages/formats.test.ts uses rpm.
-  "dnf install ./baton-0.7.0-1.x86_64.rpm",
+  "dnf install ./baton-0.8.0-1.x86_64.rpm",
   "dnf remove baton",
 ];
 

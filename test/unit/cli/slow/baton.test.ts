@@ -486,7 +486,7 @@ describe("the launcher", () => {
     const link = join(directory.endpoint("").slice("unix:".length), "baton");
     symlinkSync(launcher, `${link}-1`);
     symlinkSync("baton-1", link);
-    expect(await start(["--version"], {}, link).ended).toMatchObject({ code: 0, out: "0.7.0\n" });
+    expect(await start(["--version"], {}, link).ended).toMatchObject({ code: 0, out: "0.8.0\n" });
   });
 
   it("exits without an error if the reader closes the pipe", async () => {
