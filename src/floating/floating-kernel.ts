@@ -116,13 +116,16 @@ export class FloatingKernel implements Disposable {
     if (isStale) {
       // An agent that has just started has heard no peer.
       const heard = this.layout === undefined ? [] : this.busy;
+      const { isInDoubt } = this.tables;
       const unguarded = isDamaged ? this.tables.restore(layout, roles.udpFlows, heard) : this.tables.update(layout);
       if (unguarded !== undefined)
         log.warn(
           { message: unguarded },
           "this kernel refused the guard table: if another program removes baton's rules, connections may break",
         );
-      if (isDamaged && this.layout !== undefined) {
+      if (isDamaged && isInDoubt)
+        log.info("another program changed nftables while baton wrote its rules, so baton has written them again");
+      else if (isDamaged && this.layout !== undefined) {
         const loss = this.layout.isFollowing ? ", but UDP flows of a drain may have moved to the holder" : "";
         log.warn(`another program changed baton's rules: they are restored${loss}`);
       }

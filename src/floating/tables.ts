@@ -24,6 +24,7 @@ import {
 } from "../host/dataplane/floating/sets.ts";
 import { gateTableName, removeGate } from "../host/dataplane/nft/boot-gate.ts";
 import { kindOfSet, objectsOf, renderUpdate, type TableObjects } from "../host/dataplane/nft/table-update.ts";
+import { waitForGracePeriod } from "../host/kernel/grace-period.ts";
 import type { NetlinkSocket } from "../host/kernel/netlink/netlink.ts";
 import { Guard } from "../host/kernel/nftables/guard.ts";
 import { listObjects } from "../host/kernel/nftables/nft-objects.ts";
@@ -71,6 +72,11 @@ export class FloatingTables implements Disposable {
     return this.#opensGate && this.#nftables.hasTable(gateTableName) ? "damaged" : "disturbed";
   }
 
+  /** See {@link TableWatch.isInDoubt}. */
+  get isInDoubt(): boolean {
+    return this.#watch.isInDoubt;
+  }
+
   /**
    * Writes all rules, and removes the boot gate. Sets keep their elements. The set of UDP flows gets `flows`, even if it exists:
    * a firewall that restarts may remove it again just before. Returns why the kernel has refused the guard, if it has.
@@ -88,9 +94,12 @@ export class FloatingTables implements Disposable {
     });
     this.#written.clear();
     this.#write(layout, refill.join("") + rememberPeers(layout, busy) + (this.#opensGate ? removeGate : ""));
-    // A packet that has arrived without the table may be refused when the table is back. So this is a later transaction.
-    this.#commit(setRefusals(layout));
-    this.#watch.accept();
+    // A packet that has arrived without the table may be refused when the table is back. The guard must still drop that refusal.
+    if (layout.isFollowing) waitForGracePeriod();
+    // It fails if another program has removed the table again. The next check then finds the table damaged.
+    const refusals = setRefusals(layout);
+    if (refusals === "" || this.#watch.run(refusals).ok) this.#watch.accept();
+    else this.#watch.rewritten();
     this.#clients = undefined;
     return unguarded;
   }

@@ -8,6 +8,21 @@ import { Traffic } from "../../system/floating/traffic.ts";
 import { until } from "../../system/lab-fixture.ts";
 import { expectWhole } from "../../system/live-remap.ts";
 
+/** lb2 holds the address, and gets a flood of packets for a connection of lb1. `near` counts the resets. */
+async function floodNewHolder(lan: Lan) {
+  lan.move("lb1");
+  await Promise.all([lan.install(), ...lan.hosts.map((host) => lan.serve(host, { bound: true }))]);
+  const client = lan.client("near");
+  await client.open({ group: "idle", kind: "echo", to: lan.address, count: 1, fromPort: 20_000 });
+  lan.move("lb2");
+  const count = "chain input { type filter hook input priority 0; tcp flags & rst == rst counter; }";
+  lan.sh("near", `nft 'table ip resets { ${count}; }'`);
+  const flood = join(import.meta.dirname, "../../system/floating/flood.ts");
+  lan.start("flood", "near", process.execPath, flood, lan.own("near"), "20000", lan.address, "7000");
+  await until("the flood", withinMs, () => handed(lan, "lb2") > 10_000);
+  return client;
+}
+
 describe("a floating IPv6 address", { timeout: 180_000 }, () => describeMoves(6));
 
 describe("a floating address", { timeout: 180_000 }, () => {
@@ -158,16 +173,7 @@ describe("a floating address", { timeout: 180_000 }, () => {
 
   it("sends no reset for a packet that arrives while the agent restores the rules (Z5)", async () => {
     await using lan = new Lan(4);
-    lan.move("lb1");
-    await Promise.all([lan.install(), ...lan.hosts.map((host) => lan.serve(host, { bound: true }))]);
-    const client = lan.client("near");
-    await client.open({ group: "idle", kind: "echo", to: lan.address, count: 1, fromPort: 20_000 });
-    lan.move("lb2");
-    const count = "chain input { type filter hook input priority 0; tcp flags & rst == rst counter; }";
-    lan.sh("near", `nft 'table ip resets { ${count}; }'`);
-    const flood = join(import.meta.dirname, "../../system/floating/flood.ts");
-    lan.start("flood", "near", process.execPath, flood, lan.own("near"), "20000", lan.address, "7000");
-    await until("the flood", withinMs, () => handed(lan, "lb2") > 10_000);
+    const client = await floodNewHolder(lan);
     for (let flushes = 0; flushes < 200; flushes++) {
       lan.sh("lb2", "nft flush ruleset");
       await until("the rules", withinMs, () => lan.sh("lb2", "nft list tables").includes("table ip baton_floating\n"));
@@ -182,6 +188,37 @@ describe("a floating address", { timeout: 180_000 }, () => {
       expect(lan.sh("near", "nft list table ip resets"), `after ${delayMs} ms`).toContain("counter packets 0 ");
     }
     for (const kind of await client.ping("idle")) expectWhole(kind, "open", "lb1");
+  });
+
+  it("sends no reset for a packet that is in the kernel during the whole restoring (Z5)", async () => {
+    await using lan = new Lan(4);
+    const client = await floodNewHolder(lan);
+    // A hypervisor can stop a processor in the middle of a packet. A million rules delay each packet in the same way.
+    const chains = [
+      `chain c { ${"counter; ".repeat(100)} }`,
+      `chain b { ${"jump c; ".repeat(100)} }`,
+      `chain a { ${"jump b; ".repeat(100)} }`,
+      "chain input { type filter hook input priority 0; tcp sport 20000 jump a; }",
+    ];
+    lan.sh("lb2", `nft 'table ip slow { ${chains.join("; ")}; }'`);
+    for (let removals = 0; removals < 40; removals++) {
+      lan.sh("lb2", "nft delete table ip baton_floating");
+      await until("the rules", withinMs, () => lan.sh("lb2", "nft list tables").includes("table ip baton_floating\n"));
+      await until("the flood", withinMs, () => handed(lan, "lb2") > 1_000);
+      expect(lan.sh("near", "nft list table ip resets"), `after removal ${removals}`).toContain("counter packets 0 ");
+    }
+    for (const kind of await client.ping("idle")) expectWhole(kind, "open", "lb1");
+  });
+
+  it("does not report damage when another program changes only its own table during a move", async () => {
+    await using lan = new Lan(4);
+    const traffic = await started(lan);
+    const changes = "while nft 'add table ip other; delete table ip other'; do :; done";
+    for (const host of lan.hosts) lan.start(`changes-${host}`, host, "sh", "-c", changes);
+    lan.move("lb2");
+    await until("a second writing", withinMs, () => lan.log("agent-lb2").includes("another program changed"));
+    await traffic.close("old");
+    for (const host of lan.hosts) expect(lan.log(`agent-${host}`)).not.toContain("changed baton's rules");
   });
 
   it("does not depend on an idle peer, and resets the clients of a dead one (Z4)", async () => {

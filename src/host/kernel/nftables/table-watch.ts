@@ -69,6 +69,11 @@ export class TableWatch implements Disposable {
     return this.#wasDisturbed;
   }
 
+  /** The table counts as changed only because another program has run a transaction, in any table, while this process wrote. */
+  get isInDoubt(): boolean {
+    return !this.#damaged && this.#trustedChecks < 0;
+  }
+
   run(commands: string): NftablesOutcome {
     const before = this.#generation;
     const outcome = this.during(() => this.#nftables.run(commands));
@@ -137,7 +142,7 @@ export class TableWatch implements Disposable {
     this.#generation = generation;
     this.#disturbed = false;
     this.#wasDisturbed = disturbed;
-    if (--this.#trustedChecks < 0) this.#damaged = true;
+    this.#trustedChecks--;
     if (disturbed)
       this.#damaged ||= this.#written === undefined || this.#written !== this.#list() || !this.#hasElements();
     else this.#quiet++;
@@ -148,7 +153,7 @@ export class TableWatch implements Disposable {
       this.#listingMs = processorMs() - beforeMs;
       if (this.#read() === generation) this.#written = listing;
     }
-    return this.#damaged;
+    return this.#damaged || this.isInDoubt;
   }
 
   [Symbol.dispose](): void {
