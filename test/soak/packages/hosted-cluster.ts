@@ -1,6 +1,7 @@
 /** A secure cluster of a released version whose instances host the shards, and subscribers of its connection events. */
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { expect, vi } from "vitest";
 import type { ConnectionEvent } from "../../../src/core/api/connection-events.ts";
 import type { ShardView } from "../../../src/core/api/views.ts";
@@ -11,6 +12,7 @@ import { TypedCluster, type TypedOptions, waitMs } from "../../system/secure/typ
 import { type Reader, readerScript, startReader } from "../../system/subscribers/event-source.ts";
 import { instancesOf, UpgradedCluster } from "./upgraded-cluster.ts";
 
+const asideScript = join(import.meta.dirname, "set-aside.script.ts");
 const shards = 8;
 /** All members share this machine, so its load must not count as theirs. */
 const load = "loop,delay";
@@ -49,7 +51,15 @@ export async function startHosted(release: Release, options: TypedOptions, resou
     cluster,
     steps,
     subscribe,
-    subscriptions: () => cluster.done<unknown[]>("vm-b", ["subscriptions"], asUser),
+    subscriptions: <T = unknown[]>(...args: string[]) => cluster.done<T>("vm-b", ["subscriptions", ...args], asUser),
+    /** Reads the stored events with the released library, and sets the first one aside. Returns that event's id. */
+    async setFirstAside(selection: object): Promise<string | undefined> {
+      const args = [JSON.stringify({ ...selection, follow: false }), released];
+      await using reader = startReader([...cluster.inside("vm-b", asUser), process.execPath, asideScript, ...args]);
+      const [code] = await once(reader.child, "close", { signal: AbortSignal.timeout(waitMs) });
+      expect(code, reader.notices.join("\n")).toBe(0);
+      return reader.lines[0];
+    },
     async readStored(checkout: string, selection: object): Promise<ConnectionEvent[]> {
       const reader = subscribe(checkout, { ...selection, follow: false });
       await once(reader.child, "close", { signal: AbortSignal.timeout(waitMs) });

@@ -1,6 +1,7 @@
 /**
  * A secure cluster of the last release in the middle of its maintenance: vm-d is drained, vm-a still has connections of three
- * addresses, and vm-b and vm-c host the shards. Each test continues the one before.
+ * addresses, and vm-b and vm-c host the shards. It has standbys, a reusable token and an event that is set aside.
+ * Each test continues the one before.
  */
 import { once } from "node:events";
 import { join } from "node:path";
@@ -21,11 +22,16 @@ const ofDrained = "10.77.0.113";
 const addresses = [...ofDraining, ofDrained];
 const shardHosts = ["vm-b", "vm-c"];
 const shared = { durable: "audit", shared: true };
+const failing = { durable: "orders", shared: true, from: "all" };
+/** It has no connections, and a failover moves it. */
+const covered = "10.77.0.114";
 const resources = new AsyncDisposableStack();
 let hosted: HostedCluster;
 let clients: LoggedClients;
 let remaps: readonly RemapMessage[];
 let backup: string;
+let token: { id: string; command: string };
+let setAsideId: string | undefined;
 /** It gets the events in their order, which the comparison with the clients' log needs. */
 let follower: Reader;
 /** All processes that have read the shared subscription. */
@@ -51,6 +57,12 @@ async function expectServedBy(...instances: string[]): Promise<void> {
 async function expectCordoned(...names: string[]): Promise<void> {
   const all = await hosted.steps.baton<{ name: string; cordoned?: boolean }[]>("instances");
   expect(all.filter(({ cordoned }) => cordoned).map(({ name }) => name)).toEqual(names);
+}
+
+async function expectStandbyAndToken(): Promise<void> {
+  const mapping = { address: covered, instance: "vm-c", standbys: ["vm-b"] };
+  expect(await hosted.steps.baton("addresses")).toContainEqual(expect.objectContaining(mapping));
+  expect(await hosted.steps.baton("nodes", "tokens")).toMatchObject([{ id: token.id, prefix: "web-", limit: 3 }]);
 }
 
 async function expectRemaps(phase: string, remaining: number): Promise<void> {
@@ -87,7 +99,7 @@ async function beginDrain(): Promise<void> {
 }
 
 beforeAll(async () => {
-  hosted = await startHosted(lastRelease, { name: "baton-t-updrain", instances: 4 }, resources);
+  hosted = await startHosted(lastRelease, { name: "baton-t-updrain", instances: 4, controlHosts: 2 }, resources);
   const { cluster, steps, released } = hosted;
   for (const address of addresses)
     await steps.baton(
@@ -99,6 +111,10 @@ beforeAll(async () => {
       "--edge",
       "lan",
     );
+  const typeReleased = <T>(...args: string[]) => cluster.eventually<T>("c1", args);
+  await typeReleased("addresses", "add", covered, "--instance", "vm-c", "--edge", "lan");
+  await typeReleased("addresses", "set", covered, "--standby", "vm-b");
+  token = await typeReleased("nodes", "add-token", "web-", "--limit", "3");
   clients = await startLoggedClients(cluster, addresses, resources);
   follower = hosted.subscribe(released, { durable: "billing" });
   replicas.push(hosted.subscribe(released, shared), hosted.subscribe(released, shared));
@@ -111,6 +127,7 @@ beforeAll(async () => {
   await hosted.untilHosted(shardHosts);
   await expectRemaps("draining", 2 * groupSize);
   await expectServedBy("vm-b", "vm-b", "vm-b", "vm-c");
+  setAsideId = await hosted.setFirstAside(failing);
   backup = await backUp(cluster, "c1");
   await hosted.expectHealthy(lastRelease);
 }, 8 * waitMs);
@@ -150,6 +167,15 @@ describe(`a secure cluster of version ${lastRelease} with a drained host and an 
     await expectServedBy("vm-b", "vm-b", "vm-b", "vm-c");
   });
 
+  it("keeps the standby, the token and the event that is set aside, and delivers that event again", async () => {
+    await expectStandbyAndToken();
+    const failedEvents = [{ state: "set-aside", reason: "no such customer" }];
+    expect(await hosted.subscriptions("show", "orders")).toMatchObject(failedEvents);
+    await hosted.subscriptions("redeliver", "orders", "--all");
+    await using reader = hosted.subscribe(repositoryRoot, failing);
+    await expect.poll(() => idsOf(eventsOf(reader)), patiently).toContain(setAsideId);
+  });
+
   it("resumes the host that the released version has drained", async () => {
     expect(await typeUnderTraffic("resume", "vm-d")).toMatchObject({ resumed: true });
     await expectCordoned("vm-a");
@@ -164,6 +190,7 @@ describe(`a secure cluster of version ${lastRelease} with a drained host and an 
     for (const readers of [[follower], replicas])
       await expect.poll(() => gapsOf(readers.flatMap(eventsOf)).join(), patiently).toContain("stream-lost");
     await expectServedBy("vm-b", "vm-b", "vm-b", "vm-d");
+    await expectStandbyAndToken();
     // The backup is older than the resume. docs/runbook.md tells the operator to repeat it.
     await expectCordoned("vm-a", "vm-d");
     expect(await typeUnderTraffic("resume", "vm-d")).toMatchObject({ resumed: true });
@@ -178,5 +205,17 @@ describe(`a secure cluster of version ${lastRelease} with a drained host and an 
     await clients.release();
     await expectServedBy("vm-a", "vm-a", "vm-a", "vm-d");
     await hosted.expectHealthy(version);
+  });
+
+  it("admits a host with the released version's token, and fails over to the released version's standby", async () => {
+    const { cluster, steps } = hosted;
+    // The spare control host is empty.
+    await cluster.join("c2", `${token.command} --name web-a`);
+    await steps.untilConnected(["web-a"]);
+    await cluster.powerOff("vm-c");
+    const mapping = expect.objectContaining({ address: covered, instance: "vm-b" });
+    await expect.poll(() => steps.baton("addresses"), patiently).toContainEqual(mapping);
+    await cluster.connect("after the failover", covered);
+    await cluster.expectAlive("after the failover", "vm-b");
   });
 });

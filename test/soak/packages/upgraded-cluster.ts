@@ -76,8 +76,8 @@ export class UpgradedCluster {
     await this.#cluster.restart("c1", "nats");
   }
 
-  untilConnected(): Promise<void> {
-    return untilConnected(this.#cluster, "c1", instancesOf(this.#cluster));
+  untilConnected(further: readonly string[] = []): Promise<void> {
+    return untilConnected(this.#cluster, "c1", [...instancesOf(this.#cluster), ...further]);
   }
 
   /** As `replaceServices`, and checks all that `fillAndBackUp` has added. */
