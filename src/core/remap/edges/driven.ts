@@ -9,8 +9,10 @@ import type { AgentAddress } from "../../node/state.ts";
 import type { AddressRemaps } from "../address-remaps.ts";
 import { clientsReached } from "../clients.ts";
 import type { Edge, Flip } from "../edge.ts";
+import { stillHolds } from "../phase.ts";
 import type { RemapRecord, RemapState, Wait } from "../record.ts";
 import type { View } from "../waits.ts";
+import { lackOf } from "../world.ts";
 import { foreignEdge } from "./foreign.ts";
 
 /** How long parts of a provider's network may still act on the old mapping. */
@@ -85,8 +87,11 @@ function mayBeUnderWay(state: RemapState, view: View): boolean {
   const { address, source, target, generation } = state.record;
   const agent = view.world.agents.get(source);
   if (agent?.connected !== true) return false;
-  // An agent of version 0.5.0 never says so.
-  const hears = agent.status.oldPathsInUse?.includes(address) === true;
+  // An agent of version 0.5.0, the last without this feature, never says so. If it still follows flows of the target, an early
+  // end of the flip would give them to its own server. So it counts as hearing clients then.
+  const cannotSay = lackOf("owners", [source], view.world).length > 0;
+  const followsTarget = view.remaps.flipped.some(({ record }) => record.source === target && stillHolds(record));
+  const hears = cannotSay ? followsTarget : agent.status.oldPathsInUse?.includes(address) === true;
   const earlier = view.remaps.flipped.find(({ record }) => record.generation < generation);
   if (earlier === undefined || !awaitsPackets(earlier)) return hears && !clientsReached(state, view);
   // The packets may not have come to the source yet. After a return, no packet shows whether both moves are over, or neither.

@@ -91,6 +91,13 @@ describe("a flip that the provider has confirmed (X4)", () => {
     expect(stages).toEqual(["flip", "return"]);
   });
 
+  it("waits for a packet if the source is too old to say, and still follows flows of the target", () => {
+    const old = { connected: true, status: {}, hello: { features: ["edges"] } };
+    const away = [remap(1n, "vm-b", "vm-a", draining)];
+    expect([0n, 1n].map((packets) => stageAfter([0], old, packets, {}, away))).toEqual(["flip", "return"]);
+    expect(stageAfter([0], old)).toBe("return");
+  });
+
   it("ends at once if the source hears nobody, is too old to say, or may be dead", () => {
     expect(stageAfter([0], { connected: true, status: {} })).toBe("return");
     expect(stageAfter([0], { ...hearing, connected: false })).toBe("return");
