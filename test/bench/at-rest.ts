@@ -44,6 +44,8 @@ const variants = [
   { name: "always", host: "vm-a", address: "203.0.113.10", hasAgent: true },
   { name: "on-demand", host: "vm-b", address: "203.0.113.11", hasAgent: true },
 ];
+/** In shorter turns, V8's compiler and garbage collector would cause much of the agent's processor time. */
+const turnSeconds = 5;
 const startMs = 15_000;
 
 export async function benchAtRest(installation: Installation, options: AtRestOptions): Promise<AtRestResult> {
@@ -83,7 +85,7 @@ export async function benchAtRest(installation: Installation, options: AtRestOpt
     watched.map(async ({ service, pid }) => ({ service, ...(await watchIdle(pid, seconds, signal)) })),
   );
   say("short connections");
-  const times = await measureConnections(paths, { rounds, count: rate, perSecond: rate, signal });
+  const times = await measureConnections(paths, { rounds, count: rate * turnSeconds, perSecond: rate, signal });
   const rows = paths.map(({ name }, index): Row => {
     const { totalNs = [], processesNs = [] } = times[index] ?? {};
     return {
