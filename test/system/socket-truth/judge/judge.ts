@@ -111,7 +111,8 @@ function listingDifferences(log: Log, listings: readonly Listing[], excuses: Exc
       const [first] = candidates;
       if (first !== undefined && (flow.direction ?? directionOf(first)) !== directionOf(first))
         note(listing, key, first.life, `has the direction ${flow.direction}`);
-      if (!flow.isHalfOpen) for (const each of candidates) listed.add(each);
+      // With a full accept queue, the entry is established before the socket exists. Both states are true until then.
+      for (const each of candidates) if (!flow.isHalfOpen || period[0] < each.opening[1]) listed.add(each);
       // With several candidates, the flow may still be an earlier connection.
       if (first && candidates.length === 1 && !flow.isHalfOpen && !since.has(first)) since.set(first, period[1]);
     }
