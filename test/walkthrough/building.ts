@@ -26,7 +26,7 @@ export const building: Readonly<Record<string, readonly Step[]>> = {
   "build the npm package, and install it in three ways": [
     clone,
     run("npm ci"),
-    run("npm pack", /baton-0\.7\.0\.tgz/),
+    run("npm pack", /baton-0\.8\.0\.tgz/),
     run("npm install -g ./baton-0.8.0.tgz"),
     run('ln -s "$(npm root -g)/baton" /opt/baton'),
     run("cp -r /opt/baton/packaging/systemd/*.service* /etc/systemd/system/"),
