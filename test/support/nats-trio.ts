@@ -1,6 +1,9 @@
 /** Three NATS servers on loopback. Their routes pass relays, so that one server can lose the others and keep its clients. */
 import { once } from "node:events";
+import { mkdtempDisposable } from "node:fs/promises";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { freePort } from "./free-port.ts";
 import { startNatsServer, type TestNatsServer } from "./nats-server.ts";
 
@@ -42,7 +45,9 @@ export async function startNatsTrio(program: string): Promise<NatsTrio> {
     const routes = JSON.stringify(relays.toSpliced(index, 1).map((relay) => `nats://${relay}`));
     const cluster = `name: trio, listen: "127.0.0.1:${port}", advertise: "${relays[index]}", compression: off, routes: ${routes}`;
     const configuration = `server_name: ${nameOf(index)}\ncluster { ${cluster} }`;
-    servers.push(resources.use(await startNatsServer("127.0.0.1", configuration, undefined, program)));
+    const { path } = resources.use(await mkdtempDisposable(join(tmpdir(), "baton-nats-")));
+    const storage = `jetstream { store_dir: "${path}", sync_interval: always }`;
+    servers.push(resources.use(await startNatsServer("127.0.0.1", configuration, storage, program)));
   }
   const running = resources.move();
   return {

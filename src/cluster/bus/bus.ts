@@ -27,7 +27,7 @@ export interface StreamConfig {
   /** An existing stream keeps its own size limit. */
   readonly keepsMaxBytes?: boolean;
   readonly description?: string;
-  /** Applies if the server can compress. `maxBytes` counts the bytes before the compression. */
+  /** Applies to a stream with one copy, if the server can compress. `maxBytes` counts the bytes before the compression. */
   readonly isCompressed?: boolean;
   /** How long the server remembers message ids to detect duplicates. */
   readonly duplicateWindowMs: number;

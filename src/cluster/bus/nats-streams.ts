@@ -14,7 +14,7 @@ import {
 import type { BusMessage, ExistingStream, StreamConfig, StreamRange } from "./bus.ts";
 import { apiCode, apiCodes } from "./nats-fault.ts";
 import { compressesStreams } from "./nats-version.ts";
-import { replicasAt } from "./stream-copies.ts";
+import { copySettings, replicasAt } from "./stream-copies.ts";
 
 /** Timeout of an acknowledgement or of an answer of JetStream's API. */
 export const requestTimeoutMs = 5_000;
@@ -36,10 +36,10 @@ export async function createStream(
     max_bytes: config.maxBytes,
     // JetStream accepts no window that is longer than the age of the oldest message.
     duplicate_window: nanos(Math.min(config.duplicateWindowMs, config.maxAgeMs)),
-    num_replicas: await replicasAt(connection, config.replicas),
     ...(config.description !== undefined && { description: config.description }),
     ...(config.isCompressed &&
       compressesStreams(connection.info?.version ?? "") && { compression: StoreCompression.S2 }),
+    ...copySettings(connection, await replicasAt(connection, config.replicas)),
   };
   const present = (await findStream(manager, config.name)) ?? (await addStream(manager, wanted));
   if (existing === "keep") return;

@@ -1,10 +1,11 @@
 /** The copies of streams in a cluster of NATS servers, and the servers that keep them. */
 import { createHash } from "node:crypto";
-import type { Msg, NatsConnection } from "nats";
+import { type Msg, type NatsConnection, StoreCompression, type StreamUpdateConfig } from "nats";
 import { z } from "zod";
 import { flowStreamName } from "../../core/flow/events.ts";
 import { BusError } from "./bus.ts";
 import { translated } from "./nats-fault.ts";
+import { compressesStreams } from "./nats-version.ts";
 
 const requestTimeoutMs = 5_000;
 const managedPrefix = "baton-store-";
@@ -26,6 +27,17 @@ export async function replicasAt(connection: NatsConnection, configured: number)
   return connection.info?.cluster?.startsWith(managedPrefix) ? clusterCopies : configured;
 }
 
+/**
+ * The settings of a stream with this many copies. A stream with several copies is never compressed.
+ *
+ * After a crash, nats-server 2.15 with `sync_interval: always` truncates such a stream and replays its log. Its `Truncate` also
+ * compresses the last block, and the server then appends plain messages to that block. The copy is unreadable from then on.
+ */
+export function copySettings({ info }: NatsConnection, replicas: number): Partial<StreamUpdateConfig> {
+  const mustBePlain = replicas > 1 && compressesStreams(info?.version ?? "");
+  return { num_replicas: replicas, ...(mustBePlain && { compression: StoreCompression.None }) };
+}
+
 /** The fewest copies that one of baton's streams should have. `replicas`: the setting `store.replicas`. */
 export function copiesMin({ info }: NatsConnection, stream: string, replicas: number): number {
   if (info?.cluster === undefined) return 1;
@@ -43,7 +55,7 @@ export async function raiseReplicas(connection: NatsConnection, stream: string, 
   const raise = async (): Promise<boolean> => {
     const { streams } = await connection.jetstreamManager({ timeout: requestTimeoutMs, checkAPI: false });
     if ((await streams.info(stream)).config.num_replicas >= replicas) return false;
-    await streams.update(stream, { num_replicas: replicas });
+    await streams.update(stream, copySettings(connection, replicas));
     return true;
   };
   return await translated(`give the stream ${stream} ${replicas} copies`, raise());

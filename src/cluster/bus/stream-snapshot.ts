@@ -11,6 +11,7 @@ import { abortable } from "../../runtime/abortable.ts";
 import { sleep } from "../../runtime/retry.ts";
 import { BusError } from "./bus.ts";
 import { isUnanswered, translated } from "./nats-fault.ts";
+import { copySettings } from "./stream-copies.ts";
 
 /** What a restore needs besides the file. The server defines the other fields. */
 export const savedStreamSchema = z.object({
@@ -100,7 +101,7 @@ export async function restoreStream(
 ): Promise<void> {
   const { config, state } = saved;
   const what = `restore the stream ${config.name}`;
-  const request = JSON.stringify({ config: { ...config, num_replicas: replicas }, state });
+  const request = JSON.stringify({ config: { ...config, ...copySettings(connection, replicas) }, state });
   const handle = await open(file, "r");
   try {
     const { deliver_subject: subject } = restoreSchema.parse(
