@@ -31,11 +31,11 @@ export async function replicasAt(connection: NatsConnection, configured: number)
  * The settings of a stream with this many copies. A stream with several copies is never compressed.
  *
  * After a crash, nats-server 2.15 with `sync_interval: always` truncates such a stream and replays its log. Its `Truncate` also
- * compresses the last block, and the server then appends plain messages to that block. The copy is unreadable from then on.
+ * compresses the last block, and the server then appends uncompressed messages to that block. The copy is unreadable from then on.
  */
 export function copySettings({ info }: NatsConnection, replicas: number): Partial<StreamUpdateConfig> {
-  const mustBePlain = replicas > 1 && compressesStreams(info?.version ?? "");
-  return { num_replicas: replicas, ...(mustBePlain && { compression: StoreCompression.None }) };
+  const forbidsCompression = replicas > 1 && compressesStreams(info?.version ?? "");
+  return { num_replicas: replicas, ...(forbidsCompression && { compression: StoreCompression.None }) };
 }
 
 /** The fewest copies that one of baton's streams should have. `replicas`: the setting `store.replicas`. */

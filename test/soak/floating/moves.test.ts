@@ -190,7 +190,7 @@ describe("a floating address", { timeout: 180_000 }, () => {
     for (const kind of await client.ping("idle")) expectWhole(kind, "open", "lb1");
   });
 
-  it("sends no reset for a packet that is in the kernel during the whole restoring (Z5)", async () => {
+  it("sends no reset for a packet that stays in the kernel until the rules are restored (Z5)", async () => {
     await using lan = new Lan(4);
     const client = await floodNewHolder(lan);
     // A hypervisor can stop a processor in the middle of a packet. A million rules delay each packet in the same way.
@@ -216,7 +216,9 @@ describe("a floating address", { timeout: 180_000 }, () => {
     const changes = "while nft 'add table ip other; delete table ip other'; do :; done";
     for (const host of lan.hosts) lan.start(`changes-${host}`, host, "sh", "-c", changes);
     lan.move("lb2");
-    await until("a second writing", withinMs, () => lan.log("agent-lb2").includes("another program changed"));
+    await until("the agent to write its rules again", withinMs, () =>
+      lan.log("agent-lb2").includes("another program changed"),
+    );
     await traffic.close("old");
     for (const host of lan.hosts) expect(lan.log(`agent-${host}`)).not.toContain("changed baton's rules");
   });

@@ -158,6 +158,12 @@ describe("the judge of listings", () => {
     expect(kinds(one, events, listings)).toEqual(expected);
   });
 
+  it("accepts a half-open flow after an established one only while the server has not accepted it", () => {
+    const queued = { connections: [connection(100, 200, { opening: period(100, 120) })] };
+    const halfOpenAt = (at: number) => kinds(queued, events, [listing(101, {}), listing(at, { isHalfOpen: true })]);
+    expect([halfOpenAt(110), halfOpenAt(121)]).toEqual([[], ["listing"]]);
+  });
+
   it("lets an unfinished handshake appear only as half-open, and not for long", () => {
     const attempts = [{ key, period: period(100), isTranslated: false }];
     expect(kinds({ attempts }, [], [listing(101, { isHalfOpen: true })])).toEqual([]);
