@@ -7,6 +7,7 @@ import type { RemapPhase } from "../../../src/core/api/remap.ts";
 import { remapToText } from "../../../src/core/api/remap-json.ts";
 import { waitFor } from "../../../src/runtime/retry.ts";
 import { BatonEvents } from "../../../src/sdk/events/events.ts";
+import { consumersOf } from "../../support/consumers.ts";
 import { startNatsServer, type TestNatsServer } from "../../support/nats-server.ts";
 import { freshRemap } from "../../unit/cluster/rpc/remap-samples.ts";
 
@@ -82,7 +83,7 @@ describe("a subscription", () => {
     const signal = AbortSignal.timeout(waitMs);
     const manager = await (await bus.connection(signal)).jetstreamManager();
     const consumers = async (): Promise<readonly string[]> =>
-      (await manager.consumers.list(clusterStream.name).next()).map(({ name }) => name);
+      (await consumersOf(manager, clusterStream.name)).map(({ name }) => name);
     const before = await consumers();
     const subscription = events.cluster({ signal });
     const next = subscription.next();

@@ -8,6 +8,7 @@ import { sharedNowMs } from "../../../src/coordinator/election/lease-protocol.ts
 import { LeaseThread } from "../../../src/coordinator/election/lease-thread.ts";
 import { encodeEntry } from "../../../src/coordinator/store/stored.ts";
 import { waitFor } from "../../../src/runtime/retry.ts";
+import { consumersOf } from "../../support/consumers.ts";
 import { startNatsServer } from "../../support/nats-server.ts";
 
 const writers = 8;
@@ -140,7 +141,7 @@ test("a consumer that its server forgets never delivers old messages", { timeout
   const next = consumed[Symbol.asyncIterator]().next();
   const manager = await (await bus.connection(signal)).jetstreamManager();
   const forget = async (): Promise<boolean> => {
-    for await (const { name } of manager.consumers.list("OLD")) return await manager.consumers.delete("OLD", name);
+    for (const { name } of await consumersOf(manager, "OLD")) return await manager.consumers.delete("OLD", name);
     return false;
   };
   const [outcome] = await Promise.allSettled([
@@ -187,7 +188,7 @@ async function filledStore(stack: AsyncDisposableStack, stop: AbortSignal) {
   const all = Array.from({ length: 4 * pulledAtOnce }, (_, index) => `remap.r${index}.1`);
   for (const key of all) await bucket.create(key, Buffer.alloc(10_000), stop);
   for (let at = 1; at < all.length; at += 4) await manager.streams.deleteMessage("KV_baton", at + 1, false);
-  const consumer = async () => (await manager.consumers.list("KV_baton").next())[0];
+  const consumer = async () => (await consumersOf(manager, "KV_baton"))[0];
   return { connection, bucket, manager, consumer, keys: all.filter((_, index) => index % 4 !== 1) };
 }
 

@@ -12,6 +12,7 @@ import {
 } from "nats";
 import { vi } from "vitest";
 import type { BatonEvents } from "../../../src/sdk/events/events.ts";
+import { consumersOf } from "../../support/consumers.ts";
 import { startNatsServer } from "../../support/nats-server.ts";
 import type { Caller } from "./comparison.ts";
 
@@ -29,7 +30,7 @@ async function addStreams(manager: JetStreamManager): Promise<void> {
 
 async function removeConsumers(manager: JetStreamManager, stream: string): Promise<void> {
   // The library may be removing it too.
-  for (const { name } of await manager.consumers.list(stream).next())
+  for (const { name } of await consumersOf(manager, stream))
     await manager.consumers.delete(stream, name).catch(() => undefined);
 }
 

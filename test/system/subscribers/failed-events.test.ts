@@ -12,6 +12,7 @@ import {
   type Delivered,
 } from "../../../src/sdk/events/events.ts";
 import { recordsMax } from "../../../src/sdk/events/records.ts";
+import { consumersOf } from "../../support/consumers.ts";
 import { newNatsServer } from "../../support/nats-server.ts";
 import { startNatsTrio } from "../../support/nats-trio.ts";
 import { hasVariants } from "../../support/variants.ts";
@@ -61,7 +62,7 @@ async function handle(
 
 const failedOf = async (events: BatonEvents) => (await events.subscriptions())[0]?.failedEvents ?? [];
 const recordsOf = async ({ manager }: EventSource) =>
-  (await manager.consumers.list(stream).next()).flatMap(({ name }) => /^\w+_\d+_\d+/.exec(name) ?? []).sort();
+  (await consumersOf(manager, stream)).flatMap(({ name }) => /^\w+_\d+_\d+/.exec(name) ?? []).sort();
 
 describe.concurrent.each(servers)("at %s nats-server", (_name, program) => {
   it.for(kinds)(
