@@ -26,11 +26,14 @@ export class MainThreadTrace implements AsyncDisposable {
     return trace;
   }
 
-  /** Throws if the trace has no call at all, because it would prove nothing then. */
+  /**
+   * Throws if the trace has no call at all, because it would prove nothing then.
+   * It leaves out inotify_add_watch. That call reads no file, and another thread has just looked up its directory.
+   */
   callsIn(directory: string): readonly string[] {
     const calls = this.#output.split("\n").filter((line) => /^\w+\(/.test(line));
     if (calls.length === 0) throw new Error(`strace has recorded nothing: ${this.#output}`);
-    return [...new Set(calls.filter((line) => line.includes(directory)))];
+    return [...new Set(calls.filter((line) => line.includes(directory) && !line.startsWith("inotify_add_watch(")))];
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -39,9 +39,6 @@ describe.skipIf(!(newNatsServer && hasLoopDevices && faketimeLibrary))("running 
     const { cluster } = site;
     using _standbyServer = listen("vm-a");
     using holderServer = listen("vm-b");
-    await cluster.eventually("c1", ["addresses", "set", address, "--check", `tcp:${checkedPort}`]);
-    await site.settled();
-    await cluster.connect("old", address);
     await using tracing = new AsyncDisposableStack();
     const traces = [];
     for (const [host = "", service = ""] of services)
@@ -50,6 +47,9 @@ describe.skipIf(!(newNatsServer && hasLoopDevices && faketimeLibrary))("running 
         service,
         trace: tracing.use(await MainThreadTrace.attach(cluster.process(host, service).pid)),
       });
+    await cluster.eventually("c1", ["addresses", "set", address, "--check", `tcp:${checkedPort}`]);
+    await site.settled();
+    await cluster.connect("old", address);
 
     {
       await using stalls = new AsyncDisposableStack();
@@ -84,6 +84,6 @@ describe.skipIf(!(newNatsServer && hasLoopDevices && faketimeLibrary))("running 
     // The coordinator writes its records and the users of NATS.
     await cluster.done("c1", ["users", "add", "alice"]);
     for (const { host, service, trace } of traces)
-      expect.soft(trace.callsIn(cluster.at(host, "state")), `the ${service} of ${host}`).toEqual([]);
+      expect.soft(trace.callsIn(cluster.at(host, "state")).join("\n"), `the ${service} of ${host}`).toBe("");
   });
 });
