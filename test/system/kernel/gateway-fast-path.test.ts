@@ -1,5 +1,5 @@
 /** Which packets take a gateway's fast path, and that the others fare as they do without it. In real kernels. */
-import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from "vitest";
 import type { Port } from "../../../src/core/flow/port.ts";
 import type { GatewayState } from "../../../src/core/node/state.ts";
 import { before, ip, prefix } from "../../unit/host/dataplane/gateway-states.ts";
@@ -114,7 +114,8 @@ describe.each(plans)("a gateway's fast path for IPv$family (G7)", ({ family, out
       `ip addr add ${inner}99/${length} dev eth0`,
       `ip addr del ${inner}99/${length} dev eth0`,
     );
-    hosts.gateway.exec("ping", "-c1", "-w5", "-i0.05", `${inner}99`);
+    // A ping fails if it joins a neighbour solicitation that has already had its last attempt.
+    await vi.waitFor(() => hosts.gateway.exec("ping", "-c1", "-W1", `${inner}99`), soon);
     await kernel.call("keep", rereadMs);
     expect(hosts.gateway.exec("nft", "list maps netdev")).toContain(`${service} : ${inner}99`);
   });
