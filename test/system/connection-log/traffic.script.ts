@@ -26,6 +26,9 @@ const firstOwnPort = 20_000;
 /** The number of lengths has no common factor with that of the endings, so all pairs occur. */
 const lengthsMs = [0, 0, 0, 2, 0, 0, 20, 0, 0, 0, 300];
 
+/** Less than the time limit of a call, so that `stop` can name the connection. */
+const silenceMaxMs = 100_000;
+
 const log: Logged[] = [];
 const failures: string[] = [];
 const held = new Map<string, () => Promise<unknown>>();
@@ -37,11 +40,21 @@ async function open(address: string, ending: Ending, localPort?: number): Promis
   const beganMs = Date.now();
   const socket = connect({ host: address, port, ...(localPort && { localPort }) });
   const closed = new Promise<boolean>((resolve) => socket.on("error", () => undefined).once("close", resolve));
+  const failIfSilent = (step: string): void => {
+    const since = new Date().toISOString();
+    socket.removeAllListeners("timeout").setTimeout(silenceMaxMs, () => {
+      failures.push(`port ${socket.localPort} has waited since ${since} for ${step} from ${address}`);
+      socket.destroy(new Error("no answer"));
+    });
+  };
+  failIfSilent("the greeting");
   const [greeting] = await once(socket, "data");
+  socket.setTimeout(0);
   const opening = [beganMs, Date.now()] as const;
   const ends = { address, port, peer: socket.localAddress ?? "", peerPort: socket.localPort ?? 0 };
   return async () => {
     const endingMs = Date.now();
+    failIfSilent(`the end (${ending})`);
     if (ending === "client resets") socket.resetAndDestroy();
     else if (ending === "client closes") socket.end();
     else socket.write(ending);
