@@ -20,7 +20,7 @@ import { TypedCluster } from "../../system/secure/typed-cluster.ts";
 import { readSettings } from "./plan.ts";
 
 const { seed } = readSettings(process.env, randomInt(1, 2 ** 31));
-/** For a busy machine. test/soak/floating/covering-pair.test.ts compares the time with keepalived's. */
+/** For a busy machine. test/soak/floating/alone/covering-pair.test.ts compares the time with keepalived's. */
 const outageMaxMs = 15_000;
 const visitsInRow = 20;
 

@@ -1,4 +1,4 @@
-/** One holder on a LAN of two machines. test/soak/floating/covering-pair.test.ts has every fault of either machine. */
+/** One holder on a LAN of two machines. test/soak/floating/alone/covering-pair.test.ts has every fault of either machine. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { TypedCluster } from "../secure/typed-cluster.ts";
 import { address, CoveringPair, patiently } from "./covering-pair.ts";

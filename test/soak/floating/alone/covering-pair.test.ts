@@ -1,7 +1,7 @@
 /** Each of two machines is killed, unplugged and rebooted, as holder and as standby, beside keepalived. */
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
-import { address, CoveringPair, otherOf, patiently } from "../../system/edges/covering-pair.ts";
-import { TypedCluster } from "../../system/secure/typed-cluster.ts";
+import { address, CoveringPair, otherOf, patiently } from "../../../system/edges/covering-pair.ts";
+import { TypedCluster } from "../../../system/secure/typed-cluster.ts";
 
 let cluster: TypedCluster;
 let pair: CoveringPair;
