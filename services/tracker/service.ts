@@ -132,7 +132,7 @@ async function serve(options: TrackerServiceOptions, signal: AbortSignal): Promi
     bus,
     shards: config.shards,
     // In a secure cluster only coordinators write epochs, the first one included.
-    ...(first !== undefined && !isSecure && { first, replicas: config.stream.replicas }),
+    ...(isSecure ? { isReadOnly: true } : first && { first, replicas: config.stream.replicas }),
     remembered,
     log,
     onMalformed: (key, reason) => {

@@ -8,6 +8,7 @@
 
 import { performance } from "node:perf_hooks";
 import type { Registry } from "prom-client";
+import { ownIdentity } from "../../cluster/authority/own-identity.ts";
 import { KvEpochLog } from "../../cluster/bus/kv-epoch-log.ts";
 import { connectBus, type NatsBus } from "../../cluster/bus/nats.ts";
 import { ClusterMembership, type Offer } from "../../cluster/membership/membership.ts";
@@ -64,6 +65,7 @@ export class Hosting implements AsyncDisposable {
     this.#epochs = new KvEpochLog({
       bus,
       shards: setup.shards,
+      isReadOnly: ownIdentity() !== undefined,
       log,
       onMalformed: (key, reason) => log.error({ key, reason }, "skipped an epoch record that can't be read"),
     });

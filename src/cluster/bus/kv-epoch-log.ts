@@ -3,7 +3,7 @@
  *
  * Works around faults of old servers (nats-server issue 4320 and others). Decisions are made only by creating numbers
  * that were never used, and never by a plain read. If the store loses an epoch that it had acknowledged, a process that
- * has read the epoch stores it again.
+ * has read the epoch stores it again, if it may write.
  */
 import { randomBytes } from "node:crypto";
 import type { Assignment } from "../../core/placement/assignment.ts";
@@ -23,6 +23,8 @@ export interface KvEpochLogOptions extends EpochMirrorOptions {
   readonly replicas?: number;
   /** Epoch to create if the cluster has none. Without it, another process must create the first epoch. */
   readonly first?: Assignment;
+  /** True in the agents and trackers of a secure cluster: NATS refuses their writes. A coordinator stores their lost epoch. */
+  readonly isReadOnly?: boolean;
   readonly log: Logger;
 }
 
@@ -129,9 +131,9 @@ export class KvEpochLog implements EpochHistory {
 
   /** Creates the cluster's first epoch if there is none, or restores the newest known epoch if the store lost it. */
   async #complete(bucket: KvBucket, stored: bigint, signal: AbortSignal): Promise<void> {
-    const { first } = this.#options;
+    const { first, isReadOnly } = this.#options;
     const newest = this.current ?? (first && { ...first, epoch: stored + 1n });
-    if (newest === undefined || stored >= newest.epoch) return;
+    if (isReadOnly || newest === undefined || stored >= newest.epoch) return;
     await bucket.create(epochKey(newest.epoch), encodeEpoch(newest, this.#writer), signal);
   }
 }

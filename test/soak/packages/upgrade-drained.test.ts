@@ -191,6 +191,8 @@ describe(`a secure cluster of version ${lastRelease} with a drained host and an 
       await expect.poll(() => gapsOf(readers.flatMap(eventsOf)).join(), patiently).toContain("stream-lost");
     await expectServedBy("vm-b", "vm-b", "vm-b", "vm-d");
     await expectStandbyAndToken();
+    // The instances know newer epochs than the backup, and only a coordinator may store one.
+    expect(hosted.cluster.log("c1", "nats")).not.toMatch(/Publish Violation.*epoch/);
     // The backup is older than the resume. docs/runbook.md tells the operator to repeat it.
     await expectCordoned("vm-a", "vm-d");
     expect(await typeUnderTraffic("resume", "vm-d")).toMatchObject({ resumed: true });

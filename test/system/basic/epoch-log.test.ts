@@ -33,3 +33,28 @@ test("no epoch is created before all stored ones are read, so that removed numbe
   stop.abort();
   await running;
 }, 30_000);
+
+test("a log stores the epoch that the store has lost, unless it may only read", async () => {
+  const signal = AbortSignal.timeout(20_000);
+  await using cleanUp = new AsyncDisposableStack();
+  const nats = cleanUp.use(await startNatsServer());
+  const bus = cleanUp.use(connectBus({ servers: nats.servers, name: "test" }));
+  const bucket = await NatsKvBucket.open(await bus.connection(signal), 1);
+  const follow = (epoch: bigint, isReadOnly: boolean): KvEpochLog => {
+    const remembered = assignShards(epoch, shards, trackers);
+    const log = new KvEpochLog({ bus, shards, remembered, isReadOnly, log: quietLog, onMalformed: expect.fail });
+    const stop = new AbortController();
+    const running = log.run(stop.signal);
+    cleanUp.defer(async () => {
+      stop.abort();
+      await running;
+    });
+    return log;
+  };
+
+  // `create` waits until the log has read the store.
+  expect(await follow(9n, true).create(assignShards(1n, shards, trackers), signal)).toBe("taken");
+  follow(5n, false);
+  await expect.poll(() => bucket.read(epochKey(5n)), { timeout: 15_000 }).toBeDefined();
+  expect(await bucket.read(epochKey(9n))).toBeUndefined();
+}, 30_000);
