@@ -144,14 +144,16 @@ export class ClaimKeeper implements AsyncDisposable {
   }
 
   /**
-   * Asks the LAN for an address that a standby could have taken unnoticed. The result tells whether an answer has come.
-   * Undefined if there is no need to ask, and `later` if the budget is used up.
+   * Asks the LAN for an address that another host could have taken unnoticed: a standby, or the target if this host is an armed
+   * source. The result tells whether an answer has come. Undefined if there is no need to ask, and `later` if the budget is used up.
    */
-  askForRival(address: IpAddress): (() => boolean) | "later" | undefined {
+  askForRival(address: IpAddress, isArmed: boolean): (() => boolean) | "later" | undefined {
     const claim = this.#claims.claimTo(address);
-    if (claim?.order === undefined || claim.report.rival !== undefined) return undefined;
+    if (claim === undefined) return undefined;
+    if (!isArmed && (claim.order === undefined || claim.report.rival !== undefined)) return undefined;
     if (!this.#segments.ask(claim.place, "announcement")) return "later";
-    return () => this.#segments.hasNews(address);
+    // A target that has answered earlier keeps the clients too.
+    return () => this.#segments.hasNews(address) || (isArmed && claim.host !== undefined);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

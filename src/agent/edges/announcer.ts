@@ -28,7 +28,7 @@ const refreshMs = 10_000;
 const followingMs = 1_000;
 /**
  * An armed source repeats no announcement for this long. It learns late of the flip, and would draw the target's first
- * connections to itself. The limit lets it win the clients back if the target fails in the flip.
+ * connections to itself. Afterwards it announces only if no other host answers, and so wins the clients back from a failed target.
  */
 const armedSilenceMs = 10_000;
 /** Another kernel on the LAN answers within this time. */
@@ -111,8 +111,13 @@ export class Announcer implements Disposable {
     const unsent = due.filter((one) => one.held.sent === 0 && !this.#send(one));
     this.#behind = new Set(unsent.map(({ device }) => device.index));
     const ready = repeats.filter(({ device }) => !this.#behind.has(device.index));
-    for (const [queue, all] of Map.groupBy(ready, queueOf))
-      if (!this.#refreshedMs.has(queue)) this.#repeat(all.filter(({ held }, at) => at === 0 || !isRefresh(held)));
+    for (const [queue, all] of Map.groupBy(ready, queueOf)) {
+      if (this.#refreshedMs.has(queue)) continue;
+      const batch = all.filter(({ held }, at) => at === 0 || !isRefresh(held));
+      this.#repeat(batch.filter(({ held }) => !isArmed(held)));
+      // Each address flips at its own time, so each needs its own question.
+      for (const one of batch) if (isArmed(one.held)) this.#repeat([one]);
+    }
     if (due.some(({ held }) => held.dueMs <= nowMs && !isRefresh(held)))
       this.#retry = this.#parts.clock.after(retryMs, () => this.tick());
   }
@@ -143,7 +148,7 @@ export class Announcer implements Disposable {
    */
   #repeat(batch: readonly Due[]): void {
     for (const [at, one] of batch.entries()) {
-      const hasRival = this.#parts.askForRival(one.address);
+      const hasRival = this.#parts.askForRival(one.address, isArmed(one.held));
       if (hasRival === undefined && this.#send(one)) continue;
       if (typeof hasRival === "function") this.#sendUnless(hasRival, batch.slice(at));
       return;
@@ -188,6 +193,7 @@ export class Announcer implements Disposable {
   }
 }
 
+const isArmed = ({ silentUntilMs }: Held): boolean => silentUntilMs !== undefined;
 const isRefresh = ({ sent }: Held): boolean => sent > firstPausesMs.length;
 
 /** An address that still drains does not wait behind those at rest. */

@@ -175,7 +175,7 @@ export class Claims {
     if (claim?.holds === false) claim.taken = undefined;
   }
 
-  claimTo(address: IpAddress): Pick<Claim, "place" | "report" | "order"> | undefined {
+  claimTo(address: IpAddress): Pick<Claim, "place" | "report" | "order" | "host"> | undefined {
     return this.#claims.get(address);
   }
 

@@ -47,6 +47,38 @@ test("a new holder announces once, even if it is already armed", () => {
   expect(announced(0, Infinity).slice(0, 2)).toEqual([0, 10]);
 });
 
+test("after those ten seconds it asks for each address, and leaves those that their target has taken (X2)", () => {
+  const [taken, kept] = [ip("10.77.0.100"), ip("10.77.0.101")];
+  const timers: (() => void)[] = [];
+  const hosts: (number | undefined)[] = [];
+  let nowMs = 0;
+  using announcer = new Announcer({
+    socket: { send: ({ payload }) => void hosts.push(payload.at(-1)) },
+    devices: () => [device],
+    askForRival: (address, isArmed) => (isArmed ? () => address === taken : undefined),
+    budgets: lanBudgets({}, () => nowMs),
+    clock: {
+      monotonicMs: () => nowMs,
+      after: (_ms, work) => {
+        timers.push(work);
+        return new DisposableStack();
+      },
+    },
+    log: pino({ level: "silent" }),
+  });
+  const armed = { onHost: { hostAddress, announce: "lan" }, egress: { kind: "armed", link: 6 } } as const;
+  announcer.sync({
+    ...states.targetArmed,
+    addresses: [taken, kept].map((address) => ({ ...plain, address, private: address, ...armed })),
+  });
+  hosts.length = 0;
+  for (; nowMs < 40_000; nowMs += 250) {
+    for (const work of timers.splice(0)) work();
+    announcer.tick();
+  }
+  expect(new Set(hosts)).toEqual(new Set([101]));
+});
+
 /** A minute of a host that has just got 30 addresses with standbys. */
 function announceMany(rates: LanRates, rival: "none" | "answers" | "unasked" = "none") {
   const frames: { readonly atMs: number; readonly host: number | undefined }[] = [];
