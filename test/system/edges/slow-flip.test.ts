@@ -1,4 +1,4 @@
-/** A move on a LAN in which the leader hears nothing of the target for a long time after that has announced the address. */
+/** A move on a LAN. After the target has announced the address, the leader gets no packet from it for 12 s. */
 import { expect, it } from "vitest";
 import { runCommand } from "../../../services/lab/command.ts";
 import { hostOf } from "../../../services/lab/lab.ts";
@@ -23,7 +23,7 @@ const deafnessRules = (linkAddress: string, target: string): string => `table ne
   }
 }`;
 
-/** The target's claims would make the source give way after a few seconds. Without them, those seconds last for the whole flip. */
+/** Drops the ARP requests of the target at the source. Otherwise they make the source give up the address within seconds. */
 const lostClaimRules = `table netdev lossy {
   chain ingress {
     type filter hook ingress device eth0 priority -500;
