@@ -1,4 +1,5 @@
 /** Remaps on networks without gateways that agents flip: a LAN, BIRD, and OVN with port security. */
+import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { labAddresses } from "../../../services/lab/foreign/addresses.ts";
 import { serviceOf } from "../../../services/lab/lab.ts";
@@ -53,6 +54,8 @@ describe("edge lan", () => {
       async () => (await client.report()).visits.length > seen + 60,
     );
     expect(await fixture.show(id)).toMatchObject({ phase: "draining" });
+    // The holder has forwarded only its own proofs.
+    expect(readFileSync(fixture.lab.directory.log("agent-vm-b"), "utf8")).not.toContain("does not forward");
     await fixture.exec("neighbour1", "ip", "neighbour", "del", ...entry);
     await fixture.follow(id, ({ phase }) => phase === "completed", 120_000);
     const visits = await client.rest();

@@ -27,6 +27,7 @@ export function forwardAnswers(scope: RuleScope): Rule[] {
   return scope.byLink("answers", scope.servedKey(saddr), provenLinks(scope), forward, isAnswer);
 }
 
+/** It follows every rule that counts a packet as `left`, because the answers have counted as `entered`. */
 export function catchAnswers(scope: RuleScope): HookChain {
   const { saddr, daddr, addressType } = scope.words;
   const links = provenLinks(scope);
@@ -41,7 +42,7 @@ export function catchAnswers(scope: RuleScope): HookChain {
       `${daddr} ${scope.state.probeSource} tcp dport ${arrivalProofPort} tcp sport ${set} ${take}`,
     ]),
   ];
-  return { name: "postrouting_proofs", hook: "type filter hook postrouting priority srcnat + 5", rules };
+  return { name: "postrouting_proofs", hook: "type filter hook postrouting priority srcnat + 11", rules };
 }
 
 /** Owner, output: sends the answers to proofs and probes the way of their link. */
