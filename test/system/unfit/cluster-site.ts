@@ -116,7 +116,9 @@ export class ClusterSite extends Site {
       port,
       server: () => [process.execPath, "-e", `net.createServer().listen(${port})`],
     };
-    const targets = [this.target, ...this.others];
+    // A drained source is neither the holder nor a possible target.
+    const holder = (await this.holder()) ?? this.source;
+    const targets = [this.target, ...this.others].filter((host) => host !== holder);
     const warned = (): Promise<boolean[]> =>
       Promise.all(
         targets.map(async (target) => {
@@ -124,7 +126,7 @@ export class ClusterSite extends Site {
           return warnings.join().includes(`tcp/${port}`);
         }),
       );
-    await this.serve(this.source, marker);
+    await this.serve(holder, marker);
     await vi.waitFor(async () => expect(await warned()).not.toContain(false), patiently);
     await Promise.all(targets.map((host) => this.serve(host, marker)));
     await vi.waitFor(async () => expect(await warned()).not.toContain(true), patiently);
