@@ -87,7 +87,9 @@ test("trackers that are cut off never return outdated answers, and all trackers 
     const before = cluster.epochs.current;
     const isLost = (shard: number): boolean =>
       before !== undefined && holdersOf(before, shard).every(({ name }) => far.some((it) => it === name));
-    expect(Array.from({ length: shards }, (_, shard) => isLost(shard))).toContain(true);
+    const lost = Array.from({ length: shards }, (_, shard) => isLost(shard));
+    const moves = [...(before?.lastMoves?.values() ?? [])].map(({ text }) => text);
+    expect(lost, `the last moves up to epoch ${before?.epoch}: ${moves.join("; ")}`).toContain(true);
 
     cluster.epochs.cause();
     const cutMs = performance.now();
