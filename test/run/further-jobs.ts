@@ -30,9 +30,10 @@ export const stages: Readonly<Record<string, readonly Pool[]>> = {
     { needs: [], projects: [{ name: "unit", folder: "test/simulation/", assumedProcessors: 2 }] },
     system({ name: "system-traffic" }),
   ],
-  "basic system tests": [system({ name: "system", assumedProcessors: 2 / 3 })],
-  "container tests": [
+  // Both pools wait for most of their time.
+  "container tests and basic system tests": [
     { needs: ["engine"], projects: [{ name: "containers", folder: "test/containers/", processors: 2 }] },
+    system({ name: "system", assumedProcessors: 2 / 3 }),
   ],
   "further system tests with traffic": [system({ name: "system-further-traffic" })],
   "further system tests": [
