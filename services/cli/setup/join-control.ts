@@ -53,6 +53,7 @@ import {
   JoinRefused,
   writeAuthority,
 } from "./join.ts";
+import { endAttempt } from "./join-attempt.ts";
 import { natsCommand, natsConfFile, natsConfText } from "./nats-server.ts";
 import { expectClusterOfToken } from "./one-cluster.ts";
 
@@ -84,6 +85,7 @@ export async function joinControlHost(options: JoinOptions, token: ControlToken)
   }
   replaceDurableFile(natsConfFile(files), natsConfText(files, draftedText("nats", facts, { name: token.name })));
   writeControlFiles(files, plan, keys);
+  for (const role of ["coordinator", "tracker"] as const) endAttempt(files, role);
   const commands = {
     nats: natsCommand(files),
     coordinator: `baton coordinator --config ${configFile(files, "coordinator")}`,

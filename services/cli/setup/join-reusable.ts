@@ -1,13 +1,7 @@
-/**
- * Joins with a reusable token, where no person can repeat the command. The host stores its name and keys before it asks. So the
- * coordinators recognise a join whose answer was lost, also in a later command, and count it once.
- */
+/** Joins with a reusable token, where no person can repeat the command. */
 import { randomBytes } from "node:crypto";
-import { readFileSync, rmSync } from "node:fs";
 import { hostname } from "node:os";
-import { join } from "node:path";
-import { z } from "zod";
-import { Identity, writeSecretFile } from "../../../src/cluster/authority/identity.ts";
+import { Identity } from "../../../src/cluster/authority/identity.ts";
 import { useIdentity } from "../../../src/cluster/authority/own-identity.ts";
 import { defaultName, type ReusableToken, tokenFor } from "../../../src/cluster/authority/reusable-token.ts";
 import { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
@@ -17,15 +11,9 @@ import { settingsOf } from "../../../src/runtime/host-settings.ts";
 import { exitCodes } from "../exit-code.ts";
 import { CommandFailed } from "../failure.ts";
 import type { Shell } from "../shell.ts";
-import {
-  checkConfigFile,
-  configFile,
-  configuredName,
-  type HostFiles,
-  isConfigured,
-  prepareFiles,
-} from "./host-files.ts";
-import { type Admitted, admit, type JoinedHost, type JoinOptions, JoinRefused, newKeys, setUp } from "./join.ts";
+import { checkConfigFile, configFile, configuredName, isConfigured, prepareFiles } from "./host-files.ts";
+import { type Admitted, admit, type JoinedHost, type JoinOptions, JoinRefused, setUp } from "./join.ts";
+import { endAttempt, storedAttempt } from "./join-attempt.ts";
 import { expectClusterOfToken } from "./one-cluster.ts";
 
 export interface ReusableJoinOptions extends JoinOptions {
@@ -34,13 +22,6 @@ export interface ReusableJoinOptions extends JoinOptions {
   readonly name: string | undefined;
   readonly shell: Pick<Shell, "clock"> & { readonly terminal: Pick<Shell["terminal"], "note"> };
 }
-
-const attemptSchema = z.object({
-  token: z.string(),
-  name: z.string(),
-  keys: z.object({ key: z.string(), publicKey: z.string(), natsSeed: z.string(), natsKey: z.string() }),
-});
-type Attempt = z.infer<typeof attemptSchema>;
 
 /** How long the command tries while no coordinator can decide. */
 const joinPatienceMs = 300_000;
@@ -85,21 +66,17 @@ async function joinAnew(options: ReusableJoinOptions, token: ReusableToken): Pro
   const { files } = options;
   const wanted = wantedName(options);
   prepareFiles(files);
-  const earlier = readAttempt(files);
-  const isSame = earlier?.token === token.id && earlier.name === (wanted ?? earlier.name);
-  const name = wanted ?? defaultName(token.prefix, hostname(), randomBytes(suffixBytes).toString("hex"));
-  const attempt = isSame ? earlier : newAttempt(files, token, name);
-  const { admitted, endpoint } = await admitPatiently(options, token, attempt).catch((error: unknown) => {
-    const cause = error instanceof JoinRefused ? error.errorCause : undefined;
-    // The next command must not ask for a refused name again.
-    if (cause === "token") rmSync(attemptFile(files), { force: true });
-    if (cause !== "revoked") throw error;
+  const earlier = storedAttempt(files, { id: token.id, role: "agent" })?.name;
+  const name = wanted ?? earlier ?? defaultName(token.prefix, hostname(), randomBytes(suffixBytes).toString("hex"));
+  const { admitted, endpoint } = await admitPatiently(options, token, name).catch((error: unknown) => {
+    if (!(error instanceof JoinRefused && isFinal(error))) throw error;
+    // The next call must not send a refused name or refused keys again.
+    endAttempt(files, "agent");
+    if (error.errorCause !== "revoked") throw error;
     // The cluster has forgotten the host since the earlier command.
-    return admitPatiently(options, token, newAttempt(files, token, attempt.name));
+    return admitPatiently(options, token, name);
   });
-  const joined = await setUp({ ...options, endpoint }, "agent", admitted);
-  rmSync(attemptFile(files), { force: true });
-  return joined;
+  return await setUp({ ...options, endpoint }, "agent", admitted);
 }
 
 /** An agent that is configured keeps its name. */
@@ -119,11 +96,11 @@ function wantedName({ files, name }: ReusableJoinOptions): string | undefined {
 function admitPatiently(
   options: ReusableJoinOptions,
   token: ReusableToken,
-  { name, keys }: Attempt,
+  name: string,
 ): Promise<{ readonly admitted: Admitted; readonly endpoint: string }> {
   return askPatiently(options, async (endpoint) => {
     const nowMs = options.shell.clock.nowMs();
-    return { admitted: await admit({ ...options, endpoint, nowMs }, tokenFor(token, name), keys), endpoint };
+    return { admitted: await admit({ ...options, endpoint, nowMs }, tokenFor(token, name)), endpoint };
   });
 }
 
@@ -165,22 +142,4 @@ function mayPass(error: unknown): error is Error {
 
 function isFinal({ errorCause }: JoinRefused): boolean {
   return errorCause === "token" || errorCause === "revoked";
-}
-
-function attemptFile(files: HostFiles): string {
-  return join(files.state, "identity", "agent.joining");
-}
-
-function readAttempt(files: HostFiles): Attempt | undefined {
-  try {
-    return attemptSchema.safeParse(JSON.parse(readFileSync(attemptFile(files), "utf8"))).data;
-  } catch {
-    return undefined;
-  }
-}
-
-function newAttempt(files: HostFiles, { id }: ReusableToken, name: string): Attempt {
-  const attempt = { token: id, name, keys: newKeys() };
-  writeSecretFile(attemptFile(files), `${JSON.stringify(attempt)}\n`);
-  return attempt;
 }

@@ -5,8 +5,6 @@ import { hostname } from "node:os";
 import { join } from "node:path";
 import type { controlRole } from "../../../src/cluster/authority/control-token.ts";
 import { type IdentityContent, writeSecretFile } from "../../../src/cluster/authority/identity.ts";
-import { createKeyPair, type KeyPair } from "../../../src/cluster/authority/key-pair.ts";
-import { createNatsKey } from "../../../src/cluster/authority/nats-key.ts";
 import { type NodeRole, nodeRoles } from "../../../src/cluster/authority/role.ts";
 import { parseToken, type Token } from "../../../src/cluster/authority/token.ts";
 import { trustOf } from "../../../src/cluster/rpc/client/identity-keeper.ts";
@@ -45,6 +43,7 @@ import {
 } from "./host-files.ts";
 import { inheritHosting, writeAgentHosting } from "./hosting.ts";
 import { publicDeviceOf } from "./init.ts";
+import { beginAttempt, endAttempt } from "./join-attempt.ts";
 import { lastingFacts } from "./lasting-facts.ts";
 import { expectClusterOfToken } from "./one-cluster.ts";
 
@@ -103,7 +102,9 @@ export async function setUp(options: JoinOptions, role: NodeRole, admitted: Admi
   // A tracker that joins without a coordinator is meant to hold shards.
   else if (admitted.settings.hosting && role !== "tracker") inheritHosting(files, role);
   const command = `baton ${role} --config ${configFile(files, role)}`;
-  return { role, name: answer.name, cluster: answer.cluster, started: startServices(files, { [role]: command }) };
+  const started = startServices(files, { [role]: command });
+  endAttempt(files, role);
+  return { role, name: answer.name, cluster: answer.cluster, started };
 }
 
 export function checkHostingOption({ hosting }: JoinOptions, role: JoinedHost["role"]): void {
@@ -128,26 +129,13 @@ export class JoinRefused extends CommandFailed {
   }
 }
 
-/** Of the certificate, and for NATS. */
-export interface HostKeys extends KeyPair {
-  readonly natsSeed: string;
-  readonly natsKey: string;
-}
-
-export function newKeys(): HostKeys {
-  const { seed, publicKey } = createNatsKey();
-  return { ...createKeyPair(), natsSeed: seed, natsKey: publicKey };
-}
-
-/** Uses the token up. */
-export async function admit(
-  { files, fabric, endpoint, nowMs, signal }: JoinOptions,
-  token: Token,
-  { key, publicKey, natsSeed, natsKey }: HostKeys = newKeys(),
-): Promise<Admitted> {
+/** Uses the token up. Until `endAttempt`, this host can repeat the call. */
+export async function admit({ files, fabric, endpoint, nowMs, signal }: JoinOptions, token: Token): Promise<Admitted> {
   if (fabric !== undefined) withinOption(lastingFacts(files, fabric.map(formatPrefix)), fabric);
   const { role } = token;
-  const request = { publicKey, natsKey, nowMs: BigInt(nowMs) };
+  const { keys, retrySecret } = beginAttempt(files, token);
+  const { key, publicKey, natsSeed, natsKey } = keys;
+  const request = { publicKey, natsKey, retrySecret, nowMs: BigInt(nowMs) };
   const answer = await joinCluster(endpoint, token, request, signal).catch((error: unknown) => {
     if (!isServiceError(error)) throw error;
     const received = fromServiceError(error);

@@ -1,4 +1,4 @@
-/** The tokens with which hosts join. Each can be used once. */
+/** The tokens with which hosts join. Each admits one host. */
 
 import type { Subject } from "../../cluster/authority/role.ts";
 import {
@@ -14,6 +14,7 @@ import type { Cause } from "../../core/api/cause.ts";
 import { accept, type Failure, type Result, refuse } from "../../core/api/result.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import type { AccessStore } from "./access-store.ts";
+import { JoinAttempts } from "./join-attempts.ts";
 import type { AccessRecords } from "./records.ts";
 import type { SigningKeys } from "./signing-keys.ts";
 
@@ -33,6 +34,7 @@ const unknownToken = "the token is not known: create one with  baton nodes add N
 
 export class Tokens {
   readonly #options: TokensOptions;
+  readonly #attempts = new JoinAttempts();
   #refusedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: TokensOptions) {
@@ -60,7 +62,7 @@ export class Tokens {
 
   /** Marks the token as used, and returns whom it admits. */
   async redeem(request: AdmissionRequest): Promise<Result<Subject>> {
-    const { records, store, clock } = this.#options;
+    const { records, clock } = this.#options;
     const refused = (reason: string): Failure => this.refuse(request.token, reason);
     const token = records.get("token", request.token);
     if (token === undefined) return refused(unknownToken);
@@ -73,11 +75,32 @@ export class Tokens {
     if (token.expiresAtMs > nowMs + tokenLifetimeMaxMs + clockDifferenceMaxMs)
       return refused(`the token was created by a clock that was ahead: ${newToken}`);
     if (token.expiresAtMs <= nowMs) return refused(`the token has expired: ${newToken}`);
-    if (records.has(`used.${request.token}`)) return refused(`the token was used already: ${newToken}`);
-    const used = await store.create(`used.${request.token}`, { atMs: nowMs });
-    if (!used.ok) return used;
-    if (used.value === "taken") return refused(`the token was used already: ${newToken}`);
+    const isOwn = await this.#use(request, nowMs);
+    if (!isOwn.ok) return isOwn;
+    if (!isOwn.value) return refused(`the token was used already: ${newToken}`);
     return accept({ role: token.role, name: token.name });
+  }
+
+  /** Returns whether this host has used the token, now or in an earlier call, and was not revoked since. */
+  async #use(request: AdmissionRequest, nowMs: number): Promise<Result<boolean>> {
+    const { records, store } = this.#options;
+    const firstAtMs = this.#attempts.firstAtMs(request);
+    if (!records.has(`used.${request.token}`)) {
+      const atMs = firstAtMs ?? nowMs;
+      // A write may succeed although the store does not confirm it.
+      this.#attempts.add(request, atMs);
+      const created = await store.create(`used.${request.token}`, { atMs });
+      if (!created.ok) return created;
+      if (created.value === "created") return accept(true);
+      if (firstAtMs === undefined) this.#attempts.delete(request);
+    }
+    if (firstAtMs === undefined) return accept(false);
+    const used = records.get("used", request.token);
+    if (used === undefined) return refuse("STORE_UNAVAILABLE", "this coordinator has not read the store; try again");
+    const isRevoked = records
+      .all("revoked")
+      .some(([id]) => records.get("certificate", id)?.natsKey === request.natsKey);
+    return accept(used.atMs === firstAtMs && !isRevoked);
   }
 
   /** Refuses a wrong secret, and a host with a wrong clock. */

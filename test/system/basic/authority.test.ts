@@ -1,7 +1,7 @@
 /** The authority with a real store and a clock that the test sets: tokens, renewals, revocations and gossip keys. */
 
 import { randomUUID } from "node:crypto";
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from "vitest";
 import { Identity } from "../../../src/cluster/authority/identity.ts";
 import { createKeyPair } from "../../../src/cluster/authority/key-pair.ts";
 import { createNatsKey } from "../../../src/cluster/authority/nats-key.ts";
@@ -97,6 +97,63 @@ describe("the authority", () => {
     expect(replies.filter(({ ok }) => ok)).toMatchObject([{ value: { ...vmA, authorityKey: "" } }]);
     expect(replies.map(refusal).join()).toContain("the token was used already");
     expect(natsUsers()).toEqual(["c1", "vm-a"]);
+  });
+
+  describe("a host whose answer was lost (A6)", () => {
+    const requestOf = ({ id, secret }: Token) => {
+      return { token: id, secret, publicKey, natsKey: createNatsKey().publicKey, retrySecret: randomUUID(), nowMs };
+    };
+    const used = "the token was used already";
+
+    it("gets it again, but only with its secret and its keys, and not after its revocation", async () => {
+      const request = requestOf(await invite());
+      accepted(await authority.join(request));
+      nowMs += 20_000;
+      expect(await authority.join(request)).toMatchObject({ value: vmA });
+      expect(natsUsers()).toEqual(["c1", "vm-a"]);
+      for (const other of [
+        { retrySecret: "" },
+        { retrySecret: randomUUID() },
+        { natsKey: createNatsKey().publicKey },
+        { publicKey: createKeyPair().publicKey },
+      ])
+        expect(refusal(await authority.join({ ...request, ...other }))).toContain(used);
+      accepted(await authority.revoke("vm-a", "node", "root"));
+      expect(refusal(await authority.join(request))).toContain(used);
+    });
+
+    it("is refused if it has sent no secret, or if another host came first", async () => {
+      const withoutSecret = { ...requestOf(await invite()), retrySecret: "" };
+      accepted(await authority.join(withoutSecret));
+      expect(refusal(await authority.join(withoutSecret))).toContain(used);
+      const token = await invite();
+      const both = [requestOf(token), requestOf(token)];
+      const admitted = async () => (await Promise.all(both.map((one) => authority.join(one)))).map(({ ok }) => ok);
+      const first = await admitted();
+      expect(first.toSorted()).toEqual([false, true]);
+      expect(await admitted()).toEqual(first);
+    });
+
+    it("joins if the store has written the use of the token, but has not confirmed it", async () => {
+      const request = requestOf(await invite());
+      const create = bucket.create.bind(bucket);
+      vi.spyOn(bucket, "create").mockImplementationOnce(async (...args) => {
+        await create(...args);
+        throw new Error("timeout");
+      });
+      expect(refusal(await authority.join(request))).toContain("try again");
+      nowMs += 20_000;
+      await expect.poll(() => authority.join(request), { timeout: 30_000 }).toMatchObject({ value: vmA });
+    });
+
+    it("is refused if its token was withdrawn before the store took the use", async () => {
+      const request = requestOf(await invite());
+      vi.spyOn(bucket, "create").mockRejectedValueOnce(new Error("timeout"));
+      expect(refusal(await authority.join(request))).toContain("try again");
+      nowMs += 20_000;
+      accepted(await authority.revoke("vm-a", "node", "root"));
+      expect(refusal(await authority.join(request))).toContain(used);
+    });
   });
 
   it("refuses a wrong secret and an expired token, and writes both to the audit (A6)", async () => {

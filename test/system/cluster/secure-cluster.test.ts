@@ -1,6 +1,6 @@
 /** Three hosts from nothing to a first remap, with the commands of docs/operations/security.md (SPEC A1, A6). */
 import { spawn } from "node:child_process";
-import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, rmdirSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type CommandResult, tryCommand } from "../../../services/lab/command.ts";
@@ -28,9 +28,20 @@ describe("a secure cluster of three hosts", { timeout: suiteMs }, () => {
 
   afterAll(async () => await cluster[Symbol.asyncDispose]());
 
-  it("moves an address after init, join, join and addresses add", async () => {
+  it("lets a host repeat a join that has failed after it used the token (A6)", async () => {
     ({ joins } = await cluster.init("gw1", ["--gateway", "--agents", "vm-a,vm-b"]));
-    for (const { name, command } of joins) await cluster.join(name, command);
+    for (const { name, command } of joins) {
+      const identities = join(at(name), "state/identity");
+      mkdirSync(join(identities, "agent.json"), { recursive: true });
+      const typed = async () => (await run(name, [...command.split(" ").slice(1), "--directory", at(name)])).stderr;
+      await expect.poll(typed, { timeout: waitMs }).toContain("agent.json");
+      rmdirSync(join(identities, "agent.json"));
+      await cluster.join(name, command);
+      expect(readdirSync(identities)).not.toContain("agent.joining");
+    }
+  });
+
+  it("moves an address after init, join, join and addresses add", async () => {
     await cluster.eventually("gw1", ["addresses", "add", "203.0.113.10", "--instance", "vm-a"]);
     await cluster.connect("before", "203.0.113.10");
     await cluster.eventually("gw1", [

@@ -36,6 +36,8 @@ export interface AdmissionRequest {
   readonly names?: readonly string[];
   /** With a reusable token: the name that the host asks for. */
   readonly name?: string;
+  /** See JoinRequest in authority.proto. */
+  readonly retrySecret?: string;
   /** The address from which the host calls. */
   readonly peer?: string;
 }
@@ -275,6 +277,7 @@ function readJoin(request: JoinRequest): AdmissionRequest {
     nowMs: readCount("now_ms", request.nowMs),
     names: readNames("names", request.names),
     name: readText("name", request.name),
+    retrySecret: readText("retry_secret", request.retrySecret),
   };
 }
 

@@ -25,7 +25,7 @@ describe("the rule for names", () => {
   it("keeps a host from sending a token whose name its service would refuse", async () => {
     const made = createToken({ role: "agent", name: "web1.example.com" }, (await testAuthority()).certificate);
     expect(parseToken(formatToken(made))).toEqual(made);
-    const keys = { publicKey: "", natsKey: "", nowMs: 0n };
+    const keys = { publicKey: "", natsKey: "", retrySecret: "", nowMs: 0n };
     await expect(join("127.0.0.1:1", made, keys, AbortSignal.timeout(5_000))).rejects.toThrow(
       "the token is for web1.example.com, and the name of a node has",
     );

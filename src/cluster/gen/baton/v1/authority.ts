@@ -40,6 +40,11 @@ export interface JoinRequest {
    * does not count towards the token's limit.
    */
   name: string;
+  /**
+   * Optional, with an ordinary token: a random text that only the caller knows. A coordinator answers a call with the same
+   * text and keys again, although the first one has used the token.
+   */
+  retrySecret: string;
 }
 
 export interface JoinResponse {
@@ -325,7 +330,7 @@ export interface ReportAuthorityResponse {
 }
 
 function createBaseJoinRequest(): JoinRequest {
-  return { token: "", secret: "", publicKey: "", natsKey: "", nowMs: 0n, names: [], name: "" };
+  return { token: "", secret: "", publicKey: "", natsKey: "", nowMs: 0n, names: [], name: "", retrySecret: "" };
 }
 
 export const JoinRequest: MessageFns<JoinRequest> = {
@@ -353,6 +358,9 @@ export const JoinRequest: MessageFns<JoinRequest> = {
     }
     if (message.name !== "") {
       writer.uint32(242).string(message.name);
+    }
+    if (message.retrySecret !== "") {
+      writer.uint32(250).string(message.retrySecret);
     }
     return writer;
   },
@@ -426,6 +434,14 @@ export const JoinRequest: MessageFns<JoinRequest> = {
             message.name = reader.string();
             continue;
           }
+          case 31: {
+            if (tag !== 250) {
+              break;
+            }
+
+            message.retrySecret = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -450,6 +466,7 @@ export const JoinRequest: MessageFns<JoinRequest> = {
     message.nowMs = (object.nowMs !== undefined && object.nowMs !== null) ? BigInt(object.nowMs) : 0n;
     message.names = object.names?.map((e) => e) || [];
     message.name = object.name ?? "";
+    message.retrySecret = object.retrySecret ?? "";
     return message;
   },
 };
