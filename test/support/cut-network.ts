@@ -6,22 +6,32 @@ import { runCommand, tryCommand } from "../../services/lab/command.ts";
 import type { Place } from "./tracker-cluster.ts";
 
 const link = "baton-cut0";
-const outside = "10.78.99.1";
-const inside = "10.78.99.2";
+/** Each side has two hosts. baton would move a shard whose copies have the same IP address. */
+const outside = ["10.78.99.1", "10.78.99.2"] as const;
+const inside = ["10.78.99.5", "10.78.99.6"] as const;
 const drop = `
   table inet cut {
     chain arriving { type filter hook input priority 0; iifname "eth0" drop; }
     chain leaving { type filter hook output priority 0; oifname "eth0" drop; }
   }`;
 
+type Side = readonly [Place, Place];
+
+function sideOf([first, second]: readonly [string, string], command: readonly string[]): Side {
+  return [
+    { inside: command, host: first },
+    { inside: command, host: second },
+  ];
+}
+
 export class CutNetwork implements AsyncDisposable {
-  readonly outside: Place = { inside: [], host: outside };
-  readonly inside: Place;
+  readonly outside: Side = sideOf(outside, []);
+  readonly inside: Side;
   readonly #name: string;
 
   private constructor(name: string) {
     this.#name = name;
-    this.inside = { inside: ["ip", "netns", "exec", name], host: inside };
+    this.inside = sideOf(inside, ["ip", "netns", "exec", name]);
   }
 
   /** First removes what a killed run has left under this name. */
@@ -31,9 +41,9 @@ export class CutNetwork implements AsyncDisposable {
     try {
       await runCommand("ip", ["netns", "add", name]);
       await runCommand("ip", ["link", "add", link, "type", "veth", "peer", "name", "eth0", "netns", name]);
-      await runCommand("ip", ["address", "add", `${outside}/30`, "dev", link]);
+      for (const host of outside) await runCommand("ip", ["address", "add", `${host}/29`, "dev", link]);
       await runCommand("ip", ["link", "set", link, "up"]);
-      await network.#run("ip", "address", "add", `${inside}/30`, "dev", "eth0");
+      for (const host of inside) await network.#run("ip", "address", "add", `${host}/29`, "dev", "eth0");
       await network.#run("ip", "link", "set", "eth0", "up");
       await network.#run("ip", "link", "set", "lo", "up");
     } catch (error) {

@@ -66,9 +66,9 @@ test("trackers that are cut off never return outdated answers, and all trackers 
   const isFar = (name: string): boolean => name === "coordinator3" || far.some((it) => it === name);
   await using cluster = await TrackerCluster.create(
     {
-      ...{ trackers: [...near, ...far], listed: [...near, ...far], shards, natsHost: network.outside.host },
+      ...{ trackers: [...near, ...far], listed: [...near, ...far], shards, natsHost: network.outside[0].host },
       coordinators: ["coordinator1", "coordinator2", "coordinator3"],
-      placeOf: (name) => (isFar(name) ? network.inside : network.outside),
+      placeOf: (name) => (isFar(name) ? network.inside : network.outside)[/[13]$/.test(name) ? 1 : 0],
     },
     signal,
   );
