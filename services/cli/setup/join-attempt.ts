@@ -29,7 +29,7 @@ function attemptFile(files: HostFiles, role: Token["role"]): string {
   return join(files.state, "identity", `${role}.joining`);
 }
 
-/** Undefined if this host has made none with the token. */
+/** Undefined if this host has not tried to join with the token. */
 export function storedAttempt(files: HostFiles, { id, role }: Pick<Token, "id" | "role">): Attempt | undefined {
   try {
     const attempt = attemptSchema.parse(JSON.parse(readFileSync(attemptFile(files, role), "utf8")));

@@ -27,6 +27,7 @@ const retryMs = 500;
 /** Records that are removed at one check. */
 const removedAtOnceMax = 256;
 
+export const notRead = refuse("STORE_UNAVAILABLE", "this coordinator has not read the store; try again");
 const storeUnavailable = refuse("STORE_UNAVAILABLE", "NATS is not reachable; nothing was changed; try again");
 
 export class AccessStore {

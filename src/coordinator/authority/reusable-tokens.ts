@@ -12,7 +12,7 @@ import type { CreatedReusableToken, ReusableTokenApi } from "../../cluster/rpc/s
 import { accept, type Result, refuse } from "../../core/api/result.ts";
 import type { Clock } from "../../runtime/clock.ts";
 import { SerialQueue } from "../requests/serial-queue.ts";
-import type { AccessStore } from "./access-store.ts";
+import { type AccessStore, notRead } from "./access-store.ts";
 import { countedAdmissions, judgeJoin, nextAdmissionKey, tokenState } from "./admissions.ts";
 import type { AccessRecords, RecordOf } from "./records.ts";
 import type { SigningKeys } from "./signing-keys.ts";
@@ -37,8 +37,6 @@ const idBytes = 8;
 const competeMaxMs = 10_000;
 /** Time for the watch to bring the admission that another coordinator has stored. */
 const catchUpMs = 20;
-
-const notRead = refuse("STORE_UNAVAILABLE", "this coordinator has not read the store; try again");
 
 export class ReusableTokens implements ReusableTokenApi {
   readonly #options: ReusableTokensOptions;

@@ -13,7 +13,7 @@ import type { AdmissionRequest, CreatedToken } from "../../cluster/rpc/server/au
 import type { Cause } from "../../core/api/cause.ts";
 import { accept, type Failure, type Result, refuse } from "../../core/api/result.ts";
 import type { Clock } from "../../runtime/clock.ts";
-import type { AccessStore } from "./access-store.ts";
+import { type AccessStore, notRead } from "./access-store.ts";
 import { JoinAttempts } from "./join-attempts.ts";
 import type { AccessRecords } from "./records.ts";
 import type { SigningKeys } from "./signing-keys.ts";
@@ -96,7 +96,7 @@ export class Tokens {
     }
     if (firstAtMs === undefined) return accept(false);
     const used = records.get("used", request.token);
-    if (used === undefined) return refuse("STORE_UNAVAILABLE", "this coordinator has not read the store; try again");
+    if (used === undefined) return notRead;
     const isRevoked = records
       .all("revoked")
       .some(([id]) => records.get("certificate", id)?.natsKey === request.natsKey);

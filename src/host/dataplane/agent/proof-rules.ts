@@ -27,7 +27,10 @@ export function forwardAnswers(scope: RuleScope): Rule[] {
   return scope.byLink("answers", scope.servedKey(saddr), provenLinks(scope), forward, isAnswer);
 }
 
-/** It follows every rule that counts a packet as `left`, because the answers have counted as `entered`. */
+/**
+ * Passes the answers to the agent, and drops them. They have counted as `entered`, so this chain must run after the rules that count
+ * them as `left`. Otherwise the agent would report that this host forwards nothing.
+ */
 export function catchAnswers(scope: RuleScope): HookChain {
   const { saddr, daddr, addressType } = scope.words;
   const links = provenLinks(scope);
