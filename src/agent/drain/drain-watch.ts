@@ -69,8 +69,11 @@ const cuttingSocketsShare = 0.1;
 /** Counting translated connections requires reading the whole connection table, so it happens less often. */
 const translatedIntervalMs = 2_000;
 
-/** The time of a listing includes the agent's other work, which must not delay the end of a small drain for longer. */
-const sharedPeriodMaxMs = 3_000;
+/**
+ * The time of a listing includes waits for the tracker, the processor and the agent's other work. They must not delay the end of a
+ * small drain for longer.
+ */
+const periodMaxMs = { own: 10_000, shared: 3_000 } as const;
 
 /** The count of SYN cookies is read this often at rest, so that a drain can tell old cookies from new ones. */
 const synCookiesPeriodMs = 10_000;
@@ -253,7 +256,7 @@ export class DrainWatch {
         const tookMs = this.#parts.clock.monotonicMs() - nowMs;
         const flows = due.reduce((sum, address) => sum + this.#drainOf(address).flows, 0);
         const periodMs = this.#sharedCost.periodMs(tookMs, drainBudget.sockets);
-        this.#sharedDueMs = nowMs + Math.max(Math.min(periodMs, sharedPeriodMaxMs), leastPeriodMs("sockets", flows));
+        this.#sharedDueMs = nowMs + Math.max(Math.min(periodMs, periodMaxMs.shared), leastPeriodMs("sockets", flows));
       }
       for (const address of stepping) await this.#cutDueSockets(address);
       for (const own of discarded) await this.#discard(own, state);
@@ -300,7 +303,8 @@ export class DrainWatch {
       const intervalMs = isUrgent ? 0 : Math.max(translatedIntervalMs, leastPeriodMs("entries", drain.flows));
       const entriesMs = clock.monotonicMs() - startMs;
       const share = isUrgent ? cuttingShare : shareOf("entries", entriesMs);
-      drain.translatedDueMs = startMs + drain.translatedCost.periodMs(entriesMs, share, intervalMs);
+      const periodMs = drain.translatedCost.periodMs(entriesMs, share, intervalMs);
+      drain.translatedDueMs = startMs + limitIfSmall(periodMs, Math.max(drain.flows, drain.translated));
     }
     drain.cutsPart = drain.partial.isBusy(address);
     // A cut drops the owner's datagrams, so nothing is left to wait for.
@@ -346,7 +350,7 @@ export class DrainWatch {
     const periodMs = isCutting
       ? drain.socketsCost.periodMs(tookMs, hasOnlyMany ? cuttingSocketsShare : cuttingShare)
       : drain.socketsCost.periodMs(tookMs, shareOf("sockets", tookMs), leastPeriodMs("sockets", sockets.length));
-    drain.socketsDueMs = startMs + periodMs;
+    drain.socketsDueMs = startMs + limitIfSmall(periodMs, sockets.length);
     await this.#cutDueSockets(address, areMany ? tookMs : 0);
     return sockets;
   }
@@ -437,6 +441,10 @@ export class DrainWatch {
     await eachInSlices(sockets, reset, { ...resetSlices, clock: this.#parts.clock });
     return ended;
   }
+}
+
+function limitIfSmall(periodMs: number, connections: number): number {
+  return connections < manyFlows ? Math.min(periodMs, periodMaxMs.own) : periodMs;
 }
 
 /** A new cut is due at once. */

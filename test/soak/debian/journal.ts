@@ -7,8 +7,10 @@ export function explainFailures(machine: () => Machine): void {
   afterEach(async ({ task }) => {
     if (task.result?.state !== "fail") return;
     const journal = "journalctl --unit 'baton-*' --unit keepalived --lines 40 --output short-monotonic --no-hostname";
+    // The message follows the stack.
+    const shorten = `sed -E 's/,"stack":"[^"]*"//' | cut -c 1-500`;
     const { stdout } = await machine().attempt(
-      `{ ${journal}; ss --tcp --numeric --info --oneline | grep backoff; } | cut -c 1-500`,
+      `{ ${journal}; ss --tcp --numeric --info --oneline | grep backoff; } | ${shorten}`,
     );
     process.stderr.write(`${task.result.errors?.[0]?.message}\n${stdout}`);
   });

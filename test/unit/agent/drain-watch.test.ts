@@ -234,7 +234,11 @@ describe("the drain watch", () => {
     expect(rig.destroyed).toEqual([30]);
   });
 
-  test("lists again soon after one slow listing, and pauses after two", async () => {
+  test.each([
+    [2_000, 30_000, 120_000],
+    [10, 1_000, 6_000],
+  ])("lists %i sockets again soon after one slow listing, and pauses after two", async (count, shortMs, longMs) => {
+    rig.sockets = Array.from({ length: count }, (_, index) => socket(index + 1));
     const listsAfter = async (pauseMs: number): Promise<boolean> => {
       rig.nowMs += pauseMs;
       const beforeMs = rig.nowMs;
@@ -246,8 +250,8 @@ describe("the drain watch", () => {
     for (const [pauseMs, lists] of [
       [0, true],
       [1_000, true],
-      [30_000, false],
-      [120_000, true],
+      [shortMs, false],
+      [longMs, true],
     ] as const)
       expect(await listsAfter(pauseMs)).toBe(lists);
   });
