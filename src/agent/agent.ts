@@ -261,7 +261,9 @@ export class Agent {
     const { kernel, removals, log } = this.#uses;
     try {
       const { rules, routing } = kernel.damage(depth);
-      removals.note([...(rules === "complete" ? [] : ["baton's rules"]), ...routing]);
+      if (rules === "doubtful")
+        log.info("another program changed nftables just after baton, so baton writes its rules again");
+      removals.note([...(rules === "damaged" || rules === "lost" ? ["baton's rules"] : []), ...routing]);
       if (routing.length > 0) kernel.restoreRouting();
       if (rules !== "complete") this.#restoreRules({ areSetsLost: rules === "lost" });
       kernel.followRoutes(depth);

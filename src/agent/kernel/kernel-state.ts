@@ -89,8 +89,11 @@ export interface KernelStateOptions extends TrackingOptions {
 
 /** What other programs have removed from the kernel or changed there. */
 export interface KernelDamage {
-  /** `damaged`: rules are missing or different. `lost`: sets with their elements are missing, too. */
-  readonly rules: "complete" | "damaged" | "lost";
+  /**
+   * `doubtful`: another program has changed some table while baton's could not be compared. `damaged`: rules are missing or
+   * different. `lost`: sets with their elements are missing, too.
+   */
+  readonly rules: "complete" | "doubtful" | "damaged" | "lost";
   /** Missing parts of the routing, and sysctls with other values: "device baton7". */
   readonly routing: readonly string[];
 }
@@ -476,7 +479,9 @@ export class KernelState implements Disposable {
       this.#tableWatch.hasChanged() || this.#elementWatch.hasChanged(complete) || this.#emptied || this.#isCopy;
     if (!changed && (!complete || this.#hadRules.get(this.#netfilter, () => this.hasRules()))) return "complete";
     this.#hadRules.forget();
-    return this.#emptied || isSavedCopy(this.#netfilter) || !this.#hasAllSets() ? "lost" : "damaged";
+    if (this.#emptied || isSavedCopy(this.#netfilter) || !this.#hasAllSets()) return "lost";
+    const isInDoubt = this.#tableWatch.isInDoubt || !this.#tableWatch.canCompare;
+    return isInDoubt && this.hasRules() ? "doubtful" : "damaged";
   }
 
   #hasAllSets(): boolean {

@@ -79,7 +79,9 @@ test("an element that another program removes from a map comes back, and the flo
   const agent = await start();
   await agent.call("apply", draining, 1);
   await agent.call("follow", "open", 1_000, 1, 1);
-  // The watch lists the rules only after some quiet checks. Until then any foreign transaction counts as damage.
+  // The watch lists the rules only after some quiet checks. Until then it can't judge a foreign transaction.
+  nft("add table inet other; delete table inet other");
+  expect(await agent.call("restore", draining)).toBe("doubtful");
   await expect
     .poll(async () => {
       for (let check = 0; check < 20; check++) await agent.call("restore", draining);

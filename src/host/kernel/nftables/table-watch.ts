@@ -74,6 +74,11 @@ export class TableWatch implements Disposable {
     return !this.#damaged && this.#trustedChecks < 0;
   }
 
+  /** Whether there is a listing to compare. Without one, a transaction of another program in any table counts as a change. */
+  get canCompare(): boolean {
+    return this.#written !== undefined;
+  }
+
   run(commands: string): NftablesOutcome {
     const before = this.#generation;
     const outcome = this.during(() => this.#nftables.run(commands));
