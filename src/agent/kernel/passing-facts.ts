@@ -50,13 +50,9 @@ export class PassingFacts implements Disposable {
     return before !== this.#translates;
   }
 
-  /**
-   * Takes note of changed routes and services, and returns whether {@link translates} has changed. A very large routing
-   * table is not read again during a remap.
-   */
+  /** Takes note of changed routes and services, and returns whether {@link translates} has changed. */
   refresh(): boolean {
-    const mayRead = this.#nearby?.complete !== false || this.#state?.links.length === 0;
-    if (mayRead && this.#events.take()) this.#nearby = undefined;
+    this.#noteRouteChanges();
     this.#services = listIpvsServices();
     return this.watch(this.#state);
   }
@@ -73,8 +69,15 @@ export class PassingFacts implements Disposable {
     this.#events[Symbol.dispose]();
   }
 
+  /** A very large routing table is not read again during a remap. */
+  #noteRouteChanges(): void {
+    const mayRead = this.#nearby?.complete !== false || this.#state?.links.length === 0;
+    if (mayRead && this.#events.take()) this.#nearby = undefined;
+  }
+
   /** If a routing rule selects another table for a private address, clients may also be in an attached network. */
   #networks({ fabric, addresses }: AgentState): NearbyNetworks {
+    this.#noteRouteChanges();
     this.#nearby ??= readNearbyRoutes(this.#routes);
     const { devices, rules } = this.#network.current();
     const inFabric = (address: IpAddress): boolean => fabric.some((prefix) => prefixContains(prefix, address));

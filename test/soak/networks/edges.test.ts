@@ -1,5 +1,6 @@
 /** Chains of remaps on a LAN, behind BIRD and behind OVN. test/system/edges/edges.test.ts has single remaps. */
 import { describe, expect, it } from "vitest";
+import { expectContainersKept } from "../../system/edges/container-clients.ts";
 import { LiveTraffic, runLiveSuite } from "../../system/edges/live-suite.ts";
 import { kernelState } from "../../system/kernel-state.ts";
 import { LabFixture } from "../../system/lab-fixture.ts";
@@ -22,6 +23,11 @@ describe("edge lan", { timeout: 900_000 }, () => {
       await ofInstances.end();
     },
   );
+
+  it("keeps the connections of the instances' containers in IPv6 (X3)", async () => {
+    await using fixture = await LabFixture.start("edge-lan", { edge: "lan", family: "ipv6" });
+    await expectContainersKept(fixture, "vm-a", "vm-b");
+  });
 });
 
 describe("edge routed", { timeout: 900_000 }, () => {

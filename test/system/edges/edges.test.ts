@@ -6,6 +6,7 @@ import { serviceOf } from "../../../services/lab/lab.ts";
 import { killService } from "../../../services/lab/services.ts";
 import { kernelState } from "../kernel-state.ts";
 import { LabFixture, until } from "../lab-fixture.ts";
+import { expectContainersKept } from "./container-clients.ts";
 import { expectHidden } from "./hidden-address.ts";
 import { LiveTraffic, moveOnce } from "./live-suite.ts";
 import { expectOwnClientsCounted } from "./own-clients.ts";
@@ -67,6 +68,11 @@ describe("edge lan", () => {
     expect((await fixture.baton("addresses", "rm", publicAddress)).json).toEqual([
       { removed: publicAddress, connections: 5 },
     ]);
+  });
+
+  it("keeps the connections of the instances' containers (X3)", async () => {
+    await using fixture = await LabFixture.start("edge-lan", { edge: "lan" });
+    await expectContainersKept(fixture, "vm-a", "vm-b");
   });
 
   it("proves and takes the clients' way on a second device, and is judged by baton rehearse (X11)", async () => {

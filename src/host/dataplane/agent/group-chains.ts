@@ -4,6 +4,7 @@ import type { AgentAddress, Link } from "../../../core/node/state.ts";
 import { errorsToOwners } from "../nft/icmp-errors.ts";
 import { arrivedMark } from "../nft/mark.ts";
 import { counterName } from "../nft/names.ts";
+import { acceptPassedAnswers } from "./container-clients.ts";
 import { decisionChains, returnChains, toOwner } from "./holder-rules.ts";
 import { offerChains, unservedChain } from "./new-flow-rules.ts";
 import { ownClientChains } from "./on-host-rules.ts";
@@ -83,7 +84,12 @@ export function sentChains(scope: RuleScope, address: AgentAddress): Chain[] {
   ];
   // Nearly all packets. None of the other rules concerns them.
   const served = "meta l4proto tcp ct direction reply accept";
-  const first = [served, ...acceptPassedOn(scope), ...noteAnswer(scope, address)];
+  const first = [
+    served,
+    ...acceptPassedOn(scope),
+    ...acceptPassedAnswers(scope, address),
+    ...noteAnswer(scope, address),
+  ];
   return rules.length === 0
     ? []
     : [{ name: scope.chain("sent", address.private), rules: [...first, ...rules, "accept"] }];

@@ -10,6 +10,7 @@ import type { Rule } from "../nft/hook-chains.ts";
 import { formatMark, hasRole, isFollowedOriginal } from "../nft/mark.ts";
 import { when } from "../nft/matches.ts";
 import { counterName, type FollowSet, halfSeconds, logGroups, ownSynSeconds, setName } from "../nft/names.ts";
+import { tracksAnswers } from "./container-clients.ts";
 import { newFlowRules } from "./new-flow-rules.ts";
 import { holderBehind, isDrainingRelay } from "./new-flows.ts";
 import { learnOpened, learnQuestion } from "./own-opens.ts";
@@ -70,17 +71,22 @@ export function returnChains(scope: RuleScope, link: Link): Chain[] {
   const answered = `${daddr} ${probeSource} ${icmp} type echo-reply jump ${scope.chain("probe_link", id)}`;
   if (!scope.follows(link))
     return [{ name, rules: [`${daddr} != ${probeSource} accept`, enter, mark, answered, pass, "accept"] }];
-  const rules = [
-    enter,
+  const rulesOf = (first: string, last: string): string[] => [
+    first,
     ...when(ownerDead === true, `add ${revived(scope, link)} { ${saddr} . meta nfproto }`),
-    `${mark} ${flowOut} ${scope.set(setName.ofLink("follow", id))} ${scope.count(counterName("returned", id), saddr)} ${pass}`,
+    `${mark} ${flowOut} ${scope.set(setName.ofLink("follow", id))} ${scope.count(counterName("returned", id), saddr)} ${last}`,
     answered,
     `${daddr} != ${probeSource} jump ${learning}`,
-    pass,
-    "accept",
+    last,
   ];
+  const tracked = when(tracksAnswers(scope, link), {
+    name: scope.chain("tracked_return_link", id),
+    rules: rulesOf(identify, "accept"),
+  });
+  const isForHost = `meta l4proto tcp ${daddr} != ${probeSource} fib daddr type local`;
   return [
-    { name, rules },
+    { name, rules: [...tracked.map((chain) => `${isForHost} goto ${chain.name}`), ...rulesOf(enter, pass), "accept"] },
+    ...tracked,
     { name: learning, rules: learn(scope, link) },
   ];
 }

@@ -11,6 +11,7 @@ import { type HookChain, type Listed, listed, type Rule } from "../nft/hook-chai
 import { hasRole, isFollowedOriginal, keptMark } from "../nft/mark.ts";
 import { addressKey, counterName, setName } from "../nft/names.ts";
 import type { AgentHost } from "./agent-host.ts";
+import { notePassedContainers, passContainers } from "./container-clients.ts";
 import type { Chain, RuleScope } from "./rule-scope.ts";
 
 const loopbacks = ["127.0.0.0/8", "::1/128"].flatMap((text) => parsePrefix(text) ?? []);
@@ -36,8 +37,9 @@ export function onHostChains(scope: RuleScope): HookChain[] {
     {
       name: "prerouting_local",
       hook: "type filter hook prerouting priority filter",
-      rules: deliver(scope, unannounced),
+      rules: [...passContainers(scope), ...deliver(scope, unannounced)],
     },
+    notePassedContainers(scope),
     {
       name: "output_local",
       hook: "type route hook output priority mangle + 5",
@@ -108,7 +110,7 @@ function followOwn(scope: RuleScope, { follows }: AgentAddress): string[] {
   ];
 }
 
-/** Takes the packets that {@link followOwn} has found. */
+/** Takes the packets that {@link followOwn} has found, and those of the host's containers. */
 export function ownClientChains(scope: RuleScope, { id, hostAddress }: Link): Chain[] {
   if (hostAddress === undefined) return [];
   const [identify] = scope.markAs("followed", id, scope.words.daddr);

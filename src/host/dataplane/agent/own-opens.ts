@@ -43,7 +43,8 @@ function asks(scope: RuleScope, link: LinkId, own: string): string {
   return `${firstDatagram} udp sport ${questionPorts} ${own} . udp sport != ${scope.set(setName.ofLink("udp_served", link))} ${isNoFlow.join(" ")}`;
 }
 
-function isFresh(scope: RuleScope, { generation }: AgentAddress): string {
+/** Matches the flows that have begun at this host since the switch. */
+export function isFresh(scope: RuleScope, { generation }: AgentAddress): string {
   return scope.connectionHas("==", connectionMark(scope.host.marks, "new", generation));
 }
 

@@ -23,6 +23,12 @@ export function notAttached(scope: RuleScope): string {
   return attached === undefined ? "" : ` ${scope.words.daddr} != ${attached}`;
 }
 
+/** A condition that the field has an address of an attached network; undefined if the host has no such network. */
+export function fromAttached(scope: RuleScope, field: string): string | undefined {
+  const attached = prefixSet(scope, passingOf(scope).attached);
+  return attached && `${field} ${attached}`;
+}
+
 /** A rule that accepts matching packets if they go to an attached network; none if the host has no such network. */
 export function acceptAttached(scope: RuleScope, match = "", accept = "accept"): string[] {
   const attached = prefixSet(scope, passingOf(scope).attached);

@@ -8,6 +8,7 @@ import { type AgentAddress, cutsSome, type Link } from "../../../core/node/state
 import type { HookChain, Rule } from "../nft/hook-chains.ts";
 import { cutMark, hasRole, segmentMark, setRole } from "../nft/mark.ts";
 import { counterName, logGroups } from "../nft/names.ts";
+import { keepMasqueraded } from "./container-clients.ts";
 import { newFlowsAfterNat } from "./new-flow-rules.ts";
 import { acceptOwnClients } from "./on-host-rules.ts";
 import { translatedOpens } from "./own-opens.ts";
@@ -45,8 +46,8 @@ export function afterTranslation(scope: RuleScope): HookChain[] {
           (set) => [`${daddr} ${set} accept`],
         );
   const translated = `ct status snat ct direction original ${hasRole(scope.host.marks, "followed")}`;
-  const postrouting =
-    held.length === 0 ? [] : [`${translated} ${saddr} set ct original ${saddr}`, ...restorePort(translated, "sport")];
+  const restore = [`${translated} ${saddr} set ct original ${saddr}`, ...restorePort(translated, "sport")];
+  const postrouting = held.length === 0 ? [] : [...keepMasqueraded(scope), ...restore];
   return [
     {
       name: "prerouting_translated",

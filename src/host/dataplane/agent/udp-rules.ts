@@ -13,6 +13,7 @@ import { isPortUnreachable } from "../nft/icmp-errors.ts";
 import { adoptedMark, arrivedMark, connectionMark, formatMark } from "../nft/mark.ts";
 import { counterName, type FollowSet, logGroups, setName } from "../nft/names.ts";
 import { serviceMatches } from "../nft/virtual-services.ts";
+import { keepContainersFlows } from "./container-clients.ts";
 import { followedPorts } from "./followed-ports.ts";
 import { newFlowRules } from "./new-flow-rules.ts";
 import { holderBehind, previousHolder } from "./new-flows.ts";
@@ -72,6 +73,7 @@ function unknown(scope: RuleScope, address: AgentAddress): string[] {
   const known = [
     `meta mark & ${formatMark(scope.host.marks.mask)} != 0 accept`,
     "ct status seen-reply accept",
+    ...keepContainersFlows(scope, address),
     // Other programs may have deleted the tracking entry.
     ...address.follows.map(
       ({ link }) => `${scope.words.datagramIn} ${scope.set(setName.ofLink("udp_own", link))} ${scope.keep}`,

@@ -309,7 +309,7 @@ export const setName = {
 export type LinkChain =
   | `${"follow" | "opening" | "unserved" | "probe" | "learn" | "hand_over" | "return" | "arrival" | "clash" | "remember"}_link`
   | `${"offer" | "offer_translated"}_${Protocol}`
-  | ("error_link" | "own_client_link");
+  | ("error_link" | "own_client_link" | "tracked_return_link");
 export type AddressChain =
   | ("decide" | "syn" | "new" | "unknown" | "errors" | "other" | "without_tracking")
   | ("resets" | "unreachable" | "refusal" | `offer_${Protocol}`)
