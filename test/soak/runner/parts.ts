@@ -50,9 +50,10 @@ export const parts: readonly Part[] = [
   {
     ...folder("kubernetes", "the Helm chart on real Kubernetes, beside a control"),
     lock: "kubernetes",
-    processors: 0.6,
+    processors: 0.8,
   },
-  folder("truth", "connection events and look-ups beside the sockets' own log, with 50 seeds"),
+  // Its tracking entries expire after 3 s. If the test waits so long for a processor, a container loses its connection.
+  { ...folder("truth", "connection events and look-ups beside the sockets' own log, with 51 seeds"), processors: 1 },
   folder("docs", "documented commands and the console's demo"),
   folder("troubles", "clocks, disks, pauses and partitions, by role"),
   folder("store", "backups, power cuts and control hosts"),
