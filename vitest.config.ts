@@ -25,6 +25,8 @@ const waiting = [
   "test/system/peers/peer-faults.test.ts",
   "test/system/subscribers/outage.test.ts",
 ];
+/** These further tests build `dist`, so they run one after another. */
+const packages = "test/system/operations/{deb,package}.test.ts";
 
 /** Unit tests that take seconds, because they simulate hours, start processes or wait for real timers. */
 const slowUnits = ["test/**/slow/**", "test/simulation/**"];
@@ -75,9 +77,10 @@ export default defineConfig(({ mode }) => ({
       system("system-traffic", 1, { include: [`${basic}/**/alone/*.test.ts`] }),
       system("system-further", 2, {
         include: ["test/system/**/*.test.ts"],
-        exclude: [`${tour}/**`, `${basic}/**`, alone, ...waiting],
+        exclude: [`${tour}/**`, `${basic}/**`, alone, packages, ...waiting],
       }),
       system("system-further-waiting", 1, { include: waiting }),
+      system("system-further-packages", 1, { include: [packages] }),
       system("system-further-traffic", 1, { include: [alone], exclude: [`${tour}/**`, `${basic}/**`] }),
       { test: { name: "containers-tour", include: ["test/containers/tour/*.test.ts"], ...inContainers } },
       { test: { name: "containers", include: ["test/containers/*.test.ts"], ...inContainers } },

@@ -40,6 +40,7 @@ export const stages: Readonly<Record<string, readonly Pool[]>> = {
     system(
       { name: "system-further", assumedProcessors: 0.8 },
       { name: "system-further-waiting", assumedProcessors: 0.4, isWaiting: true },
+      { name: "system-further-packages", lock: "dist" },
     ),
   ],
 };

@@ -4,7 +4,7 @@ import { inSoak } from "../../support/variants.ts";
 import { OperatedLab } from "../operated-lab.ts";
 import { startReleased } from "../released-service.ts";
 
-const versions = ["0.6.0", "0.7.0"] as const;
+const versions = [...inSoak("0.6.0" as const), "0.7.0" as const];
 const theme = "released-drain";
 let lab: OperatedLab;
 const released = new Map<Release, Checkout>();
@@ -42,10 +42,7 @@ it.each(versions)(
   },
 );
 
-it.each([...inSoak("0.6.0" as const), "0.7.0" as const])(
-  "a leader of version %s carries out a drain and a resume (V14)",
-  async (version) => {
-    await startReleased(lab, released.get(version) as Checkout, "coordinator1");
-    await drainAndResume();
-  },
-);
+it.each(versions)("a leader of version %s carries out a drain and a resume (V14)", async (version) => {
+  await startReleased(lab, released.get(version) as Checkout, "coordinator1");
+  await drainAndResume();
+});

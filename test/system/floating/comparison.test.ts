@@ -4,7 +4,7 @@ import { compare, thisBaton } from "../../comparison/compare.ts";
 import { kinds } from "../../comparison/kinds.ts";
 import { reportOf } from "../../comparison/report.ts";
 import { draw } from "../../comparison/scenario.ts";
-import { hasVariants } from "../../support/variants.ts";
+import { hasVariants, inSoak } from "../../support/variants.ts";
 
 /** CI runs the kinds in which the hosts are not the servers. */
 const inCi: Record<string, (4 | 6)[]> = { "the hosts are NAT routers": [4], "the hosts are transparent proxies": [6] };
@@ -39,7 +39,7 @@ const cases = [
     name: "with a queue, a logging firewall, and a gateway that answers only the floating address (Z18)",
     scenario: { family: 4, traits: ["queue", "logging-firewall", "other-network"], events: ["move"] } as const,
   },
-  ...[1, 2, 3].map((seed) => ({ name: `with seed ${seed}`, scenario: draw(seed) })),
+  ...[1, ...inSoak(2, 3)].map((seed) => ({ name: `with seed ${seed}`, scenario: draw(seed) })),
   ...Object.entries(kinds)
     .flatMap(([kind, rest]) =>
       familiesOf(kind).map((family) => ({ name: `in IPv${family} when ${kind}`, scenario: { family, ...rest } })),

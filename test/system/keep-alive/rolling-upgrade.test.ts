@@ -1,6 +1,6 @@
 /** The upgrade of two proxies as users do it: each host in turn is drained without a deadline, switched off and resumed. */
 import { expect, it } from "vitest";
-import { hasVariants } from "../../support/variants.ts";
+import { inSoak } from "../../support/variants.ts";
 import { Clients } from "./program.ts";
 import { ProxyHosts } from "./proxy-hosts.ts";
 
@@ -9,13 +9,13 @@ const answersInRow = 40;
 
 interface Lasting {
   readonly download: Clients;
-  readonly session: Clients | undefined;
+  readonly session: Clients;
 }
 
-async function beginLasting(hosts: ProxyHosts, host: string, hasSession: boolean): Promise<Lasting> {
+async function beginLasting(hosts: ProxyHosts, host: string): Promise<Lasting> {
   const download = hosts.clients("download");
-  const session = hasSession ? hosts.clients("session") : undefined;
-  await Promise.all([download.untilServedBy(host), session?.untilServedBy(host)]);
+  const session = hosts.clients("session");
+  await Promise.all([download.untilServedBy(host), session.untilServedBy(host)]);
   return { download, session };
 }
 
@@ -31,8 +31,8 @@ async function drainAndUpgrade(hosts: ProxyHosts, host: string, busy: Clients, l
   await neighbour?.untilServedBy("connected");
   const drain = hosts.begin("drain", host);
   await drain.untilSaid(/The drainHook of .* has run\./);
-  await Promise.all([busy.untilServedBy(other, answersInRow), session?.untilServedBy(host)]);
-  await session?.[Symbol.asyncDispose]();
+  await Promise.all([busy.untilServedBy(other, answersInRow), session.untilServedBy(host)]);
+  await session[Symbol.asyncDispose]();
   expect(drain.isRunning, drain.text).toBe(true);
   await hosts.finishDownloads(host);
   await download.untilSaid(/complete|failed/);
@@ -44,7 +44,7 @@ async function drainAndUpgrade(hosts: ProxyHosts, host: string, busy: Clients, l
   expect(named, drain.text).toEqual(neighbour && expect.stringMatching(/^[\w ]+ at tcp\/80 \(1 connection\)$/));
   await neighbour?.[Symbol.asyncDispose]();
   expect(download.lines).toEqual([`download ${host}`, "download complete"]);
-  expect(session?.lines.filter((line) => line !== `session ${host}`) ?? []).toEqual([]);
+  expect(session.lines.filter((line) => line !== `session ${host}`)).toEqual([]);
   expect(hosts.hookRuns(host)).toBe(1);
 
   await site.switchOff(host);
@@ -54,7 +54,7 @@ async function drainAndUpgrade(hosts: ProxyHosts, host: string, busy: Clients, l
   await Promise.all([hosts.startProxy(host), hosts.startUdpServer(host)]);
 }
 
-it.concurrent.each(["pair", "cluster"] as const)(
+it.concurrent.each(["pair", ...inSoak("cluster")] as const)(
   "a %s with busy pools, HTTP/2, a download and a quiet UDP session is upgraded without a failed request (V32, V39)",
   { timeout: 900_000 },
   async (way) => {
@@ -64,9 +64,9 @@ it.concurrent.each(["pair", "cluster"] as const)(
       await Promise.all([hosts.addHook(host), hosts.startProxy(host), hosts.startUdpServer(host)]);
     const busy = hosts.clients("pool", "http2");
 
-    await drainAndUpgrade(hosts, first, busy, await beginLasting(hosts, first, true));
+    await drainAndUpgrade(hosts, first, busy, await beginLasting(hosts, first));
     // The resume leaves these clients at the second host. A cluster waits two minutes after a session's last datagram.
-    const lasting = await beginLasting(hosts, second, way === "pair" || hasVariants);
+    const lasting = await beginLasting(hosts, second);
     await hosts.succeed("resume", first);
     await drainAndUpgrade(hosts, second, busy, lasting);
     await hosts.succeed("resume", second);

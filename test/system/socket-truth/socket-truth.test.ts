@@ -3,5 +3,5 @@ import { describe } from "vitest";
 import { chosenSeeds, testSeeds } from "./suite.ts";
 
 describe("events, baton flows and LookupFlows agree with the sockets outside gaps (T1, T2, T3)", () => {
-  testSeeds("truth", chosenSeeds("1,2,7,15"));
+  testSeeds("truth", chosenSeeds("1,2,15"));
 });

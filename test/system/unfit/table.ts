@@ -42,13 +42,13 @@ export const rows: readonly Row[] = [
   {
     name: "no server",
     says: lacksWeb,
-    inCi: ["an evacuation", "a shutdown with one target"],
+    inCi: ["a shutdown with one target"],
     prepare: async () => undefined,
   },
   {
     name: "a server at another address",
     says: lacksWeb,
-    inCi: ["a remap on a LAN", "a failover on a LAN"],
+    inCi: ["a failover on a LAN"],
     async prepare(site, undo) {
       if (site.isOnHost) return await site.serve(site.target, web, site.ownAddress(site.target));
       await site.sh(site.target, `ip address add ${site.address}/32 dev lo`);
@@ -61,7 +61,7 @@ export const rows: readonly Row[] = [
     bindsLate: true,
     service: dns,
     isFit: true,
-    inCi: ["a checked remap on a LAN", "a floating drain"],
+    inCi: ["a floating drain"],
     appliesTo: onHost,
     prepare: (site) => site.serve(site.target, dns),
   },

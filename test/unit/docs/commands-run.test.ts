@@ -42,10 +42,10 @@ const elsewhere: readonly (readonly [command: string, file: string, code: string
   ["baton demo floating", "test/system/operations/lab-pair.test.ts", '["demo", "floating"]'],
   ["baton demo --console", "test/support/console-demo.ts", '["demo", "--console"]'],
   ["npm run demo -- --console", "test/soak/docs/console-demo.test.ts", "startConsoleDemo()"],
-  ["baton console", "test/system/operations/alone/deb.script.sh", "exec baton console"],
+  ["baton console", "test/system/operations/deb.script.sh", "exec baton console"],
   [
     "baton console --listen 0.0.0.0:7480 --read-only",
-    "test/system/operations/alone/deb.script.sh",
+    "test/system/operations/deb.script.sh",
     "baton console --listen 0.0.0.0:7480 --read-only",
   ],
   ['eval "$(npx --no baton lab env)"', "test/system/operations/package.test.ts", 'lab("env")'],

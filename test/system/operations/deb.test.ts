@@ -1,14 +1,11 @@
-/**
- * The Debian package installs a working cluster from drafted configurations, and leaves nothing behind when removed. This test
- * runs alone, because the test of the npm package also builds `dist`.
- */
+/** The Debian package installs a working cluster from drafted configurations, and leaves nothing behind when removed. */
 import { execFile } from "node:child_process";
 import { mkdirSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { expect, it } from "vitest";
-import { repositoryRoot } from "../../../check/files.ts";
+import { repositoryRoot } from "../../check/files.ts";
 
 const run = promisify(execFile);
 const minuteMs = 60_000;
@@ -21,7 +18,7 @@ it("the Debian package runs a cluster, and is removed cleanly", { timeout: 15 * 
     expect(file).toMatch(/^baton_[\d.]+_(?:amd64|arm64)\.deb$/);
     const overlay = join(directory, "overlay");
     mkdirSync(overlay);
-    const script = join(repositoryRoot, "test/system/operations/alone/deb.script.sh");
+    const script = join(repositoryRoot, "test/system/operations/deb.script.sh");
     const isolated = [
       "--mount",
       "--net",
