@@ -1,6 +1,6 @@
 /** Says what baton knows about the new clients of a drain or a resume, and no more. */
 import type { ClientEvidence, PortFailures } from "../api/maintenance.ts";
-import { counted } from "../api/units.ts";
+import { counted, formatCount } from "../api/units.ts";
 import { sumOf } from "../clients/attempts.ts";
 import type { HostFacts } from "./facts.ts";
 
@@ -39,7 +39,7 @@ function noticeAbout(group: readonly ClientEvidence[]): string[] {
   const answered = sumOf(group, ({ counts }) => counts?.answered ?? 0);
   const failed = sumOf(group, ({ counts }) => counts?.failed ?? 0);
   const host = target.replace(/^this /, "This ");
-  const share = `${host} has answered ${answered} of ${counted(answered + failed, "new connection")} to ${subject}.`;
+  const share = `${host} has answered ${formatCount(answered)} of ${counted(answered + failed, "new connection")} to ${subject}.`;
   if (outcome === "served") return [share];
   const why = failed === 0 ? "Those are too few" : "The other senders may be strangers";
   return [`${share} ${why}, ${unconfirmed}. Test it from a client.`];
@@ -56,5 +56,5 @@ export function failingPortsText({ ports, failures = [] }: ClientEvidence): stri
 
 function failuresText({ answered, failed, senders }: PortFailures): string {
   const from = senders.length === 1 ? "from" : "most from";
-  return `${failed} of ${counted(answered + failed, "new connection")}, ${from} ${senders.join(", ")}`;
+  return `${formatCount(failed)} of ${counted(answered + failed, "new connection")}, ${from} ${senders.join(", ")}`;
 }

@@ -7,7 +7,7 @@ import { type Service, withinMs } from "./site.ts";
 import type { Broken, Healthy, Refusal } from "./situation.ts";
 
 const visitors = "ip saddr 10.9.0.0/16 ct state new tcp dport 80";
-const confirmed = /has answered \d+ of \d+ new connections to \S+\.(?! Th)/;
+const confirmed = /has answered [\d,]+ of [\d,]+ new connections to \S+\.(?! Th)/;
 
 function atBothSteps(says: RegExp): Broken["refusals"] {
   const refusal: Refusal = { cause: "clients-unserved", says };
