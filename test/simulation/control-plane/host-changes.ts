@@ -8,7 +8,7 @@ import { hasPart } from "../../../src/core/remap/projection.ts";
 import { judge } from "../../../src/core/status/judge.ts";
 import { ip } from "../../support/fake-cluster.ts";
 import { askForName, helloOfOtherHost, otherHostKinds } from "../../support/other-host.ts";
-import type { Layout } from "./layout.ts";
+import { bounds, type Layout } from "./layout.ts";
 import type { SimulatedNode } from "./node.ts";
 import type { World } from "./world.ts";
 
@@ -26,14 +26,19 @@ export function bootClone(world: World, forMs: number): string | undefined {
   const hello = helloOfOtherHost(original, kind);
   // F6 takes a host for a replacement if it has the original's IP address, and first asks while the original's agent is away.
   let isLikeReplacement = kind === "same-address";
+  // No echo request can tell such a host from the original. So F6 also gives it the name when the original's agent stays away.
+  let runningAtMs = clock.nowMs();
+  const isGivenUp = (): boolean =>
+    kind === "same-address" && clock.nowMs() - runningAtMs >= (bounds.failoverLostMs ?? bounds.sourceLostMs);
   const asking = clock.every(askMs, () => {
+    if (original.isRunning) runningAtMs = clock.nowMs();
     const process = random.pick(world.leaders);
     process?.clock.defer(() =>
       askForName(process.coordinator, hello, (refusal) => {
         const { leader } = process.coordinator;
         if (refusal === undefined) asking[Symbol.dispose]();
         if (leader === undefined || refusal?.code === "NOT_LEADER") return;
-        if (refusal === undefined && isLikeReplacement && !original.isRunning)
+        if (refusal === undefined && (isLikeReplacement || isGivenUp()) && !original.isRunning)
           world.ledger.failedHosts.add(original.name);
         isLikeReplacement = false;
         fail(refusal === undefined ? wrongSuccession(world, original, leader) : hiddenClone(world, hello, leader));

@@ -81,7 +81,9 @@ export const invariants: readonly Invariant[] = [
     return `${twin.id} and ${id} have the same idempotency key`;
   }),
   after(["record"], "R14", ({ record }, { ledger }) => {
-    const hasFailed = ledger.failedHosts.has(record.source);
+    // A failover that follows nothing has no drain, and no probes. It reports a silent source as lost if the agent is away.
+    const isUnprobed = record.failover?.unattended === true && !record.policy.follow;
+    const hasFailed = ledger.failedHosts.has(record.source) || (isUnprobed && ledger.suspects.has(record.source));
     return isSourceLost(record) && !hasFailed && `${record.id} has lost ${record.source}, whose host has never failed`;
   }),
   after(["record"], "R26", ({ record }, { ledger }) => {
