@@ -23,7 +23,7 @@ function birdConfig(plan: LabPlan, host: Host): string {
     ...hostsOf(plan, isRouter ? "instance" : "router").map((peer) =>
       [
         `protocol bgp { local ${numberOf(host)[family]} as ${systemOf(host)}; neighbor ${numberOf(peer)[family]} as ${systemOf(peer)};`,
-        "connect delay time 1; connect retry time 1; error wait time 1, 1;",
+        "hold time 6; connect delay time 1; connect retry time 1; error wait time 1, 1;",
         `${family} { ${isRouter ? "import all; export none;" : "import none; export all;"} }; }`,
       ].join(" "),
     ),

@@ -1,6 +1,7 @@
 /** Every single cut of the network between coordinator, gateway, holder and standby; failover without gateways; the brake. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { Client } from "../../../services/lab/traffic/driver.ts";
+import { routedDevice } from "../../../src/host/dataplane/agent/on-host-routing.ts";
 import { until } from "../../system/lab-fixture.ts";
 import { OperatedLab, withinMs } from "../../system/operated-lab.ts";
 
@@ -20,22 +21,28 @@ async function expectNoMove(lab: OperatedLab, client: Client, one: string, other
   expect(await lab.calls.listRemaps()).toEqual([]);
 }
 
+/** A router also sends to vm-a until that host has withdrawn its route, or its BGP session has ended. */
+async function untilRoutedToStandby({ fixture, address }: OperatedLab): Promise<void> {
+  if (fixture.lab.plan.options.edge !== "bgp") return;
+  const route = () => fixture.exec("router1", "ip", "route", "show", address);
+  await expect.poll(route, { timeout: withinMs }).toMatch(/^\S+ via \S+\.12 /);
+}
+
 async function expectFailover(lab: OperatedLab, client: Client, fail: () => Promise<void>, mend?: () => Promise<void>) {
   const { group } = await lab.open(client, 20);
   await fail();
   const { id } = await lab.nextRemap(({ requestedBy }) => requestedBy === "failover");
   await lab.remapWhere(id, "drains", ({ phase }) => phase === "draining");
+  await untilRoutedToStandby(lab);
   const meanwhile = await lab.open(client, 5);
   await mend?.();
   // On a LAN, a client that sends before the standby has heard the holder again may get a reset (W10).
   await lab.remapWhere(id, "has the source's count", ({ busy }) => busy);
   expect((await client.ping(group))[0]).toMatchObject({ states: { open: 20 }, servers: { "vm-a": 20 } });
   expect((await client.ping(meanwhile.group))[0]).toMatchObject({ states: { open: 5 }, servers: { "vm-b": 5 } });
-  // A router may still send to the returned holder until BGP has withdrawn its route.
-  if (lab.fixture.lab.plan.options.edge === "bgp") {
-    const route = () => lab.fixture.exec("router1", "ip", "route", "show", lab.address);
-    await expect.poll(route, { timeout: withinMs }).toMatch(/^\S+ via \S+\.12 /);
-  }
+  const announced = () => lab.fixture.exec("vm-a", "ip", "-o", "address", "show", "label", routedDevice);
+  await expect.poll(announced, { timeout: withinMs }).not.toContain(`${lab.address}/`);
+  await untilRoutedToStandby(lab);
   expect((await lab.open(client, 5)).servers).toEqual({ "vm-b": 5 });
 }
 
