@@ -2,7 +2,7 @@
 import { defineConfig, type TestProjectInlineConfiguration } from "vitest/config";
 import { LongFirst } from "./test/run/long-first.ts";
 
-const nodeMajor = 24;
+const nodeMajor = 26;
 if (Number(process.versions.node.split(".")[0]) < nodeMajor)
   throw new Error(
     `the tests need Node.js ${nodeMajor} or newer, and this is ${process.version}: run  npm test , or start it with  bin/node node_modules/vitest/vitest.mjs`,

@@ -4,12 +4,12 @@
 FROM nats:2.15.1 AS nats
 
 # Both contexts give the same files here, so that they share the layer with the dependencies.
-FROM node:24-bookworm-slim AS manifests
+FROM node:26-bookworm-slim AS manifests
 COPY package.json package-lock.jso[n] dis[t]/package-lock.json /manifests/
 COPY packaging/node/package.json /manifests/packaging/node/
 RUN chmod -R u=rwX,go=rX /manifests
 
-FROM node:24-bookworm-slim AS dependencies
+FROM node:26-bookworm-slim AS dependencies
 WORKDIR /build
 COPY --from=manifests /manifests .
 # Without a network, `npm ci` repeats each download for minutes, and prints nothing. So one short request comes first, which fails
@@ -20,7 +20,7 @@ RUN $CHECK_REGISTRY && $INSTALL --omit=dev \
   && rm -rf /root/.npm node_modules/node-linux-* node_modules/baton-node node_modules/.bin/node \
   && mv node_modules /dependencies
 
-FROM node:24-bookworm-slim AS system
+FROM node:26-bookworm-slim AS system
 # Agents and gateways need libnftables and iproute2. Operators can inspect the tables with nft.
 # The group root may write to /var/lib/baton, because agents and gateways run as root without its right to write everywhere.
 RUN apt-get update \

@@ -10,7 +10,7 @@ const tryNext = [grpc.status.UNAVAILABLE, grpc.status.DEADLINE_EXCEEDED];
 async function callLeader(endpoints, method, request) {
   const giveUpAt = Date.now() + 45_000;
   let leader;
-  for (let next = 0; ; ) {
+  for (let next = 0; ;) {
     const client = connect("RemapService", leader ?? endpoints[next++ % endpoints.length]);
     try {
       return await call(client, method, request);

@@ -8,7 +8,7 @@ import { GenericContainer } from "testcontainers";
 await using cluster = await new BatonCluster().withAddress("203.0.113.10", "vm-a").start();
 
 await cluster.runOnInstances(({ name }) =>
-  new GenericContainer("node:24-bookworm-slim")
+  new GenericContainer("node:26-bookworm-slim")
     .withCommand(["node", "-e", `net.createServer((s) => s.on("data", () => s.write("${name}"))).listen(9000)`])
     .withExposedPorts(9000),
 );

@@ -47,7 +47,7 @@ beforeAll(async () => {
     .withAddress(watched, "vm-a")
     .start();
   await cluster.runOnInstances(({ name }) =>
-    new GenericContainer("node:24-bookworm-slim")
+    new GenericContainer("node:26-bookworm-slim")
       .withCommand(["node", "-e", server])
       .withEnvironment({ INSTANCE: name })
       .withExposedPorts(9000),

@@ -22,6 +22,7 @@ const versionsMax: Readonly<Record<string, string>> = {
   GLIBCXX: "3.4.29",
   CXXABI: "1.3.13",
   GCC: "7.0.0",
+  LIBATOMIC: "1.2",
 };
 const partOfGlibc = /^(?:lib(?:c|m|dl|rt|pthread|resolv)|ld-linux-[\w-]+)\.so\./;
 const otherLibraries: Readonly<Record<string, Dependency>> = {

@@ -1,5 +1,4 @@
 /** Entry point of `baton`. It loads only what the command needs: the code of other commands would stay in a service's memory. */
-import "../../src/runtime/standard-library.ts";
 import { plainStart, startService } from "./services.ts";
 
 const overviewFlags = ["--help", "-h", "--version", "-V"];

@@ -56,12 +56,18 @@ class RootCommand extends Command {
   }
 }
 
+/** The parser's message about too many arguments lists them, and one of them may be a token. */
+function withoutArguments(message: string): string {
+  return message.replace(/^(error: too many arguments.*? but got \d+): .*/s, "$1.\n");
+}
+
 export function rootCommand(): Command {
   return new RootCommand("baton")
     .description(description)
     .usage("[options] [command]")
     .version(version)
     .exitOverride()
+    .configureOutput({ outputError: (text, write) => write(withoutArguments(text)) })
     .showHelpAfterError("next: run the command with --help for its usage and examples")
     .addHelpText("before", `${description}\n\n${starts}\n`)
     .addHelpText("after", `\n${ending}`);

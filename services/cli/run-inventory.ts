@@ -1,5 +1,4 @@
 /** Runs the commands that only ask a coordinator. Scripts call them often, so the packages have them as one script (bundle/write.ts). */
-import "../../src/runtime/standard-library.ts";
 import type { Command } from "commander";
 import type { Host } from "./command.ts";
 import { rootCommand } from "./root-command.ts";

@@ -1,5 +1,4 @@
 /** Runs `baton remap`. An operator waits for its start, so the packages have it as one script (bundle/write.ts). */
-import "../../src/runtime/standard-library.ts";
 import { registerRemap } from "./commands/remap.ts";
 import { rootCommand } from "./root-command.ts";
 import { runProcess } from "./run-process.ts";

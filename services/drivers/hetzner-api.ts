@@ -29,8 +29,7 @@ export class HetznerApi implements Disposable {
   constructor({ env, signal }: Surroundings) {
     this.#settings = hetznerSettings(env);
     this.#signal = signal;
-    // Node.js 20 has only its own list of authorities.
-    const ca = tls.getCACertificates?.("system").concat(tls.getCACertificates("default"));
+    const ca = tls.getCACertificates("system").concat(tls.getCACertificates("default"));
     this.#agent = /^http:/i.test(this.#settings.endpoint)
       ? new http.Agent()
       : new https.Agent({ keepAlive: true, proxyEnv: env, ca });

@@ -80,8 +80,7 @@ export const bounds: Readonly<Record<Count, Bound>> = {
 const labNamePattern = /^[a-z](?:[a-z0-9-]{0,30}[a-z0-9])?$/;
 
 export type CheckedOptions =
-  | { readonly ok: true; readonly options: LabOptions }
-  | { readonly ok: false; readonly message: string };
+  { readonly ok: true; readonly options: LabOptions } | { readonly ok: false; readonly message: string };
 
 export function checkOptions(options: LabOptions): CheckedOptions {
   if (!labNamePattern.test(options.name)) {

@@ -4,7 +4,6 @@
  *
  * When the channel to the agent closes, for whatever reason, the tracker stops as if it had received SIGTERM.
  */
-import "../../src/runtime/standard-library.ts";
 import { once } from "node:events";
 import { isDeepStrictEqual } from "node:util";
 import { lanConfig } from "../../src/cluster/gossip/config.ts";

@@ -5,11 +5,8 @@
  * signals cost less here than `AbortSignal.any`.
  */
 export async function abortable<T>(work: Promise<T>, ...signals: readonly AbortSignal[]): Promise<T> {
-  let abort = (): void => undefined;
-  // baton/events loads this file, and Node.js 20 lacks `Promise.withResolvers`.
-  const promise = new Promise<never>((_resolve, reject) => {
-    abort = () => reject(signals.find(({ aborted }) => aborted)?.reason);
-  });
+  const { promise, reject } = Promise.withResolvers<never>();
+  const abort = (): void => reject(signals.find(({ aborted }) => aborted)?.reason);
   if (signals.some(({ aborted }) => aborted)) abort();
   for (const signal of signals) signal.addEventListener("abort", abort);
   try {

@@ -27,7 +27,7 @@ const serviceCommand =
 
 /** `name` matches the kernel's name of a process, which is cheaper to read than its arguments. */
 const programs: readonly { readonly name: RegExp; isBatons(args: readonly string[]): boolean }[] = [
-  // Node.js 24 names its main thread.
+  // Up to version 0.7.0, the packages have Node.js 24, which names its process "MainThread".
   { name: /^node|MainThread/, isBatons: (args) => serviceCommand.test(args.join(" ")) },
   // An application may run a NATS server of its own.
   { name: /^nats-server/, isBatons: (args) => args.some(isBesideCoordinator) },

@@ -11,7 +11,7 @@ export function checkedRecord(content: Uint8Array): Buffer {
 
 /** The contents, up to the first record that is damaged: it was being written in a crash. */
 export function* checkedContents(bytes: Buffer): Generator<Buffer> {
-  for (let at = 0; at + lengthBytes + digestBytes <= bytes.length; ) {
+  for (let at = 0; at + lengthBytes + digestBytes <= bytes.length;) {
     const begin = at + lengthBytes + digestBytes;
     const end = begin + bytes.readUInt32BE(at);
     const content = bytes.subarray(begin, end);

@@ -87,8 +87,7 @@ export const systemClock: Clock = {
       throw error;
     }
   },
-  // On Node.js 20 the garbage collector removes an `AbortSignal.timeout` that only `AbortSignal.any` refers to, and it
-  // then never aborts. Here the timer refers to the controller.
+  // `AbortSignal.timeout` takes no infinite or very long time.
   timeout(ms, signal) {
     const controller = new AbortController();
     if (ms !== Number.POSITIVE_INFINITY) startTimer(ms, () => controller.abort(timeoutError()), false);

@@ -3,6 +3,5 @@ import module from "node:module";
 
 /** Node.js writes the cache only when a process exits, so a service that is always killed would always start slowly. */
 export function saveCompiledCode(): void {
-  // Node.js 20 has no such cache.
-  module.flushCompileCache?.();
+  module.flushCompileCache();
 }

@@ -204,7 +204,7 @@ export class FlowStore implements AsyncDisposable {
   async shards(): Promise<number[]> {
     return await this.#use(async (db) => {
       const found: number[] = [];
-      for (let from = 0; ; ) {
+      for (let from = 0; ;) {
         const [key] = await db.keys({ gte: shardRange(from).gte, limit: 1 }).all();
         if (key === undefined) return found;
         const { shard } = readKey(key);

@@ -156,7 +156,7 @@ export class ShardCopy {
     const { clock, log, shard } = this.#options;
     const beganMs = clock.monotonicMs();
     try {
-      for (let copies = 0; copies < copiesMax; ) {
+      for (let copies = 0; copies < copiesMax;) {
         const { choice, likely } = await this.#queryTrackers(stop);
         if (choice.kind === "nobody") break;
         this.#copySource = choice.kind === "found" ? choice.tracker : likely;

@@ -126,6 +126,7 @@ const sharedFiles = /^src\/floating\/(?:history\/history-file|planned\/drain-req
 
 /** Expressions that read the time or wait without a `Clock` that was passed in. */
 const ownTimePatterns = [
+  /\bAbortSignal\.timeout\b/g,
   /\bnew Date\b(?!\([^)])/g,
   /\b(?:Date\.now|performance\.now|process\.(?:hrtime|uptime)|set(?:Timeout|Interval|Immediate))\b/g,
   /\b(?:systemClock|sharedNowMs)\b/g,
@@ -158,7 +159,6 @@ export function findViolations(files: readonly SourceFile[]): readonly Violation
     ...(isOutsideEdges(file.path) ? edgeNames(file) : []),
     ...(isPure(file.path) ? impureNames(file) : []),
     ...(takesClock(file.path) ? ownTime(file) : []),
-    ...(file.path.startsWith("test/") ? [] : collectableTimeouts(file)),
   ]);
   return [...faults, ...importCycles(imports), ...browserFaults(imports)];
 }
@@ -220,13 +220,6 @@ function ownTime(file: SourceFile): readonly Violation[] {
 
 function ownTimeMessage(name: string): string {
   return `${name}: this folder must also run in simulated time: use the Clock that is passed in`;
-}
-
-/** Any function that gets such a signal may pass it to `AbortSignal.any`. */
-function collectableTimeouts(file: SourceFile): readonly Violation[] {
-  return [...codeOf(file).matchAll(/\bAbortSignal\.timeout\b/g)].map((match) =>
-    violationAt(file, match, `${match[0]}: inside AbortSignal.any it may never abort on Node.js 20: use Clock.timeout`),
-  );
 }
 
 /** The file's text, with spaces in place of comments and strings. */

@@ -3,7 +3,7 @@
  * sender.
  */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import type { FlowEvent } from "../../src/core/flow/events.ts";
 import type { FlowRow } from "../../src/core/flow/flow.ts";
@@ -64,8 +64,8 @@ function contentOf(table: ShardTable) {
   };
 }
 
-test("a table that is read back from its pages equals the original, whatever messages it has applied", () => {
-  fc.assert(
+test("a table that is read back from its pages equals the original, whatever messages it has applied", async () => {
+  await fc.assert(
     fc.property(fc.array(anyMessage, { maxLength: 30 }), (messages) => {
       const table = new ShardTable();
       const sequences = new Map<string, bigint>();
@@ -135,10 +135,15 @@ test("the number of remembered ended flows is limited even if one message ends m
   expect([...copy.tombstones()]).toEqual(ended);
 });
 
-test("a truncated page and a page of an unknown kind are rejected", () => {
+test("a truncated page and a page of an unknown kind are rejected", async () => {
   const table = new ShardTable();
   const rows = [
-    { key: fc.sample(anyKey, 1)[0] ?? expect.fail(), state: "open", openedAtMs: 1, generation: 1n } as const,
+    {
+      key: (await fc.sample(anyKey, { numRuns: 1 }))[0] ?? expect.fail(),
+      state: "open",
+      openedAtMs: 1,
+      generation: 1n,
+    } as const,
   ];
   const body = { kind: "changes", rows, coalesced: [] } as const;
   table.apply(1n, packed({ instance: "vm-a", boot: "b1".repeat(16), shard: 0, sequence: 1n, body }));
@@ -147,9 +152,9 @@ test("a truncated page and a page of an unknown kind are rejected", () => {
     expect(() => new PageReader(new ShardTable()).read(bad)).toThrow(RecordFault);
 });
 
-test("a row is rejected if any one of its bits has changed", () => {
+test("a row is rejected if any one of its bits has changed", async () => {
   const bytes = fc.uint8Array({ minLength: 1, maxLength: 60 }).map((it) => Buffer.from(it));
-  fc.assert(
+  await fc.assert(
     fc.property(bytes, bytes, fc.nat(), (key, value, place) => {
       const sealed = seal(key, value);
       expect(unseal(key, sealed)).toEqual(value);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { FlowEventBatch as Message } from "../../src/cluster/gen/baton/v1/flow.ts";
 import { decodeFlowEventBatch, encodeFlowEventBatch } from "../../src/cluster/rpc/codec/flow-event-codec.ts";
@@ -64,8 +64,8 @@ const anyBatch: fc.Arbitrary<FlowEventBatch> = fc.oneof(
 );
 
 describe("the flow event codec", () => {
-  test("decodes every message that it encodes", () => {
-    fc.assert(
+  test("decodes every message that it encodes", async () => {
+    await fc.assert(
       fc.property(anyBatch, (batch) => {
         const decoded = decodeFlowEventBatch(encodeFlowEventBatch(batch));
         expect(decoded.ok ? unpacked(decoded.value) : decoded.error).toEqual(sortedCoalesced(batch));
@@ -73,13 +73,13 @@ describe("the flow event codec", () => {
     );
   });
 
-  test("returns a result for any bytes, and never throws", () => {
-    fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => void decodeFlowEventBatch(bytes)));
+  test("returns a result for any bytes, and never throws", async () => {
+    await fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => void decodeFlowEventBatch(bytes)));
   });
 
-  test("returns a result for damaged messages", () => {
+  test("returns a result for damaged messages", async () => {
     const position = fc.nat();
-    fc.assert(
+    await fc.assert(
       fc.property(anyBatch, position, fc.integer({ min: 1, max: 255 }), (batch, place, damage) => {
         const bytes = encodeFlowEventBatch(batch);
         const index = place % bytes.length;

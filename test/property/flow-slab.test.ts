@@ -1,5 +1,5 @@
 /** Compares the packed flows of one owner with a plain map, and addresses as words with addresses as bytes. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import {
   type IpAddress,
@@ -22,8 +22,8 @@ const step = fc.record({
   generation: fc.bigInt({ min: 0n, max: 0xffff_ffff_ffff_ffffn }),
 });
 
-test("packed flows are found, replaced and deleted like those of a map, and are stored without gaps", () => {
-  fc.assert(
+test("packed flows are found, replaced and deleted like those of a map, and are stored without gaps", async () => {
+  await fc.assert(
     fc.property(someKeys, fc.array(step, { maxLength: 300 }), (keys, steps) => {
       const slab = new FlowSlab(publicAddress);
       const model = new Map<string, LiveFlow>();
@@ -51,8 +51,8 @@ test("packed flows are found, replaced and deleted like those of a map, and are 
   );
 });
 
-test("a copy of packed flows does not change when the original does", () => {
-  fc.assert(
+test("a copy of packed flows does not change when the original does", async () => {
+  await fc.assert(
     fc.property(someKeys, (keys) => {
       const slab = new FlowSlab(publicAddress);
       const flows = keys.map((key) => ({ key: { ...key, address: publicAddress }, owner: "vm-a", openedAtMs: 1 }));
@@ -72,9 +72,9 @@ const entriesOf = (slab: FlowSlab, peer?: IpAddress): [string, bigint][] =>
     .filter((slot) => peer === undefined || slab.keyAt(slot).peer === peer)
     .map((slot) => [flowKeyText(slab.keyAt(slot)), slab.factsAt(slot).changedAt]);
 
-test("a view returns the flows of all peers or of one peer as of its creation, whatever changes while it is read", () => {
+test("a view returns the flows of all peers or of one peer as of its creation, whatever changes while it is read", async () => {
   const change = fc.record({ at: fc.nat(59), deletes: fc.boolean(), reads: fc.nat({ max: 3 }) });
-  fc.assert(
+  await fc.assert(
     fc.property(
       someKeys,
       fc.nat({ max: 60 }),
@@ -125,8 +125,8 @@ test("a view with a slow reader is still correct when more has changed than it c
   expect(new Map(read.map(({ key, facts }) => [flowKeyText(key), facts.changedAt]))).toEqual(then);
 });
 
-test("an address as words has the same bytes as the address, and can be read back", () => {
-  fc.assert(
+test("an address as words has the same bytes as the address, and can be read back", async () => {
+  await fc.assert(
     fc.property(anyAddress, (address) => {
       const words = new Uint32Array(4);
       writeIpAddressWords(address, words);

@@ -1,5 +1,5 @@
 /** Compares the flow table with a simple but slow model. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { type IpAddress, ipAddressFromBytes } from "../../src/core/flow/address.ts";
 import { type Flow, flowKeyText, type LiveFlowState } from "../../src/core/flow/flow.ts";
@@ -68,8 +68,8 @@ function replay(replayed: Map<string, Flow>, flow: Flow): void {
 }
 
 describe("the flow table after any changes", () => {
-  it("equals the model, stays within its capacity, and can be rebuilt from its events alone", () => {
-    fc.assert(
+  it("equals the model, stays within its capacity, and can be rebuilt from its events alone", async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), fc.integer({ min: 1, max: 40 }), (steps, capacity) => {
         const table = new FlowTable(owner, capacity);
         const model = new Model();
@@ -94,8 +94,8 @@ describe("the flow table after any changes", () => {
     );
   });
 
-  it("contains exactly the live flows of a listing after a reconciliation, and leaves other addresses unchanged", () => {
-    fc.assert(
+  it("contains exactly the live flows of a listing after a reconciliation, and leaves other addresses unchanged", async () => {
+    await fc.assert(
       fc.property(fc.array(change, { maxLength: 30 }), fc.array(change, { maxLength: 30 }), (before, listing) => {
         const table = new FlowTable(owner);
         for (const one of before) table.apply(one, 0);

@@ -1,6 +1,6 @@
 /** Compares packed flows with flows as objects: rows of messages, lists of changes, and digests of keys. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import type { FlowRow, LiveFlow } from "../../src/core/flow/flow.ts";
 import { rowWords } from "../../src/core/flow/flow-words.ts";
@@ -22,16 +22,16 @@ const anyFlow: fc.Arbitrary<LiveFlow> = fc.record({
   state: fc.constantFrom("half-open", "open", "closing"),
 });
 
-test("packed rows can be read back unchanged", () => {
-  fc.assert(
+test("packed rows can be read back unchanged", async () => {
+  await fc.assert(
     fc.property(fc.array(anyRow, { maxLength: 20 }), (rows) => {
       expect([...PackedRows.of(rows)]).toEqual(rows);
     }),
   );
 });
 
-test("adding and removing a packed key changes a digest like the key itself", () => {
-  fc.assert(
+test("adding and removing a packed key changes a digest like the key itself", async () => {
+  await fc.assert(
     fc.property(fc.array(anyKey, { maxLength: 20 }), (keys) => {
       const [ofKeys, ofWords] = [new KeyDigest(), new KeyDigest()];
       for (const key of keys) {
@@ -45,9 +45,9 @@ test("adding and removing a packed key changes a digest like the key itself", ()
   );
 });
 
-test("changes are returned in order with their forwarder, all of them or those of an address and an owner", () => {
+test("changes are returned in order with their forwarder, all of them or those of an address and an owner", async () => {
   const someFlow = fc.tuple(anyFlow, fc.nat({ max: 1 }));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(someFlow, { maxLength: 30 }), fc.array(fc.boolean()), (some, isShared) => {
       const [one, other] = [some[0]?.[0].key.address, some.at(-1)?.[0].key.address];
       const flows = some.map(([flow, which]) => {

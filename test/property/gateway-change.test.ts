@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import type { IpAddress } from "../../src/core/flow/address.ts";
 import type { GatewayState } from "../../src/core/node/state.ts";
@@ -80,8 +80,8 @@ const state: fc.Arbitrary<GatewayState> = fc
   .filter((candidate) => checkGatewayState(candidate).refusal === undefined);
 const step = fc.tuple(state, fc.uniqueArray(privateAddress, { maxLength: 4 }));
 
-test("successive changes lead to the same table as writing the last state as a whole", () => {
-  fc.assert(
+test("successive changes lead to the same table as writing the last state as a whole", async () => {
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 1, maxLength: 8 }), (steps) => {
       const tables = steps.map(([wanted, gone]) => gatewayTable(devices, wanted, new Set<IpAddress>(gone)));
       const changed = new TableModel();
@@ -97,8 +97,8 @@ test("successive changes lead to the same table as writing the last state as a w
   );
 });
 
-test("writing a table as a whole replaces all previous content", () => {
-  fc.assert(
+test("writing a table as a whole replaces all previous content", async () => {
+  await fc.assert(
     fc.property(step, step, ([first, firstGone], [second, secondGone]) => {
       const wanted = gatewayTable(devices, second, new Set<IpAddress>(secondGone));
       const over = new TableModel();
@@ -111,8 +111,8 @@ test("writing a table as a whole replaces all previous content", () => {
   );
 });
 
-test("the address maps contain exactly the entries of the state, without retired ones that are gone", () => {
-  fc.assert(
+test("the address maps contain exactly the entries of the state, without retired ones that are gone", async () => {
+  await fc.assert(
     fc.property(step, ([wanted, gone]) => {
       const model = new TableModel();
       model.run(renderTable(gatewayTable(devices, wanted, new Set<IpAddress>(gone))));

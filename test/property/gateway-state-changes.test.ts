@@ -1,5 +1,5 @@
 /** A gateway that is sent changes has the state that it would have been sent whole. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import {
   type DesiredGateway,
@@ -45,8 +45,8 @@ const desiredOf = (own: GatewayState, at: number): DesiredGateway => ({
   state: own,
 });
 
-test("states that follow each other arrive by their changes (F10)", () => {
-  fc.assert(
+test("states that follow each other arrive by their changes (F10)", async () => {
+  await fc.assert(
     fc.property(fc.array(state, { minLength: 1, maxLength: 8 }), (states) => {
       const reader = new GatewayChangeReader();
       let sent: DesiredGateway | undefined;
@@ -59,8 +59,8 @@ test("states that follow each other arrive by their changes (F10)", () => {
   );
 });
 
-test("a digest that was computed from a change is that of the whole state", () => {
-  fc.assert(
+test("a digest that was computed from a change is that of the whole state", async () => {
+  await fc.assert(
     fc.property(state, state, (from, to) => {
       digestOfGateway(from);
       const change = gatewayChange(from, to);

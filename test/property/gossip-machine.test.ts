@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { lanConfig } from "../../src/cluster/gossip/config.ts";
 import type { Effect } from "../../src/cluster/gossip/effect.ts";
@@ -92,8 +92,8 @@ class Driver {
 }
 
 describe("the gossip machine after any input", () => {
-  it("stays alive, keeps its timers ahead of the clock, and sends only what fits into a packet", () => {
-    fc.assert(
+  it("stays alive, keeps its timers ahead of the clock, and sends only what fits into a packet", async () => {
+    await fc.assert(
       fc.property(fc.integer(), fc.array(input, { maxLength: 60 }), (seed, inputs) => {
         const driver = new Driver(seed);
         for (const given of inputs) driver.feed(given);
@@ -110,8 +110,8 @@ describe("the gossip machine after any input", () => {
     );
   });
 
-  it("never lowers the incarnation of a member at the same address", () => {
-    fc.assert(
+  it("never lowers the incarnation of a member at the same address", async () => {
+    await fc.assert(
       fc.property(fc.integer(), fc.array(input, { maxLength: 60 }), (seed, inputs) => {
         const driver = new Driver(seed);
         let before = driver.machine.members();

@@ -1,5 +1,5 @@
 /** Arbitrary valid messages, for property tests of codecs and machines. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { incarnationMax, type MemberProfile, memberStates, metadataBytesMax } from "../../src/cluster/gossip/member.ts";
 import type { LoadReport, PacketMessage, StreamMessage, SyncEntry } from "../../src/cluster/gossip/message.ts";
 

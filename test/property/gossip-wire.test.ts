@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { messageBytes, packetHeadBytes, streamMessageBytes } from "../../src/cluster/gossip/size.ts";
 import { decodeStreamMessage, encodeStreamMessage } from "../../src/cluster/gossip/stream-wire.ts";
@@ -9,8 +9,8 @@ const canonical = <T>(value: T): unknown =>
   JSON.parse(JSON.stringify(value, (_, inner) => (inner instanceof Uint8Array ? [...inner] : inner)));
 
 describe("the wire format of gossip", () => {
-  it("decodes every packet that it encodes, whose size is exactly as calculated", () => {
-    fc.assert(
+  it("decodes every packet that it encodes, whose size is exactly as calculated", async () => {
+    await fc.assert(
       fc.property(fc.array(packetMessage, { maxLength: 12 }), (messages) => {
         const bytes = encodePacket(messages);
         expect(bytes.length).toBe(messages.reduce((sum, message) => sum + messageBytes(message), packetHeadBytes));
@@ -20,8 +20,8 @@ describe("the wire format of gossip", () => {
     );
   });
 
-  it("decodes every stream message that it encodes, whose size is exactly as calculated", () => {
-    fc.assert(
+  it("decodes every stream message that it encodes, whose size is exactly as calculated", async () => {
+    await fc.assert(
       fc.property(streamMessage, (message) => {
         const bytes = encodeStreamMessage(message);
         expect(bytes.length).toBe(streamMessageBytes(message));
@@ -31,8 +31,8 @@ describe("the wire format of gossip", () => {
     );
   });
 
-  it("returns a reason for invalid bytes, and never throws", () => {
-    fc.assert(
+  it("returns a reason for invalid bytes, and never throws", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
         for (const decoded of [decodePacket(bytes), decodeStreamMessage(bytes)])
           if (!decoded.ok) expect(decoded.error).not.toBe("");
@@ -41,8 +41,8 @@ describe("the wire format of gossip", () => {
     );
   });
 
-  it("rejects every truncated packet", () => {
-    fc.assert(
+  it("rejects every truncated packet", async () => {
+    await fc.assert(
       fc.property(fc.array(packetMessage, { minLength: 1, maxLength: 4 }), fc.nat(), (messages, cut) => {
         const bytes = encodePacket(messages);
         expect(decodePacket(bytes.subarray(0, cut % bytes.length)).ok).toBe(false);
@@ -74,8 +74,8 @@ describe("the wire format of gossip", () => {
       expect({ what, ok: decodePacket(bytes).ok }).toEqual({ what, ok: false });
   });
 
-  it("rejects a packet with a changed byte, or decodes it to messages that can be encoded", () => {
-    fc.assert(
+  it("rejects a packet with a changed byte, or decodes it to messages that can be encoded", async () => {
+    await fc.assert(
       fc.property(
         fc.array(packetMessage, { minLength: 1, maxLength: 6 }),
         fc.nat(),

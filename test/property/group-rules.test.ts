@@ -1,5 +1,5 @@
 /** Renders the tables of hosts with several addresses in varied states, and checks what every renderer must keep to. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { familyOf, type IpAddress, ipAddressToBytes } from "../../src/core/flow/address.ts";
 import { type AgentState, servedAtPeer } from "../../src/core/node/state.ts";
@@ -38,8 +38,8 @@ function constantsOf({ addresses, links }: AgentState): Set<string> {
 }
 
 describe("the tables of a host with several addresses", () => {
-  test("name only chains and sets that they have, and have each chain once", () => {
-    fc.assert(
+  test("name only chains and sets that they have, and have each chain once", async () => {
+    await fc.assert(
       fc.property(anyBusyHost, ({ state, host }) => {
         for (const table of tablesOf(scopeOf(state, host)).values()) {
           const chains = new Set(table.chains.map(({ name }) => name));
@@ -55,8 +55,8 @@ describe("the tables of a host with several addresses", () => {
     );
   });
 
-  test("end each chain with a verdict if a look-up's `goto` reaches it, and lead from no look-up to another (D46)", () => {
-    fc.assert(
+  test("end each chain with a verdict if a look-up's `goto` reaches it, and lead from no look-up to another (D46)", async () => {
+    await fc.assert(
       fc.property(anyBusyHost, ({ state, host }) => {
         for (const table of tablesOf(scopeOf(state, host)).values()) {
           const rulesOf = new Map(table.chains.map(({ name, rules }) => [name, rules]));
@@ -76,8 +76,8 @@ describe("the tables of a host with several addresses", () => {
     );
   });
 
-  test("have no address or device of a member in a group's chains", () => {
-    fc.assert(
+  test("have no address or device of a member in a group's chains", async () => {
+    await fc.assert(
       fc.property(anyBusyHost, ({ state, host }) => {
         const constants = constantsOf(state);
         const chains = [...tablesOf(scopeOf(state, host)).values()].flatMap((table) => table.chains);
@@ -90,8 +90,8 @@ describe("the tables of a host with several addresses", () => {
     );
   });
 
-  test("have the same chains of a group, whichever member is its first", () => {
-    fc.assert(
+  test("have the same chains of a group, whichever member is its first", async () => {
+    await fc.assert(
       fc.property(anyBusyHost, ({ state, host }) => {
         const scope = scopeOf(state, host);
         const chainsOf = (first: RuleScope): unknown =>

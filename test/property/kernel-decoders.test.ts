@@ -2,7 +2,7 @@
  * Feeds arbitrary bytes to the decoders of kernel messages. They must never throw, and still decode the messages that
  * follow.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { parseIpAddress } from "../../src/core/flow/address.ts";
 import { ConntrackRowWriter, conntrackMessage } from "../../src/host/kernel/conntrack/conntrack-codec.ts";
@@ -24,8 +24,8 @@ const damaged = fc
   });
 
 describe("the conntrack decoder", () => {
-  it("accepts any bytes, and always produces readable rows", () => {
-    fc.assert(
+  it("accepts any bytes, and always produces readable rows", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.oneof(damaged, fc.uint8Array({ maxLength: 300 })), { maxLength: 20 }), (datagrams) => {
         const writer = new ConntrackRowWriter();
         for (const datagram of datagrams) writer.addDatagram(datagram);
@@ -45,12 +45,12 @@ describe("the conntrack decoder", () => {
     );
   });
 
-  it("decodes a valid message in the same way, whatever it has decoded before", () => {
+  it("decodes a valid message in the same way, whatever it has decoded before", async () => {
     const textOf = (writer: ConntrackRowWriter) => {
       const last = [...new ConntrackRows(writer.take())].at(-1);
       return last && [last.event, last.protocol, last.original.source, last.reply.sourcePort, last.tcpState, last.mark];
     };
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(damaged, { maxLength: 5 }), fc.constantFrom(...whole), (before, message) => {
         const used = new ConntrackRowWriter();
         for (const datagram of before) used.addDatagram(datagram);
@@ -62,8 +62,8 @@ describe("the conntrack decoder", () => {
     );
   });
 
-  it("ignores conntrack messages with an arbitrary payload", () => {
-    fc.assert(
+  it("ignores conntrack messages with an arbitrary payload", async () => {
+    await fc.assert(
       fc.property(
         fc.constantFrom(...Object.values(conntrackMessage)),
         fc.uint8Array({ maxLength: 200 }),
@@ -93,11 +93,11 @@ describe("requests about conntrack entries", () => {
 });
 
 describe("the sock_diag decoder", () => {
-  it("accepts any bytes", () => {
+  it("accepts any bytes", async () => {
     const plausible = fc
       .tuple(fc.constantFrom(2, 10), fc.nat(15), fc.uint8Array({ minLength: 60, maxLength: 120 }))
       .map(([family, state, rest]) => Uint8Array.of(family, state, ...rest));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(plausible, fc.uint8Array({ maxLength: 120 })), (bytes) => {
         const socket = decodeSocket(bytes);
         if (socket === undefined) return;

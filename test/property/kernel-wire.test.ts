@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { ipAddressFromBytes } from "../../src/core/flow/address.ts";
 import { buildTcpPacket, parseTcpPacket } from "../../src/host/dataplane/packets/packet.ts";
@@ -43,9 +43,9 @@ const datagram = fc
   );
 
 describe("netlink bytes", () => {
-  it("messages are decoded as they were encoded", () => {
+  it("messages are decoded as they were encoded", async () => {
     const message = fc.record({ type: port, flags: port, sequence: word, payload: bytes(64) });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(message), (messages) => {
         const encoded = messages.map((one) => {
           const whole = encodeMessage(one, one.payload);
@@ -56,8 +56,8 @@ describe("netlink bytes", () => {
     );
   });
 
-  it("attributes are decoded as they were encoded, also nested ones", () => {
-    fc.assert(
+  it("attributes are decoded as they were encoded, also nested ones", async () => {
+    await fc.assert(
       fc.property(fc.uniqueArray(fc.tuple(attributeType, bytes(64)), { selector: ([type]) => type }), (list) => {
         const encoded = concatBytes(list.map(([type, value]) => attribute(type, value)));
         const check = (decoded: Attributes | undefined) => {
@@ -69,8 +69,8 @@ describe("netlink bytes", () => {
     );
   });
 
-  it("decoding arbitrary bytes never throws, and never reads out of bounds", () => {
-    fc.assert(
+  it("decoding arbitrary bytes never throws, and never reads out of bounds", async () => {
+    await fc.assert(
       fc.property(fc.oneof(bytes(256), damaged(datagram)), (received) => {
         for (const { payload } of decodeMessages(received) ?? []) {
           expect(payload.byteOffset + payload.length).toBeLessThanOrEqual(received.byteOffset + received.length);
@@ -82,8 +82,8 @@ describe("netlink bytes", () => {
     );
   });
 
-  it("attributes are visited in order and within the given bounds", () => {
-    fc.assert(
+  it("attributes are visited in order and within the given bounds", async () => {
+    await fc.assert(
       fc.property(bytes(128), fc.nat(140), fc.nat(140), (received, start, end) => {
         let last = start;
         walkAttributes(received, start, end, (_, from, to) => {
@@ -110,16 +110,16 @@ describe("packets", () => {
     payload: bytes(200),
   });
 
-  it("are parsed as they were built, with correct checksums", () => {
-    fc.assert(
+  it("are parsed as they were built, with correct checksums", async () => {
+    await fc.assert(
       fc.property(packet, (one) => {
         expect(parseTcpPacket(buildTcpPacket(one))).toMatchObject({ ...one, intact: true });
       }),
     );
   });
 
-  it("are rejected or reported as damaged if one byte has changed", () => {
-    fc.assert(
+  it("are rejected or reported as damaged if one byte has changed", async () => {
+    await fc.assert(
       fc.property(packet, fc.nat(), fc.integer({ min: 1, max: 255 }), (one, at, change) => {
         const built = buildTcpPacket(one);
         const index = at % built.length;
@@ -129,8 +129,8 @@ describe("packets", () => {
     );
   });
 
-  it("can be parsed from arbitrary bytes without an exception, and the payload is never longer than the input", () => {
-    fc.assert(
+  it("can be parsed from arbitrary bytes without an exception, and the payload is never longer than the input", async () => {
+    await fc.assert(
       fc.property(fc.oneof(bytes(128), damaged(packet.map((one) => buildTcpPacket(one)))), (received) => {
         expect(parseTcpPacket(received)?.payload.length ?? 0).toBeLessThanOrEqual(received.length);
       }),

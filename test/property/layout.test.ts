@@ -1,5 +1,5 @@
 /** Checks where flows are stored, for any address, number of buckets and number of shards. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { type FlowKey, flowKeyText } from "../../src/core/flow/flow.ts";
 import { keyWords, writeKeyWords } from "../../src/core/flow/flow-words.ts";
@@ -34,8 +34,8 @@ const anyCase = anyShards.chain((shards) =>
 );
 
 describe("a layout", () => {
-  test("puts every flow into one of the address's distinct shards, and a single bucket into the default shard (K1)", () => {
-    fc.assert(
+  test("puts every flow into one of the address's distinct shards, and a single bucket into the default shard (K1)", async () => {
+    await fc.assert(
       fc.property(anyCase, ({ shards, layout, key, address }) => {
         const under = shardsUnder(address, layout.buckets, shards);
         expect(new Set(under).size).toBe(layout.buckets);
@@ -46,8 +46,8 @@ describe("a layout", () => {
     );
   });
 
-  test("makes look-ups query the current and the previous shard of a flow, and no other (K2)", () => {
-    fc.assert(
+  test("makes look-ups query the current and the previous shard of a flow, and no other (K2)", async () => {
+    await fc.assert(
       fc.property(anyCase, ({ shards, layout, key }) => {
         const { before = layout.buckets } = layout;
         const wanted = [layout.buckets, before].map((buckets) => shardOfKey(key, { ...oneBucket, buckets }, shards));
@@ -57,8 +57,8 @@ describe("a layout", () => {
     );
   });
 
-  test("divides its shards into new ones and those of the previous layout", () => {
-    fc.assert(
+  test("divides its shards into new ones and those of the previous layout", async () => {
+    await fc.assert(
       fc.property(anyCase, ({ shards, layout, address }) => {
         const [added, previous] = [newShardsOf(address, layout, shards), oldShardsOf(address, layout, shards)];
         expect(added.filter((shard) => previous.includes(shard))).toEqual([]);
@@ -68,8 +68,8 @@ describe("a layout", () => {
     );
   });
 
-  test("determines the same flows for a shard as the shard of each key does", () => {
-    fc.assert(
+  test("determines the same flows for a shard as the shard of each key does", async () => {
+    await fc.assert(
       fc.property(anyCase, ({ shards, layout, key }) => {
         for (const shard of new Set([0, shards - 1, ...shardsOf(key.address, layout, shards)])) {
           const belongs = belongsTo(placeOf(key.address, layout, shard, shards), slotOf(key));
@@ -79,8 +79,8 @@ describe("a layout", () => {
     );
   });
 
-  test("gives the same shard for packed keys and in the class Layouts", () => {
-    fc.assert(
+  test("gives the same shard for packed keys and in the class Layouts", async () => {
+    await fc.assert(
       fc.property(anyCase, ({ shards, layout, key }) => {
         const words = new Uint32Array(keyWords);
         writeKeyWords(key, words);
@@ -118,8 +118,8 @@ describe("a layout", () => {
     expect(layouts.of(publicAddress)).toEqual(settled);
   });
 
-  test("has a digest for every bucket, computed from the digests of the slots", () => {
-    fc.assert(
+  test("has a digest for every bucket, computed from the digests of the slots", async () => {
+    await fc.assert(
       fc.property(
         fc.uniqueArray(anyKey, { selector: flowKeyText }),
         fc.integer({ min: 1, max: 8 }),

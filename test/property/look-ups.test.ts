@@ -1,5 +1,5 @@
 /** Runs packets through random rules: listed for each address, and with look-ups. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { type Compiled, compileHooks, listed, type Rule } from "../../src/host/dataplane/nft/hook-chains.ts";
 
@@ -69,8 +69,8 @@ function tableOf(rules: readonly Rule[], usesMaps: boolean): Compiled {
   return compileHooks(chains, usesMaps);
 }
 
-test("a packet meets the same rules in the same order as if each address had its own (D46)", () => {
-  fc.assert(
+test("a packet meets the same rules in the same order as if each address had its own (D46)", async () => {
+  await fc.assert(
     fc.property(fc.array(anySection, { minLength: 1, maxLength: 3 }), anyPacket, (sections, packet) => {
       const flat: string[] = [];
       const looked = sections.flatMap(({ field, condition, rulesOfCases, caseOfAddresses, isSet }, at): Rule[] => {

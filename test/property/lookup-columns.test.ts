@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { LookupFlowsRequest, LookupFlowsResponse } from "../../src/cluster/gen/baton/v1/tracker.ts";
 import { FieldFault } from "../../src/cluster/rpc/codec/fields.ts";
@@ -38,8 +38,8 @@ const asked = fc.array(
   { maxLength: 40 },
 );
 
-test("keys and answers of a look-up are unchanged after encoding them as columns", () => {
-  fc.assert(
+test("keys and answers of a look-up are unchanged after encoding them as columns", async () => {
+  await fc.assert(
     fc.property(asked, (rows) => {
       const keys = rows.map(({ key }) => key);
       const answers = rows.map(({ answer }) => answer);
@@ -52,8 +52,8 @@ test("keys and answers of a look-up are unchanged after encoding them as columns
   );
 });
 
-test("inconsistent columns of a look-up are rejected", () => {
-  const key = fc.sample(anyKey, 1)[0] ?? expect.fail();
+test("inconsistent columns of a look-up are rejected", async () => {
+  const key = (await fc.sample(anyKey, { numRuns: 1 }))[0] ?? expect.fail();
   const good = keysToColumns([key, key]);
   const request = (columns: typeof good) => ({ keys: [], atLeast: [], layouts: [], columns });
   expect(keysOf(readLookupKeys(request(good)))).toEqual([key, key]);

@@ -1,5 +1,5 @@
 /** Compares a PartedMap with a plain map. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { PartedMap, partOf, parts } from "../../src/core/flow/parted-map.ts";
 
@@ -12,8 +12,8 @@ const step = fc.oneof(
   fc.record({ kind: fc.constant("delete" as const), key }),
 );
 
-test("has the same content as a plain map after the same steps", () => {
-  fc.assert(
+test("has the same content as a plain map after the same steps", async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 400 }), (steps) => {
       const [parted, plain] = [new PartedMap<number>(), new Map<string, number>()];
       for (const one of steps) {

@@ -1,5 +1,5 @@
 /** Lets addresses come, change their phases and go, and checks which sets and chains they share. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { AgentState } from "../../src/core/node/state.ts";
 import type { AgentHost } from "../../src/host/dataplane/agent/agent-host.ts";
@@ -23,8 +23,8 @@ const anyStep = fc.record({
 });
 
 describe("pools", () => {
-  test("keep a member for as long as it stays, and never take an address twice (D6, D48)", () => {
-    fc.assert(
+  test("keep a member for as long as it stays, and never take an address twice (D6, D48)", async () => {
+    await fc.assert(
       fc.property(fc.array(anyStep, { maxLength: 20 }), (steps) => {
         let pools = new Pools();
         /** The addresses that may have elements in the sets of each pool. */
@@ -81,8 +81,8 @@ function groupChains(state: AgentState, grouping: Grouping): Record<string, read
 }
 
 describe("groups", () => {
-  test("have each address once, and a number of their own that stays while their traits do (D47)", () => {
-    fc.assert(
+  test("have each address once, and a number of their own that stays while their traits do (D47)", async () => {
+    await fc.assert(
       fc.property(anyHistory, (history) => {
         let before = noGrouping;
         for (const state of history) {
@@ -105,8 +105,8 @@ describe("groups", () => {
     );
   });
 
-  test("have the same chains, whichever member they are rendered from (D46)", () => {
-    fc.assert(
+  test("have the same chains, whichever member they are rendered from (D46)", async () => {
+    await fc.assert(
       fc.property(anyHistory, (history) => {
         const grouping = history.reduce((before, state) => groupingOf(state, host, before), noGrouping);
         const state = history.at(-1) ?? expect.fail();

@@ -2,7 +2,7 @@
  * SPEC R10: the figures of a report add up at every moment, regardless of how and in what order connections end and
  * when they are counted.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { DrainReport, LinkReport, NodeHello } from "../../src/core/node/status.ts";
 import { emptyStatus } from "../../src/core/node/status.ts";
@@ -108,7 +108,7 @@ describe("the figures of a report", () => {
     if (stored === undefined || owner === undefined) throw new Error("no remap");
     const record = { ...stored, owners: [{ ...owner, link }] };
     const later = { exists: false, settled: false, home: false, returning: false, holder: record.target };
-    fc.assert(
+    await fc.assert(
       fc.property(fc.integer({ min: 0, max: 9 }), fc.array(opArbitrary, { maxLength: 60 }), (open, ops) => {
         const source = new Source(open);
         let state: RemapState = takeUp(record, false);

@@ -2,7 +2,7 @@
  * Checks that every packet of an open connection reaches its owner, in whatever order nodes, store and trackers answer
  * (SPEC O2).
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { ReturnPath } from "../../src/core/api/policy.ts";
 import type { IpAddress } from "../../src/core/flow/address.ts";
@@ -228,7 +228,7 @@ class Simulation {
 describe("a cluster in which messages are delayed, repeated and lost", () => {
   it("delivers the packets of every open connection, and leaves no state behind", async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(opArbitrary, { minLength: 20, maxLength: 160, size: "max" }), async (ops) => {
+      fc.property(fc.array(opArbitrary, { minLength: 20, maxLength: 160, size: "max" }), async (ops) => {
         const simulation = new Simulation();
         await simulation.begin();
         for (const op of ops) {

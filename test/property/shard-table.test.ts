@@ -3,7 +3,7 @@
  * messages are repeated and lost.
  */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import type { IpAddress } from "../../src/core/flow/address.ts";
 import type { FlowEventBatch } from "../../src/core/flow/events.ts";
@@ -214,8 +214,8 @@ class Cluster {
   }
 }
 
-test("the table equals the flows of the instances as soon as their messages have arrived, even if they are repeated (E1, E3)", () => {
-  fc.assert(
+test("the table equals the flows of the instances as soon as their messages have arrived, even if they are repeated (E1, E3)", async () => {
+  await fc.assert(
     fc.property(run(false), (steps) => {
       const cluster = new Cluster();
       for (const [name, flow, action] of steps) {
@@ -232,8 +232,8 @@ test("the table equals the flows of the instances as soon as their messages have
   );
 });
 
-test("a digest reports no difference if no message was lost, whatever is in transit when it is computed", () => {
-  fc.assert(
+test("a digest reports no difference if no message was lost, whatever is in transit when it is computed", async () => {
+  await fc.assert(
     fc.property(run(false), (steps) => {
       const cluster = new Cluster();
       for (const [name, flow, action] of steps) {
@@ -246,8 +246,8 @@ test("a digest reports no difference if no message was lost, whatever is in tran
   );
 });
 
-test("lost messages are always noticed, and one snapshot repairs the table", () => {
-  fc.assert(
+test("lost messages are always noticed, and one snapshot repairs the table", async () => {
+  await fc.assert(
     fc.property(run(true), (steps) => {
       const cluster = new Cluster();
       for (const [name, flow, action] of steps) cluster.take(name, flow, action);

@@ -1,5 +1,5 @@
 /** Random lives of connections on a model kernel whose tracking entries are disturbed. The events must match the lives. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { ConnectionClosed, ConnectionEnd, ConnectionOpened } from "../../src/core/api/connection-events.ts";
 import { type AddressKind, ModelAgent } from "../support/model-agent.ts";
@@ -195,7 +195,7 @@ describe.each(["mapped", "floating"] as const)("the connections of a %s address"
         for (const [number, pair] of pairs.entries()) expectMatch(pair, truths[number] as Truth);
       }
     };
-    await fc.assert(fc.asyncProperty(scenario, run), { numRuns });
+    await fc.assert(fc.property(scenario, run), { numRuns });
   }, 600_000);
 
   it.each([

@@ -1,5 +1,5 @@
 /** Generates hosts whose addresses are in varied remaps. At least two addresses are in each, so every group has several members. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { IpAddress } from "../../src/core/flow/address.ts";
 import type { AgentAddress, AgentState, Link } from "../../src/core/node/state.ts";
 import type { AgentHost } from "../../src/host/dataplane/agent/agent-host.ts";

@@ -17,8 +17,6 @@ function snapshot() {
   return members;
 }
 
-// Node.js 20 replaces this getter by its value when it is first read.
-void globalThis.atob;
 const before = snapshot();
 for (const name of process.argv.slice(1)) await import(name);
 const after = snapshot();

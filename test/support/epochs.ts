@@ -46,7 +46,7 @@ class MemoryEpochs implements EpochLog {
   }
 
   async *changes(signal: AbortSignal): AsyncGenerator<Assignment> {
-    for (let known = 0n; ; ) {
+    for (let known = 0n; ;) {
       const newest = this.current;
       if (newest === undefined || newest.epoch === known) {
         await this.#change(signal);

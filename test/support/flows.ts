@@ -1,6 +1,6 @@
 /** Flows for tests: short constructors, and random flows for property tests. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type IpAddress, parseIpAddress } from "../../src/core/flow/address.ts";
 import type { Flow, FlowKey, FlowRow, FlowState, LiveFlowState } from "../../src/core/flow/flow.ts";
 import { flowDirections } from "../../src/core/flow/flow.ts";

@@ -127,7 +127,7 @@ export class MemoryBus implements Bus {
     using _status = this.onStatus((connected) => {
       lost ||= !connected;
     });
-    for (let from = options.from; ; ) {
+    for (let from = options.from; ;) {
       if (lost) throw new BusError(`the connection was lost while consuming ${options.subject}`);
       const { messages: held, identity } = this.#stream(options.stream);
       if (options.identity !== undefined && identity !== options.identity)

@@ -78,7 +78,7 @@ export class Epochs {
     const before = this.moves.length;
     const quietMs = 700_000;
     const stepMs = 65_000;
-    for (let quietForMs = 0, epochs = 0; quietForMs < quietMs; ) {
+    for (let quietForMs = 0, epochs = 0; quietForMs < quietMs;) {
       if (this.step(members, stepMs).kind === "unchanged") quietForMs += stepMs;
       else quietForMs = 0;
       if (++epochs > epochsMax) throw new Error(`shards still move after ${epochsMax} epochs`);

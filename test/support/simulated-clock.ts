@@ -143,7 +143,7 @@ export class SimulatedClock implements Clock, Disposable {
   async #run<T>(condition: () => T, limitMs: number): Promise<T | undefined> {
     const timeline = this.#timeline;
     const endMs = timeline.passedMs + limitMs;
-    for (let atOnce = 0; atOnce < timersAtOnceMax; ) {
+    for (let atOnce = 0; atOnce < timersAtOnceMax;) {
       await timeline.settled();
       const result = condition();
       if (result) return result;

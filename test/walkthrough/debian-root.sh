@@ -8,5 +8,5 @@ rm -rf --one-file-system "$1/root"
 mkdir -p "$1"
 # A mount namespace of its own, so that an interrupted build leaves no mount behind.
 unshare --mount mmdebstrap --quiet --variant=apt --dpkgopt=force-unsafe-io \
-  --include=systemd-sysv,dbus,netbase,iproute2,iputils-ping,nftables,nats-server"${2:+,$2}" bookworm "$1/root"
+  --include=systemd-sysv,dbus,netbase,libatomic1,iproute2,iputils-ping,nftables,nats-server"${2:+,$2}" bookworm "$1/root"
 echo "$stamp" >"$1/stamp"

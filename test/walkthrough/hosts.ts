@@ -56,7 +56,7 @@ export async function debianWith(name: string, suite: string, further: string): 
   const fresh = `${root}.new`;
   rmSync(fresh, { recursive: true, force: true });
   mkdirSync(fresh, { recursive: true });
-  const packages = `--include=systemd-sysv,dbus,netbase,iproute2,iputils-ping,nftables,${further}`;
+  const packages = `--include=systemd-sysv,dbus,netbase,libatomic1,iproute2,iputils-ping,nftables,${further}`;
   const options = ["--quiet", "--variant=apt", "--dpkgopt=force-unsafe-io", packages];
   await promisify(execFile)("unshare", ["--mount", "mmdebstrap", ...options, suite, fresh]);
   renameSync(fresh, root);

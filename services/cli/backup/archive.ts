@@ -159,7 +159,7 @@ async function copy(
 ): Promise<string> {
   const hash = createHash("sha256");
   const buffer = Buffer.alloc(chunkBytes);
-  for (let done = 0; done < bytes; ) {
+  for (let done = 0; done < bytes;) {
     signal.throwIfAborted();
     const { bytesRead } = await source.read(buffer, 0, Math.min(chunkBytes, bytes - done), start + done);
     if (bytesRead === 0) break;

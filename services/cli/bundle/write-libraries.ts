@@ -25,7 +25,7 @@ export async function writeCommonJsLibraries(): Promise<void> {
       packages: "external",
       platform: "node",
       format: "cjs",
-      target: "node20",
+      target: "node26",
       // Jest refuses `import()`.
       supported: { "dynamic-import": false },
       logLevel: "warning",

@@ -67,7 +67,7 @@ export async function writeServicesBundle(): Promise<void> {
       splitting: true,
       platform: "node",
       format: "esm",
-      target: "node20",
+      target: "node26",
       logLevel: "warning",
       // These packages load native code. Both are direct dependencies, so every package manager lets the bundle find them.
       external: ["level", "koffi"],

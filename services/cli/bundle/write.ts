@@ -38,7 +38,7 @@ async function writeBundle(name: string): Promise<void> {
       bundle: true,
       platform: "node",
       format: "cjs",
-      target: "node20",
+      target: "node26",
       logLevel: "warning",
       stdin: { contents: `import { run } from "./run-${name}.js"; run(process.argv.slice(2));`, resolveDir: folder },
       outfile: join(folder, `${name}.cjs`),

@@ -25,8 +25,7 @@ const run = promisify(execFile);
 const runTimeoutMs = 60_000;
 const resetTimeoutMs = 5_000;
 const capNetAdminBit = 12n;
-/** Node.js of a checkout, which runs TypeScript, and of the npm package. */
-const nodeMajorMin = fromSource ? 24 : 20;
+const nodeMajorMin = 26;
 
 export async function checkNode(): Promise<CheckResult> {
   const name = "node";

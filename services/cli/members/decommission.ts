@@ -92,7 +92,7 @@ async function untilDisconnected(shell: Shell, coordinators: BatonClient, first:
   const { name } = first;
   const endMs = clock.monotonicMs() + noticeMs;
   if (first.connected) terminal.note(`Waiting until the agent of ${name} is no longer connected.`);
-  for (let instance = first; ; ) {
+  for (let instance = first; ;) {
     if (!instance.connected) return instance;
     if (clock.monotonicMs() > endMs)
       throw new CommandFailed(

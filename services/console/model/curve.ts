@@ -8,8 +8,7 @@ export const samplesMax = 600;
 
 /** One event of the stream `/api/remaps/ID`. */
 export type RemapEvent =
-  | { readonly remap: RemapRow; readonly curve: readonly Sample[]; readonly owners?: Owners }
-  | { readonly fault: Fault };
+  { readonly remap: RemapRow; readonly curve: readonly Sample[]; readonly owners?: Owners } | { readonly fault: Fault };
 
 export function isEnded({ phase }: Pick<RemapRow, "phase">): boolean {
   return phase === "completed" || phase === "aborted";

@@ -7,8 +7,7 @@ import type { MoveRow, RemapRow } from "./tables.ts";
  * does not pass.
  */
 export type Outlook =
-  | { readonly kind: "estimated" | "deadline"; readonly atMs: number }
-  | { readonly kind: keyof typeof latenessOf };
+  { readonly kind: "estimated" | "deadline"; readonly atMs: number } | { readonly kind: keyof typeof latenessOf };
 
 /** Puts outlooks without a time in order with those that have one. */
 const latenessOf = { ending: 0, unknown: 1e20, steady: 2e20, shared: 3e20, unchecked: 4e20 } as const;

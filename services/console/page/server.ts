@@ -6,8 +6,7 @@ export type CallName = keyof Calls;
 export type InputOf<Name extends CallName> = Parameters<Calls[Name]["run"]>[0];
 export type OutputOf<Name extends CallName> = Plain<Awaited<ReturnType<Calls[Name]["run"]>>>;
 export type Answer<T> =
-  | { readonly value: T; readonly fault?: undefined }
-  | { readonly value?: undefined; readonly fault: Fault };
+  { readonly value: T; readonly fault?: undefined } | { readonly value?: undefined; readonly fault: Fault };
 
 /** `denied`: the token is missing or wrong. */
 export type StreamState = "open" | "lost" | "denied";

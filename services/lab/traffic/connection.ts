@@ -90,7 +90,7 @@ export class Connection {
       this.#ledger.connected(socket.localPort ?? 0);
       this.#conversation.connected();
     });
-    socket.on("data", (piece) => {
+    socket.on("data", (piece: Buffer) => {
       const before = this.#ledger.state;
       try {
         this.#conversation.receive(piece);

@@ -41,7 +41,7 @@ interface Part {
 }
 
 function* parts(position: number, length: number): Generator<Part> {
-  for (let offset = 0; offset < length; ) {
+  for (let offset = 0; offset < length;) {
     const from = (position + offset) % blockBytes;
     const to = Math.min(blockBytes, from + length - offset);
     yield { block: Math.floor((position + offset) / blockBytes), from, to, offset };

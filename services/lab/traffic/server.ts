@@ -76,7 +76,7 @@ function push(socket: Socket): void {
   const lines = new Lines();
   let timer: NodeJS.Timeout | undefined;
   let next = 0;
-  socket.on("data", (piece) => {
+  socket.on("data", (piece: Buffer) => {
     for (const line of lines.push(piece)) {
       const intervalMs = Number(/^push (\d+)$/.exec(line)?.[1]);
       if (!(intervalMs >= shortestIntervalMs && intervalMs <= longestIntervalMs)) return void socket.destroy();
@@ -99,7 +99,7 @@ function push(socket: Socket): void {
 function takeUpload(socket: Socket): void {
   let position = 0;
   let acknowledged = 0;
-  socket.on("data", (piece) => {
+  socket.on("data", (piece: Buffer) => {
     const wrong = firstDifference(piece, position);
     if (wrong !== undefined) return void socket.end(`bad ${wrong}\n`);
     position += piece.length;

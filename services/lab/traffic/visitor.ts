@@ -48,7 +48,7 @@ export function visit(to: string): Promise<Visit> {
       else resolve({ atMs, tookMs, failure: failure ?? "ended without an answer" });
     };
     socket.on("connect", () => socket.write("GET /whoami HTTP/1.1\r\nHost: server\r\nConnection: close\r\n\r\n"));
-    socket.on("data", (piece) => {
+    socket.on("data", (piece: Buffer) => {
       if (head.complete) return;
       if (head.push(piece) !== undefined) server = head.field("x-server");
     });

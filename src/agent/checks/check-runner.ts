@@ -71,7 +71,7 @@ export class CheckRunner implements Disposable {
     const { signal } = running.stop;
     const { check, address } = request;
     const deferral = new Deferral();
-    for (let others = 0; ; ) {
+    for (let others = 0; ;) {
       const found: Finding = await this.#parts
         .probe(request, signal)
         .then((probed) => deferral.judge(probed, running.report, this.#parts.has(address), clock.monotonicMs()))

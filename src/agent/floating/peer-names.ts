@@ -38,7 +38,7 @@ export class PeerNames {
   /** Throws the abort reason. */
   async run(signal: AbortSignal): Promise<never> {
     const { peers, clock } = this.#parts;
-    for (let pauseMs = pauseMinMs; ; ) {
+    for (let pauseMs = pauseMinMs; ;) {
       this.#wake = new AbortController();
       if (peers().length > 0) await this.#ask(signal);
       const isComplete = peers().every((peer) => this.#names.has(peer));

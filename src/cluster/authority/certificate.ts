@@ -2,7 +2,7 @@
  * The cluster's certificate authority: creates it, and issues certificates that name a role and a name as
  * baton://CLUSTER/ROLE/NAME. Only coordinators and `baton init` need this file, because its library takes time to load.
  */
-import "reflect-metadata";
+import "./reflect-metadata.ts";
 import { createPrivateKey, createPublicKey, randomBytes, webcrypto } from "node:crypto";
 import { isIP } from "node:net";
 import {

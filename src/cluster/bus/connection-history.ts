@@ -22,7 +22,7 @@ export async function* batchesUntil(
   signal: AbortSignal,
 ): AsyncGenerator<readonly ConnectionEvent[]> {
   const read: ReadFrom = (seq) => bus.storedMessage(connectionStreamName, { seq, next_by_subj: last.subject }, signal);
-  for (let next = extent === "all" ? 1 : await firstRecent(read, last); next <= last.sequence; ) {
+  for (let next = extent === "all" ? 1 : await firstRecent(read, last); next <= last.sequence;) {
     const found = await read(next);
     if (found === undefined || found.sequence > last.sequence) return;
     yield eventsOf(found);
@@ -50,7 +50,7 @@ function isForAbsentAgent(message: StoredMessage): boolean {
 /** A binary search for the last message before `later` that was stored before the time. */
 async function lastBefore(read: ReadFrom, later: StoredMessage, timeMs: number): Promise<StoredMessage | undefined> {
   let best: StoredMessage | undefined;
-  for (let [low, high] = [1, Number(later.sequence)]; low < high; ) {
+  for (let [low, high] = [1, Number(later.sequence)]; low < high;) {
     const middle = Math.floor((low + high) / 2);
     const found = await read(middle);
     if (found === undefined || found.sequence >= later.sequence || found.storedAtMs >= timeMs) high = middle;

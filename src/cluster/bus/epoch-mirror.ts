@@ -70,7 +70,7 @@ export class EpochMirror {
   }
 
   async *changes(signal: AbortSignal): AsyncGenerator<Assignment, never, undefined> {
-    for (let yielded: Assignment | undefined; ; ) {
+    for (let yielded: Assignment | undefined; ;) {
       await this.until(() => this.current !== undefined && this.current !== yielded, signal);
       yielded = this.current;
       if (yielded !== undefined) yield yielded;

@@ -32,8 +32,7 @@ const troubleLengthMin = 32;
 const unreachedIndex = 8;
 
 export type EncodedMetadata =
-  | { readonly ok: true; readonly bytes: Uint8Array }
-  | { readonly ok: false; readonly message: string };
+  { readonly ok: true; readonly bytes: Uint8Array } | { readonly ok: false; readonly message: string };
 
 export function encodeMetadata({
   roles,

@@ -4,7 +4,6 @@ import { connect, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 import type { PathFault } from "../../core/api/reach.ts";
 import { hostAndPort } from "../../core/reach/table.ts";
-import { withResolvers } from "../../runtime/with-resolvers.ts";
 
 /** Talks to a server that has accepted the connection. Returns whether it has answered. */
 export type Exchange = (socket: Socket, signal: AbortSignal) => Promise<boolean>;
@@ -56,7 +55,7 @@ export const greetNats: Exchange = async (socket, signal) => {
 
 /** Empty if the connection or the time ends first. */
 async function firstBytes(socket: Socket, signal: AbortSignal): Promise<string> {
-  const { promise, resolve } = withResolvers<string>();
+  const { promise, resolve } = Promise.withResolvers<string>();
   const end = (): void => resolve("");
   socket.once("data", (bytes: Buffer) => resolve(bytes.toString("latin1"))).once("close", end);
   signal.addEventListener("abort", end, { once: true });

@@ -1,5 +1,5 @@
 /** The certificate with which a NATS server proves itself to its peers. It signs itself, and the plan says whose it is. */
-import "reflect-metadata";
+import "../../cluster/authority/reflect-metadata.ts";
 import { KeyObject, webcrypto } from "node:crypto";
 import {
   ExtendedKeyUsage,

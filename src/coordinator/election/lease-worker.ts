@@ -1,5 +1,4 @@
 /** Entry of the thread that renews a coordinator's lease, by a connection to NATS of its own. */
-import "../../runtime/standard-library.ts";
 import { parentPort, workerData } from "node:worker_threads";
 import { Identity } from "../../cluster/authority/identity.ts";
 import type { KvBucket } from "../../cluster/bus/kv.ts";

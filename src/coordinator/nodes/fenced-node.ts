@@ -74,8 +74,7 @@ const receiptsPending = {
 const othersPending = { kind: "unexplained", reason: "the store was restored", acceptable: true } as const;
 
 export type Content =
-  | { readonly kind: "agent"; readonly state: AgentState }
-  | { readonly kind: "gateway"; readonly state: GatewayState };
+  { readonly kind: "agent"; readonly state: AgentState } | { readonly kind: "gateway"; readonly state: GatewayState };
 
 export class FencedNode {
   readonly name: string;

@@ -167,7 +167,7 @@ function* sorted(mappings: readonly Mapping[]): Generator<void, readonly Mapping
 
 function* mergedRuns(left: readonly Mapping[], right: readonly Mapping[]): Generator<void, readonly Mapping[]> {
   const all: Mapping[] = [];
-  for (let i = 0, j = 0; i < left.length || j < right.length; ) {
+  for (let i = 0, j = 0; i < left.length || j < right.length;) {
     const a = left[i];
     const b = right[j];
     if (b === undefined || (a !== undefined && mappingKey(a) <= mappingKey(b))) {

@@ -97,7 +97,7 @@ function listChange<T extends object>(before: readonly T[], after: readonly T[],
   const set: T[] = [];
   if (before === after) return { gone, set };
   if (before.length === 0) return { gone, set: after };
-  for (let i = 0, j = 0; i < before.length || j < after.length; ) {
+  for (let i = 0, j = 0; i < before.length || j < after.length;) {
     const old = before[i];
     const fresh = after[j];
     if (old === fresh) {

@@ -56,8 +56,7 @@ export interface Candidate {
 
 /** With `copy-stalled`, the member keeps the copies that have caught up. With `member-unreachable`, it keeps none. */
 export type MemberFault =
-  | { readonly kind: "copy-stalled" }
-  | { readonly kind: "member-unreachable"; readonly obstacle: string };
+  { readonly kind: "copy-stalled" } | { readonly kind: "member-unreachable"; readonly obstacle: string };
 
 /** In {@link Candidate.progress}: the tracker's version does not report the progress of a transfer. */
 export const unknownProgress = "unknown";

@@ -76,7 +76,7 @@ async function untilFit(
   const { clock } = handover;
   const { waitMs = 0, signal } = caller;
   const limit = Number.isFinite(waitMs) ? ` up to ${formatDuration(waitMs)}` : "";
-  for (let told = ""; ; ) {
+  for (let told = ""; ;) {
     const unserved = await handover.servers.unserved();
     const stoppedPorts = unserved?.ports ?? [];
     const next = `start the server and try again, or run  baton resume --ignore ${stoppedPorts.join(",")}`;

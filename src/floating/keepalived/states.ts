@@ -30,7 +30,7 @@ export async function readFaultyInstances(clock: Clock, signal: AbortSignal): Pr
     const before = lstatSync(path, { throwIfNoEntry: false });
     process.kill(main, "SIGUSR1");
     let lastSize = 0;
-    for (const endMs = clock.monotonicMs() + dumpMaxMs; clock.monotonicMs() < endMs; ) {
+    for (const endMs = clock.monotonicMs() + dumpMaxMs; clock.monotonicMs() < endMs;) {
       await clock.sleep(pollMs, signal);
       const found = lstatSync(path, { throwIfNoEntry: false });
       if (!found?.isFile() || found.uid !== 0 || found.mtimeMs === before?.mtimeMs) continue;

@@ -130,7 +130,7 @@ export class StallWatch implements Disposable {
     using _cost = this.#samples.measure();
     try {
       const due = await this.#dueAmong(draining, beganMs);
-      for (let next = 0; next < due.length; ) next += await this.#watchSome(due.slice(next));
+      for (let next = 0; next < due.length;) next += await this.#watchSome(due.slice(next));
       this.#fault = undefined;
     } catch (error) {
       if (!this.#closed.signal.aborted && String(error) !== this.#fault)

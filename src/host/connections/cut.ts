@@ -89,7 +89,7 @@ async function cutTranslated(chosen: ByAddress, context: CutContext): Promise<nu
   const nftables = resources.use(new Nftables());
   const apply = (commands: string): void => void TableWatch.own(() => nftables.apply(commands));
   await eachInSlices(transactions(group, [...left]), apply, { sliceMs, signal });
-  for (let isWaiting = true; isWaiting; ) {
+  for (let isWaiting = true; isWaiting;) {
     isWaiting = false;
     for (const [own, { translated }] of chosen) {
       const { open, unanswered } = await resets.cut(own, translated);

@@ -81,9 +81,9 @@ function programOfDatagrams({ address, port }: Omit<ServicePort, "protocol">): s
   return socket === undefined ? "" : programOfSocket(socket);
 }
 
-/** Node.js 24 gives its process the name of its first thread. */
+/** Node.js gives its process the name of its first thread: "MainThread" in version 24, and "node-MainThread" in 26. */
 function nameOf({ pid, program }: Process): string {
-  return program === "MainThread"
+  return program.endsWith("MainThread")
     ? basename(commandLineOf(pid).split(" ")[0] ?? "").slice(0, nameCharactersMax)
     : program;
 }

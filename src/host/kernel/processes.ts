@@ -30,7 +30,7 @@ export function listProcesses(): Process[] {
 /** The process and its ancestors, the nearest first. */
 export function lineageOf(pid: number): number[] {
   const lineage: number[] = [];
-  for (let next = pid; next > 0 && !lineage.includes(next); ) {
+  for (let next = pid; next > 0 && !lineage.includes(next);) {
     lineage.push(next);
     next = Number(/^PPid:\t(\d+)$/m.exec(read(next, "status"))?.[1]);
   }

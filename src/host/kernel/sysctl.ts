@@ -136,8 +136,7 @@ function putBack(record: SettingRecord): void {
 }
 
 type LoadedRecords =
-  | { readonly ok: true; readonly records: readonly SettingRecord[] }
-  | { readonly ok: false; readonly message: string };
+  { readonly ok: true; readonly records: readonly SettingRecord[] } | { readonly ok: false; readonly message: string };
 
 function loadRecords(file: string): LoadedRecords {
   const text = readBootFile(file);

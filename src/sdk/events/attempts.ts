@@ -134,7 +134,7 @@ export class Attempts<T> implements Disposable {
   /** Offers the event until it is done, and nothing else meanwhile. `failures`: those that may have no record. */
   async *untilDone(offer: Offer<T>, failures = 0): AsyncGenerator<Delivered<T>, void> {
     const { records, signal, onNotice } = this.#options;
-    for (let [count, noticed] = [failures, 0]; ; ) {
+    for (let [count, noticed] = [failures, 0]; ;) {
       const retryState = await this.retryState(offer);
       if (retryState === undefined) return;
       const waitMs = retryState.attempts < count ? retryDelayMs(count) : retryState.waitMs;

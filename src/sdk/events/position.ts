@@ -3,12 +3,7 @@ import { type ConsumerConfig, DeliverPolicy, type JsMsg, type StreamInfo } from 
 import { completeSinceMs, firstSequence } from "../../cluster/bus/stream-reach.ts";
 
 export type Start =
-  | "new"
-  | "latest"
-  | "all"
-  | { readonly after: number }
-  | { readonly since: Date }
-  | { readonly last: number };
+  "new" | "latest" | "all" | { readonly after: number } | { readonly since: Date } | { readonly last: number };
 
 export interface Position {
   /** The last message that the subscriber has handled, or that it has not selected. */

@@ -95,7 +95,7 @@ export class ReaderLock {
     const patience = new Patience(waiting);
     // The first refusal may come from a process that has just ended.
     const noticeAt = 2;
-    for (let refusals = 0; ; ) {
+    for (let refusals = 0; ;) {
       try {
         const holder = await abortable(this.#claim(), waiting.signal);
         if (holder === undefined) {

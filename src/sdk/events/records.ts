@@ -187,7 +187,7 @@ const namesTimeoutMs = 5_000;
 
 /** The client has only the full list, which waits for servers that are down, and then leaves their consumers out. */
 async function consumerNames(connection: NatsConnection, stream: string): Promise<readonly string[]> {
-  for (const names: string[] = []; ; ) {
+  for (const names: string[] = []; ;) {
     const request = JSON.stringify({ offset: names.length });
     const answer = await connection.request(`$JS.API.CONSUMER.NAMES.${stream}`, request, { timeout: namesTimeoutMs });
     const { consumers, total = 0, error } = answer.json<{ consumers?: string[]; total?: number; error?: ApiError }>();

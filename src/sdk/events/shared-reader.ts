@@ -76,7 +76,7 @@ export class SharedReader<T> {
         patience.noteSuccess();
         if (until !== undefined && handled >= until) return yield* redeliveries.untilNoneIsLeft();
         if (redeliveries.isDue) yield* redeliveries.look();
-        for (const endMs = performance.now() + saveIntervalMs; performance.now() < endMs; )
+        for (const endMs = performance.now() + saveIntervalMs; performance.now() < endMs;)
           if ((yield* this.#fetch(consumer)) === 0) break;
       } catch (error) {
         await patience.outlast(error);

@@ -97,7 +97,8 @@ async function loadTestcontainers(): Promise<void> {
   try {
     await import("testcontainers");
   } catch (cause) {
-    const needs = `install its version 12, which needs Node.js 22.22 or newer. This is Node.js ${process.versions.node}`;
-    throw new Error(`baton/testing can't load the package testcontainers: ${needs} (${cause})`, { cause });
+    throw new Error(`baton/testing can't load the package testcontainers: install its version 12 (${cause})`, {
+      cause,
+    });
   }
 }

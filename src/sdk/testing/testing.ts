@@ -1,5 +1,4 @@
 /** What the npm package exports as `baton/testing`. It needs the package `testcontainers`. */
-import "../../runtime/standard-library.ts";
 
 // biome-ignore lint/performance/noBarrelFile: an entry point of the package
 export { BatonCluster } from "./baton-cluster.ts";

@@ -136,7 +136,7 @@ function exchange({ client, server }: Ends): void {
 
 /** The receiver discards the data in the kernel, because copying it would hide the cost of the path. */
 function transfer(from: number, to: number): void {
-  for (let sent = 0, received = 0; received < bulkBytes; ) {
+  for (let sent = 0, received = 0; received < bulkBytes;) {
     if (sent === received) sent += call.send(from, buffer, bulkBytes - sent, call.flags.dontWait);
     received += call.receive(to, buffer, bulkBytes, call.flags.discard);
   }

@@ -77,7 +77,7 @@ export class RedisClient implements Disposable {
 
   private constructor(socket: Socket) {
     this.#socket = socket;
-    socket.on("data", (data) => this.#read(data));
+    socket.on("data", (data: Buffer) => this.#read(data));
     socket.on("close", () => {
       for (const { done } of this.#asked.splice(0)) done.reject(new Error("redis-server closed the connection"));
     });

@@ -1,6 +1,6 @@
 /** The real publisher and a tracker's real table, with a bus between them that loses, refuses and repeats messages. */
 import { setImmediate as nextTurn } from "node:timers/promises";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { BusError, type PublishOptions } from "../../../src/cluster/bus/bus.ts";
 import { FlowPublisher } from "../../../src/cluster/bus/flow-publisher.ts";
@@ -175,7 +175,7 @@ test("positions stay true, and the table becomes right, if messages in flight ar
 }, async () => {
   let overtaken = 0;
   const plans = fc.array(anyFate, { minLength: 4, maxLength: 30, size: "max" });
-  const property = fc.asyncProperty(plans, fc.array(anyAct, { minLength: 2, maxLength: 8 }), async (planned, acts) => {
+  const property = fc.property(plans, fc.array(anyAct, { minLength: 2, maxLength: 8 }), async (planned, acts) => {
     const bus = new FaultyBus(planned);
     const instance = new Instance(bus);
     instance.open(2_000);

@@ -1,5 +1,5 @@
 /** Checks what must hold for every assignment, for any members, sizes, zones, loads and history of epochs. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { type Assignment, holdersOf, type ShardHolders } from "../../../src/core/placement/assignment.ts";
 import type { Candidate } from "../../../src/core/placement/candidate.ts";
@@ -74,8 +74,8 @@ function namesOf(holders: ShardHolders | undefined): readonly [string | undefine
 }
 
 describe("the next assignment", () => {
-  test("never has both copies on one member, and differs from the previous one only by its moves (P1, P2)", () => {
-    fc.assert(
+  test("never has both copies on one member, and differs from the previous one only by its moves (P1, P2)", async () => {
+    await fc.assert(
       fc.property(fc.array(anyMembers, { minLength: 1, maxLength: 8 }), shards, (history, count) => {
         const epochs = new Epochs({ shards: count });
         for (const members of history) {
@@ -94,11 +94,11 @@ describe("the next assignment", () => {
     );
   });
 
-  test("is the same for the same input, whatever the order of the members (P3)", () => {
-    fc.assert(
+  test("is the same for the same input, whatever the order of the members (P3)", async () => {
+    await fc.assert(
       fc.property(
         fc.array(anyMembers, { minLength: 2, maxLength: 5 }),
-        fc.infiniteStream(fc.nat()),
+        fc.iterator(fc.nat(), { minLength: Infinity }),
         (history, keys) => {
           const epochs = new Epochs();
           for (const members of history) {
@@ -113,8 +113,8 @@ describe("the next assignment", () => {
     );
   });
 
-  test("keeps every member within its bounds once the moves have ended (P4)", () => {
-    fc.assert(
+  test("keeps every member within its bounds once the moves have ended (P4)", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.integer({ min: 1, max: 10 }), { minLength: 1, maxLength: 4 }), shards, (sizes, count) => {
         const epochs = new Epochs({ shards: count });
         for (const size of sizes) {
@@ -130,8 +130,8 @@ describe("the next assignment", () => {
     );
   });
 
-  test("keeps every member within its upper bound in the first assignment", () => {
-    fc.assert(
+  test("keeps every member within its upper bound in the first assignment", async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 16 }), shards, (size, count) => {
         const members = candidates(size).map((member, index) => ({ ...member, cpus: 1 + (index % 4) }));
         const first = nextAssignment(situation(members, { shards: count }));
@@ -142,8 +142,8 @@ describe("the next assignment", () => {
     );
   });
 
-  test("moves only about its share to a new member, and only the copies of a member that leaves (P5)", () => {
-    fc.assert(
+  test("moves only about its share to a new member, and only the copies of a member that leaves (P5)", async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 2, max: 9 }), (size) => {
         const epochs = new Epochs();
         const members = candidates(size);
@@ -163,9 +163,9 @@ describe("the next assignment", () => {
     );
   });
 
-  test("moves nothing while loads deviate by at most 20% from any common mean, for any length of time (P6)", () => {
+  test("moves nothing while loads deviate by at most 20% from any common mean, for any length of time (P6)", async () => {
     const draws = fc.array(fc.double({ min: -0.2, max: 0.2, noNaN: true }), { minLength: 5, maxLength: 5 });
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.double({ min: 0, max: 1, noNaN: true }),
         fc.array(draws, { minLength: 1, maxLength: 6 }),
@@ -186,8 +186,8 @@ describe("the next assignment", () => {
     );
   });
 
-  test("limits the number of copies that are being made at a time (P7)", () => {
-    fc.assert(
+  test("limits the number of copies that are being made at a time (P7)", async () => {
+    await fc.assert(
       fc.property(fc.array(anyMembers, { minLength: 2, maxLength: 8 }), (history) => {
         const epochs = new Epochs();
         epochs.step(candidates(3), 0);
@@ -214,9 +214,9 @@ describe("the next assignment", () => {
     expect([epochs.copies("m2"), epochs.primaries("m2")]).toEqual([defaultPolicy.handoffsMax, 0]);
   });
 
-  test("moves pinned primaries to their members, and keeps them there (P8)", () => {
+  test("moves pinned primaries to their members, and keeps them there (P8)", async () => {
     const anyPins = fc.dictionary(fc.integer({ min: 0, max: 31 }).map(String), fc.constantFrom("m1", "m2", "m3"));
-    fc.assert(
+    await fc.assert(
       fc.property(anyPins, fc.integer({ min: 3, max: 6 }), (wanted, size) => {
         const pins = new Map(Object.entries(wanted).map(([shard, name]) => [Number(shard), name]));
         const epochs = new Epochs({ pins });
@@ -231,8 +231,8 @@ describe("the next assignment", () => {
     );
   });
 
-  test("keeps a holder for every shard while any member is left, and stops moving shards for any set of members (P2, P9)", () => {
-    fc.assert(
+  test("keeps a holder for every shard while any member is left, and stops moving shards for any set of members (P2, P9)", async () => {
+    await fc.assert(
       fc.property(anyMembers, anyMembers, (before, after) => {
         const epochs = new Epochs();
         epochs.step(candidates(3), 0);

@@ -33,7 +33,7 @@ const common = {
   absWorkingDir: repositoryRoot,
   bundle: true,
   platform: "node",
-  target: "node24",
+  target: "node26",
   write: false,
   metafile: true,
   logLevel: "warning",

@@ -5,15 +5,7 @@
 import { Random } from "../random.ts";
 
 export type SenderKind =
-  | "visitor"
-  | "office"
-  | "pool"
-  | "monitor"
-  | "resolver"
-  | "scanner"
-  | "guesser"
-  | "flood"
-  | "logger";
+  "visitor" | "office" | "pool" | "monitor" | "resolver" | "scanner" | "guesser" | "flood" | "logger";
 const clientKinds: readonly SenderKind[] = ["visitor", "office", "pool", "monitor", "resolver"];
 
 export interface Attempt {
@@ -106,7 +98,7 @@ function drawAny(random: Random, seed: number, host: HostKind | undefined): Worl
     void attempts.push({ atMs, kind, sender, port, id: `${attempts.length}`, luck: random.next() });
   const stream = (perSecond: number, fromMs: number, each: (atMs: number) => void): void => {
     if (perSecond === 0) return;
-    for (let atMs = fromMs + random.exponential(1_000 / perSecond); atMs < lastMs; ) {
+    for (let atMs = fromMs + random.exponential(1_000 / perSecond); atMs < lastMs;) {
       each(atMs);
       atMs += random.exponential(1_000 / perSecond);
     }

@@ -49,7 +49,7 @@ export function planChaos(seed: number, site: Site, remaps: number): ChaosPlan {
     return names.length === 0 ? [] : [pick(random, names)];
   });
   const rounds: Round[] = [];
-  for (let planned = 0; planned < remaps; ) {
+  for (let planned = 0; planned < remaps;) {
     const moving = site.addresses.filter(() => random.chance(moveChance));
     const moves = moving.map((address) => drawMove(random, address, hostsOf(lab, "instance").length));
     if (moves.length === 0) continue;

@@ -11,7 +11,7 @@ root=$(mktemp -d "$directory/root.XXXXXX")
 trap 'rm -rf --one-file-system "$root"' EXIT
 chmod 755 "$root"
 
-packages=linux-image-amd64,initramfs-tools,zstd,systemd-sysv,udev,dbus,kmod,procps,qemu-guest-agent,adduser,netbase
+packages=linux-image-amd64,initramfs-tools,zstd,systemd-sysv,udev,dbus,kmod,procps,qemu-guest-agent,adduser,netbase,libatomic1
 packages+=,iproute2,iputils-ping,nftables,ufw,nats-server,wireguard-tools,socat,curl,tcpdump,conntrack,keepalived,haproxy
 # A mount namespace of its own, so that an interrupted build leaves no mount behind.
 # shellcheck disable=SC2016 # mmdebstrap's shell expands the hooks

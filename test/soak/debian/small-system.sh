@@ -14,7 +14,7 @@ archive() { (cd "$1" && find . | cpio --quiet -o -H newc); }
 unpack() { mmdebstrap --quiet --variant=extract --skip=check/qemu --architectures="$architecture" --include="$2" "$1" "$3" "${@:4}"; }
 
 build_base() {
-  unpack bookworm busybox,dash,kmod,iproute2,nftables,libstdc++6,netbase,qemu-guest-agent,socat "$root"
+  unpack bookworm busybox,dash,kmod,iproute2,nftables,libatomic1,libstdc++6,netbase,qemu-guest-agent,socat "$root"
   # Only the suite's main archive, because its updates end before it does.
   # shellcheck disable=SC2016 # apt replaces it
   mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Origin: Debian' 'Label: Debian' | sed -n 1p)

@@ -1,6 +1,6 @@
 /**
  * Installs baton as users do: from the packed file, from the address of a git repository, and globally. Each installation
- * runs a lab with a remap, on the oldest and the newest supported Node.js. Needs the npm registry, or npm's cache.
+ * runs a lab with a remap, on the oldest supported Node.js. Needs the npm registry, or npm's cache.
  */
 import { execFile } from "node:child_process";
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
@@ -16,7 +16,8 @@ const run = promisify(execFile);
 const minuteMs = 60_000;
 const megabyte = 1_000_000;
 const installedBytesMax = 80 * megabyte;
-const nodeVersions = ["20.20.2", ...inFull("22"), "24"] as const;
+const oldestNode = "26.0.0";
+const nodeVersions = [oldestNode, ...inFull("26")] as const;
 const quiet = ["--prefer-offline", "--no-audit", "--no-fund", "--loglevel=error"];
 
 describe("an installed baton", () => {
@@ -86,7 +87,7 @@ describe("an installed baton", () => {
       const checkout = join(directory, `checkout-${dev}`);
       await run("git", ["clone", "--quiet", repositoryRoot, checkout]);
       await withNode(
-        "20.20.2",
+        oldestNode,
         "env",
         "--chdir",
         checkout,
@@ -95,14 +96,14 @@ describe("an installed baton", () => {
         `--${dev}=dev`,
         ...quiet,
       );
-      await expectRemap("20.20.2", join(checkout, "bin/baton"));
+      await expectRemap(oldestNode, join(checkout, "bin/baton"));
     },
   );
 
   it("works if it was installed globally", { timeout: 10 * minuteMs }, async () => {
     const prefix = join(directory, "global");
     await run("npm", ["install", "--global", "--prefix", prefix, ...quiet, archive]);
-    await expectRemap("20.20.2", join(prefix, "bin/baton"));
+    await expectRemap(oldestNode, join(prefix, "bin/baton"));
   });
 
   // The part docs installs from a repository too, and only starts the command.
@@ -113,6 +114,6 @@ describe("an installed baton", () => {
       const clone = join(directory, "repository.git");
       await run("git", ["clone", "--quiet", "--bare", repositoryRoot, clone]);
       await run("npm", ["install", ...quiet, `git+file://${clone}#${commit.trim()}`], { cwd: project });
-      await expectRemap("20.20.2", join(project, "node_modules/.bin/baton"));
+      await expectRemap(oldestNode, join(project, "node_modules/.bin/baton"));
     });
 });

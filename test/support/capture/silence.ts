@@ -155,7 +155,7 @@ function countLost(sent: readonly Sent[], arrivals: readonly Arrival[], judged: 
 /** Returns the end of the data without gaps, after `arrival` and the earlier out-of-order segments were added. */
 function furthest(held: number | undefined, arrival: Arrival, early: Arrival[]): number {
   let end = held === undefined || distance(held, arrival.end) > 0 ? arrival.end : held;
-  for (let index = early.findIndex((one) => distance(end, one.start) <= 0); index >= 0; ) {
+  for (let index = early.findIndex((one) => distance(end, one.start) <= 0); index >= 0;) {
     const [joined] = early.splice(index, 1);
     if (joined !== undefined && distance(end, joined.end) > 0) end = joined.end;
     index = early.findIndex((one) => distance(end, one.start) <= 0);

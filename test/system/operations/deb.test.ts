@@ -32,7 +32,7 @@ it("the Debian package runs a cluster, and is removed cleanly", { timeout: 15 * 
     ];
     const { stdout } = await run("unshare", isolated, { timeout: 5 * minuteMs });
     expect(stdout.trimEnd().split("\n")).toEqual([
-      expect.stringMatching(/^node .*"found":"v24\./),
+      expect.stringMatching(/^node .*"found":"v26\./),
       "console text/javascript; charset=utf-8",
       "wall-without-token 401",
       // The coordinator and the tracker by their gossip, the agent by its connection.

@@ -19,7 +19,7 @@ import { Webhook } from "./webhook.ts";
 const name = "baton-t-package";
 const patientMs = 180_000;
 const address = "203.0.113.10";
-/** The host's own Node.js, which may be as old as version 20. The tests themselves run on the checkout's. */
+/** The host's own Node.js. The tests themselves run on the checkout's. */
 const systemNode =
   (process.env["PATH"] ?? "")
     .split(":")
@@ -128,12 +128,9 @@ describe("the npm package", () => {
     return file;
   }
 
-  it.each([
-    ["the host's Node.js", systemNode],
-    ["the checkout's Node.js", process.execPath],
-  ])("works in Jest with its default settings, on %s", { timeout: patientMs }, async (_, node) => {
+  it("works in Jest with its default settings", { timeout: patientMs }, async () => {
     const suite = await copied("libraries.test.cjs");
-    const jest = [node, join(repositoryRoot, "node_modules/jest/bin/jest.js"), "--no-cache", suite];
+    const jest = [systemNode, join(repositoryRoot, "node_modules/jest/bin/jest.js"), "--no-cache", suite];
     const { code, stderr } = await installed.run("sh", ["-c", `${labEnv} exec "$@"`, "sh", ...jest], {
       FORCE_COLOR: "0",
     });

@@ -47,7 +47,7 @@ async function handle(
   options: ConnectionsOptions,
   handler: (event: Delivered<ConnectionEvent>) => unknown,
 ): Promise<string> {
-  for (const seen: string[] = []; ; ) {
+  for (const seen: string[] = []; ;) {
     try {
       for await (const event of events.connections({ follow: false, ...options })) {
         seen.push(`${wordOf(event)}${event.attempt}`);

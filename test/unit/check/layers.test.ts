@@ -163,11 +163,4 @@ describe("the check of time", () => {
     expect(faults("src/coordinator/election/lease-thread.ts", "setInterval(f, 1);")).toEqual([]);
     expect(faults("src/coordinator/election/lease-writer.ts", "setInterval(f, 1);")).toHaveLength(1);
   });
-
-  it("allows AbortSignal.timeout only in tests", () => {
-    const code = "AbortSignal.timeout(1);";
-    expect(faults("src/tracker/tracker.ts", code)).toHaveLength(1);
-    expect(faults("services/cli/main.ts", code)).toEqual([expect.stringContaining("use Clock.timeout")]);
-    expect(faults("test/support/tracker.ts", code)).toEqual([]);
-  });
 });

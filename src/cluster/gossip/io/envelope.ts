@@ -27,8 +27,7 @@ export interface EnvelopeOptions {
 export const envelopeFaults = ["truncated", "magic", "label", "plain", "sealed", "crc", "compression", "size"] as const;
 export type EnvelopeFault = (typeof envelopeFaults)[number];
 export type Opened =
-  | { readonly ok: true; readonly payload: Uint8Array }
-  | { readonly ok: false; readonly fault: EnvelopeFault };
+  { readonly ok: true; readonly payload: Uint8Array } | { readonly ok: false; readonly fault: EnvelopeFault };
 
 export const labelBytesMax = 32;
 const magic = 0xb7;

@@ -244,7 +244,7 @@ export class BatonClient implements Disposable {
   async listRemaps(filter: RemapFilter = {}, options?: CallOptions): Promise<Remap[]> {
     const { address = "", openOnly = false, limit = remapsPerPageMax } = readArgument(requests.remapFilter, filter);
     const found: Remap[] = [];
-    for (let pageToken = ""; ; ) {
+    for (let pageToken = ""; ;) {
       // Without a page size, the leader answers with the newest remaps and does not read the history.
       const pageSize = limit <= remapsPerPageMax ? 0 : Math.min(remapsPerPageMax, limit - found.length);
       const request = { address, openOnly, pageSize, pageToken };
@@ -432,7 +432,7 @@ export class BatonClient implements Disposable {
   async listAddresses(filter: { readonly instance?: string } = {}, options?: CallOptions): Promise<AddressView[]> {
     const { instance = "" } = readArgument(requests.instanceFilter, filter);
     const found: AddressView[] = [];
-    for (let pageToken = ""; ; ) {
+    for (let pageToken = ""; ;) {
       const request = { instance, pageSize: itemsPerPage, pageToken };
       const { addresses, nextPageToken } = await this.#calls.ask(
         InventoryServiceClient,
@@ -518,7 +518,7 @@ export class BatonClient implements Disposable {
 
   async listInstances(options?: CallOptions): Promise<InstanceView[]> {
     const found: InstanceView[] = [];
-    for (let pageToken = ""; ; ) {
+    for (let pageToken = ""; ;) {
       const request = { pageSize: itemsPerPage, pageToken };
       const { instances, nextPageToken } = await this.#calls.ask(
         InventoryServiceClient,

@@ -14,7 +14,6 @@ import {
   type ServiceError,
 } from "@grpc/grpc-js";
 import { endpointForms, parseEndpoint } from "../../../runtime/endpoint.ts";
-import { withResolvers } from "../../../runtime/with-resolvers.ts";
 import { Identity } from "../../authority/identity.ts";
 import { ownIdentity } from "../../authority/own-identity.ts";
 import { keepaliveTimeMs, keepaliveTimeoutMs, messageBytesMax, trackerWindowBytes } from "../limits.ts";
@@ -125,7 +124,7 @@ export async function unary<C extends Client, Name extends UnaryMethodName<C>>(
   { signal, deadlineMs }: CallBounds,
 ): Promise<UnaryTypes<C[Name]>[1]> {
   signal.throwIfAborted();
-  const { promise, resolve, reject } = withResolvers<UnaryTypes<C[Name]>[1]>();
+  const { promise, resolve, reject } = Promise.withResolvers<UnaryTypes<C[Name]>[1]>();
   const invoke = client[method] as UnaryMethod<unknown, UnaryTypes<C[Name]>[1]>;
   const call = invoke.call(
     client,

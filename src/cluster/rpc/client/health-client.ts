@@ -1,7 +1,6 @@
 /** Queries the health service of a server. */
 import { type connectivityState, status as grpcStatus } from "@grpc/grpc-js";
 import { systemClock } from "../../../runtime/clock.ts";
-import { withResolvers } from "../../../runtime/with-resolvers.ts";
 import { HealthCheckResponse_ServingStatus, HealthClient } from "../../gen/grpc/health/v1/health.ts";
 import { causeOf, fromServiceError, isUnreachable } from "../codec/errors.ts";
 import { type CallBounds, dial, unary } from "./client.ts";
@@ -68,7 +67,7 @@ export class HealthChannel implements Disposable {
     signal.throwIfAborted();
     const session = sessionOf(this.#client);
     if (session === undefined) return await this.ask("small", bounds);
-    const { promise, resolve } = withResolvers<CallEnd>();
+    const { promise, resolve } = Promise.withResolvers<CallEnd>();
     session.ping((error) => resolve(error === null ? "answered" : "ended"));
     const giveUp = (): void => resolve("late");
     using _timer = systemClock.after(deadlineMs, giveUp);

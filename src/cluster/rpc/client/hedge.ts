@@ -1,5 +1,4 @@
 /** Sends a request to several servers, one after another, without waiting long for any of them. */
-import { withResolvers } from "../../../runtime/with-resolvers.ts";
 
 export interface HedgeOptions<T> {
   readonly signal: AbortSignal;
@@ -21,7 +20,7 @@ export async function hedge<T>(
   { signal, delayMs, isGood = () => true, discard }: HedgeOptions<T>,
 ): Promise<T> {
   signal.throwIfAborted();
-  const winner = withResolvers<T>();
+  const winner = Promise.withResolvers<T>();
   const started: AbortController[] = [];
   let second: { readonly answer: T } | undefined;
   let lastError: unknown = new Error("there is no server to ask");
@@ -66,7 +65,7 @@ export async function hedge<T>(
  */
 async function settledOrLate(others: readonly Promise<unknown>[], signal: AbortSignal, delayMs: number): Promise<void> {
   if (signal.aborted) return;
-  const { promise, resolve } = withResolvers<void>();
+  const { promise, resolve } = Promise.withResolvers<void>();
   const stop = (): void => resolve();
   const timer = setTimeout(stop, delayMs);
   signal.addEventListener("abort", stop, { once: true });

@@ -8,7 +8,6 @@ import { connect as connectTls, type PeerCertificate } from "node:tls";
 import { type CallCredentials, ChannelCredentials, credentials } from "@grpc/grpc-js";
 import { connected } from "../../../runtime/retry.ts";
 import { systemCodeOf } from "../../../runtime/service-error.ts";
-import { withResolvers } from "../../../runtime/with-resolvers.ts";
 import { mayServe, needsTls } from "../../authority/call-access.ts";
 import type { Identity, Trust } from "../../authority/identity.ts";
 import { readSubject } from "../../authority/subject.ts";
@@ -86,7 +85,7 @@ async function secured(socket: Socket, identity: Identity, service: string): Pro
 }
 
 async function handshake(socket: Socket, identity: Identity, service: string): Promise<Socket> {
-  const { promise, resolve, reject } = withResolvers<Socket>();
+  const { promise, resolve, reject } = Promise.withResolvers<Socket>();
   const checkServerIdentity = (_: string, certificate: PeerCertificate): Error | undefined => {
     return serverFault(certificate, identity, service);
   };

@@ -3,6 +3,7 @@
  * caller gets INTERNAL, and the log gets the complete error.
  */
 
+import type { EventEmitter } from "node:events";
 import type {
   handleServerStreamingCall,
   handleUnaryCall,
@@ -105,7 +106,7 @@ async function pump<T>(
   }
 }
 
-function contextOf(call: ServerUnaryCall<unknown, unknown> | ServerWritableStream<unknown, unknown>): CallContext {
+function contextOf(call: Omit<ServerUnaryCall<unknown, unknown>, keyof EventEmitter> & EventEmitter): CallContext {
   const controller = new AbortController();
   call.once("cancelled", () => controller.abort());
   if (call.cancelled) controller.abort();

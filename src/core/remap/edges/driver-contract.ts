@@ -71,9 +71,7 @@ export type PortRange = z.output<typeof portRange>;
 
 /** `failed`: the driver gave no valid answer, so a move may or may not take effect. */
 export type DriverOutcome<Verb extends DriverVerb> =
-  | DriverAnswer<Verb>
-  | { readonly refused: string }
-  | { readonly failed: string };
+  DriverAnswer<Verb> | { readonly refused: string } | { readonly failed: string };
 
 /** As in "it is at 10.0.0.11 (i-0abc)". */
 export function placeText({ at, place }: Location): string {

@@ -4,8 +4,7 @@ import type { Protocol } from "../../../core/flow/flow.ts";
 
 /** It takes the packets for an address and port (0: all ports), or with a mark. */
 export type VirtualService =
-  | { readonly protocol: Protocol; readonly address: IpAddress; readonly port: number }
-  | { readonly mark: number };
+  { readonly protocol: Protocol; readonly address: IpAddress; readonly port: number } | { readonly mark: number };
 
 export interface RealServer {
   readonly address: IpAddress;

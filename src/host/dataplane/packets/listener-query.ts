@@ -25,7 +25,7 @@ export function readListenerReport(packet: Uint8Array): { source: IpAddress; gro
   const message = packet.subarray(headerBytes + 8 * ((packet[headerBytes + 1] ?? 0) + 1));
   const offsets = message[0] === messageType.firstReport && message.length >= 24 ? [8] : [];
   // A record has the number of its further words at byte 1, that of its sources at byte 2, and its group at byte 4.
-  for (let at = 8; message[0] === messageType.report && at + 20 <= message.length; ) {
+  for (let at = 8; message[0] === messageType.report && at + 20 <= message.length;) {
     const [, words = 0, high = 0, low = 0] = message.subarray(at);
     offsets.push(at + 4);
     at += 20 + 4 * words + 16 * (256 * high + low);

@@ -1,5 +1,4 @@
 /** Entry point of the thread of a large listing. */
-import "../../../runtime/standard-library.ts";
 import { parentPort, workerData } from "node:worker_threads";
 import { KernelError } from "../kernel-error.ts";
 import { listingChunks } from "./listing-chunks.ts";
@@ -14,7 +13,7 @@ let posted = 0;
 function post(message: ListingMessage, transfer: readonly ArrayBuffer[] = []): boolean {
   for (let seen = Atomics.load(taken, 0); seen !== abandoned; seen = Atomics.load(taken, 0)) {
     if (posted - seen < aheadMax) {
-      parentPort?.postMessage(message, transfer);
+      parentPort?.postMessage(message, [...transfer]);
       posted++;
       return true;
     }

@@ -81,7 +81,7 @@ export class EventReader<Records> implements Disposable {
 
   async #run(signal: AbortSignal): Promise<void> {
     const { gatherMs } = this.#handlers;
-    for (let inRow = 0; ; ) {
+    for (let inRow = 0; ;) {
       const emptyMs = systemClock.monotonicMs();
       await this.#source.socket.readable(signal);
       if (systemClock.monotonicMs() - emptyMs >= silenceMs) inRow = 0;

@@ -342,7 +342,7 @@ export class NetlinkSocket implements Disposable {
   #visitAnswers(sequence: number, operation: string, visit: PayloadVisitor | undefined): number | undefined {
     const received = this.#receiveAnswers(operation);
     const view = this.#view;
-    for (let start = 0; start < received; ) {
+    for (let start = 0; start < received;) {
       const end = start + view.getUint32(start + header.length, true);
       const payload = start + header.bytes;
       if (end < payload || end > received) throw new KernelError(operation, "EBADMSG", "malformed netlink datagram");

@@ -15,8 +15,7 @@ import { isInUserNamespace, rewritingRefusal } from "../user-namespace.ts";
 import { hasTable } from "./nft-objects.ts";
 
 export type NftablesOutcome =
-  | { readonly ok: true; readonly output: string }
-  | { readonly ok: false; readonly message: string };
+  { readonly ok: true; readonly output: string } | { readonly ok: false; readonly message: string };
 
 export type NftablesListing =
   /** Objects with one key each, as in man 5 libnftables-json, without "metainfo". */

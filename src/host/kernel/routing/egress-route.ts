@@ -108,7 +108,7 @@ function hopsOf(attributes: Attributes): readonly Hop[] {
     return [{ device: attributes.u32(field.output) ?? 0, gateway: addressFromRaw(attributes.bytes(field.via)) }];
   const hops: Hop[] = [];
   // struct rtnexthop: length, flags, hops, device; then attributes
-  for (let start = 0; start + hopHeaderBytes <= several.length; ) {
+  for (let start = 0; start + hopHeaderBytes <= several.length;) {
     const view = viewOf(several.subarray(start));
     const length = view.getUint16(0, true);
     if (length < hopHeaderBytes || start + length > several.length) break;

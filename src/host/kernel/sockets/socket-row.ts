@@ -183,7 +183,7 @@ export class SocketRow {
 
   /** The offset of tcp_info in the answer. */
   #findInfo(): number | undefined {
-    for (let at = this.#start + answerBytes; at + 4 + progressField.end <= this.#end; ) {
+    for (let at = this.#start + answerBytes; at + 4 + progressField.end <= this.#end;) {
       if (this.#view.getUint16(at + 2, true) === attributeNumber.tcpInfo) return at + 4 - this.#start;
       at += Math.max(4, align4(this.#view.getUint16(at, true)));
     }

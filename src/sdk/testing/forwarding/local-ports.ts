@@ -36,7 +36,7 @@ export class LocalPorts implements Disposable {
   async untilOpened(signal: AbortSignal): Promise<void> {
     // Node.js accepts one connection in each turn of its event loop.
     const present = new Set<Socket>();
-    for (let known = -1; known < present.size; ) {
+    for (let known = -1; known < present.size;) {
       known = present.size;
       await setImmediate();
       await setImmediate(undefined, { signal });

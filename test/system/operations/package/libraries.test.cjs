@@ -39,11 +39,10 @@ test("the libraries understand the errors of Node.js, which come from outside Je
 });
 
 test(
-  "baton/testing loads testcontainers, or names the version of Node.js that it needs",
+  "baton/testing loads testcontainers",
   async () => {
     const start = new BatonCluster("unused").start({ signal: AbortSignal.abort(new Error("it has loaded")) });
-    const isTooOld = Number.parseInt(process.versions.node, 10) < 22;
-    await expect(start).rejects.toThrow(isTooOld ? "needs Node.js 22.22 or newer" : "it has loaded");
+    await expect(start).rejects.toThrow("it has loaded");
   },
   patientMs,
 );

@@ -24,7 +24,7 @@ async function crowded(count: number, older?: string) {
 async function move(cluster: SimulatedCluster, resume: boolean) {
   const request = { ...drainToProto({ source: "vm-a", resume }), idempotencyKey: `${resume}`, requestedBy: "ops" };
   let evacuation = await cluster.ask((leader) => leader.evacuations.start(readDrainOrder(request, false)));
-  for (const endMs = cluster.clock.monotonicMs() + 60_000; evacuation.phase === "moving"; ) {
+  for (const endMs = cluster.clock.monotonicMs() + 60_000; evacuation.phase === "moving";) {
     expect(cluster.clock.monotonicMs()).toBeLessThan(endMs);
     await cluster.clock.advance(200);
     const { id } = evacuation;

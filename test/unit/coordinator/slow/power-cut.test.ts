@@ -142,7 +142,7 @@ describe("a power cut", () => {
     "at any moment of a remap %s, with any number of lost writes, moves nothing back (F12)",
     async (_name, policy) => {
       const phases = new Set<string | undefined>();
-      for (let states = 1, isLast = false; !isLast; ) {
+      for (let states = 1, isLast = false; !isLast;) {
         for (let lost = 1, most = 1; lost <= most; lost++) {
           const { site, id, revisions, applied } = await after(states, policy);
           const when = `${lost} writes lost after ${applied} states, in the phase ${site.phaseOf(id)}`;

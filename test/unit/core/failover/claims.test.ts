@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { IpAddress } from "../../../../src/core/flow/address.ts";
 import type { AgentAddress } from "../../../../src/core/node/state.ts";
@@ -178,7 +178,7 @@ describe("two holders (X9)", () => {
     expect(a.claims.troubles()).toEqual([]);
   });
 
-  it("become exactly one after any series of faults", () => {
+  it("become exactly one after any series of faults", async () => {
     const fault = fc.constantFrom("plugged", "unplugged", "isolated", "agent", "host");
     const steps = fc.array(fc.tuple(fc.constantFrom(0, 1, 2), fault, fc.nat(14)), { maxLength: 30, size: "max" });
     const property = fc.property(steps, fc.boolean(), (faults, hasRouter) => {
@@ -192,7 +192,7 @@ describe("two holders (X9)", () => {
       run(16);
       expect(run(30).join()).toMatch(/^[abc]$/);
     });
-    fc.assert(property, { numRuns: 300, seed: 1 });
+    await fc.assert(property, { numRuns: 300, seed: 1 });
   });
 });
 

@@ -1,5 +1,5 @@
 /** Claims to many addresses. The simulated hosts announce nothing, so a standby learns only what its few questions show. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { LanRates } from "../../../../src/core/failover/packet-budget.ts";
 import type { IpAddress } from "../../../../src/core/flow/address.ts";
@@ -51,7 +51,7 @@ describe("probes (X14)", () => {
     },
   );
 
-  it("stay within the budget in any series of faults, after which each address has one holder (X9)", () => {
+  it("stay within the budget in any series of faults, after which each address has one holder (X9)", async () => {
     const fault = fc.constantFrom("plugged", "unplugged", "isolated", "agent", "host");
     const steps = fc.array(fc.tuple(fc.constantFrom("a", "b", "c"), fault, fc.nat(30)), { maxLength: 12 });
     const property = fc.property(steps, (faults) => {
@@ -66,7 +66,7 @@ describe("probes (X14)", () => {
       expect(site.hosts.flatMap(({ has }) => [...has]).sort()).toEqual(site.all.map(({ address }) => address));
       for (const { sentMs } of site.hosts) expect(peakPerSecond(sentMs.probes)).toBeLessThanOrEqual(10);
     });
-    fc.assert(property, { numRuns: 40, seed: 1 });
+    await fc.assert(property, { numRuns: 40, seed: 1 });
   });
 
   it("let a rebooted host take all its addresses at once if the operator allows more (X8)", () => {

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import {
   formatPrefix,
@@ -44,8 +44,8 @@ describe("IP addresses", () => {
     },
   );
 
-  test("are unchanged after conversion to bytes and back", () => {
-    fc.assert(
+  test("are unchanged after conversion to bytes and back", async () => {
+    await fc.assert(
       fc.property(fc.oneof(fc.ipV4(), fc.ipV6()), (text) => {
         const address = ip(text);
         expect(ipAddressFromBytes(ipAddressToBytes(address))).toBe(address);

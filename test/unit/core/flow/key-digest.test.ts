@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { type FlowKey, flowKeyText } from "../../../../src/core/flow/flow.ts";
 import { keyWords, writeKeyWords } from "../../../../src/core/flow/flow-words.ts";
@@ -12,8 +12,8 @@ function fnv1a64(text: string): bigint {
   return hash;
 }
 
-test("a key's hash is the 64-bit FNV-1a of its text, for both protocols and families", () => {
-  for (const key of fc.sample(anyKey, 500)) {
+test("a key's hash is the 64-bit FNV-1a of its text, for both protocols and families", async () => {
+  for (const key of await fc.sample(anyKey, { numRuns: 500 })) {
     const digest = new KeyDigest();
     digest.add(key);
     expect(digest.keyXor).toBe(fnv1a64(flowKeyText(key)));

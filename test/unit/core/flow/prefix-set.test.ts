@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
   type IpAddress,
@@ -19,8 +19,8 @@ const prefix = fc.tuple(address, fc.nat(128)).map(([base, length]) => {
 });
 
 describe("PrefixSet", () => {
-  it("contains exactly the addresses that one of its prefixes contains", () => {
-    fc.assert(
+  it("contains exactly the addresses that one of its prefixes contains", async () => {
+    await fc.assert(
       fc.property(fc.array(prefix, { maxLength: 5 }), address, (prefixes, candidate) => {
         const expected = prefixes.some((one) => prefixContains(one, candidate));
         expect(new PrefixSet(prefixes).contains(candidate)).toBe(expected);
@@ -38,8 +38,8 @@ describe("PrefixSet", () => {
     }
   });
 
-  it("contains the first and the last address of a prefix of any length", () => {
-    fc.assert(
+  it("contains the first and the last address of a prefix of any length", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ minLength: 4, maxLength: 4 }), fc.nat(32), (bytes, length) => {
         const base = ipAddressFromBytes(bytes);
         const network = parsePrefix(`${base}/${length}`) as Prefix;

@@ -44,7 +44,7 @@ function recovered(cluster: FakeCluster, records: readonly RemapRecord[]) {
   const put = (key: string, value: unknown) => store.apply({ key, value: encodeEntry(value, "test"), revision: 1 });
   put(inventoryKey(1), { kind: "address-set", record: cluster.cluster.inventory.addresses.get(publicA) });
   for (const record of records) put(remapKey(record.id, record.step), record);
-  for (const steps = store.recover(); ; ) {
+  for (const steps = store.recover(); ;) {
     const step = steps.next();
     if (step.done) return step.value;
   }

@@ -1,5 +1,5 @@
 /** Random sequences of an operator's commands at a pair with one broken host. The clients' own record judges each command. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { type PairHost, type PairSetup, SimulatedPair } from "../../../support/simulated-pair.ts";
 import { drain, type Ending, resume, shutDown } from "../../../support/simulated-pair-commands.ts";
@@ -92,26 +92,22 @@ async function reboot(pair: SimulatedPair, host: PairHost): Promise<void> {
 
 test("in any sequence of commands, a pair's success is true, and its undo restores the service (V14, V34, Z27)", async () => {
   const seen = new Set<string>();
-  const property = fc.asyncProperty(
-    setups,
-    fc.array(steps, { minLength: 6, maxLength: 12 }),
-    async (setup, sequence) => {
-      using pair = new SimulatedPair(setup);
-      let last: Command | undefined;
-      for (const step of sequence) {
-        const { kind } = step;
-        const host = hostOf(pair, step);
-        const breaks = kind === "break" || (kind === "resume" && step.returnsBroken);
-        if (breaks || kind === "mend") for (const each of pair.hosts) each.fault = undefined;
-        if (breaks) host.fault = step.fault;
-        if (kind === "drain" || kind === "resume") last = { kind, host };
-        if (["drain", "resume", "repeat"].includes(kind) && last) seen.add(await expectTruth(pair, last, step));
-        if (kind === "reboot") await reboot(pair, host);
-        if (kind === "restart") pair.restartAgent(host);
-      }
-    },
-  );
-  await fc.assert(property, { numRuns: 250, unbiased: true });
+  const property = fc.property(setups, fc.array(steps, { minLength: 6, maxLength: 12 }), async (setup, sequence) => {
+    using pair = new SimulatedPair(setup);
+    let last: Command | undefined;
+    for (const step of sequence) {
+      const { kind } = step;
+      const host = hostOf(pair, step);
+      const breaks = kind === "break" || (kind === "resume" && step.returnsBroken);
+      if (breaks || kind === "mend") for (const each of pair.hosts) each.fault = undefined;
+      if (breaks) host.fault = step.fault;
+      if (kind === "drain" || kind === "resume") last = { kind, host };
+      if (["drain", "resume", "repeat"].includes(kind) && last) seen.add(await expectTruth(pair, last, step));
+      if (kind === "reboot") await reboot(pair, host);
+      if (kind === "restart") pair.restartAgent(host);
+    }
+  });
+  await fc.assert(property, { numRuns: 250, plugins: [fc.unbiased()] });
   // Another seed may miss a rare outcome.
   if (process.env["PROPERTY_SEED"] !== undefined) return;
   const outcomes = ["done", "refused", "interrupted", "failed and undone"];

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { IpAddress } from "../../../../src/core/flow/address.ts";
 import type { Port } from "../../../../src/core/flow/port.ts";
@@ -56,7 +56,7 @@ describe("the table of a gateway's fast path", () => {
     );
   });
 
-  test("has the same elements after any change as if it had been written whole (G4)", () => {
+  test("has the same elements after any change as if it had been written whole (G4)", async () => {
     const own = ["10.77.0.11", "10.77.0.12", "10.77.0.13", "10.77.0.1", "172.16.0.1"].map(ip);
     const use = fc.record({
       address: fc.constantFrom(ip("203.0.113.10"), ip("203.0.113.11")),
@@ -78,7 +78,7 @@ describe("the table of a gateway's fast path", () => {
       const removed = having("removed").map((each) => each.private);
       return tableOf({ ...before, mappings, accepts }, host, removed);
     });
-    fc.assert(
+    await fc.assert(
       fc.property(tables, tables, (previous, next) => {
         const changed = elementsAfter(renderFastTable(previous) + renderFastChange(previous, next));
         expect(changed).toEqual(elementsAfter(renderFastTable(next)));

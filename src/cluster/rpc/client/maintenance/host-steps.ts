@@ -232,7 +232,7 @@ export class HostSteps {
   /** Throws if a host that has got an address stays offline, because its remap might never end. */
   async #untilHarm(bounds: Bounds): Promise<Harm> {
     const { clock, onStatus } = this.#context;
-    for (let onlineMs = clock.monotonicMs(); ; ) {
+    for (let onlineMs = clock.monotonicMs(); ;) {
       await clock.sleep(pollMs, bounds.signal);
       const instances = await this.#instances(bounds);
       const instance = this.#ownOf(instances);
