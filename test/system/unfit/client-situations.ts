@@ -91,7 +91,7 @@ export const harmlessFailures: readonly Healthy[] = [
         "table ip box { chain out { type nat hook postrouting priority srcnat; ip saddr 172.17.0.2 masquerade; }; }";
       const forward = "sysctl -qw net.ipv4.ip_forward";
       await site.change(site.source, `${forward}=1; nft '${table}'`, `${forward}=0; nft delete table ip box`, undo);
-      container.start("client", [...http.client(site.address), "8"]);
+      container.start("client", [...http.client(site.address), "250"]);
       await until("the container's first answer", withinMs, () => container.log("client").includes(site.source));
     },
   },
