@@ -2,7 +2,7 @@
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { beforeAll, expect, it } from "vitest";
+import { afterEach, beforeAll, expect, it } from "vitest";
 import { parse } from "yaml";
 import { commandLineOf } from "../../../src/host/kernel/processes.ts";
 import { MainThreadTrace } from "../../support/main-thread-trace.ts";
@@ -21,6 +21,11 @@ beforeAll(async () => {
   more = weighted(lan);
   traffic = await startPair(lan, { more });
   return () => lan[Symbol.asyncDispose]();
+});
+
+afterEach(({ task }) => {
+  if (task.result?.state !== "fail") return;
+  for (const host of lan.hosts) console.log(lan.log(`agent-${host}`), lan.log(`keepalived-${host}`));
 });
 
 const tables = (): string => lan.sh("lb1", "nft list tables");
