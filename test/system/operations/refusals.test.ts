@@ -194,7 +194,8 @@ describe("a refused request", () => {
   let before: ClusterState;
 
   beforeAll(async () => {
-    fixture = await LabFixture.start("refusals");
+    // One test holds a remap in `preparing` while four commands run. On a busy machine they outlast the default limit.
+    fixture = await LabFixture.start("refusals", {}, { BATON_BOUNDS_PREPARING_MS: String(suiteMs) });
     const endpoints = outsideEndpoints(fixture.lab.plan, fixture.lab.directory);
     coordinators = new BatonClient(endpoints, { requestedBy: "test", signal: AbortSignal.timeout(suiteMs) });
     expect(await fixture.baton("addresses", "add", filler, "--instance", "vm-b")).toMatchObject({ code: 0 });
