@@ -131,6 +131,15 @@ test("the sets and counters of version 0.7.0 move into the shared ones, with the
   expect(nft("list ruleset")).not.toMatch(/(follow|learnt|own_syn|packets|link)_\d+ \{/);
 });
 
+test("a holder replaces the chain for proofs that version 0.7.0 has left in a drain (D6)", async () => {
+  nft("table inet baton { chain on_host_postrouting_proofs { type filter hook postrouting priority srcnat + 5; }; }");
+  const agent = await start();
+  await agent.call("apply", { ...draining, proofs: [{ id: "p", link: 1, targetPrivate: first, mtu: 1_500 }] }, 1);
+  expect(nft("list table inet baton").match(/chain \w+_postrouting_pro\w+/g)).toEqual([
+    "chain on_host_postrouting_proven",
+  ]);
+});
+
 test("what the old rules and the new ones change during that move is kept", () => {
   const listing = host.exec(process.execPath, join(import.meta.dirname, "earlier-sets.script.ts"));
   const elements = listing.matchAll(/fd00::12 \. 2001:db8::2 \. (\d) \. 80 timeout 5m expires (\d+m(?!s))?/g);

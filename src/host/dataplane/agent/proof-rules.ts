@@ -45,7 +45,7 @@ export function catchAnswers(scope: RuleScope): HookChain {
       `${daddr} ${scope.state.probeSource} tcp dport ${arrivalProofPort} tcp sport ${set} ${take}`,
     ]),
   ];
-  return { name: "postrouting_proofs", hook: "type filter hook postrouting priority srcnat + 11", rules };
+  return { name: "postrouting_proven", hook: "type filter hook postrouting priority srcnat + 11", rules };
 }
 
 /** Owner, output: sends the answers to proofs and probes the way of their link. */

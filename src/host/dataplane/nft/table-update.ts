@@ -15,7 +15,10 @@ export const noObjects: TableObjects = { chains: [], sets: [], counters: [] };
 
 export interface Chain<Rule = string> {
   readonly name: string;
-  /** Hook of a base chain; absent for other chains. */
+  /**
+   * Hook of a base chain; absent for other chains. The kernel can't change a chain's hook or priority, and an agent inherits the
+   * chains of another version. So another hook or priority needs another name.
+   */
   readonly hook?: string;
   readonly rules: readonly Rule[];
 }

@@ -1,0 +1,26 @@
+/**
+ * A cluster's agent inherits the chains of another version, and the kernel refuses to change a chain's hook or priority. A test of an
+ * upgrade meets only the chains of its states, so this test compares the source. It finds the chains whose name and hook are literals.
+ */
+import { execFileSync } from "node:child_process";
+import { expect, it } from "vitest";
+import { repositoryRoot } from "../../check/files.ts";
+import { releases } from "../../support/checkout.ts";
+
+/** The second is the place in versions 0.1.0 and 0.2.0. */
+const agentRules = [":(glob)src/**/dataplane/agent/*.ts", ":(glob)src/dataplane/*.ts"];
+
+/** Without a commit, those of the checkout. */
+function baseChains(...commit: string[]): { name: string; hook: string }[] {
+  const args = ["grep", "-h", "-B1", "hook: ", ...commit, "--", ...agentRules];
+  const source = execFileSync("git", args, { cwd: repositoryRoot, encoding: "utf8" });
+  const matches = source.matchAll(/name: "(\w+)",\s+hook: "([^"]+)"/g);
+  return Array.from(matches, ([, name = "", hook = ""]) => ({ name, hook }));
+}
+
+it.each(Object.entries(releases))("the base chains of version %s keep their hooks", (_version, commit) => {
+  const released = Map.groupBy(baseChains(commit), ({ name }) => name);
+  const inherited = baseChains().filter(({ name }) => released.has(name));
+  expect(inherited.length).toBeGreaterThan(0);
+  for (const chain of inherited) expect(released.get(chain.name)).toContainEqual(chain);
+});
