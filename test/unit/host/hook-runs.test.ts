@@ -49,10 +49,15 @@ describe("a command", () => {
     ["exit 3", "failed", "exit code 3"],
     ["kill -HUP $$", "failed", "ended by SIGHUP"],
   ])("`%s` is %s: %s, and leaves no timer or listener", async (script, outcome, message) => {
-    simulateTimers();
+    using set = vi.spyOn(globalThis, "setTimeout");
+    using clear = vi.spyOn(globalThis, "clearTimeout");
     const { signal } = new AbortController();
-    expect(await runHook(shell(script), {}, signal)).toEqual({ outcome, message });
-    expect([vi.getTimerCount(), getEventListeners(signal, "abort")]).toEqual([0, []]);
+    const report = runHook(shell(script), {}, signal);
+    // Test files share a process. While the command runs, code of an earlier file may set timers too.
+    const timers = set.mock.results.map(({ value }) => value);
+    expect(await report).toEqual({ outcome, message });
+    const areCleared = timers.map((timer) => clear.mock.calls.flat().includes(timer));
+    expect([areCleared, getEventListeners(signal, "abort")]).toEqual([[true, true], []]);
   });
 
   it("gets its variables, and only the end of its output is reported", async () => {
@@ -65,11 +70,12 @@ describe("a command", () => {
     ["trap '' TERM;", 2_000, "SIGKILL"],
   ])("`%s` that is late ends with its processes, %i ms after its limit, by %s", async (before, graceMs, signal) => {
     simulateTimers();
+    using kill = vi.spyOn(process, "kill");
     const { script, isRunning } = parent(before);
     const report = runHook(shell(script, 5_000), {});
     await untilInRealTime(isRunning);
     vi.advanceTimersByTime(4_999 + graceMs);
-    expect(vi.getTimerCount()).toBe(graceMs === 0 ? 2 : 1);
+    expect(kill).toHaveBeenCalledTimes(graceMs === 0 ? 0 : 1);
     vi.advanceTimersByTime(1);
     expect(await report).toEqual({
       outcome: "timed-out",
