@@ -19,8 +19,9 @@ function baseChains(...commit: string[]): { name: string; hook: string }[] {
 }
 
 it.each(Object.entries(releases))("the base chains of version %s keep their hooks", (_version, commit) => {
-  const released = Map.groupBy(baseChains(commit), ({ name }) => name);
-  const inherited = baseChains().filter(({ name }) => released.has(name));
+  // Chains of different tables may have one name.
+  const present = Map.groupBy(baseChains(), ({ name }) => name);
+  const inherited = baseChains(commit).filter(({ name }) => present.has(name));
   expect(inherited.length).toBeGreaterThan(0);
-  for (const chain of inherited) expect(released.get(chain.name)).toContainEqual(chain);
+  for (const chain of inherited) expect(present.get(chain.name)).toContainEqual(chain);
 });
