@@ -1,13 +1,14 @@
 /** A small cluster from the package, with little memory at its first host. */
-import { statSync } from "node:fs";
 import { expect, it } from "vitest";
 import { Installation } from "../../bench/floating/installation.ts";
 import { address, startSmallCluster } from "../../bench/footprint/small-cluster.ts";
 import { MemoryGroup } from "./memory-group.ts";
 
 const name = "baton-t-small";
+/** The code and data of Node.js take 121 MB. The rest of its file is symbols, which the kernel never loads. */
+const nodeBytes = 127_000_000;
 /** A group does not pay for files that are in memory already. So the limit leaves room for the whole program of Node.js. */
-const limitBytes = 512_000_000 - statSync(process.execPath).size;
+const limitBytes = 512_000_000 - nodeBytes;
 const count = 10_000;
 
 it("the first host is the source and then the target of a remap of 10,000 connections within 512 MB", {
