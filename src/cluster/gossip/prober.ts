@@ -16,6 +16,8 @@ import { UdpWatch } from "./udp-watch.ts";
 
 interface Probe {
   readonly slot: number;
+  /** The target's at the first ping. A failure says nothing about a later one, which may belong to a new process. */
+  readonly incarnation: number;
   readonly sequence: number;
   /** When helpers are asked. Infinite afterwards. */
   helpersDueMs: number;
@@ -103,7 +105,7 @@ export class Prober {
   }
 
   #begin(nowMs: number): void {
-    const { config, order, awareness, counters } = this.#roster;
+    const { config, table, order, awareness, counters } = this.#roster;
     this.#nextMs +=
       config.probeIntervalMs * Math.max(1, Math.ceil((nowMs - this.#nextMs + 1) / config.probeIntervalMs));
     const slot = order.next();
@@ -112,6 +114,7 @@ export class Prober {
     const sequence = this.#sequence.next();
     this.#probe = {
       slot,
+      incarnation: table.incarnation(slot),
       sequence,
       helpersDueMs: nowMs + config.probeTimeoutMs,
       endMs: nowMs + awareness.scale(config.probeIntervalMs),
@@ -171,7 +174,7 @@ export class Prober {
     this.udp.forget(table.name(probe.slot));
     if (!config.nacks || probe.helpers === 0) awareness.apply(1);
     else awareness.apply(Math.max(0, probe.helpers - probe.nacked.size));
-    const incarnation = table.incarnation(probe.slot);
-    this.#roster.suspect({ kind: "suspect", incarnation, name: table.name(probe.slot), from: self.name }, nowMs);
+    const { incarnation, slot } = probe;
+    this.#roster.suspect({ kind: "suspect", incarnation, name: table.name(slot), from: self.name }, nowMs);
   }
 }

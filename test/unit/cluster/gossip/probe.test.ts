@@ -1,4 +1,6 @@
 import { describe, expect, it } from "vitest";
+import { Prober } from "../../../../src/cluster/gossip/prober.ts";
+import { alive, dead, LoneMember } from "./lone-member.ts";
 import { SmallCluster } from "./small-cluster.ts";
 
 function events(cluster: SmallCluster, kind: string): string[] {
@@ -34,6 +36,16 @@ describe("a probe", () => {
     const others = [0, 1, 2, 4, 5, 6, 7];
     expect(cluster.runUntil(() => others.every((other) => cluster.state(other, 3) === "dead"), 60_000)).toBeDefined();
     expect(new Set(events(cluster, "dead"))).toEqual(new Set(["n3"]));
+  });
+
+  it("that fails raises no suspicion of a member that has restarted since its ping", () => {
+    const member = new LoneMember(1);
+    const prober = new Prober(member.roster, member.packets, member.sequence, true);
+    prober.start(0);
+    prober.tick(0);
+    member.hear(100, dead(1), alive(1, 2));
+    prober.tick(1_000);
+    expect([member.counters.probesFailed, member.roster.table.state(1)]).toEqual([1, "alive"]);
   });
 
   it("reaches each member once in every round", () => {
