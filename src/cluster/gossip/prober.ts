@@ -16,7 +16,7 @@ import { UdpWatch } from "./udp-watch.ts";
 
 interface Probe {
   readonly slot: number;
-  /** The target's at the first ping. A failure says nothing about a later one, which may belong to a new process. */
+  /** The target's incarnation at the first ping. A failed probe accuses only this one, because the target may have restarted since. */
   readonly incarnation: number;
   readonly sequence: number;
   /** When helpers are asked. Infinite afterwards. */

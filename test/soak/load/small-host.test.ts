@@ -5,7 +5,7 @@ import { address, startSmallCluster } from "../../bench/footprint/small-cluster.
 import { MemoryGroup } from "./memory-group.ts";
 
 const name = "baton-t-small";
-/** The code and data of Node.js take 121 MB. The rest of its file is symbols, which the kernel never loads. */
+/** Room for the code and data of Node.js 26, which take 121 MB. The rest of its file is symbols, which the kernel never loads. */
 const nodeBytes = 127_000_000;
 /** A group does not pay for files that are in memory already. So the limit leaves room for the whole program of Node.js. */
 const limitBytes = 512_000_000 - nodeBytes;

@@ -7,10 +7,10 @@ import { expect, it } from "vitest";
 import { repositoryRoot } from "../../check/files.ts";
 import { releases } from "../../support/checkout.ts";
 
-/** The second is the place in versions 0.1.0 and 0.2.0. */
+/** The files with the agent's rules. Versions 0.1.0 and 0.2.0 have them at the second path. */
 const agentRules = [":(glob)src/**/dataplane/agent/*.ts", ":(glob)src/dataplane/*.ts"];
 
-/** Without a commit, those of the checkout. */
+/** The base chains of the commit, or of the checkout if no commit is given. */
 function baseChains(...commit: string[]): { name: string; hook: string }[] {
   const args = ["grep", "-h", "-B1", "hook: ", ...commit, "--", ...agentRules];
   const source = execFileSync("git", args, { cwd: repositoryRoot, encoding: "utf8" });
