@@ -22,8 +22,9 @@ import { Failover } from "./failover.ts";
 
 /** A certificate is renewed when less than this part of 30 days is left. */
 const renewBeforeMs = 20 * 86_400_000;
-/** If clocks differ, a new certificate may be due at once. */
-const futileRenewalPauseMs = 3_600_000;
+/** If the coordinators' clocks differ, a new certificate may be due at once. The pause grows while they differ. */
+const futileRetryInitialMs = 10_000;
+const futileRetryMaxMs = 3_600_000;
 /** A name that was refused is asked for again: DNS may know it later, or the coordinator of this host may start. */
 const namesRetryInitialMs = 5_000;
 const namesRetryMaxMs = 600_000;
@@ -42,6 +43,7 @@ export class Renewal {
   readonly #options: RenewalOptions;
   readonly #names: readonly string[];
   #refusals = 0;
+  #futileRenewals = 0;
   /** By performance.now(), like the next one. */
   #askAtMs = 0;
   #renewAtMs = 0;
@@ -71,8 +73,14 @@ export class Renewal {
     if (isDue() && performance.now() >= this.#renewAtMs) {
       const { serial } = identity;
       await this.#renew([], signal);
-      if (isDue() && identity.serial !== serial) this.#renewAtMs = performance.now() + futileRenewalPauseMs;
+      if (!isDue()) this.#futileRenewals = 0;
+      else if (identity.serial !== serial) this.#pauseRenewals();
     } else if (isCapable && performance.now() >= this.#askAtMs) await this.#complete(signal);
+  }
+
+  #pauseRenewals(): void {
+    this.#futileRenewals++;
+    this.#renewAtMs = performance.now() + backoffBoundMs(this.#futileRenewals, futileRetryInitialMs, futileRetryMaxMs);
   }
 
   /** Returns whether the certificate must be renewed. */
