@@ -36,8 +36,10 @@ interface Absence {
   owner: AbsentOwner;
   readonly sinceMs: number;
   standingSinceMs: number;
-  /** The next gap is due when the absence has lasted this long. */
-  gapAfterMs: number;
+  /** The leader reads the owner's last batch when the absence has lasted this long. */
+  readAfterMs: number;
+  /** Of the last batch that the leader has read or published. 0: the stream had none. */
+  sequence?: bigint;
   /** Time of the last event before the absence. */
   fromMs?: number;
   /** What the trackers had before a remap made them forget it. */
@@ -46,8 +48,10 @@ interface Absence {
 }
 
 const lookMs = 1_000;
+/** An agent that can't reach the leader may still publish. It gets a gap only after it has published nothing for this long. */
+const quietMs = 10_000;
 /** An agent that restarts, or that looks for a new leader, is back sooner. The gaps begin at the agent's last event. */
-const firstGapMs = 20_000;
+const firstGapMs = 2 * quietMs;
 
 export class LostConnections {
   readonly #parts: LostConnectionsParts;
@@ -84,7 +88,7 @@ export class LostConnections {
     for (const [name, owner] of owners ?? []) {
       const absence = this.#absences.get(name);
       if (absence === undefined)
-        this.#absences.set(name, { owner, sinceMs: nowMs, standingSinceMs: nowMs, gapAfterMs: firstGapMs });
+        this.#absences.set(name, { owner, sinceMs: nowMs, standingSinceMs: nowMs, readAfterMs: quietMs });
       else if (absence.owner.standing !== owner.standing) {
         absence.owner = owner;
         absence.standingSinceMs = nowMs;
@@ -102,9 +106,20 @@ export class LostConnections {
       return await this.#close(absence, signal);
     if (owner.standing === "moving" && !absence.tracked?.isComplete)
       absence.tracked = await trackedFlows(this.#parts, owner, signal);
-    if (nowMs - sinceMs < absence.gapAfterMs) return;
-    await this.#publishGap(absence, "agent-down", await this.#last(owner, signal), signal);
-    absence.gapAfterMs = 2 * (nowMs - sinceMs);
+    if (nowMs - sinceMs >= absence.readAfterMs) await this.#publishGapIfQuiet(absence, nowMs - sinceMs, signal);
+  }
+
+  async #publishGapIfQuiet(absence: Absence, absentMs: number, signal: AbortSignal): Promise<void> {
+    const last = await this.#last(absence.owner, signal);
+    const sequence = last?.sequence ?? 0n;
+    if (sequence === absence.sequence) {
+      absence.sequence = await this.#publishGap(absence, "agent-down", last, signal);
+      absence.readAfterMs = 2 * absentMs;
+    } else {
+      absence.sequence = sequence;
+      absence.readAfterMs = absentMs + quietMs;
+      delete absence.fromMs;
+    }
   }
 
   /** The gap comes last, and so shows the next leader that nothing is left to do. */
@@ -136,7 +151,12 @@ export class LostConnections {
     return lastBatch(this.#parts.bus, connectionSubject(address, instance), signal);
   }
 
-  #publishGap(absence: Absence, cause: GapCause, last: StoredMessage | undefined, signal: AbortSignal): Promise<void> {
+  #publishGap(
+    absence: Absence,
+    cause: GapCause,
+    last: StoredMessage | undefined,
+    signal: AbortSignal,
+  ): Promise<bigint> {
     const { clock } = this.#parts;
     const { owner, sinceMs } = absence;
     const toMs = clock.nowMs();
@@ -150,9 +170,9 @@ export class LostConnections {
     );
   }
 
-  async #publish({ address, instance }: Owner, texts: readonly string[], signal: AbortSignal): Promise<void> {
+  #publish({ address, instance }: Owner, texts: readonly string[], signal: AbortSignal): Promise<bigint> {
     const { bus, processId } = this.#parts;
     const messageId = `${processId} ${this.#messages++}`;
-    await bus.publish(connectionSubject(address, instance), Buffer.from(batchText(texts)), { messageId, signal });
+    return bus.publish(connectionSubject(address, instance), Buffer.from(batchText(texts)), { messageId, signal });
   }
 }
