@@ -29,7 +29,7 @@ import { type Message, messageIn } from "./messages.ts";
 
 interface Parts {
   readonly kernelReader: FloatingKernelReader;
-  readonly roles: Pick<Roles, "of" | "isDraining">;
+  readonly roles: Pick<Roles, "of" | "isDraining" | "hasSettled">;
   readonly plans: Pick<Plans, "has" | "ticket">;
   readonly file: EvidenceFile;
   readonly clock: Pick<Clock, "monotonicMs">;
@@ -215,7 +215,9 @@ export class ClientWatch implements Disposable {
     const local = peers.find((peer) => own.includes(peer.address))?.local;
     const target = (this.#isHolder(address) ? local : conclusion?.holder) ?? own.join(" or ");
     const { judgement, lacksBaseline } = conclusion ?? {};
-    return { address, isLocal: this.#parts.roles.of(address) === "holder", target, judgement, lacksBaseline };
+    // Just after the address has returned, the peer may still seem to have it. The judgement is then that of the move before.
+    const isLocal = this.#isHolder(address) || this.#parts.roles.hasSettled(address);
+    return { address, isLocal, target, judgement, lacksBaseline };
   }
 }
 

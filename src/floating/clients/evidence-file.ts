@@ -13,7 +13,7 @@ type Directory = { readonly stateDirectory: string };
 
 const entrySchema = z.object({
   address: addressField,
-  /** This host had the address when the agent last looked. */
+  /** This host had the address when the agent last looked. False while the judgement does not know of its return yet. */
   isLocal: z.boolean(),
   target: z.string(),
   judgement: judgementSchema.optional(),
