@@ -4,10 +4,11 @@ import { eventsOf } from "../../../src/cluster/bus/connection-history.ts";
 import { LostConnections } from "../../../src/coordinator/events/lost-connections.ts";
 import { connectionSubject } from "../../../src/core/api/connection-events.ts";
 import { batchText } from "../../../src/core/connections/event-text.ts";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { MemoryEventStream, openedAt } from "../../support/memory-event-stream.ts";
 import { SimulatedClock } from "../../support/simulated-clock.ts";
 
-const address = "203.0.113.10";
+const address = "203.0.113.10" as IpAddress;
 
 function leaderWithoutAgent() {
   const [clock, bus, ended] = [new SimulatedClock(), new MemoryEventStream(), new AbortController()];
@@ -17,7 +18,13 @@ function leaderWithoutAgent() {
     addressesAt: () => [],
     floating: { addressesOf: () => [address] },
   };
-  const leader = new LostConnections({ bus, clock, cluster: () => cluster, silentMs: 60_000, processId: "c1" });
+  const leader = new LostConnections({
+    bus,
+    clock,
+    cluster: () => cluster,
+    silentMs: 60_000,
+    processId: "c1",
+  } as never);
   const running = leader.run(ended.signal);
   onTestFinished(async () => {
     ended.abort(new Error("ended"));

@@ -3,13 +3,14 @@ import { mkdtempDisposableSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, it, onTestFinished, vi } from "vitest";
+import type { IpAddress } from "../../../src/core/flow/address.ts";
 import { AddressClients } from "../../../src/floating/clients/address-clients.ts";
 import { ClientWatch } from "../../../src/floating/clients/client-watch.ts";
 import { evidenceFile, readClientEvidence } from "../../../src/floating/clients/evidence-file.ts";
 import { Roles } from "../../../src/floating/roles.ts";
 import { SimulatedClock } from "../../support/simulated-clock.ts";
 
-const address = "10.0.1.100";
+const address = "10.0.1.100" as IpAddress;
 const addresses = [{ address, peers: [] }];
 
 it("does not take the drain's judgement for that of the return, unless the peer keeps the address", async () => {
@@ -23,25 +24,25 @@ it("does not take the drain's judgement for that of the return, unless the peer 
   let isHeld = false;
   const kernelReader = {
     holds: () => isHeld,
-    bypassed: (held) => held,
+    bypassed: (held: unknown) => held,
     addressesIn: () => [],
     devices: () => [],
     netfilter: { dump: () => [] },
     diag: { dump: () => [], stream: () => [] },
     counting: () => ({ next: () => ({ done: true, value: new Map([[address, { total: 1 }]]) }) }),
   };
-  const roles = new Roles(kernelReader, () => addresses, clock);
+  const roles = new Roles(kernelReader as never, () => addresses as never, clock);
   using watch = new ClientWatch({
     kernelReader,
     roles,
     plans: { has: () => true },
     file: evidenceFile(settings),
     clock,
-  });
+  } as never);
   const outcomeAfter = async (ms: number) => {
     await clock.advance(ms);
     roles.update(true);
-    watch.tick({ addresses, peers: [] }, false);
+    watch.tick({ addresses, peers: [] } as never, false);
     return readClientEvidence(settings, kernelReader)[0]?.outcome;
   };
   expect(await outcomeAfter(0)).toBe("served");

@@ -13,11 +13,11 @@ async function memberWithLateSigner(signal: AbortSignal) {
   const subject = { role: "agent", name: "vm-a" } as const;
   const signer = { behindMs: 16 * dayMs, signed: 0 };
   const identity = await testIdentity(authority, { ...subject, atMs: Date.now() - signer.behindMs, lifetimeMs });
-  const call = (_client, _method, { publicKey }) => {
+  const call = (_client: unknown, _method: string, { publicKey }: Pick<Parameters<typeof issue>[1], "publicKey">) => {
     signer.signed++;
     return issue(authority, { subject, publicKey, nowMs: Date.now() - signer.behindMs, lifetimeMs });
   };
-  const renewal = new Renewal({ identity, coordinators: { call }, endpoints: () => [] });
+  const renewal = new Renewal({ identity, coordinators: { call } as never, endpoints: () => [] });
   let elapsedMs = 0;
   const clock = vi.spyOn(performance, "now").mockImplementation(() => elapsedMs);
   onTestFinished(() => clock.mockRestore());
