@@ -38,7 +38,7 @@ interface Absence {
   standingSinceMs: number;
   /** The leader reads the owner's last batch when the absence has lasted this long. */
   readAfterMs: number;
-  /** Of the last batch that the leader has read or published. 0: the stream had none. */
+  /** The stream's sequence number of the last batch that the leader has read or published. 0 if the owner had no batch. */
   sequence?: bigint;
   /** Time of the last event before the absence. */
   fromMs?: number;

@@ -215,7 +215,7 @@ export class ClientWatch implements Disposable {
     const local = peers.find((peer) => own.includes(peer.address))?.local;
     const target = (this.#isHolder(address) ? local : conclusion?.holder) ?? own.join(" or ");
     const { judgement, lacksBaseline } = conclusion ?? {};
-    // Just after the address has returned, the peer may still seem to have it. The judgement is then that of the move before.
+    // Just after a return, the peer's last report may still list the address. The judgement then describes the earlier drain.
     const isLocal = this.#isHolder(address) || this.#parts.roles.hasSettled(address);
     return { address, isLocal, target, judgement, lacksBaseline };
   }

@@ -13,7 +13,7 @@ type Directory = { readonly stateDirectory: string };
 
 const entrySchema = z.object({
   address: addressField,
-  /** This host had the address when the agent last looked. False while the judgement does not know of its return yet. */
+  /** This host had the address when the agent last looked. Just after a return, it may stay false for two more seconds. */
   isLocal: z.boolean(),
   target: z.string(),
   judgement: judgementSchema.optional(),

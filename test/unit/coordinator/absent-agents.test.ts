@@ -54,7 +54,7 @@ describe("an agent that is not connected to the leader", () => {
     expect(gaps()).toMatchObject([gap, gap, gap]);
   });
 
-  it("gets no gap while it publishes, and one at most 20 s after it has stopped", async () => {
+  it("gets no gap while it publishes, and one within 21 s after it has stopped", async () => {
     const { clock, publishFor, gaps } = leaderWithoutAgent();
     const from = await publishFor(95);
     expect(gaps()).toEqual([]);
