@@ -342,10 +342,12 @@ const causesWithFindings: readonly Cause[] = [unservedCause, cloneCause, aborted
 function nodeTroubles({ nodes }: Facts): Observation | undefined {
   const all = [...(nodes?.gateways ?? []), ...(nodes?.instances ?? [])];
   const [first, ...others] = all
-    .filter(({ connected }) => connected)
     .map((node) => ({
       name: node.name,
-      troubles: troublesIn(node).filter(({ cause }) => !causesWithFindings.includes(cause)),
+      // The leader lists a blocked failover at the failed holder. The other troubles of a disconnected node may be out of date.
+      troubles: troublesIn(node).filter(({ cause }) =>
+        node.connected ? !causesWithFindings.includes(cause) : cause === "failover-blocked",
+      ),
     }))
     .filter(({ troubles }) => troubles.length > 0);
   if (first === undefined) return undefined;

@@ -125,6 +125,8 @@ describe("failover", { timeout: 300_000 }, () => {
     const troubles = async () => (await lab.calls.listInstances()).flatMap((one) => one.troubles ?? []).join();
     await expect.poll(troubles, { timeout: withinMs }).toMatch(/2 holders \(vm-a, vm-b\) have failed/);
     await lab.calls.cordonInstance("vm-c", false);
+    const connected = async () => (await lab.calls.listInstances()).flatMap((one) => (one.connected ? one.name : []));
+    await expect.poll(connected, { timeout: withinMs }).toEqual(["vm-c"]);
     expect((await lab.fixture.baton("status")).json.map((one) => JSON.stringify(one)).join()).toMatch(/2 holders/);
     expect(await lab.calls.listRemaps()).toEqual([]);
     await lab.setCable("vm-b", "up");

@@ -185,6 +185,17 @@ describe("the health", () => {
     ["degraded agents-down", { nodes: { instances: [instance("vm-a", { connected: false })] } }],
     ["healthy left-in-order", { nodes: { instances: [instance("vm-a", { connected: false, leftInOrder: true })] } }],
     ["degraded node-troubles", { nodes: { instances: [instance("vm-a", { troubles: ["a firewall"] })] } }],
+    ["degraded agents-down", { nodes: { instances: [instance("vm-a", { connected: false, troubles: ["a disk"] })] } }],
+    [
+      "degraded agents-down node-troubles",
+      {
+        nodes: {
+          instances: [
+            instance("vm-a", { connected: false, troubles: ["a brake"], troubleCauses: ["failover-blocked"] }),
+          ],
+        },
+      },
+    ],
     [
       "failing failover-aborts",
       {
