@@ -338,15 +338,16 @@ function floatingUnheld({ nodes }: Facts): Observation | undefined {
 }
 
 const causesWithFindings: readonly Cause[] = [unservedCause, cloneCause, abortedCause];
+/** The leader lists these at a holder that may have failed. The other troubles of a disconnected node may be out of date. */
+const failoverCauses: readonly Cause[] = ["failover-blocked", "no-standby"];
 
 function nodeTroubles({ nodes }: Facts): Observation | undefined {
   const all = [...(nodes?.gateways ?? []), ...(nodes?.instances ?? [])];
   const [first, ...others] = all
     .map((node) => ({
       name: node.name,
-      // The leader lists a blocked failover at the failed holder. The other troubles of a disconnected node may be out of date.
       troubles: troublesIn(node).filter(({ cause }) =>
-        node.connected ? !causesWithFindings.includes(cause) : cause === "failover-blocked",
+        node.connected ? !causesWithFindings.includes(cause) : failoverCauses.includes(cause),
       ),
     }))
     .filter(({ troubles }) => troubles.length > 0);

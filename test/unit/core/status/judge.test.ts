@@ -197,6 +197,14 @@ describe("the health", () => {
       },
     ],
     [
+      "degraded agents-down node-troubles",
+      {
+        nodes: {
+          instances: [instance("vm-a", { connected: false, troubles: ["no standby"], troubleCauses: ["no-standby"] })],
+        },
+      },
+    ],
+    [
       "failing failover-aborts",
       {
         nodes: { instances: [instance("vm-a", { troubles: ["it has aborted"], troubleCauses: ["failover-aborted"] })] },
