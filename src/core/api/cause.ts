@@ -59,7 +59,7 @@ export const causes = {
   tracking: "Connection tracking does not work as baton needs it.",
   floating: "A floating address or one of its peers does not work.",
   edge: "The edge does not have an address where baton has it.",
-  "no-standby": "The holder works, but an address of it has no healthy standby.",
+  "no-standby": "An address of the instance has no healthy standby.",
   "failover-blocked": "An address can't fail over for another reason.",
   "failover-aborted": "The holder of an address has failed, and its last failover has aborted.",
   "clients-unserved": "Clients are refused, or get no answer, at a port that was served before the address moved here.",
