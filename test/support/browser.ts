@@ -21,6 +21,16 @@ export async function openPage(browser: Browser, url: string, faults: string[], 
   return page;
 }
 
+/** A failure says what is shown instead. That has the status with its findings, or the refusal in a dialog. */
+export async function untilShown(text: string | RegExp, within: Page | Locator): Promise<void> {
+  try {
+    await within.getByText(text).first().waitFor();
+  } catch (cause) {
+    const shown = await ("page" in within ? within : within.locator("body")).allInnerTexts();
+    throw new Error(`${text} is not shown, but: ${shown.join(" ").replaceAll(/\s+/g, " ")}`, { cause });
+  }
+}
+
 /** Only if `SCREENSHOTS` names a directory. */
 export async function saveScreenshot(page: Page, name: string): Promise<void> {
   const directory = process.env["SCREENSHOTS"];

@@ -5,7 +5,15 @@ import type { Locator, Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { startConsoleIn } from "../../../services/lab/console.ts";
 import type { Client } from "../../../services/lab/traffic/driver.ts";
-import { accessibilityFaults, copyCommand, launchBrowser, openPage, saveScreenshot } from "../../support/browser.ts";
+import {
+  accessibilityFaults,
+  copyCommand,
+  launchBrowser,
+  openPage,
+  saveScreenshot,
+  untilShown,
+} from "../../support/browser.ts";
+import { endAtFirstFailure } from "../../support/in-sequence.ts";
 import { configure, handOver, resume } from "./draining.ts";
 import { Lan } from "./lan.ts";
 import { withinMs } from "./site.ts";
@@ -18,7 +26,7 @@ describe("the console of a pair", { timeout: 120_000 }, () => {
   let page: Page;
 
   const card = (name: string): Locator => page.getByRole("region", { name, exact: true });
-  const sees = (text: string | RegExp): Promise<void> => page.getByText(text).first().waitFor();
+  const sees = (text: string | RegExp): Promise<void> => untilShown(text, page);
   const seesRow = (name: string | RegExp): Promise<void> => page.getByRole("row", { name }).first().waitFor();
   const visit = (view: string): Promise<void> => page.getByRole("navigation").getByRole("link", { name: view }).click();
   const expectAccessible = async (name: string): Promise<void> => {
@@ -45,6 +53,7 @@ describe("the console of a pair", { timeout: 120_000 }, () => {
     page = await openPage(cleanUp.use(await launchBrowser()), url, faults, withinMs);
   }, 240_000);
 
+  endAtFirstFailure(() => lan.hosts.map((host) => lan.log(`agent-${host}`)).join("\n"));
   afterEach(() => expect(faults.splice(0)).toEqual([]));
   afterAll(() => cleanUp.disposeAsync());
 

@@ -13,7 +13,15 @@ import { killService, startService } from "../../../services/lab/services.ts";
 import type { Client } from "../../../services/lab/traffic/driver.ts";
 import type { UserRole } from "../../../src/cluster/authority/role.ts";
 import { BatonClient } from "../../../src/cluster/rpc/client/baton-client.ts";
-import { accessibilityFaults, copyCommand, launchBrowser, openPage, saveScreenshot } from "../../support/browser.ts";
+import {
+  accessibilityFaults,
+  copyCommand,
+  launchBrowser,
+  openPage,
+  saveScreenshot,
+  untilShown,
+} from "../../support/browser.ts";
+import { endAtFirstFailure } from "../../support/in-sequence.ts";
 import { killed } from "../../support/killed.ts";
 import { clientAddress, LabFixture, publicAddress } from "../lab-fixture.ts";
 import { setCable, untilWatching } from "../operated-lab.ts";
@@ -37,8 +45,7 @@ describe("the console", { timeout: 120_000 }, () => {
   const button = (name: string, within: Page | Locator = page): Locator =>
     within.getByRole("button", { name, exact: true });
   const dialog = (): Locator => page.getByRole("dialog");
-  const sees = (text: string | RegExp, within: Page | Locator = page): Promise<void> =>
-    within.getByText(text).first().waitFor();
+  const sees = (text: string | RegExp, within: Page | Locator = page): Promise<void> => untilShown(text, within);
   const rowOf = (name: string, of = page): Locator =>
     of.getByRole("region", { name: "Instances" }).getByRole("row", { name });
   const visit = (view: string): Promise<void> => page.getByRole("navigation").getByRole("link", { name: view }).click();
@@ -78,6 +85,7 @@ describe("the console", { timeout: 120_000 }, () => {
     page = await pageAt(operator.url);
   }, 300_000);
 
+  endAtFirstFailure(() => fixture.logs());
   afterEach(() => expect(faults.splice(0)).toEqual([]));
   afterAll(() => cleanUp.disposeAsync());
 
