@@ -1,4 +1,4 @@
-/** Pairs of released versions. CI has the other cases of the last release. */
+/** Pairs of released versions. CI drains a pair with the last release on one host. */
 import { it } from "vitest";
 import { upgradeDrainingHost, upgradePairAndBack, useRelease } from "../../system/floating/versions.ts";
 
@@ -7,6 +7,7 @@ const released = {
   "0.4.0": useRelease("0.4.0"),
   "0.5.0": useRelease("0.5.0"),
   "0.6.0": useRelease("0.6.0"),
+  "0.7.0": useRelease("0.7.0"),
 };
 
 it.each([
@@ -23,7 +24,7 @@ it.each([
   (row) => upgradePairAndBack(released[row.version](), row),
 );
 
-it.each(["0.4.0", "0.5.0", "0.6.0"] as const)(
+it.each(["0.4.0", "0.5.0", "0.6.0", "0.7.0"] as const)(
   "continues a drain of version %s with its history, and drains to a peer of that version (Z1, Z5)",
   (version) => upgradeDrainingHost(released[version]()),
 );

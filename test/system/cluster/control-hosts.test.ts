@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { tryCommand } from "../../../services/lab/command.ts";
 import { newNatsServer } from "../../support/nats-server.ts";
+import { hasVariants } from "../../support/variants.ts";
 import {
   address,
   beginCluster,
@@ -75,16 +76,21 @@ describe.skipIf(!newNatsServer)("a cluster that grows to three control hosts", {
     expect(await cluster.eventually("c3", ["remaps", "--open"])).toMatchObject([{ phase: "draining" }]);
   });
 
-  it("gives streams and buckets that have one copy three again, with their messages (C1)", async () => {
-    const [program, ...prefix] = cluster.inside("c3");
-    const script = [process.execPath, join(import.meta.dirname, "../secure/one-copy.script.ts")];
-    const args = [cluster.at("c3", "state/identity/coordinator.json"), `${cluster.address("c3")}:4222`, ...streamNames];
-    expect(await tryCommand(program, [...prefix, ...script, ...args], { timeoutMs: waitMs })).toMatchObject({
-      stdout: "1\n".repeat(streamNames.length),
+  if (hasVariants)
+    it("gives streams and buckets that have one copy three again, with their messages (C1)", async () => {
+      const [program, ...prefix] = cluster.inside("c3");
+      const script = [process.execPath, join(import.meta.dirname, "../secure/one-copy.script.ts")];
+      const args = [
+        cluster.at("c3", "state/identity/coordinator.json"),
+        `${cluster.address("c3")}:4222`,
+        ...streamNames,
+      ];
+      expect(await tryCommand(program, [...prefix, ...script, ...args], { timeoutMs: waitMs })).toMatchObject({
+        stdout: "1\n".repeat(streamNames.length),
+      });
+      await expectCopies(cluster, "c3", ["c1", "c2", "c3"]);
+      await expectHistory(cluster, "c3", before);
     });
-    await expectCopies(cluster, "c3", ["c1", "c2", "c3"]);
-    await expectHistory(cluster, "c3", before);
-  });
 
   it("opens a route only for a control host's own certificate (C3)", async () => {
     const greet = async (certificate: string, key: string): Promise<string> => {

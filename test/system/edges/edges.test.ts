@@ -4,6 +4,7 @@ import { describe, expect, it } from "vitest";
 import { labAddresses } from "../../../services/lab/foreign/addresses.ts";
 import { serviceOf } from "../../../services/lab/lab.ts";
 import { killService } from "../../../services/lab/services.ts";
+import { hasVariants } from "../../support/variants.ts";
 import { kernelState } from "../kernel-state.ts";
 import { LabFixture, until } from "../lab-fixture.ts";
 import { expectContainersKept } from "./container-clients.ts";
@@ -13,32 +14,33 @@ import { expectOwnClientsCounted } from "./own-clients.ts";
 import { rehearsed } from "./rehearsed.ts";
 
 describe("edge lan", () => {
-  it("needs no default route, evacuates several addresses, and refuses options of the gateways", async () => {
-    await using fixture = await LabFixture.start("edge-lan", { edge: "lan" });
-    for (const host of ["vm-a", "vm-b"]) await fixture.exec(host, "ip", "route", "del", "default");
-    const addresses = [fixture.publicAddress, "10.77.0.102"];
-    await fixture.baton("addresses", "add", "10.77.0.102", "--instance", "vm-a", "--edge", "lan", "--tunnel");
-    for (const option of ["--port=tcp/80", "--steer=source", "--return=direct"]) {
-      const refused = await fixture.baton("remap", fixture.publicAddress, "--to", "vm-b", "--dry-run", option);
-      expect(`${refused.code} ${JSON.stringify(refused.json)}`, option).toMatch(/^3 .*edge lan /);
-    }
-    const all = addresses.map((address) => new LiveTraffic(fixture, { address, clients: ["neighbour1"] }));
-    for (const traffic of all) await traffic.open("vm-a");
-    const options = ["--yes", "--linger", "200ms", "--udp-idle", "8s", "--wait", "draining"];
-    expect(await fixture.baton("evacuate", "vm-a", ...options)).toMatchObject({ code: 0 });
-    for (const traffic of all) {
-      await traffic.expectVisitsAt("vm-b");
-      await traffic.expectAlive();
-      await expectHidden(fixture.namespace("vm-a"), fixture.namespace("vm-b"), traffic.address);
-    }
-    await Promise.all(all.map((traffic) => traffic.end()));
-    for (const { address } of [...labAddresses(fixture.lab.plan), { address: "10.77.0.102" }])
-      expect(await fixture.baton("addresses", "rm", address)).toMatchObject({ code: 0 });
-    const left = () => fixture.exec("vm-b", "sh", "-c", "ip -o address; ip -o link; ip rule");
-    await expect
-      .poll(left, { timeout: 60_000 })
-      .not.toMatch(/10\.77\.0\.10\d|baton-(copies|routed)|baton\d|proto|suppress/);
-  });
+  if (hasVariants)
+    it("needs no default route, evacuates several addresses, and refuses options of the gateways", async () => {
+      await using fixture = await LabFixture.start("edge-lan", { edge: "lan" });
+      for (const host of ["vm-a", "vm-b"]) await fixture.exec(host, "ip", "route", "del", "default");
+      const addresses = [fixture.publicAddress, "10.77.0.102"];
+      await fixture.baton("addresses", "add", "10.77.0.102", "--instance", "vm-a", "--edge", "lan", "--tunnel");
+      for (const option of ["--port=tcp/80", "--steer=source", "--return=direct"]) {
+        const refused = await fixture.baton("remap", fixture.publicAddress, "--to", "vm-b", "--dry-run", option);
+        expect(`${refused.code} ${JSON.stringify(refused.json)}`, option).toMatch(/^3 .*edge lan /);
+      }
+      const all = addresses.map((address) => new LiveTraffic(fixture, { address, clients: ["neighbour1"] }));
+      for (const traffic of all) await traffic.open("vm-a");
+      const options = ["--yes", "--linger", "200ms", "--udp-idle", "8s", "--wait", "draining"];
+      expect(await fixture.baton("evacuate", "vm-a", ...options)).toMatchObject({ code: 0 });
+      for (const traffic of all) {
+        await traffic.expectVisitsAt("vm-b");
+        await traffic.expectAlive();
+        await expectHidden(fixture.namespace("vm-a"), fixture.namespace("vm-b"), traffic.address);
+      }
+      await Promise.all(all.map((traffic) => traffic.end()));
+      for (const { address } of [...labAddresses(fixture.lab.plan), { address: "10.77.0.102" }])
+        expect(await fixture.baton("addresses", "rm", address)).toMatchObject({ code: 0 });
+      const left = () => fixture.exec("vm-b", "sh", "-c", "ip -o address; ip -o link; ip rule");
+      await expect
+        .poll(left, { timeout: 60_000 })
+        .not.toMatch(/10\.77\.0\.10\d|baton-(copies|routed)|baton\d|proto|suppress/);
+    });
 
   it("serves a neighbour that misses the announcement, drains until it has noticed, and counts clients on the instances (X3)", async () => {
     await using fixture = await LabFixture.start("edge-lan", { edge: "lan" });
@@ -70,10 +72,11 @@ describe("edge lan", () => {
     ]);
   });
 
-  it("keeps the connections of the instances' containers (X3)", async () => {
-    await using fixture = await LabFixture.start("edge-lan", { edge: "lan" });
-    await expectContainersKept(fixture, "vm-a", "vm-b");
-  });
+  if (hasVariants)
+    it("keeps the connections of the instances' containers (X3)", async () => {
+      await using fixture = await LabFixture.start("edge-lan", { edge: "lan" });
+      await expectContainersKept(fixture, "vm-a", "vm-b");
+    });
 
   it("proves and takes the clients' way on a second device, and is judged by baton rehearse (X11)", async () => {
     await using fixture = await LabFixture.start("edge-lan", { edge: "lan", hosts: "real" });

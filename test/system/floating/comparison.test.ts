@@ -6,8 +6,8 @@ import { reportOf } from "../../comparison/report.ts";
 import { draw } from "../../comparison/scenario.ts";
 import { hasVariants, inSoak } from "../../support/variants.ts";
 
-/** CI runs the kinds in which the hosts are not the servers. */
-const inCi: Record<string, (4 | 6)[]> = { "the hosts are NAT routers": [4], "the hosts are transparent proxies": [6] };
+/** CI runs one kind in which the hosts are not the servers. */
+const inCi: Record<string, (4 | 6)[]> = { "the hosts are NAT routers": [4] };
 const familiesOf = (kind: string): (4 | 6)[] => (hasVariants ? [4, 6] : (inCi[kind] ?? []));
 
 const cases = [
@@ -35,11 +35,11 @@ const cases = [
       init: true,
     } as const,
   },
-  {
+  ...inSoak({
     name: "with a queue, a logging firewall, and a gateway that answers only the floating address (Z18)",
     scenario: { family: 4, traits: ["queue", "logging-firewall", "other-network"], events: ["move"] } as const,
-  },
-  ...[1, ...inSoak(2, 3)].map((seed) => ({ name: `with seed ${seed}`, scenario: draw(seed) })),
+  }),
+  ...inSoak(1, 2, 3).map((seed) => ({ name: `with seed ${seed}`, scenario: draw(seed) })),
   ...Object.entries(kinds)
     .flatMap(([kind, rest]) =>
       familiesOf(kind).map((family) => ({ name: `in IPv${family} when ${kind}`, scenario: { family, ...rest } })),

@@ -3,6 +3,7 @@ import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { parse, stringify } from "yaml";
+import { hasVariants } from "../../support/variants.ts";
 import { until } from "../lab-fixture.ts";
 import { Lan } from "./lan.ts";
 import { withinMs } from "./site.ts";
@@ -115,22 +116,23 @@ describe("a running agent", { timeout: 300_000 }, () => {
     expect(rulesOf(lan, "lb1")).not.toContain(lan.address);
   });
 
-  it("refuses to remove an address that both hosts have, while one of them drains", async () => {
-    await using lan = new Lan(4);
-    lan.move("lb1");
-    lan.sh("lb2", `ip address add ${lan.address}/32 dev lo`);
-    await Promise.all([lan.install(), lan.serve("lb1", { bound: true })]);
-    const traffic = new Traffic(lan, { from: ["near"] });
-    await traffic.open("old", "lb1");
-    lan.point("near", "lb2");
-    await until("lb1 to report its drain", withinMs, () =>
-      lan.sh("lb2", "nft list set ip baton_floating survived_10_0_1_11").includes(lan.address),
-    );
-    for (const host of lan.hosts)
-      expect(await lan.floating(host, "rm", lan.address)).toMatchObject({
-        code: 3,
-        stderr: expect.stringContaining("may still have connections"),
-      });
-    await traffic.close("old");
-  });
+  if (hasVariants)
+    it("refuses to remove an address that both hosts have, while one of them drains", async () => {
+      await using lan = new Lan(4);
+      lan.move("lb1");
+      lan.sh("lb2", `ip address add ${lan.address}/32 dev lo`);
+      await Promise.all([lan.install(), lan.serve("lb1", { bound: true })]);
+      const traffic = new Traffic(lan, { from: ["near"] });
+      await traffic.open("old", "lb1");
+      lan.point("near", "lb2");
+      await until("lb1 to report its drain", withinMs, () =>
+        lan.sh("lb2", "nft list set ip baton_floating survived_10_0_1_11").includes(lan.address),
+      );
+      for (const host of lan.hosts)
+        expect(await lan.floating(host, "rm", lan.address)).toMatchObject({
+          code: 3,
+          stderr: expect.stringContaining("may still have connections"),
+        });
+      await traffic.close("old");
+    });
 });

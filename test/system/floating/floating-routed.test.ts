@@ -84,23 +84,24 @@ describe.each([...inSoak(4), 6] as const)("when BGP moves an IPv%i address", { t
       await arrives("returned");
     });
 
-  it("connections from before baton's start survive, although their segments exceed the tunnel's room (Z1)", async () => {
-    await using site = new Routed(family);
-    site.hold("lb1", true);
-    site.startBgp({ checksSources: true });
-    await Promise.all([site.untilRouted("lb1", "lb1"), site.serve("lb1", { bound: true })]);
-    const client = site.client("far");
-    for (const kind of ["download", "upload"] as const)
-      await client.open({ group: "old", kind, to: site.address, count: 1, bytesPerSecond: 500_000 });
-    // IPv4 needs no ICMP errors, because the tunnel sends fragments.
-    site.sh("far", "nft 'table ip t { chain c { type filter hook input priority 0; ip protocol icmp drop; }; }'");
-    await site.install();
-    site.hold("lb2", true);
-    site.hold("lb1", false);
-    await site.untilRouted("lb2", "lb2");
-    await until("both directions", withinMs, () => site.hosts.every((host) => site.tunnelled(host) > 1_000_000));
-    for (const kind of await client.close("old")) expectWhole(kind, "closed", "lb1");
-  });
+  if (hasVariants)
+    it("connections from before baton's start survive, although their segments exceed the tunnel's room (Z1)", async () => {
+      await using site = new Routed(family);
+      site.hold("lb1", true);
+      site.startBgp({ checksSources: true });
+      await Promise.all([site.untilRouted("lb1", "lb1"), site.serve("lb1", { bound: true })]);
+      const client = site.client("far");
+      for (const kind of ["download", "upload"] as const)
+        await client.open({ group: "old", kind, to: site.address, count: 1, bytesPerSecond: 500_000 });
+      // IPv4 needs no ICMP errors, because the tunnel sends fragments.
+      site.sh("far", "nft 'table ip t { chain c { type filter hook input priority 0; ip protocol icmp drop; }; }'");
+      await site.install();
+      site.hold("lb2", true);
+      site.hold("lb1", false);
+      await site.untilRouted("lb2", "lb2");
+      await until("both directions", withinMs, () => site.hosts.every((host) => site.tunnelled(host) > 1_000_000));
+      for (const kind of await client.close("old")) expectWhole(kind, "closed", "lb1");
+    });
 
   if (hasVariants)
     it("containers behind NAT and the hosts' own clients keep their connections (Z1, Z8)", async () => {
@@ -155,20 +156,24 @@ describe("when BGP moves an address", { timeout: 180_000 }, () => {
       for (const group of ["old", "new"]) await traffic.close(group);
     });
 
-  it("the agent names a tunnel whose packets a reverse-path filter like firewalld's drops (Z7)", async () => {
-    await using site = new Routed(6);
-    const traffic = await site.begin({});
-    const filter = "meta l4proto icmpv6 accept; fib saddr . mark . iif oif missing drop";
-    site.sh("lb2", `nft 'table inet t { chain c { type filter hook prerouting priority filter + 10; ${filter}; }; }'`);
-    const advice = async () => (await site.listed("lb1")).peers[0]?.next;
-    await expect.poll(advice, { timeout: withinMs }).toMatch(/exempt the interface baton-f-.* reverse-path/);
-    site.sh("lb2", `nft insert rule inet t c iifname ${(await advice())?.match(/baton-f-\S+/)} accept`);
-    for (const host of site.hosts) await site.untilHealthy(host);
-    site.hold("lb2", true);
-    site.hold("lb1", false);
-    await site.untilRouted("lb2", "lb2");
-    await traffic.close("old");
-  });
+  if (hasVariants)
+    it("the agent names a tunnel whose packets a reverse-path filter like firewalld's drops (Z7)", async () => {
+      await using site = new Routed(6);
+      const traffic = await site.begin({});
+      const filter = "meta l4proto icmpv6 accept; fib saddr . mark . iif oif missing drop";
+      site.sh(
+        "lb2",
+        `nft 'table inet t { chain c { type filter hook prerouting priority filter + 10; ${filter}; }; }'`,
+      );
+      const advice = async () => (await site.listed("lb1")).peers[0]?.next;
+      await expect.poll(advice, { timeout: withinMs }).toMatch(/exempt the interface baton-f-.* reverse-path/);
+      site.sh("lb2", `nft insert rule inet t c iifname ${(await advice())?.match(/baton-f-\S+/)} accept`);
+      for (const host of site.hosts) await site.untilHealthy(host);
+      site.hold("lb2", true);
+      site.hold("lb1", false);
+      await site.untilRouted("lb2", "lb2");
+      await traffic.close("old");
+    });
 
   it("the agent names a blocked tunnel and lost fragments, and restores a removed tunnel (Z5, Z6, Z7)", async () => {
     await using site = new Routed(4);

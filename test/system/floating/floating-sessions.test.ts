@@ -118,39 +118,41 @@ describe.each([4, ...inSoak(6)] as const)("a pair with a floating IPv%i address"
     await traffic.endVisits();
   });
 
-  it("resets nobody after the holder's own link was cut for longer than peerTimeoutMs (Z1)", async () => {
-    await using lan = new Lan(family);
-    const traffic = await start(lan, lan.hosts);
-    await lan.kill("agent-lb2", "SIGTERM");
-    appendFileSync(join(lan.directory("lb2"), "agent.yaml"), "peerTimeoutMs: 3000\n");
-    lan.startAgent("lb2");
-    const rules = (): string => lan.sh("lb2", "nft list ruleset");
-    await until("the setting", withinMs, () => /@pausing_\w+ {[^}]*timeout 3s/.test(rules()));
-    await drain(lan);
-    await traffic.expectProgress();
-    lan.sh("switch", "ip link set to-lb2 nomaster");
-    await until("the peer's timeout to pass", withinMs, () => !isNoted(lan, "answering") && !isNoted(lan, "pausing"));
-    lan.sh("switch", "ip link set to-lb2 master br0");
-    await traffic.close("old");
-  });
+  if (hasVariants)
+    it("resets nobody after the holder's own link was cut for longer than peerTimeoutMs (Z1)", async () => {
+      await using lan = new Lan(family);
+      const traffic = await start(lan, lan.hosts);
+      await lan.kill("agent-lb2", "SIGTERM");
+      appendFileSync(join(lan.directory("lb2"), "agent.yaml"), "peerTimeoutMs: 3000\n");
+      lan.startAgent("lb2");
+      const rules = (): string => lan.sh("lb2", "nft list ruleset");
+      await until("the setting", withinMs, () => /@pausing_\w+ {[^}]*timeout 3s/.test(rules()));
+      await drain(lan);
+      await traffic.expectProgress();
+      lan.sh("switch", "ip link set to-lb2 nomaster");
+      await until("the peer's timeout to pass", withinMs, () => !isNoted(lan, "answering") && !isNoted(lan, "pausing"));
+      lan.sh("switch", "ip link set to-lb2 master br0");
+      await traffic.close("old");
+    });
 
-  it("lets no packet circle when a peer without baton's rules routes it back (Z3)", async () => {
-    await using lan = new Lan(family);
-    await start(lan, ["lb1"]);
-    await drain(lan);
-    await lan.kill("agent-lb1", "SIGKILL");
-    const counts = ["router", "lb1"].map((name) => `iifname "to-${name}" th dport 7000-7003 counter;`).join(" ");
-    lan.sh("switch", `nft 'table bridge count { chain c { type filter hook prerouting priority 0; ${counts} }; }'`);
-    // As after a reboot, the kernel finds no socket before it routes a packet.
-    const router = "net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1 net.ipv4.ip_early_demux=0";
-    lan.sh("lb1", `sysctl -qw ${router}; nft flush ruleset`);
-    const packets = (): number[] =>
-      [...lan.sh("switch", "nft list ruleset").matchAll(/packets (\d+)/g)].map(([, count]) => Number(count));
-    await until("the peer's silence", withinMs, () => !isNoted(lan, "answering") && packets()[1] !== 0);
-    const [fromClient = 0, routedBack] = packets();
-    // The packet comes back twice, and each of its two probes once.
-    expect(routedBack).toBeLessThanOrEqual(4 * fromClient);
-  });
+  if (hasVariants)
+    it("lets no packet circle when a peer without baton's rules routes it back (Z3)", async () => {
+      await using lan = new Lan(family);
+      await start(lan, ["lb1"]);
+      await drain(lan);
+      await lan.kill("agent-lb1", "SIGKILL");
+      const counts = ["router", "lb1"].map((name) => `iifname "to-${name}" th dport 7000-7003 counter;`).join(" ");
+      lan.sh("switch", `nft 'table bridge count { chain c { type filter hook prerouting priority 0; ${counts} }; }'`);
+      // As after a reboot, the kernel finds no socket before it routes a packet.
+      const router = "net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1 net.ipv4.ip_early_demux=0";
+      lan.sh("lb1", `sysctl -qw ${router}; nft flush ruleset`);
+      const packets = (): number[] =>
+        [...lan.sh("switch", "nft list ruleset").matchAll(/packets (\d+)/g)].map(([, count]) => Number(count));
+      await until("the peer's silence", withinMs, () => !isNoted(lan, "answering") && packets()[1] !== 0);
+      const [fromClient = 0, routedBack] = packets();
+      // The packet comes back twice, and each of its two probes once.
+      expect(routedBack).toBeLessThanOrEqual(4 * fromClient);
+    });
 });
 
 it("a move passes a firewall before routing, and an old holder without its agent asks neighbours in its own name (Z5, Z18)", {

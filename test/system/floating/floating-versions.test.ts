@@ -2,12 +2,9 @@
 import { expect, it } from "vitest";
 import { startDrain } from "./draining.ts";
 import { Lan } from "./lan.ts";
-import { current, startPairOf, upgradeDrainingHost, useRelease } from "./versions.ts";
+import { current, startPairOf, useRelease } from "./versions.ts";
 
 const lastRelease = useRelease("0.7.0");
-
-it("continues a drain of version 0.7.0 with its history, and drains to a peer of that version (Z1, Z5)", () =>
-  upgradeDrainingHost(lastRelease()));
 
 it("a pair with version 0.7.0 on one host drains in both directions (Z1)", async () => {
   await using lan = new Lan(4);

@@ -6,6 +6,7 @@ import { describe, expect, it, onTestFinished } from "vitest";
 import { tryCommand } from "../../../services/lab/command.ts";
 import { labDirectory } from "../../../services/lab/directory.ts";
 import { repositoryRoot } from "../../check/files.ts";
+import { hasVariants } from "../../support/variants.ts";
 import { until } from "../lab-fixture.ts";
 
 const baton = join(repositoryRoot, "bin/baton");
@@ -23,30 +24,32 @@ describe("a lab with keepalived", { timeout: 180_000 }, () => {
     expect(namespacesOf(name)).toEqual([]);
   });
 
-  it("moves an IPv4 and an IPv6 address when keepalived is paused, and back after it was killed and started", async () => {
-    onTestFinished(async () => void (await lab("down")));
-    await lab("down");
-    const up = await lab("up", "--edge", "keepalived", "--family", "dual");
-    expect(up).toMatchObject({ code: 0, stdout: expect.stringContaining(`stop --name ${name} keepalived-lb1`) });
-    expect(await lab("status")).toMatchObject({
-      code: 0,
-      stdout: expect.stringMatching(/keepalived-lb2 +running +ready/),
+  if (hasVariants)
+    it("moves an IPv4 and an IPv6 address when keepalived is paused, and back after it was killed and started", async () => {
+      onTestFinished(async () => void (await lab("down")));
+      await lab("down");
+      const up = await lab("up", "--edge", "keepalived", "--family", "dual");
+      expect(up).toMatchObject({ code: 0, stdout: expect.stringContaining(`stop --name ${name} keepalived-lb1`) });
+      expect(await lab("status")).toMatchObject({
+        code: 0,
+        stdout: expect.stringMatching(/keepalived-lb2 +running +ready/),
+      });
+      const urls = ["10.0.1.100", "[2001:db8:1::100]"].map((address) => `${address}:8080/whoami`);
+      const ask = () => lab("exec", "client1", "--", "curl", "--noproxy", "*", "-sm", "2", ...urls);
+      const untilAt = (host: string) =>
+        until(host, withinMs, async () => (await ask()).stdout === `${host}\n${host}\n`);
+      await untilAt("lb1");
+      expect(await lab("pause", "keepalived-lb1")).toMatchObject({ code: 0 });
+      await untilAt("lb2");
+      expect((await lab("logs", "keepalived-lb2")).stdout).toContain("Entering MASTER STATE");
+      expect(await lab("kill", "keepalived-lb1")).toMatchObject({ code: 0 });
+      expect(await lab("start", "keepalived-lb1")).toMatchObject({ code: 0 });
+      await untilAt("lb1");
+      expect((await lab("exec", "lb2", "--", "baton", "doctor")).stdout).toContain(labDirectory(name).data("lb2"));
+      expect(await lab("env")).toMatchObject({ code: 1, stderr: expect.stringContaining("has no coordinator") });
+      expect(await lab("down")).toMatchObject({ code: 0 });
+      expect(namespacesOf(name)).toEqual([]);
     });
-    const urls = ["10.0.1.100", "[2001:db8:1::100]"].map((address) => `${address}:8080/whoami`);
-    const ask = () => lab("exec", "client1", "--", "curl", "--noproxy", "*", "-sm", "2", ...urls);
-    const untilAt = (host: string) => until(host, withinMs, async () => (await ask()).stdout === `${host}\n${host}\n`);
-    await untilAt("lb1");
-    expect(await lab("pause", "keepalived-lb1")).toMatchObject({ code: 0 });
-    await untilAt("lb2");
-    expect((await lab("logs", "keepalived-lb2")).stdout).toContain("Entering MASTER STATE");
-    expect(await lab("kill", "keepalived-lb1")).toMatchObject({ code: 0 });
-    expect(await lab("start", "keepalived-lb1")).toMatchObject({ code: 0 });
-    await untilAt("lb1");
-    expect((await lab("exec", "lb2", "--", "baton", "doctor")).stdout).toContain(labDirectory(name).data("lb2"));
-    expect(await lab("env")).toMatchObject({ code: 1, stderr: expect.stringContaining("has no coordinator") });
-    expect(await lab("down")).toMatchObject({ code: 0 });
-    expect(namespacesOf(name)).toEqual([]);
-  });
 });
 
 describe("the demo with keepalived", { timeout: 180_000 }, () => {

@@ -273,7 +273,7 @@ function row(variant: Variant, ...inCi: readonly Firewall[]): Row {
 export const floatingRows: readonly Row[] = [
   row({ family: 4, link: "one device", hasAffinity: false }, { by: "source", policy: "accept" }),
   row({ family: 6, link: "one device", hasAffinity: false }),
-  row({ family: 4, link: "a second link", hasAffinity: false }, { by: "device", policy: "drop" }),
+  row({ family: 4, link: "a second link", hasAffinity: false }),
   row({ family: 6, link: "a second link", hasAffinity: false }),
   row({ family: 4, link: "a second link", hasAffinity: true }),
   row({ family: 4, link: "a tunnel", hasAffinity: false }),

@@ -1,7 +1,7 @@
-/** The seeds that CI runs. They have each kind of address and each family, with and without containers and a firewall. */
+/** The seed that CI runs. It has every disturbance, at one kind of address. */
 import { describe } from "vitest";
 import { chosenSeeds, testSeeds } from "./suite.ts";
 
 describe("events, baton flows and LookupFlows agree with the sockets outside gaps (T1, T2, T3)", () => {
-  testSeeds("truth", chosenSeeds("1,2,15"));
+  testSeeds("truth", chosenSeeds("15"));
 });

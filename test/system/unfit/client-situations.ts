@@ -47,7 +47,7 @@ export const failingClients: readonly Broken[] = [
   },
   {
     name: "a firewall that rejects the visitors with ICMP",
-    inCi: ["library", "drain"],
+    inCi: undefined,
     isHidden: true,
     refusals: atBothSteps(failsVisitors),
     prepare: (scene) => scene.sendVisitors(),
@@ -58,7 +58,7 @@ export const failingClients: readonly Broken[] = [
     name: "a UDP server that answers from the host's own address",
     needs: "pair",
     service: datagramsAt(5_060),
-    inCi: ["pair", "drain"],
+    inCi: undefined,
     isHidden: true,
     refusals: { drain: { cause: "clients-unserved", says: /get no answer from .* at udp\/5060 \(/ } },
     harm: replaceServer(datagramsFromHostAt(5_060)),
@@ -78,7 +78,7 @@ function holdUntilFailures(scene: Scene, start: () => Promise<readonly string[]>
 export const harmlessFailures: readonly Healthy[] = [
   {
     name: "a container of the source that is a client",
-    inCi: "pair",
+    inCi: undefined,
     says: confirmed,
     async prepare(scene) {
       const { site } = scene;
@@ -97,7 +97,7 @@ export const harmlessFailures: readonly Healthy[] = [
   },
   {
     name: "a password guesser whom only the target has banned",
-    inCi: "cluster",
+    inCi: undefined,
     says: /Warning: at tcp\/13 of \S+, \S+ has failed \d+ of \d+ new connections?, from /,
     async prepare(scene) {
       const { site } = scene;
@@ -110,7 +110,7 @@ export const harmlessFailures: readonly Healthy[] = [
   },
   {
     name: "a scan from many addresses that begins in the drain, and that both firewalls drop",
-    inCi: "pair",
+    inCi: undefined,
     async prepare(scene) {
       for (const host of scene.hosts) await scene.filter(host, "inet", "input", `${visitors} drop`);
       await holdUntilFailures(scene, () => scene.sendVisitors(), 20);

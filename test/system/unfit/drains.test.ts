@@ -1,4 +1,4 @@
-/** Each situation of the table of drains in one way. test/soak/drains has the other cells. */
+/** Refused, undone and healthy drains, in each way. test/soak/drains has the other cells. */
 import { describeDrains } from "./drain-suite.ts";
 
 describeDrains("ci");

@@ -61,14 +61,14 @@ export const brokenHosts: readonly Broken[] = [
   ...failingClients,
   {
     name: "a NAT rule to a container whose server does not listen yet",
-    inCi: ["pair", "resume"],
+    inCi: undefined,
     refusals: atBothSteps("no-server", /a test connection to tcp\/80 was refused/),
     serve: inContainers("NAT rule"),
     harm: stopServer,
   },
   {
     name: "docker-proxy before a container whose server does not listen yet",
-    inCi: ["cluster", "drain"],
+    inCi: undefined,
     refusals: atBothSteps("no-server", /a test connection to tcp\/80 was closed at once/),
     serve: inContainers("docker-proxy"),
     harm: stopServer,
@@ -87,7 +87,7 @@ export const brokenHosts: readonly Broken[] = [
   {
     name: "no server at udp/51820",
     service: datagramsAt(51_820),
-    inCi: ["library", "drain"],
+    inCi: undefined,
     refusals: atBothSteps("no-server", /listens? (there )?at udp\/51820/),
     harm: stopServer,
   },
@@ -152,7 +152,7 @@ export const healthyHosts: readonly Healthy[] = [
   },
   {
     name: "a firewall that resets the target's connections to itself",
-    inCi: "pair",
+    inCi: undefined,
     prepare: (scene) =>
       scene.filter(scene.site.target, "inet", "input", `${fromStrangers(scene)} reject with tcp reset`),
   },
@@ -165,9 +165,9 @@ export const healthyHosts: readonly Healthy[] = [
     },
   },
   ...harmlessFailures,
-  { name: "a server that greets and closes", service: greeter, inCi: "pair" },
-  { name: "HAProxy that expects the PROXY protocol", service: proxied, inCi: "pair" },
-  { name: "a name server that binds each address when its host gets it", service: nameServer, inCi: "pair" },
+  { name: "a server that greets and closes", service: greeter, inCi: undefined },
+  { name: "HAProxy that expects the PROXY protocol", service: proxied, inCi: undefined },
+  { name: "a name server that binds each address when its host gets it", service: nameServer, inCi: undefined },
   {
     name: "containers, behind a NAT rule at the source and docker-proxy at the target",
     inCi: undefined,
@@ -179,7 +179,7 @@ export const healthyHosts: readonly Healthy[] = [
   },
   {
     name: "sockets without clients that only the source has",
-    inCi: "cluster",
+    inCi: undefined,
     async prepare({ site }) {
       await site.serve(site.source, httpAt(41_234));
       await site.serve(site.source, datagramsAt(45_678), "0.0.0.0");

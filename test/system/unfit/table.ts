@@ -70,7 +70,7 @@ export const rows: readonly Row[] = [
     service: dns,
     isHidden: true,
     says: /tcp\/53\b.*nothing listens there/,
-    inCi: ["a floating drain"],
+    inCi: [],
     // Nobody reads a command's output during a failover.
     appliesTo: (way, name) => onHost(way) && !name.includes("failover"),
     prepare: (site) => site.serve(site.target, dns, "--bind-interfaces"),
@@ -114,7 +114,7 @@ export const rows: readonly Row[] = [
   {
     name: "a late provider",
     isFit: true,
-    inCi: ["a remap at AWS"],
+    inCi: [],
     appliesTo: ({ site }) => site === "cloud",
     prepare: delayPackets,
     atFlip: movePackets,

@@ -1,4 +1,4 @@
-/** Each kind of unfit target once. test/soak/remaps has the other cells of the table. */
+/** Unfit targets on a LAN and in a pair. test/soak/remaps has the other cells of the table. */
 import { describeUnfitTargets } from "./suite.ts";
 
 describeUnfitTargets("ci");

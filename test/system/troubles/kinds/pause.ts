@@ -9,7 +9,6 @@ const sending =
 
 export const pause: Trouble = {
   name: "pause",
-  roleInCi: "standby",
   silencesHost: true,
   begin: sending("SIGSTOP"),
   cause: absenceOf,

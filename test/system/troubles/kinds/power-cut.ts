@@ -9,7 +9,6 @@ const group = "before-the-cut";
 
 export const powerCut: Trouble = {
   name: "power cut",
-  roleInCi: "control host",
   silencesHost: true,
   failsOver: ({ role }) => role === "holder",
   async begin({ site, host, role, holder, standby }) {

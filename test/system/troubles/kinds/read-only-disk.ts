@@ -5,7 +5,6 @@ import type { Trouble } from "../trouble.ts";
 /** Under running services, only an error makes a file system read-only, and it then stays so. Immutable files stand in for that. */
 export const readOnlyDisk: Trouble = diskTrouble({
   name: "read-only disk",
-  roleInCi: "holder",
   error: "operation not permitted",
   begin: ({ site, host }) => site.machine(host).disk.setImmutable(true),
   end: ({ site, host }) => site.machine(host).disk.setImmutable(false),

@@ -5,7 +5,6 @@ import type { Trouble } from "../trouble.ts";
 
 const frozen = diskTrouble({
   name: "stalled disk",
-  roleInCi: "control host",
   error: "the disk does not answer",
   isUnseenByNats: true,
   begin: ({ site, host }) => site.machine(host).disk.stall(),

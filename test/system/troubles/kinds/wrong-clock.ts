@@ -33,7 +33,6 @@ export const clockAhead: Trouble = {
 export const clockBehind: Trouble = {
   ...wrongClock(-1),
   name: "clock behind",
-  roleInCi: "holder",
   async meanwhile(row) {
     if (row.role === "control host") return;
     const { client } = row.site.cluster;
