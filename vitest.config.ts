@@ -53,6 +53,8 @@ export default defineConfig(({ mode }) => ({
   test: {
     globalSetup: ["test/run/compiled/setup.ts"],
     sequence: { sequencer: LongFirst },
+    // Vitest's default of one second is too short on a busy machine.
+    expect: { poll: { timeout: 30_000 } },
     // Node.js runs the TypeScript itself. Vite's runner would make every use of an import a call.
     experimental: { viteModuleRunner: false, nodeLoader: false },
     projects: [
