@@ -21,7 +21,7 @@ export async function openPage(browser: Browser, url: string, faults: string[], 
   return page;
 }
 
-/** A failure says what is shown instead. That has the status with its findings, or the refusal in a dialog. */
+/** Waits until the text is visible. If it never is, the error quotes all text that `within` shows. */
 export async function untilShown(text: string | RegExp, within: Page | Locator): Promise<void> {
   try {
     await within.getByText(text).first().waitFor();

@@ -17,7 +17,6 @@ import { BatonClient } from "../../../src/sdk/client/client.ts";
 import { repositoryRoot } from "../../check/files.ts";
 import { killed } from "../../support/killed.ts";
 import { type Probe, probeOwners, wrongProbes } from "../../support/owner-probe.ts";
-import { hasVariants } from "../../support/variants.ts";
 import { kernelState } from "../kernel-state.ts";
 import { LabFixture, publicAddress } from "../lab-fixture.ts";
 import { expectWhole } from "../live-remap.ts";
@@ -152,53 +151,52 @@ describe("floating addresses in a cluster", { timeout: 300_000 }, () => {
     await eventually(() => lb3.hints("lb1").join()).not.toContain(lan.at(2, 2));
   });
 
-  if (hasVariants)
-    it("work beside a remap on the same hosts, tell the owners of connections (L8), and leave nothing behind", async () => {
-      await using fixture = await LabFixture.start("floating-cluster");
-      const hosts = new LabHosts(fixture);
-      const before = await kernelState(fixture, "vm-b");
-      await hosts.move("vm-a");
-      await Promise.all(pair.map((host) => hosts.add(host)));
+  it("work beside a remap on the same hosts, tell the owners of connections (L8), and leave nothing behind", async () => {
+    await using fixture = await LabFixture.start("floating-cluster");
+    const hosts = new LabHosts(fixture);
+    const before = await kernelState(fixture, "vm-b");
+    await hosts.move("vm-a");
+    await Promise.all(pair.map((host) => hosts.add(host)));
 
-      const [outside, inside] = [fixture.client(), fixture.client("tracker1")];
-      const groups = [{ client: outside, to: publicAddress }, ...floating.map((to) => ({ client: inside, to }))];
-      for (const { client, to } of groups) await client.open({ group: to, to, kind: "echo", count: 5, intervalMs: 50 });
-      const remap = await fixture.remap("vm-b", "draining");
-      await hosts.move("vm-b");
-      const endpoint = outsideEndpoints(fixture.lab.plan, fixture.lab.directory).join();
-      using calls = new BatonClient(endpoint);
-      for (const { client, to } of groups) {
-        const flows = async () => tally((await fixture.baton("flows", to)).json[0] as ListedFlow[]);
-        await eventually(flows).toEqual({ "vm-a tcp": 5 });
-        const old = (await Array.fromAsync(calls.listFlows({ address: to }))).flat();
-        for (const fresh of [true, false])
-          expect(await Promise.all(old.map(({ key }) => calls.lookupOwner(key, { fresh })))).toEqual(
-            Array(5).fill({ kind: "owned", owner: "vm-a", state: "open" }),
-          );
-        await client.open({ group: `new ${to}`, to, kind: "echo", count: 5 });
-        for (const kind of await client.close(`new ${to}`)) expectWhole(kind, "closed", "vm-b");
-        for (const kind of await client.close(to)) expectWhole(kind, "closed", "vm-a");
-      }
-      await fixture.follow(remap.id, ({ phase }) => phase === "completed");
-      await hosts.baton("vm-a", "floating", "wait", "--directory", hosts.directory("vm-a"));
-      for (const host of pair) expect(hosts.log(host)).not.toMatch(/another program|routed wrongly/);
+    const [outside, inside] = [fixture.client(), fixture.client("tracker1")];
+    const groups = [{ client: outside, to: publicAddress }, ...floating.map((to) => ({ client: inside, to }))];
+    for (const { client, to } of groups) await client.open({ group: to, to, kind: "echo", count: 5, intervalMs: 50 });
+    const remap = await fixture.remap("vm-b", "draining");
+    await hosts.move("vm-b");
+    const endpoint = outsideEndpoints(fixture.lab.plan, fixture.lab.directory).join();
+    using calls = new BatonClient(endpoint);
+    for (const { client, to } of groups) {
+      const flows = async () => tally((await fixture.baton("flows", to)).json[0] as ListedFlow[]);
+      await eventually(flows).toEqual({ "vm-a tcp": 5 });
+      const old = (await Array.fromAsync(calls.listFlows({ address: to }))).flat();
+      for (const fresh of [true, false])
+        expect(await Promise.all(old.map(({ key }) => calls.lookupOwner(key, { fresh })))).toEqual(
+          Array(5).fill({ kind: "owned", owner: "vm-a", state: "open" }),
+        );
+      await client.open({ group: `new ${to}`, to, kind: "echo", count: 5 });
+      for (const kind of await client.close(`new ${to}`)) expectWhole(kind, "closed", "vm-b");
+      for (const kind of await client.close(to)) expectWhole(kind, "closed", "vm-a");
+    }
+    await fixture.follow(remap.id, ({ phase }) => phase === "completed");
+    await hosts.baton("vm-a", "floating", "wait", "--directory", hosts.directory("vm-a"));
+    for (const host of pair) expect(hosts.log(host)).not.toMatch(/another program|routed wrongly/);
 
-      await hosts.move("vm-a");
-      await fixture.remap("vm-a", "completed");
-      const probes = await expectOwners(fixture, endpoint);
-      for (const address of floating)
-        await hosts.baton("vm-b", "floating", "rm", address, "--force", "--directory", hosts.directory("vm-b"));
-      await eventually(() => kernelState(fixture, "vm-b")).toEqual(before);
+    await hosts.move("vm-a");
+    await fixture.remap("vm-a", "completed");
+    const probes = await expectOwners(fixture, endpoint);
+    for (const address of floating)
+      await hosts.baton("vm-b", "floating", "rm", address, "--force", "--directory", hosts.directory("vm-b"));
+    await eventually(() => kernelState(fixture, "vm-b")).toEqual(before);
 
-      await stopService(fixture.lab, serviceOf(fixture.lab, "agent-vm-a"), AbortSignal.timeout(withinMs));
-      for (const { ends } of probes)
-        expect(await calls.lookupOwner(ends)).toEqual({ kind: "unknown", reason: expect.stringContaining("vm-a") });
-      await hosts.baton("vm-a", "agent", "--cleanup", "--config", join(hosts.directory("vm-a"), "agent.yaml"));
-      const { nftables, rules, links, sysctls } = await kernelState(fixture, "vm-a");
-      expect({ nftables, links }).toEqual({ nftables: "", links: expect.not.stringContaining("baton-f") });
-      expect(rules).not.toContain("fwmark");
-      expect(sysctls).not.toMatch(/accept_local:1|ip_nonlocal_bind:1/);
-    });
+    await stopService(fixture.lab, serviceOf(fixture.lab, "agent-vm-a"), AbortSignal.timeout(withinMs));
+    for (const { ends } of probes)
+      expect(await calls.lookupOwner(ends)).toEqual({ kind: "unknown", reason: expect.stringContaining("vm-a") });
+    await hosts.baton("vm-a", "agent", "--cleanup", "--config", join(hosts.directory("vm-a"), "agent.yaml"));
+    const { nftables, rules, links, sysctls } = await kernelState(fixture, "vm-a");
+    expect({ nftables, links }).toEqual({ nftables: "", links: expect.not.stringContaining("baton-f") });
+    expect(rules).not.toContain("fwmark");
+    expect(sysctls).not.toMatch(/accept_local:1|ip_nonlocal_bind:1/);
+  });
 });
 
 const udpPort = 7013;

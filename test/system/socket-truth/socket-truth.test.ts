@@ -1,4 +1,4 @@
-/** The seed that CI runs. It has every disturbance, at one kind of address. */
+/** The seed that CI runs. It has an IPv4 address on a LAN, and every kind of disturbance. */
 import { describe } from "vitest";
 import { chosenSeeds, testSeeds } from "./suite.ts";
 

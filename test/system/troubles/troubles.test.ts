@@ -1,4 +1,4 @@
-/** One trouble each of the disk, the certificates, the clock, the network and a port. test/soak/troubles has all rows. */
+/** The troubles that have a `roleInCi`. test/soak/troubles runs all troubles at all roles. */
 import { describeTroubles } from "./suite.ts";
 
 describeTroubles(1, "ci");

@@ -1,4 +1,4 @@
-/** Refused, undone and healthy drains, in each way. test/soak/drains has the other cells. */
+/** The cells of the table of drains that a row's `inCi` names. test/soak/drains has the others. */
 import { describeDrains } from "./drain-suite.ts";
 
 describeDrains("ci");

@@ -68,7 +68,7 @@ export const brokenHosts: readonly Broken[] = [
   },
   {
     name: "docker-proxy before a container whose server does not listen yet",
-    inCi: undefined,
+    inCi: ["cluster", "drain"],
     refusals: atBothSteps("no-server", /a test connection to tcp\/80 was closed at once/),
     serve: inContainers("docker-proxy"),
     harm: stopServer,
